@@ -47,6 +47,9 @@ const isDirectory = (fs, path) => {
   }
 };
 
+// Versions of Linux differ in whether a slash behind a file is the first fault of a rename. `cases/names.js` has slashes.
+const bare = (path) => path.replace(/\/$/u, "");
+
 const sum = (bytes) => createHash("sha1").update(bytes).digest("hex");
 
 const sequence = (seed) => (fs, record, root, enter) => {
@@ -77,8 +80,8 @@ const sequence = (seed) => (fs, record, root, enter) => {
     () => fs.mkdirSync(path()),
     () => fs.rmdirSync(path()),
     () => fs.unlinkSync(path()),
-    () => fs.renameSync(path(), path()),
-    () => fs.renameSync(path(), path()),
+    () => fs.renameSync(bare(path()), bare(path())),
+    () => fs.renameSync(bare(path()), bare(path())),
     () => fs.linkSync(path(), path()),
     () => fs.symlinkSync(down(), path()),
     () => fs.truncateSync(path(), size()),

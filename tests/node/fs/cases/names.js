@@ -95,6 +95,8 @@ exports["link, symlink and rename of all kinds of names"] = (fs, record) => {
   for (const from of names) {
     for (const to of names) {
       for (const call of ["renameSync", "linkSync", "symlinkSync"]) {
+        // Two things are wrong with it, and versions of Linux differ in which they tell.
+        if (call === "renameSync" && from === "dir/inner/b" && to === "dir/") continue;
         for (const name of fs.readdirSync(".")) fs.rmSync(name, { recursive: true });
         plant(fs);
         record(() => fs[call](from, to));

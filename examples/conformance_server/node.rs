@@ -57,6 +57,7 @@ pub async fn start(config: Arc<Config>, directory: &Path) -> anyhow::Result<(Ser
     let generous = Runs::start(
         workers.clone(),
         gate.clone(),
+        services.executions.runs().workspaces().clone(),
         generous,
         Quotas::new(QuotasConfig::default()),
         own,

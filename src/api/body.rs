@@ -1,4 +1,4 @@
-//! The bodies of `POST /api/exec`: JSON, or the source text itself.
+//! The bodies of `POST /api/exec`: JSON, the source text itself, or a form with files.
 
 use axum::http::{HeaderMap, Uri, header};
 use serde::Deserialize;
@@ -7,8 +7,10 @@ use utoipa::IntoParams;
 
 use super::Problem;
 use super::input::{Whole, json, query};
+use super::parts::Parts;
 use crate::config::{LimitOverrides, with_limits};
 use crate::error_code::ErrorCode;
+use crate::service::workspace::FilePath;
 use crate::text;
 use crate::wire::{ExecutionRequestBody, LanguageName};
 
@@ -31,6 +33,8 @@ with_limits! {
         heap: Option<String>,
         /// The hosts that it may reach, of those that the node allows, comma-separated; nothing for none.
         allow_net: Option<String>,
+        /// Files and directories that the reply is to have, comma-separated.
+        return_files: Option<String>,
         /// Makes a retry safe; the header `Idempotency-Key` means the same.
         idempotency_key: Option<String>,
     }
@@ -41,6 +45,8 @@ enum Kind {
     Source(Option<LanguageName>),
     /// What `curl -d` says unless it is told better.
     Form,
+    /// What `curl -F` sends.
+    Parts,
 }
 
 /// The request in this body.
@@ -67,6 +73,14 @@ pub fn parse(
         .hint("add -H 'Content-Type: application/json'")),
         Kind::Form => source(uri, &body, None),
         Kind::Source(language) => source(uri, &body, language),
+        Kind::Parts => {
+            let form = Parts::read(headers, uri, body)?;
+            let request = source(&form.options, &form.code, None)?;
+            Ok(ExecutionRequestBody {
+                files: form.files,
+                ..request
+            })
+        }
     }
 }
 
@@ -91,6 +105,7 @@ fn kind(headers: &HeaderMap) -> Result<Kind, Problem> {
     match essence {
         "application/json" => Ok(Kind::Json),
         "application/x-www-form-urlencoded" => Ok(Kind::Form),
+        "multipart/form-data" => Ok(Kind::Parts),
         "application/typescript"
         | "application/x-typescript"
         | "text/typescript"
@@ -147,26 +162,30 @@ fn source(
             Problem::invalid("input", format!("the parameter is not JSON: {error}"))
         })?),
     };
+    let returned = options
+        .return_files
+        .as_deref()
+        .map(listed)
+        .unwrap_or_default();
+    let returned: Result<_, _> = returned.into_iter().map(FilePath::try_from).collect();
     Ok(ExecutionRequestBody {
+        return_files: returned.map_err(|why| Problem::invalid("return_files", why.to_string()))?,
         code: code.into_owned(),
         language: options.language.or(language),
         input: input.map(std::sync::Arc::from),
         execution_timeout_secs: options.execution_timeout_secs,
         session: options.session,
         heap: options.heap,
-        allow_net: options.allow_net.as_deref().map(hosts),
+        allow_net: options.allow_net.as_deref().map(listed),
         idempotency_key: options.idempotency_key,
         ..limits.into()
     })
 }
 
 /// What stands between the commas.
-fn hosts(list: &str) -> Vec<String> {
-    let hosts = list
-        .split(',')
-        .map(str::trim)
-        .filter(|host| !host.is_empty());
-    hosts.map(str::to_owned).collect()
+fn listed(list: &str) -> Vec<String> {
+    let entries = list.split(',').map(str::trim).filter(|it| !it.is_empty());
+    entries.map(str::to_owned).collect()
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ problems! {
     Problems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge CodeTooLarge UnsupportedMediaType
         IdempotencyConflict QueueFull QuotaExceeded OlderMember Draining Unavailable NotMember SessionsOff SessionNotFound HeapNotFound
         HeapMismatch SessionMoved EngineUnavailable HeapDamaged HeapTooLarge NotDurable NodeUnreachable NoLeader
-        Lagging Overloaded DiskFull OutcomeUnknown;
+        Lagging Overloaded DiskFull OutcomeUnknown FileConflict WorkspaceFull;
 }
 
 /// Its routes.
@@ -81,12 +81,13 @@ const NOT_DURABLE: &str =
     ),
     request_body(
         description = "JSON with code and options; or the source text itself, with the options as \
-                       query parameters",
+                       query parameters; or a form with the part `code`, files and options",
         content(
             (ExecutionRequestBody = "application/json"),
             (String = "text/plain", example = "console.log('hello'); 1 + 2"),
             (String = "application/javascript", example = "1 + 2"),
             (String = "application/typescript", example = "const n: number = 3; n"),
+            (String = "multipart/form-data"),
         )
     ),
     responses(

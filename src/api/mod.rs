@@ -19,6 +19,7 @@ mod input;
 mod observe;
 pub(crate) mod openapi;
 mod owners;
+mod parts;
 mod prefer;
 mod problem;
 mod sessions;

@@ -141,6 +141,14 @@ pub struct ExecArgs {
     pub idempotency_key: Option<String>,
     #[command(flatten)]
     pub limits: LimitArgs,
+    /// Directories that the code finds in `/mnt`: `NAME=DIR` to read, `NAME=DIR:rw` to write too
+    #[arg(
+        long,
+        value_name = "NAME=DIR",
+        value_delimiter = ',',
+        conflicts_with = "url"
+    )]
+    pub mount: Option<Vec<String>>,
     /// Hosts that the code may reach, comma-separated, as the server's --allow-net takes them; with --url, of those that
     /// the server allows
     #[arg(long, value_name = "HOSTS", value_delimiter = ',')]

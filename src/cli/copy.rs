@@ -1,19 +1,25 @@
 //! `mcp-v8 session cp`: files into a session and out of it, in the way of `docker cp`.
 
 use std::ffi::OsStr;
-use std::fs;
-use std::io::{self, Read as _, Write as _};
+use std::fs::{self, File};
+use std::io::{self, Seek as _, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
-use axum::http::Method;
-use bytes::Bytes;
+use axum::body::Body;
+use axum::http::{Method, Response};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use tokio::io::AsyncRead;
+use tokio_util::io::ReaderStream;
 
-use super::Exit;
 use super::exec::refused;
-use super::http_client::{self, Reply};
-use super::session::{escaped, parse, path};
-use crate::wire::{DirectoryBody, EntryKindName, FILE_KIND};
+use super::session::{escaped, path};
+use super::{Exit, http_client};
+use crate::wire::FILE_KIND;
+
+const AS_TAR: &str = "?format=tar";
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// One end of a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,8 +96,8 @@ impl Copy<'_> {
         method: Method,
         file: &str,
         query: &str,
-        body: Option<Bytes>,
-    ) -> Result<Reply, Stop> {
+        body: Option<Body>,
+    ) -> Result<Response<Incoming>, Stop> {
         let names: Vec<_> = file.split('/').map(escaped).collect();
         let slash = if file.is_empty() { "" } else { "/" };
         let path = path(
@@ -99,25 +105,27 @@ impl Copy<'_> {
             &format!("/files{slash}{}{query}", names.join("/")),
         );
         let body = body.map(|bytes| ("application/octet-stream", bytes));
-        Ok(http_client::send(self.url, method, &path, body).await?)
+        Ok(http_client::open(self.url, method, &path, body).await?)
     }
 
-    async fn get(&self, file: &str, query: &str) -> Result<Reply, Stop> {
-        let reply = self.ask(Method::GET, file, query, None).await?;
-        match reply.status.is_success() {
-            true => Ok(reply),
-            false => Err(Stop::Refused(refused(&reply)?)),
+    async fn granted(&self, reply: Response<Incoming>) -> Result<Incoming, Stop> {
+        match reply.status().is_success() {
+            true => Ok(reply.into_body()),
+            false => Err(Stop::Refused(refused(
+                &http_client::whole(self.url, reply).await?,
+            )?)),
         }
     }
 
-    async fn put(&self, file: &str, bytes: Vec<u8>) -> Result<(), Stop> {
-        let reply = self
-            .ask(Method::PUT, file, "", Some(Bytes::from(bytes)))
-            .await?;
-        match reply.status.is_success() {
-            true => Ok(()),
-            false => Err(Stop::Refused(refused(&reply)?)),
-        }
+    async fn put(
+        &self,
+        file: &str,
+        query: &str,
+        bytes: impl AsyncRead + Send + 'static,
+    ) -> Result<(), Stop> {
+        let body = Body::from_stream(ReaderStream::with_capacity(bytes, CHUNK_BYTES));
+        let reply = self.ask(Method::PUT, file, query, Some(body)).await?;
+        self.granted(reply).await.map(drop)
     }
 
     async fn take_out(&self, file: &str, to: End) -> Result<(), Stop> {
@@ -126,59 +134,37 @@ impl Copy<'_> {
             None => (file.trim_end_matches('/'), file == "."),
         };
         let file = if file == "." { "" } else { file };
-        let reply = self.get(file, "?recursive=true").await?;
-        let is_directory = reply
-            .headers
-            .get(FILE_KIND)
-            .is_some_and(|kind| kind == "directory");
+        let is_directory = self.is_directory(file).await?;
+        let query = if is_directory { AS_TAR } else { "" };
+        let body = self
+            .granted(self.ask(Method::GET, file, query, None).await?)
+            .await?;
         let name = file.rsplit('/').next().unwrap_or_default();
         match to {
-            End::Stream if is_directory => {
-                Err(anyhow::anyhow!("{file:?} is a directory: copy it to a path").into())
-            }
-            End::Stream => Ok(io::stdout().lock().write_all(&reply.body)?),
+            End::Stream => Ok(write(body, io::stdout()).await?),
             End::Here(to) if is_directory => {
                 let to = match to.is_dir() && !only_contents && !name.is_empty() {
                     true => to.join(name),
                     false => to,
                 };
-                self.tree_out(file, &parse(&reply)?, &to).await
+                make_directory(&to)?;
+                let archive = tempfile::tempfile_in(&to)?;
+                write(body, &archive).await?;
+                Ok(unpack(archive, &to)?)
             }
-            End::Here(to) => write(&place(to, OsStr::new(name))?, &reply.body),
+            End::Here(to) => {
+                let to = place(to, OsStr::new(name))?;
+                let made =
+                    File::create(&to).with_context(|| format!("can't write {}", to.display()))?;
+                Ok(write(body, made).await?)
+            }
             End::There { .. } => unreachable!("the other end is here"),
         }
     }
 
-    async fn tree_out(&self, file: &str, tree: &DirectoryBody, to: &Path) -> Result<(), Stop> {
-        make_directory(to)?;
-        for entry in &tree.entries {
-            // Code has made the names: none of them may lead out of the directory.
-            let parts = || entry.name.split('/');
-            ensure_names(parts())?;
-            let place = to.join(&entry.name);
-            match entry.kind {
-                EntryKindName::Directory => make_directory(&place)?,
-                EntryKindName::File => {
-                    let path = [file, &entry.name].join("/");
-                    let reply = self.get(path.trim_start_matches('/'), "").await?;
-                    write(&place, &reply.body)?;
-                }
-                EntryKindName::Link => {
-                    eprintln!("mcp-v8: {:?} is a link, and is left out", entry.name);
-                }
-            }
-        }
-        Ok(())
-    }
-
     async fn put_in(&self, from: End, file: &str) -> Result<(), Stop> {
-        let from = match from {
-            End::Here(from) => from,
-            _ => {
-                let mut bytes = Vec::new();
-                io::stdin().read_to_end(&mut bytes)?;
-                return self.put(file, bytes).await;
-            }
+        let End::Here(from) = from else {
+            return self.put(file, "", tokio::io::stdin()).await;
         };
         let only_contents = from.as_os_str().as_encoded_bytes().ends_with(b"/.");
         let kind = fs::metadata(&from);
@@ -195,45 +181,46 @@ impl Copy<'_> {
             true => [file, name].join("/").trim_matches('/').to_owned(),
             false => file.to_owned(),
         };
-        if !kind.is_dir() {
-            return self.put(&to, read(&from)?).await;
-        }
-        let mut files = Vec::new();
-        collect(&from, &to, &mut files)?;
-        if files.is_empty() {
-            return Err(anyhow::anyhow!("there are no files in {}", from.display()).into());
-        }
-        for (from, to) in files {
-            self.put(&to, read(&from)?).await?;
-        }
-        Ok(())
+        let (query, bytes) = match kind.is_dir() {
+            true => (AS_TAR, pack(&from)),
+            false => ("", File::open(&from)),
+        };
+        let bytes = bytes.with_context(|| format!("can't read {}", from.display()))?;
+        self.put(&to, query, tokio::fs::File::from_std(bytes)).await
     }
 
     /// Whether a directory stands there; neither it nor the session needs to exist.
     async fn is_directory(&self, file: &str) -> Result<bool, Stop> {
         let reply = self.ask(Method::HEAD, file, "", None).await?;
-        let kind = reply.headers.get(FILE_KIND);
+        let kind = reply.headers().get(FILE_KIND);
         Ok(kind.is_some_and(|kind| kind == "directory"))
     }
 }
 
-/// All files below a directory, with the paths that they get.
-fn collect(from: &Path, to: &str, files: &mut Vec<(PathBuf, String)>) -> anyhow::Result<()> {
-    let entries = fs::read_dir(from).and_then(|entries| entries.collect::<Result<Vec<_>, _>>());
-    let mut entries = entries.with_context(|| format!("can't read {}", from.display()))?;
-    entries.sort_by_key(fs::DirEntry::file_name);
-    for entry in entries {
-        let (path, name) = (entry.path(), entry.file_name());
-        let name = text(&name)?;
-        let to = [to, name].join("/").trim_start_matches('/').to_owned();
-        let itself = entry.file_type()?;
-        if itself.is_dir() {
-            collect(&path, &to, files)?;
-        } else if path.is_file() {
-            files.push((path, to));
-        } else {
-            eprintln!("mcp-v8: {} is no file, and is left out", path.display());
+/// All below a directory as an archive; links stay links.
+fn pack(directory: &Path) -> io::Result<File> {
+    let mut archive = tar::Builder::new(tempfile::tempfile()?);
+    archive.follow_symlinks(false);
+    archive.append_dir_all("", directory)?;
+    let mut file = archive.into_inner()?;
+    file.rewind()?;
+    Ok(file)
+}
+
+/// Code has made the names: none leads out of the directory, and no link is made that could.
+fn unpack(mut archive: File, to: &Path) -> anyhow::Result<()> {
+    archive.rewind()?;
+    for entry in tar::Archive::new(archive).entries()? {
+        let mut entry = entry?;
+        if entry.link_name_bytes().is_some() {
+            eprintln!("mcp-v8: {:?} is a link, and is left out", entry.path()?);
+            continue;
         }
+        entry.set_mask(0o022);
+        ensure!(
+            entry.unpack_in(to)?,
+            "the server tells of a name that is none"
+        );
     }
     Ok(())
 }
@@ -241,12 +228,6 @@ fn collect(from: &Path, to: &str, files: &mut Vec<(PathBuf, String)>) -> anyhow:
 fn text(name: &OsStr) -> anyhow::Result<&str> {
     name.to_str()
         .with_context(|| format!("the name {} is no text", name.display()))
-}
-
-fn ensure_names<'a>(mut names: impl Iterator<Item = &'a str>) -> anyhow::Result<()> {
-    let leads_on = names.all(|name| !matches!(name, "" | "." | ".."));
-    ensure!(leads_on, "the server tells of a name that is none");
-    Ok(())
 }
 
 /// Where a file goes that is copied to a path: into a directory, or under the path's own name.
@@ -259,13 +240,12 @@ fn place(to: PathBuf, name: &OsStr) -> anyhow::Result<PathBuf> {
     Ok(to)
 }
 
-fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
-    fs::read(path).with_context(|| format!("can't read {}", path.display()))
-}
-
-fn write(path: &Path, bytes: &[u8]) -> Result<(), Stop> {
-    let written = fs::write(path, bytes);
-    Ok(written.with_context(|| format!("can't write {}", path.display()))?)
+async fn write(mut body: Incoming, mut to: impl Write) -> anyhow::Result<()> {
+    while let Some(frame) = body.frame().await {
+        let frame = frame.context("the server gave only a part of it")?;
+        to.write_all(&frame.into_data().unwrap_or_default())?;
+    }
+    Ok(to.flush()?)
 }
 
 fn make_directory(path: &Path) -> anyhow::Result<()> {
@@ -295,9 +275,16 @@ mod tests {
 
     #[test]
     fn no_name_leads_out_of_a_directory() {
-        assert!(ensure_names("a/b".split('/')).is_ok());
-        for wrong in ["../a", "/a", "a/./b", ""] {
-            assert!(ensure_names(wrong.split('/')).is_err(), "{wrong}");
-        }
+        let all = tempfile::tempdir().expect("a directory");
+        let to = all.path().join("to");
+        make_directory(&to).expect("there is room");
+        let mut header = tar::Header::new_old();
+        header.as_old_mut().name[..4].copy_from_slice(b"../a");
+        header.set_size(0);
+        header.set_cksum();
+        let mut archive = tar::Builder::new(tempfile::tempfile().expect("a file"));
+        archive.append(&header, io::empty()).expect("there is room");
+        assert!(unpack(archive.into_inner().expect("there is room"), &to).is_err());
+        assert!(!all.path().join("a").exists());
     }
 }

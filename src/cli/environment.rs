@@ -7,9 +7,10 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
 /// Variables with names of their own that stand for a flag when its `MCP_V8_…` is not set.
-const OTHER_NAMES: [(&str, &str); 6] = [
+const OTHER_NAMES: [(&str, &str); 7] = [
     ("http-port", "PORT"),
     ("directory-path", "STATE_PATH"),
+    ("projects-path", "PROJECTS_PATH"),
     ("runs-max", "MCP_V8_MAX_CONCURRENT_EXECUTIONS"),
     ("timeout-secs", "MCP_V8_EXECUTION_TIMEOUT"),
     ("heap-mb", "MCP_V8_HEAP_MEMORY_MAX"),

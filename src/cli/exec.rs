@@ -56,6 +56,7 @@ async fn local(
         runs_max: Some(1),
         runs_ready: Some(1),
         sandbox: Some(args.sandbox),
+        mount: args.mount.clone(),
         ..Settings::allowing(limits)
     };
     let settings = settings.or(file.of_the_network(args.allow_net.clone()));
@@ -79,6 +80,7 @@ async fn local(
         allow_net: None,
         replies_of: None,
         told: None,
+        files: None,
         idempotency_key: None,
         only_found: false,
         principal: Principal::default(),

@@ -3,11 +3,13 @@
 use std::io;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use axum::http::uri::InvalidUri;
-use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
@@ -96,6 +98,31 @@ pub async fn send(
     path: &str,
     body: Option<(&str, Bytes)>,
 ) -> Result<Reply, Error> {
+    let body = body.map(|(kind, bytes)| (kind, bytes.into()));
+    whole(base, open(base, method, path, body).await?).await
+}
+
+/// All of a reply of the server at `base`.
+pub async fn whole(base: &str, reply: Response<Incoming>) -> Result<Reply, Error> {
+    let (head, body) = reply.into_parts();
+    let body = Limited::new(body, REPLY_BYTES_MAX).collect().await;
+    let authority = base.to_owned();
+    Ok(Reply {
+        status: head.status,
+        headers: head.headers,
+        body: body
+            .map_err(|source| Error::Exchange { authority, source })?
+            .to_bytes(),
+    })
+}
+
+/// As [`send`], for bodies that are not in memory as a whole.
+pub async fn open(
+    base: &str,
+    method: Method,
+    path: &str,
+    body: Option<(&str, Body)>,
+) -> Result<Response<Incoming>, Error> {
     // People type what a server printed, or a host and a port.
     let scheme = if base.contains("://") { "" } else { "http://" };
     let path = &about_owner(path);
@@ -140,17 +167,8 @@ pub async fn send(
     }
     let request = request
         .header(HOST, &authority)
-        .body(Full::new(body.unwrap_or_default()))
+        .body(body.unwrap_or_default())
         .map_err(|error| exchange(error.into()))?;
-    let reply = sender
-        .send_request(request)
-        .await
-        .map_err(|error| exchange(error.into()))?;
-    let (head, body) = reply.into_parts();
-    let body = Limited::new(body, REPLY_BYTES_MAX).collect().await;
-    Ok(Reply {
-        status: head.status,
-        headers: head.headers,
-        body: body.map_err(exchange)?.to_bytes(),
-    })
+    let reply = sender.send_request(request).await;
+    reply.map_err(|error| exchange(error.into()))
 }

@@ -225,7 +225,7 @@ fn request(commit: &CommitBody, session: &str) -> anyhow::Result<ExecutionReques
         language: Some(language),
         input: commit.input.clone(),
         session: Some(session.to_owned()),
-        replies_of: commit.replies_kept.then(|| commit.heap.clone()),
+        replies_of: (commit.replies_kept || commit.files_kept).then(|| commit.heap.clone()),
         ..commit.limits.unwrap_or_default().into()
     })
 }

@@ -103,6 +103,16 @@ pub enum Error {
         /// The names of all tools.
         tools: String,
     },
+    /// A mount is none.
+    #[error(
+        "--mount {given:?}: {why}; write NAME=DIRECTORY, or NAME=DIRECTORY:rw to let code write there"
+    )]
+    Mount {
+        /// What was said.
+        given: String,
+        /// What is wrong with it.
+        why: &'static str,
+    },
     /// No collector is there.
     #[error(
         "--otlp-endpoint is {given:?}: a URL with http:// and the collector's gRPC port is needed"

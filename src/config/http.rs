@@ -34,7 +34,7 @@ impl Default for HttpConfig {
             sse_port: None,
             allowed_hosts: Vec::new(),
             allowed_origins: Vec::new(),
-            // The largest file of a session as base64, and what is around it: a migration sends it so.
+            // 16 MiB of `files` as base64, and what is around them.
             body_bytes_max: 24 << 20,
         }
     }

@@ -150,6 +150,7 @@ fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
     )
     .check(number(executions_max))?;
     Ok(RunConfig {
+        workspace: super::WorkspaceConfig::new(settings)?,
         runs_max,
         runs_ready,
         queue_max,

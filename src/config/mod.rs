@@ -37,6 +37,7 @@ mod tasks;
 mod tokens;
 mod tokens_error;
 mod traces;
+mod workspace;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -71,6 +72,7 @@ pub use tasks::TasksConfig;
 pub use tokens::TokensConfig;
 pub use tokens_error::TokensError;
 pub use traces::TracesConfig;
+pub use workspace::{Mount, WorkspaceConfig};
 
 /// The whole configuration; made and checked once at start, never changed afterwards.
 #[derive(Clone, Debug)]

@@ -1,4 +1,4 @@
-use super::{Bound, PerLimit};
+use super::{Bound, PerLimit, WorkspaceConfig};
 
 /// Executions: how many at once, how large each, and how long they are kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub struct RunConfig {
     pub kept_bytes_max: u64,
     /// How long a retry with an idempotency key gets the stored execution.
     pub idempotency_ttl_secs: u64,
+    /// Their files.
+    pub workspace: WorkspaceConfig,
 }
 
 impl Default for RunConfig {
@@ -40,6 +42,7 @@ impl Default for RunConfig {
             execution_ttl_secs: 3600,
             kept_bytes_max: 256 << 20,
             idempotency_ttl_secs: 3600,
+            workspace: WorkspaceConfig::default(),
         }
     }
 }

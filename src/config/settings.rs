@@ -388,6 +388,16 @@ settings! {
     #[arg(long, value_name = "BYTES", help_heading = "Limits of a run")]
     output_bytes_max: u64,
 
+    /// Contents of all files of a session, or of a run without one, in MiB [default: 2048]
+    #[arg(long, value_name = "MIB", help_heading = "Files of code")]
+    workspace_mb: u64,
+    /// Directories of this machine that all code finds in `/mnt`, comma-separated: `NAME=DIR` to read, `NAME=DIR:rw` to write too
+    #[arg(long, value_name = "NAME=DIR", value_delimiter = ',', help_heading = "Files of code")]
+    mount: Vec<String>,
+    /// The same as --mount projects=DIR
+    #[arg(long, value_name = "DIR", help_heading = "Files of code")]
+    projects_path: String,
+
     /// Hosts that code may reach, comma-separated: names, *.NAME, addresses, networks, localhost, public; each with
     /// :PORT or without
     ///

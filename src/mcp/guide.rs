@@ -120,7 +120,7 @@ pub(super) fn running(config: &RunConfig, has_sessions: bool) -> String {
          and `require` give Node's built-in modules, such as node:path; no package can be installed. There are all of \
          ECMAScript and the web's interfaces: timers, URL, streams, crypto.subtle, WebAssembly, Intl. {memory} A run \
          has {} and {} MB of heap, if the arguments don't say more. Filter and summarize in the code: long results \
-         and outputs are cut in the reply.",
+         and outputs are cut in the reply. A result that is the bytes of a picture is shown.",
         duration(config.limits.timeout_ms.default),
         config.limits.heap_mb.default,
     )

@@ -385,6 +385,11 @@ impl ServerHandler for McpHandler {
         if request.uri == schemas::URI {
             return Ok(schemas::contents(self.shared.tools.answers()).into());
         }
+        if request.uri.starts_with(super::workspace::SCHEME) {
+            let (files, caller) = (&self.shared.services.files, caller_of(&context));
+            let read = Box::pin(super::workspace::read(files, &caller, &request.uri));
+            return read.await.map(Into::into);
+        }
         let executions = &self.shared.services.executions;
         let read = resources::read(executions, &caller_of(&context), &request.uri).await;
         read.map(Into::into)

@@ -16,6 +16,7 @@ mod tasks;
 mod tools;
 pub mod transport;
 mod versions;
+mod workspace;
 
 use std::sync::Arc;
 

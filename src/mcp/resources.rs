@@ -68,6 +68,7 @@ pub(super) fn templates() -> Vec<ResourceTemplate> {
                  address of the next page as `next`.",
             )
             .with_mime_type("text/plain"),
+        super::workspace::template(),
     ]
 }
 

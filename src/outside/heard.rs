@@ -125,7 +125,7 @@ pub struct Repeated {
 pub struct Unreadable;
 
 /// What was kept of a run's calls.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Kept(HeardCalls);
 
 impl Kept {

@@ -19,6 +19,7 @@ mod services;
 pub mod sessions;
 pub mod tags;
 pub mod tasks;
+pub mod workspace;
 
 pub use over_quota::OverQuota;
 pub use readiness::{NodeState, Readiness};

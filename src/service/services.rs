@@ -17,6 +17,7 @@ use super::run::Runs;
 use super::sessions::Sessions;
 use super::tags::Tags;
 use super::tasks::Tasks;
+use super::workspace::Workspaces;
 use crate::audit::Audit;
 use crate::config::Config;
 use crate::outside::Gate;
@@ -101,9 +102,12 @@ impl Services {
         };
         let run = config.run.clone();
         let (node, life) = (Some(cluster.clone()), cluster.incarnation());
+        let kept_by = Some((cluster.clone(), blobs.clone()));
+        let workspaces = Workspaces::new(&run.workspace, kept_by, directory.to_owned());
         let runs = Runs::start(
             workers.clone(),
             gate.clone(),
+            workspaces,
             run,
             quotas.clone(),
             node,

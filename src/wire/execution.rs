@@ -1,4 +1,5 @@
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use schemars::JsonSchema;
@@ -11,6 +12,7 @@ use crate::error_code::ErrorCode;
 use crate::outside::CallRecord;
 use crate::raw_json;
 use crate::service::run::{ConsoleLevel, Execution, ExecutionError, Status};
+use crate::service::workspace::{FileContents, Picture};
 
 /// One execution: where it stands, and when it has ended, what came of it.
 ///
@@ -66,6 +68,12 @@ pub struct ExecutionBody {
     /// else of the run is kept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<CallRecord>,
+    /// What `return_files` has asked for, by path.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, FileContents>,
+    /// The result, where it is the bytes of a picture.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub picture: Option<Picture>,
     /// When it was accepted (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub created_at: String,
@@ -178,8 +186,15 @@ impl From<ConsoleLevel> for LineLevel {
 impl From<Execution> for ExecutionBody {
     fn from(execution: Execution) -> Self {
         let position = execution.position.unwrap_or_default();
-        let reply = execution.reply;
+        let mut reply = execution.reply;
+        let delivered = reply
+            .delivered
+            .take()
+            .map(Arc::unwrap_or_clone)
+            .unwrap_or_default();
         Self {
+            files: delivered.files,
+            picture: delivered.picture,
             belongs_to: execution.asked.owner.told(),
             session: position.session,
             heap: position.heap.map(|heap| heap.to_string()),

@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::rfc3339;
-use crate::service::files::{Entry, EntryKind};
+use crate::service::workspace::{Entry, EntryKind};
 
 /// The header of a reply that tells whether it is a `file` or a `directory`.
 pub const FILE_KIND: &str = "x-mcp-kind";

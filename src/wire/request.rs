@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use schemars::JsonSchema;
@@ -11,10 +12,11 @@ use crate::error_code::{CallerError, ErrorCode};
 use crate::raw_json;
 use crate::service::run::{ExecutionRequest, Language, LimitOverrides};
 use crate::service::sessions::{MalformedHeap, Target};
+use crate::service::workspace::{FileContents, FilePath, Order};
 
 /// What to do about data that is larger than a body may be.
-pub const DATA_IN_PARTS: &str = "send large data in parts into a session, where each run adds its `input` to a \
-                                 variable; an operator can raise --body-bytes-max";
+pub const DATA_IN_PARTS: &str = "send large data as a file of a session, by PUT /api/sessions/{name}/files/{path}; an \
+                                 operator can raise --body-bytes-max";
 
 with_limits! {
     schema
@@ -38,6 +40,17 @@ with_limits! {
         #[schemars(with = "serde_json::Value")]
         #[schema(value_type = Option<serde_json::Value>)]
         pub input: Option<Arc<RawValue>>,
+        /// Files that are written before the code runs, by their paths in the workspace.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        #[schemars(with = "BTreeMap<String, FileContents>")]
+        #[schema(value_type = BTreeMap<String, FileContents>)]
+        pub files: BTreeMap<FilePath, FileContents>,
+        /// Files and directories that the reply has in `files`, as the code leaves them; `.` is all. Together they have
+        /// `result_bytes` at most.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(with = "Vec<String>")]
+        #[schema(value_type = Vec<String>)]
+        pub return_files: Vec<FilePath>,
         /// `timeout_ms` in seconds; give one of the two.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(minimum = 1)]
@@ -195,7 +208,14 @@ impl ExecutionRequestBody {
             (timeout_ms, None) => timeout_ms,
             (None, Some(seconds)) => Some(seconds.saturating_mul(1000)),
         };
+        let has_files = !self.files.is_empty() || !self.return_files.is_empty();
+        let files = Order {
+            given: self.files,
+            returned: self.return_files,
+            ..Order::default()
+        };
         Ok(ExecutionRequest {
+            files: has_files.then(|| Arc::new(files)),
             code: self.code,
             language: self.language.unwrap_or_default().into(),
             input: self.input,

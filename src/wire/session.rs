@@ -120,6 +120,9 @@ pub struct CommitBody {
     /// What it was told there is kept: given the heap as `replies_of`, another run is told the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replies_kept: bool,
+    /// Files or packages came to it from outside: given the heap as `replies_of`, another run gets the same.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub files_kept: bool,
     /// The size of what the run changed, in bytes as they are kept.
     pub delta_bytes: u64,
     /// When it was kept (RFC 3339, UTC).
@@ -369,6 +372,7 @@ impl TryFrom<Commit> for CommitBody {
             called_out: reply.called_out,
             calls: reply.calls,
             replies_kept: reply.given.heard.is_some(),
+            files_kept: reply.given.brought.is_some(),
             input: reply.given.input,
             limits: reply.given.limits,
             delta_bytes: commit.delta_bytes,

@@ -173,6 +173,11 @@ impl Sender<'_> {
     pub async fn send(&mut self, frame: &ToWorker) -> io::Result<()> {
         self.0.write_all(&encode(frame)).await
     }
+
+    /// Sends what a frame has announced.
+    pub async fn send_following(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all(bytes).await
+    }
 }
 
 impl Receiver<'_> {

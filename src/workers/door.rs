@@ -1,15 +1,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rustix::process::Pid;
 use tokio::sync::mpsc;
-use worker_protocol::{ToWorker, from_worker, to_worker};
+use worker_protocol::{Question, ToWorker, Told, from_worker, to_worker};
 
 use super::child::Sender;
 use super::memory;
-use super::outside::{Asked, Calls, Nonsense, Outside};
+use super::outside::{Answered, Asked, Calls, Nonsense, Outside, ToCode};
 
 /// Where the calls of a run go out, and their answers come in. It costs a run without calls nothing.
 pub struct Door<'a> {
@@ -18,6 +19,8 @@ pub struct Door<'a> {
     /// The way to the code, until the first call.
     sender: Option<Sender<'a>>,
     calls: Option<Box<dyn Calls>>,
+    /// The ways to who answers, from then on.
+    ways: Option<(ToCode, mpsc::Sender<Question>)>,
     answering: Option<BoxFuture<'a, ()>>,
     /// The code waits, and others run in its place.
     rests: Arc<AtomicBool>,
@@ -31,6 +34,7 @@ impl<'a> Door<'a> {
             pid,
             sender: None,
             calls: None,
+            ways: None,
             answering: None,
             rests: Arc::default(),
         }
@@ -51,6 +55,14 @@ impl<'a> Door<'a> {
             from_worker::Frame::Piece(piece) => Asked::Piece(piece),
             from_worker::Frame::Want(want) => Asked::Want(want),
             from_worker::Frame::Close(close) => Asked::Close(close),
+            from_worker::Frame::Question(question) => {
+                return match self.ways()?.1.try_send(question) {
+                    Err(mpsc::error::TrySendError::Full(_)) => {
+                        Err(Nonsense("asks again before it is answered"))
+                    }
+                    _ => Ok(()),
+                };
+            }
             from_worker::Frame::Waits(_) => {
                 if !self.rests.swap(true, Ordering::AcqRel) {
                     self.outside.rests(memory::own(self.pid).dirty_bytes);
@@ -70,6 +82,14 @@ impl<'a> Door<'a> {
 
     fn calls(&mut self) -> Result<&mut Box<dyn Calls>, Nonsense> {
         if self.calls.is_none() {
+            let to_code = self.ways()?.0.clone();
+            self.calls = Some(self.outside.calls(to_code));
+        }
+        Ok(self.calls.as_mut().expect("just made"))
+    }
+
+    fn ways(&mut self) -> Result<&(ToCode, mpsc::Sender<Question>), Nonsense> {
+        if self.ways.is_none() {
             let sender = self.sender.take();
             let sender = sender.ok_or(Nonsense("calls before it has its code"))?;
             #[expect(
@@ -78,10 +98,11 @@ impl<'a> Door<'a> {
             )]
             let (to_code, answers) = mpsc::unbounded_channel();
             let rests = Arc::clone(&self.rests);
-            self.answering = Some(answer(sender, answers, self.outside, rests).boxed());
-            self.calls = Some(self.outside.calls(to_code));
+            let (asks, questions) = mpsc::channel(1);
+            self.answering = Some(answer(sender, answers, questions, self.outside, rests).boxed());
+            self.ways = Some((to_code, asks));
         }
-        Ok(self.calls.as_mut().expect("just made"))
+        Ok(self.ways.as_ref().expect("just made"))
     }
 
     /// Sends answers to the code; it has no end.
@@ -97,16 +118,28 @@ impl<'a> Door<'a> {
 async fn answer(
     mut sender: Sender<'_>,
     mut answers: mpsc::UnboundedReceiver<to_worker::Frame>,
+    mut questions: mpsc::Receiver<Question>,
     outside: &dyn Outside,
     rests: Arc<AtomicBool>,
 ) {
-    while let Some(frame) = answers.recv().await {
+    loop {
+        let (frame, following) = tokio::select! {
+            Some(frame) = answers.recv() => (frame, Bytes::new()),
+            Some(question) = questions.recv() => {
+                let Answered { reply, bytes } = outside.answer(question).await;
+                let bytes_following = u32::try_from(bytes.len()).expect("answers are bounded");
+                (to_worker::Frame::Told(Told { reply, bytes_following }), bytes)
+            }
+            else => return,
+        };
         if rests.load(Ordering::Acquire) {
             outside.may_go_on().await;
             rests.store(false, Ordering::Release);
         }
         // Who listens to the process hears that it has died.
-        if sender.send(&ToWorker { frame: Some(frame) }).await.is_err() {
+        if sender.send(&ToWorker { frame: Some(frame) }).await.is_err()
+            || sender.send_following(&following).await.is_err()
+        {
             return;
         }
     }

@@ -39,7 +39,7 @@ pub use engine::{Engine, EngineError, Facts};
 pub use engine_file::{pack, unpack};
 pub use error::{Error, StartError};
 pub use handle::Workers;
-pub use outside::{Asked, Calls, Nobody, Nonsense, Outside, Refused, ToCode};
+pub use outside::{Answered, Asked, Calls, Nobody, Nonsense, Outside, Refused, ToCode};
 pub use priority::{Share, come_soon};
 pub use process_image::EngineId;
 pub use types::{

@@ -1,9 +1,10 @@
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
-use worker_protocol::{Answer, Call, Close, ConsoleLine, Piece, Want, to_worker};
+use worker_protocol::{Answer, Call, Close, ConsoleLine, Piece, Question, Want, to_worker};
 
 use super::Share;
 
@@ -28,6 +29,11 @@ pub trait Outside: Sync {
         Box::new(Refused(to_code))
     }
 
+    /// Answers what the code stands still for.
+    fn answer(&self, _question: Question) -> BoxFuture<'_, Answered> {
+        std::future::ready(Answered::by_nobody()).boxed()
+    }
+
     /// The code waits for an answer, and needs no processor meanwhile; its process has so much memory of its own.
     fn rests(&self, _own_bytes: u64) {}
 
@@ -37,6 +43,25 @@ pub trait Outside: Sync {
     /// Something is to be said to it: ready when there is a processor for it again.
     fn may_go_on(&self) -> BoxFuture<'_, ()> {
         std::future::ready(()).boxed()
+    }
+}
+
+/// The answer to a question.
+pub struct Answered {
+    /// As JSON.
+    pub reply: String,
+    /// What goes with it.
+    pub bytes: Bytes,
+}
+
+impl Answered {
+    /// There is nobody to ask.
+    pub fn by_nobody() -> Self {
+        Self {
+            reply: r#"{"error":{"code":"EIO","message":"this run reaches nothing outside"}}"#
+                .to_owned(),
+            bytes: Bytes::new(),
+        }
     }
 }
 

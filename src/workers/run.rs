@@ -70,6 +70,7 @@ pub fn frame(request: RunRequest) -> ToWorker {
             // What only looks around is never kept.
             keep_garbage: request.ask != Ask::Run,
             secret_names: request.secret_names,
+            files: request.files,
         })),
     }
 }

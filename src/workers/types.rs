@@ -1,8 +1,8 @@
 use std::time::Duration;
 
 pub use crate::config::SandboxMode;
-use worker_protocol::LayerReport;
 pub use worker_protocol::{Ask, Done, Language, VirtualClock};
+use worker_protocol::{FileTerms, LayerReport};
 
 /// Code for one process.
 #[derive(Clone, Debug)]
@@ -21,6 +21,8 @@ pub struct RunRequest {
     pub ask: Ask,
     /// The secrets that it may use.
     pub secret_names: Vec<String>,
+    /// What is done for its files; without it they are its memory and nothing else.
+    pub files: Option<FileTerms>,
 }
 
 /// What a run has of the machine: with the same of it, the same code does the same.

@@ -31,7 +31,7 @@ async fn bodies() {
             "invalid_request",
         ),
         (
-            "multipart/form-data; boundary=x",
+            "multipart/mixed; boundary=x",
             "--x--",
             415,
             "unsupported_media_type",
@@ -62,7 +62,7 @@ async fn bodies() {
         detail.contains("10012 bytes") && detail.contains("10000"),
         "{detail}"
     );
-    assert!(hint.contains("in parts into a session"), "{hint}");
+    assert!(hint.contains("as a file of a session"), "{hint}");
     let (_, problem) = server.refused(json!({"code": "1", "tiemout_ms": 5})).await;
     assert_eq!(problem["field"], "tiemout_ms");
     assert_eq!(server.run("1").await["result"], 1);

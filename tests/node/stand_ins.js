@@ -74,12 +74,19 @@ const host = {
   setAsyncContext: (value) => context.enterWith(value),
   memoryUsage: () => [1, 1, 1, 1],
   fetchPages: () => {},
+  dropBytes: () => {},
+  // No node answers, so files are memory alone.
+  shared: new Int32Array(10),
   v8Version: process.versions.v8,
 };
 
 const internal = {
   __proto__: null,
   hookOf: () => undefined,
+  RUN: 6,
+  WORKSPACE_MB: 7,
+  PACKING: 8,
+  UNTIDY: 9,
   console,
   process: { env: process.env },
   listenersOf: (target) => events.getEventListeners(target, "x").map((callback) => ({ type: "x", callback })),

@@ -77,6 +77,7 @@ mod tests {
                 ask: Ask::Run as i32,
                 keep_garbage: false,
                 secret_names: Vec::new(),
+                files: None,
             })),
         }
     }

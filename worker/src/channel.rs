@@ -17,7 +17,7 @@ pub enum ReadError {
 }
 
 /// Reads exactly `buffer.len()` bytes from the channel.
-fn read_exact(buffer: &mut [u8]) -> Result<(), ReadError> {
+pub fn read_exact(buffer: &mut [u8]) -> Result<(), ReadError> {
     let mut filled = 0;
     while filled < buffer.len() {
         let rest = &mut buffer[filled..];

@@ -13,6 +13,7 @@ mod isolate;
 mod line;
 mod node;
 mod prelude;
+mod questions;
 mod sandbox;
 mod start;
 mod typescript;

@@ -5,7 +5,7 @@ use crate::proto::{self, command::Kind};
 /// What this program makes of commands. A change of it, also of one field of one command, is a level of its own:
 /// such a command says so, and is proposed only when all members have told that they know the level. Who does not
 /// know it stops instead of making something else of it.
-pub const LEVEL: u32 = 6;
+pub const LEVEL: u32 = 7;
 
 /// From this level on a task that is tried again lets go of the heap that it made before.
 pub(crate) const FORGETS_HEAPS: u32 = 3;
@@ -22,9 +22,13 @@ pub const CALLS_OUT: u32 = 5;
 /// From this level on things belong to somebody, and callers have keys.
 pub const OWNERS: u32 = 6;
 
+/// From this level on a commit names blobs with the contents of files.
+pub const PACKS: u32 = 7;
+
 /// The level of a command; 0 is the first. One for an owner other than `admin` is of [`OWNERS`].
 pub(crate) fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::CommitHeap(command) if !command.packs.is_empty() => PACKS,
         Kind::PutKey(_) | Kind::DeleteKey(_) | Kind::HandOver(_) => OWNERS,
         Kind::TaskCallsOut(_) => CALLS_OUT,
         Kind::CreateSession(command) if !command.allow_net.is_empty() => CALLS_OUT,

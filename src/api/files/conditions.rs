@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use axum::http::{HeaderMap, HeaderName, header};
 
 use crate::api::Problem;
-use crate::service::files::{Conditions, ContentTag, File, Tags};
+use crate::service::workspace::{Conditions, ContentTag, Tags};
 
 /// The conditions in the headers of a request.
 pub fn conditions(headers: &HeaderMap) -> Result<Conditions, Problem> {
@@ -36,7 +36,7 @@ fn tags(headers: &HeaderMap, name: &HeaderName, weak: bool) -> Result<Option<Tag
                 .and_then(|tag| tag.strip_suffix('"'));
             let bare = bare.ok_or_else(malformed)?;
             if strong.is_none() || weak {
-                tags.push(ContentTag::heard(bare));
+                tags.push(bare.to_owned().into());
             }
         }
     }
@@ -55,7 +55,7 @@ pub enum Wants {
 }
 
 /// Weighs what the headers of a reader say against the file.
-pub fn wants(headers: &HeaderMap, file: &File, tag: &ContentTag) -> Result<Wants, Problem> {
+pub fn wants(headers: &HeaderMap, modified_ms: u64, tag: &ContentTag) -> Result<Wants, Problem> {
     let said = conditions(headers)?;
     if said.if_match.is_some_and(|tags| !tags.has(tag)) {
         return Ok(Wants::Another);
@@ -63,7 +63,7 @@ pub fn wants(headers: &HeaderMap, file: &File, tag: &ContentTag) -> Result<Wants
     let has_it = match said.if_none_match {
         Some(tags) => tags.has(tag),
         None => date(headers, &header::IF_MODIFIED_SINCE)
-            .is_some_and(|since| written(file.modified_ms) <= since),
+            .is_some_and(|since| written(modified_ms) <= since),
     };
     Ok(match has_it {
         true => Wants::NotModified,
@@ -72,12 +72,12 @@ pub fn wants(headers: &HeaderMap, file: &File, tag: &ContentTag) -> Result<Wants
 }
 
 /// Whether a range is wanted of this very file.
-pub fn is_same(headers: &HeaderMap, file: &File, tag: &ContentTag) -> bool {
+pub fn is_same(headers: &HeaderMap, modified_ms: u64, tag: &ContentTag) -> bool {
     let Some(said) = headers.get(header::IF_RANGE) else {
         return true;
     };
     said.as_bytes() == format!("\"{tag}\"").as_bytes()
-        || date(headers, &header::IF_RANGE).is_some_and(|date| date == written(file.modified_ms))
+        || date(headers, &header::IF_RANGE).is_some_and(|date| date == written(modified_ms))
 }
 
 fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {

@@ -4,12 +4,13 @@ mod conditions;
 mod range;
 
 use axum::Json;
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, HttpBody as _};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
+use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Deserialize;
-use utoipa::IntoParams;
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -22,12 +23,13 @@ use crate::caller::Caller;
 use crate::error_code::ErrorCode;
 use crate::media_type;
 use crate::service::Services;
-use crate::service::files::{ContentTag, Error, FILE_BYTES_MAX, File, FilePath, Found};
+use crate::service::files::{Error, Form, Place, Upload};
+use crate::service::workspace::{ContentTag, Entry, EntryKind, FilePath, Refusal};
 use crate::wire::{DirectoryBody, FILE_KIND};
 
 problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound FileNotFound FileConflict FileChanged RangeNotSatisfiable
-        WorkspaceFull HeapDamaged HeapTooLarge EngineUnavailable Unavailable QueueFull NotMember NoLeader Lagging;
+        HeapDamaged HeapTooLarge EngineUnavailable Unavailable QueueFull NotMember NoLeader Lagging;
     WriteProblems: InvalidRequest BodyTooLarge SessionsOff SessionNotFound FileNotFound FileConflict FileChanged
         WorkspaceFull IdempotencyConflict QueueFull QuotaExceeded OlderMember Draining Unavailable NotMember HeapMismatch
         SessionMoved EngineUnavailable HeapDamaged HeapTooLarge NotDurable NodeUnreachable NoLeader Lagging Overloaded
@@ -37,10 +39,13 @@ problems! {
 /// Its routes.
 pub fn routes() -> OpenApiRouter<Services> {
     OpenApiRouter::default()
-        .routes(routes!(list))
+        .routes(routes!(list, unpack))
         .routes(routes!(get, put, delete))
         // People end the path of a directory with a slash.
-        .route("/api/sessions/{name}/files/", axum::routing::get(list))
+        .route(
+            "/api/sessions/{name}/files/",
+            axum::routing::get(list).put(unpack),
+        )
 }
 
 /// What of a directory.
@@ -51,6 +56,25 @@ pub struct ListQuery {
     /// All that is below a directory, and not only what is in it.
     #[serde(default)]
     recursive: bool,
+    /// `tar`: all that is below a directory, with its contents.
+    #[param(inline)]
+    format: Option<Format>,
+}
+
+/// What a body is.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct WriteQuery {
+    /// `tar`: an archive, with gzip or without, that is unpacked into the directory.
+    #[param(inline)]
+    format: Option<Format>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Format {
+    Tar,
 }
 
 /// List the files of a session.
@@ -70,10 +94,44 @@ pub async fn list(
     Path(name): Path<String>,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let query: ListQuery = input::query(&uri)?;
-    let path = FilePath::workspace();
-    let found = state.files.read(&caller, &name, &path, query.recursive);
-    shown(&path, found.await?, &HeaderMap::new())
+    shown(
+        &state,
+        &caller,
+        &name,
+        FilePath::workspace(),
+        &HeaderMap::new(),
+        &uri,
+    )
+    .await
+}
+
+/// Unpack an archive into a session.
+///
+/// The body is a tar archive, with gzip or without. All of it is there afterwards, by one commit, or none of it.
+#[utoipa::path(
+    put,
+    path = "/api/sessions/{name}/files",
+    operation_id = "unpackFiles",
+    tag = "sessions",
+    params(("name" = String, Path, description = "The session's name, `/` in it as `%2F`"), WriteQuery),
+    request_body(content_type = "application/x-tar", content = Vec<u8>),
+    responses((status = 204, description = "It is unpacked"), WriteProblems)
+)]
+pub async fn unpack(
+    State(state): State<Services>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    uri: Uri,
+    body: Body,
+) -> Result<StatusCode, Problem> {
+    input::query::<WriteQuery>(&uri)?;
+    let place = place(&name, FilePath::workspace(), &headers)?;
+    state
+        .files
+        .write(&caller, place, upload(Form::Archive, body))
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Read a file of a session.
@@ -95,6 +153,7 @@ pub async fn list(
         (status = 200, description = "The file, or what is in the directory", content(
             (Vec<u8> = "application/octet-stream"),
             (DirectoryBody = "application/json"),
+            (Vec<u8> = "application/x-tar"),
         )),
         (status = 206, description = "The range of it", content_type = "application/octet-stream", body = Vec<u8>),
         (status = 304, description = "It is what `If-None-Match` or `If-Modified-Since` says"),
@@ -108,15 +167,13 @@ pub async fn get(
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let query: ListQuery = input::query(&uri)?;
-    let path: FilePath = path.parse().map_err(Error::from)?;
-    let found = state.files.read(&caller, &name, &path, query.recursive);
-    shown(&path, found.await?, &headers)
+    let path = path.parse().map_err(Error::from)?;
+    shown(&state, &caller, &name, path, &headers, &uri).await
 }
 
 /// Write a file of a session.
 ///
-/// The body is the file, 16 MiB at most. Directories on the way, and the session, are made where there are none. It takes
+/// The body is the file, or an archive. Directories on the way, and the session, are made where there are none. It takes
 /// its turn among the runs of the session, and is on a majority of the nodes before the reply comes.
 #[utoipa::path(
     put,
@@ -126,6 +183,7 @@ pub async fn get(
     params(
         ("name" = String, Path, description = "The session's name, `/` in it as `%2F`"),
         ("path" = String, Path, description = "The path in the workspace, such as `data.csv`"),
+        WriteQuery,
         ("If-Match" = Option<String>, Header, description = "Only where the file has one of these tags; `*`: where it is there"),
         ("If-None-Match" = Option<String>, Header, description = "`*`: only where there is no file"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes a retry safe, as for `POST /api/exec`"),
@@ -133,7 +191,7 @@ pub async fn get(
     request_body(content_type = "application/octet-stream", content = Vec<u8>),
     responses(
         (status = 201, description = "There was no such file"),
-        (status = 204, description = "The file has other contents"),
+        (status = 204, description = "The file has other contents, or the archive is unpacked"),
         WriteProblems,
     )
 )]
@@ -142,21 +200,22 @@ pub async fn put(
     caller: Caller,
     Path((name, path)): Path<(String, String)>,
     headers: HeaderMap,
+    uri: Uri,
     body: Body,
 ) -> Result<Response, Problem> {
-    let path: FilePath = path.parse().map_err(Error::from)?;
-    let (conditions, key) = (conditions(&headers)?, key(&headers)?);
-    let bytes = whole(body).await?;
+    let query: WriteQuery = input::query(&uri)?;
+    let form = query.format.map_or(Form::File, |Format::Tar| Form::Archive);
+    let place = place(&name, path.parse().map_err(Error::from)?, &headers)?;
     let wrote = state
         .files
-        .write(&caller, &name, &path, &bytes, conditions, key);
-    let wrote = wrote.await?;
+        .write(&caller, place, upload(form, body))
+        .await?;
     let status = match wrote.created {
         true => StatusCode::CREATED,
         false => StatusCode::NO_CONTENT,
     };
-    let tag = ContentTag::of(&bytes);
-    Ok((status, [(header::ETAG, format!("\"{tag}\""))]).into_response())
+    let tag = wrote.tag.map(|tag| [(header::ETAG, format!("\"{tag}\""))]);
+    Ok((status, tag, ()).into_response())
 }
 
 /// Remove a file of a session.
@@ -181,32 +240,31 @@ pub async fn delete(
     Path((name, path)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Result<StatusCode, Problem> {
-    let path: FilePath = path.parse().map_err(Error::from)?;
-    let (conditions, key) = (conditions(&headers)?, key(&headers)?);
-    let removed = state.files.remove(&caller, &name, &path, conditions, key);
-    removed.await?;
+    let place = place(&name, path.parse().map_err(Error::from)?, &headers)?;
+    state.files.remove(&caller, place).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
-    let mut key = None;
+fn place<'a>(session: &'a str, path: FilePath, headers: &HeaderMap) -> Result<Place<'a>, Problem> {
+    let (conditions, mut key) = (conditions(headers)?, None);
     take_key(headers, &mut key)?;
-    Ok(key)
+    Ok(Place {
+        session,
+        path,
+        conditions,
+        key,
+    })
 }
 
-async fn whole(body: Body) -> Result<Bytes, Problem> {
-    to_bytes(body, FILE_BYTES_MAX).await.map_err(|error| {
-        let is_long = std::error::Error::source(&error)
-            .is_some_and(|cause| cause.is::<http_body_util::LengthLimitError>());
-        match is_long {
-            true => Problem::new(
-                ErrorCode::BodyTooLarge,
-                format!("a file has at most {FILE_BYTES_MAX} bytes"),
-            )
-            .hint("all files of a session have no more together; compress it, or keep a part"),
-            false => Problem::new(ErrorCode::InvalidRequest, "the body broke off"),
-        }
-    })
+fn upload(form: Form, body: Body) -> Upload {
+    Upload {
+        form,
+        length: body.size_hint().exact(),
+        body: body
+            .into_data_stream()
+            .map_err(std::io::Error::other)
+            .boxed(),
+    }
 }
 
 /// What HTTP says of a file beside its bytes.
@@ -219,13 +277,36 @@ fn facts(tag: &ContentTag, modified_ms: u64) -> [(HeaderName, HeaderValue); 2] {
     ]
 }
 
-fn shown(path: &FilePath, found: Found, headers: &HeaderMap) -> Result<Response, Problem> {
-    let (kind, mut response) = match found {
-        Found::Directory(entries) => (
-            "directory",
-            Json(DirectoryBody::from(entries)).into_response(),
-        ),
-        Found::File(file) => ("file", shown_file(path, &file, headers)?),
+async fn shown(
+    state: &Services,
+    caller: &Caller,
+    session: &str,
+    path: FilePath,
+    headers: &HeaderMap,
+    uri: &Uri,
+) -> Result<Response, Problem> {
+    let query: ListQuery = input::query(uri)?;
+    let (kind, mut response) = if let Some(Format::Tar) = query.format {
+        let body = Body::from_stream(state.files.archive(caller, session, &path).await?);
+        (
+            "archive",
+            ([(header::CONTENT_TYPE, "application/x-tar")], body).into_response(),
+        )
+    } else {
+        let found = state
+            .files
+            .find(caller, session, &path, query.recursive)
+            .await?;
+        match found.itself.kind {
+            EntryKind::File => (
+                "file",
+                shown_file(state, path, found.itself, headers).await?,
+            ),
+            _ => (
+                "directory",
+                Json(DirectoryBody::from(found.below)).into_response(),
+            ),
+        }
     };
     let fixed = [
         (FILE_KIND, kind),
@@ -242,16 +323,20 @@ fn shown(path: &FilePath, found: Found, headers: &HeaderMap) -> Result<Response,
     Ok(response)
 }
 
-fn shown_file(path: &FilePath, file: &File, headers: &HeaderMap) -> Result<Response, Problem> {
-    let tag = ContentTag::of(&file.bytes);
-    let names = facts(&tag, file.modified_ms);
-    match wants(headers, file, &tag)? {
+async fn shown_file(
+    state: &Services,
+    path: FilePath,
+    file: Entry,
+    headers: &HeaderMap,
+) -> Result<Response, Problem> {
+    let names = facts(&file.tag, file.modified_ms);
+    match wants(headers, file.modified_ms, &file.tag)? {
         Wants::File => {}
         Wants::NotModified => return Ok((StatusCode::NOT_MODIFIED, names).into_response()),
-        Wants::Another => return Err(Error::Changed { path: path.clone() }.into()),
+        Wants::Another => return Err(Refusal::Changed { path }.into()),
     }
-    let length = file.bytes.len();
-    let wanted = match is_same(headers, file, &tag) {
+    let length = file.bytes;
+    let wanted = match is_same(headers, file.modified_ms, &file.tag) {
         true => part(headers, length),
         false => Part::All,
     };
@@ -259,20 +344,24 @@ fn shown_file(path: &FilePath, file: &File, headers: &HeaderMap) -> Result<Respo
         (header::CONTENT_TYPE, media_type::of_name(path.as_str())),
         (header::ACCEPT_RANGES, "bytes"),
     ];
-    Ok(match wanted {
-        Part::All => (names, kind, file.bytes.clone()).into_response(),
+    let (status, place, range) = match wanted {
+        Part::All => (StatusCode::OK, None, 0..length),
         Part::Bytes(range) => {
-            let (first, last) = (range.start, range.end - 1);
-            let place = format!("bytes {first}-{last}/{length}");
-            let place = [(header::CONTENT_RANGE, place)];
-            let bytes = file.bytes.slice(range);
-            (StatusCode::PARTIAL_CONTENT, names, kind, place, bytes).into_response()
+            let place = format!("bytes {}-{}/{length}", range.start, range.end - 1);
+            (
+                StatusCode::PARTIAL_CONTENT,
+                Some([(header::CONTENT_RANGE, place)]),
+                range,
+            )
         }
         Part::Missing => {
             let detail = format!("the file has {length} bytes");
             let problem = Problem::new(ErrorCode::RangeNotSatisfiable, detail);
             let place = [(header::CONTENT_RANGE, format!("bytes */{length}"))];
-            (place, problem).into_response()
+            return Ok((place, problem).into_response());
         }
-    })
+    };
+    let size = [(header::CONTENT_LENGTH, range.end - range.start)];
+    let body = Body::from_stream(state.files.read(file, range).await?);
+    Ok((status, names, kind, place, size, body).into_response())
 }

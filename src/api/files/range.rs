@@ -10,13 +10,13 @@ pub enum Part {
     /// All of it; also where several parts are wanted, which nobody has to give.
     All,
     /// These bytes.
-    Bytes(Range<usize>),
+    Bytes(Range<u64>),
     /// One that begins behind the end.
     Missing,
 }
 
 /// The part of a file of this length that the headers name.
-pub fn part(headers: &HeaderMap, length: usize) -> Part {
+pub fn part(headers: &HeaderMap, length: u64) -> Part {
     let range = headers.get(header::RANGE).and_then(|it| it.to_str().ok());
     let Some((first, last)) = range
         .and_then(|range| range.trim().strip_prefix("bytes="))
@@ -24,7 +24,7 @@ pub fn part(headers: &HeaderMap, length: usize) -> Part {
     else {
         return Part::All;
     };
-    let number = |text: &str| text.trim().parse::<usize>();
+    let number = |text: &str| text.trim().parse::<u64>();
     let (first, end) = match (number(first), number(last)) {
         (Ok(first), Ok(last)) if first <= last => (first, last.saturating_add(1)),
         (Ok(first), Err(_)) if last.trim().is_empty() => (first, length),

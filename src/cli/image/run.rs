@@ -125,5 +125,6 @@ fn request(code: &str) -> RunRequest {
         reproducible: None,
         ask: Ask::Run,
         secret_names: Vec::new(),
+        files: None,
     }
 }

@@ -9,6 +9,7 @@ use crate::{
     hint::Reader,
     mcp::resources,
     service::run::{Execution, ExecutionError, Status},
+    service::workspace::Delivered,
     wire::ExecutionBody,
 };
 
@@ -31,12 +32,15 @@ pub(super) fn of_run(execution: Execution) -> CallToolResult {
 }
 
 /// The reply of a call that looked at an execution, however that has ended.
-pub(super) fn of_execution(execution: Execution) -> CallToolResult {
+pub(super) fn of_execution(mut execution: Execution) -> CallToolResult {
+    // As base64 in the structured form it would only fill the context of a model.
+    let picture = picture(execution.reply.delivered.take().as_deref());
     let text = Text::of(&execution);
     let output_link = resources::output_link(&execution);
     let execution_link = resources::execution_link(&execution);
     let (body, result_is_cut) = structured(execution);
     let mut content = vec![ContentBlock::text(text.text)];
+    content.extend(picture);
     if text.output_is_cut {
         content.push(ContentBlock::resource_link(output_link));
     }
@@ -46,6 +50,15 @@ pub(super) fn of_execution(execution: Execution) -> CallToolResult {
     let mut result = CallToolResult::success(content);
     result.structured_content = Some(body);
     result
+}
+
+/// A result that is a picture, as a client shows it.
+fn picture(delivered: Option<&Delivered>) -> Option<ContentBlock> {
+    let picture = delivered?.picture.as_ref()?;
+    Some(ContentBlock::image(
+        picture.base64.text(),
+        picture.media_type.clone(),
+    ))
 }
 
 /// The body that the HTTP API gives, except that what is too long for one reply is cut and marked; and

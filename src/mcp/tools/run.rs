@@ -127,6 +127,7 @@ pub(super) fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, Too
         allow_net,
         replies_of: None,
         told: None,
+        files: None,
         idempotency_key,
         only_found: false,
         principal: arguments.caller.principal.clone(),

@@ -7,9 +7,9 @@ use cluster::node::DiskLevel;
 
 use super::Executions;
 use super::remote::Remote;
-use crate::caller::Owner;
 use crate::error_code::{CallerError as _, ErrorCode};
-use crate::service::run::{Error, Executed, ExecutionRequest, StoredReply};
+use crate::outside::Kept;
+use crate::service::run::{Error, Executed, ExecutionRequest, Given, StoredReply};
 use crate::service::sessions::{self, HeapId, SessionOwner, Target};
 
 /// A session that moves about for so long is given up: nothing has run.
@@ -31,7 +31,7 @@ impl Executions {
         wait: Option<Duration>,
     ) -> Result<Executed, Error> {
         if let Some(heap) = request.replies_of.take() {
-            request.told = Some(Box::pin(self.told_to(&request.owner, heap)).await?);
+            Box::pin(self.repeat(&mut request, heap)).await?;
         }
         match request.target.clone() {
             None => self.runs.run(request, None, wait).await,
@@ -54,14 +54,22 @@ impl Executions {
         self.runs.run(request, Some(turn), wait).await
     }
 
-    /// What the run was told from outside that made a heap.
-    async fn told_to(&self, owner: &Owner, heap: HeapId) -> Result<Arc<str>, Error> {
+    /// Gives a request all that came from outside to the run that made a heap.
+    async fn repeat(&self, request: &mut ExecutionRequest, heap: HeapId) -> Result<(), Error> {
         let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
-        sessions.require_reach(owner, heap).await?;
+        sessions.require_reach(&request.owner, heap).await?;
         let reply = sessions.reply_of(heap).await?;
         let reply = StoredReply::decode(&reply).map_err(|_| sessions::Error::Record)?;
-        let told = reply.given.heard.map(Arc::from);
-        told.ok_or(Error::RepliesNotKept { heap })
+        let Given { heard, brought, .. } = reply.given;
+        if heard.is_none() && brought.is_none() {
+            return Err(Error::RepliesNotKept { heap });
+        }
+        request.told = Some(heard.unwrap_or_else(|| Kept::default().encode()).into());
+        if let Some(brought) = brought {
+            Arc::make_mut(request.files.get_or_insert_default()).brought =
+                Arc::unwrap_or_clone(brought);
+        }
+        Ok(())
     }
 
     async fn route(
@@ -74,6 +82,9 @@ impl Executions {
         let cluster = &self.cluster;
         // What nobody would run makes no session.
         self.runs.check(&request)?;
+        if request.files.is_some() {
+            self.runs.workspaces().require_packs()?;
+        }
         if let Target::Heap(heap) = &target {
             sessions.require_reach(&request.owner, *heap).await?;
         }

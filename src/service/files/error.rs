@@ -1,5 +1,5 @@
-use super::{FILE_BYTES_MAX, FilePath, MalformedPath};
 use crate::error_code::{CallerError, ErrorCode};
+use crate::service::workspace::{Failure, FilePath, MalformedPath, Refusal};
 use crate::service::{run, sessions};
 
 /// Why a file was not read or written. Nothing has changed then.
@@ -8,51 +8,46 @@ pub enum Error {
     /// The path is none.
     #[error(transparent)]
     Path(#[from] MalformedPath),
-    /// Nothing stands there.
-    #[error("there is no file {path:?} in the workspace")]
-    NotFound {
-        /// Where.
-        path: FilePath,
+    /// One in an archive is none.
+    #[error("the archive has {name:?}: {why}")]
+    InArchive {
+        /// As it stands there.
+        name: String,
+        /// What is wrong with it.
+        why: MalformedPath,
     },
-    /// What stands there, or on the way, is of another kind.
-    #[error("{path:?}: {why}")]
-    Kind {
-        /// Where.
-        path: FilePath,
-        /// What the call on the file said.
+    /// The body broke off, or is no archive.
+    #[error("the body can't be read: {why}")]
+    Body {
+        /// What its reader said.
         why: String,
     },
-    /// It is not what the caller takes it to be.
-    #[error("{path:?} is not, or no more, what the request says of it")]
-    Changed {
-        /// Where.
-        path: FilePath,
+    /// No workspace could hold it.
+    #[error("all files of a workspace have at most {bytes_max} bytes together")]
+    TooLarge {
+        /// The bound.
+        bytes_max: u64,
     },
-    /// The file is larger than any that has bytes everywhere.
-    #[error("{path:?} can't be read at once: {why}, and a reply has at most {FILE_BYTES_MAX}")]
-    Large {
-        /// Where.
-        path: FilePath,
-        /// Its size.
-        why: String,
-    },
-    /// The session has no room for it.
-    #[error("{path:?} does not fit: {why}")]
-    Full {
-        /// Where.
-        path: FilePath,
-        /// Which bound is reached.
-        why: String,
-    },
-    /// The fixed code can't do its work there.
+    /// No workspace could hold its names.
     #[error(
-        "the files of session {session:?} can't be reached: it lives in an engine of an older version, which has none, \
-         or its code has changed what `node:fs` needs"
+        "the archive has more than {entries_max} entries, or their paths are too long together"
     )]
-    NoFiles {
-        /// The session.
-        session: String,
+    TooMany {
+        /// The bound.
+        entries_max: usize,
     },
+    /// Others upload.
+    #[error("this node takes {uploads_max} uploads already")]
+    Busy {
+        /// The bound.
+        uploads_max: usize,
+    },
+    /// The workspace says no.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The bytes of a file can't be had.
+    #[error("the file can't be read: {0}")]
+    Unread(Failure),
     /// The run broke off.
     #[error("{path:?} was neither read nor written: {why}")]
     BrokeOff {
@@ -71,15 +66,39 @@ pub enum Error {
     Run(#[from] run::Error),
 }
 
+impl Error {
+    /// That of a run which was to change a file.
+    pub(super) fn of_run(path: FilePath, error: run::ExecutionError) -> Self {
+        let why = error.message;
+        match error.code {
+            ErrorCode::HeapLimit
+            | ErrorCode::ArrayBufferLimit
+            | ErrorCode::MemoryLimit
+            | ErrorCode::DeltaLimit
+            | ErrorCode::PagesLimit
+            | ErrorCode::MappingsLimit
+            | ErrorCode::AddressLimit
+            | ErrorCode::PageTablesLimit => Refusal::Full { path, why }.into(),
+            code => Self::BrokeOff { path, code, why },
+        }
+    }
+}
+
+impl From<std::io::Error> for Error {
+    fn from(error: std::io::Error) -> Self {
+        let why = error.to_string();
+        Self::Body { why }
+    }
+}
+
 impl CallerError for Error {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::Path(_) => ErrorCode::InvalidRequest,
-            Self::NotFound { .. } => ErrorCode::FileNotFound,
-            Self::Kind { .. } => ErrorCode::FileConflict,
-            Self::Changed { .. } => ErrorCode::FileChanged,
-            Self::Large { .. } | Self::Full { .. } => ErrorCode::WorkspaceFull,
-            Self::NoFiles { .. } => ErrorCode::EngineUnavailable,
+            Self::Path(_) | Self::InArchive { .. } | Self::Body { .. } => ErrorCode::InvalidRequest,
+            Self::TooLarge { .. } | Self::TooMany { .. } => ErrorCode::BodyTooLarge,
+            Self::Busy { .. } => ErrorCode::QueueFull,
+            Self::Refused(refusal) => refusal.code(),
+            Self::Unread(_) => ErrorCode::Unavailable,
             // A script's own errors are no statuses of a request.
             Self::BrokeOff { code, .. } if code.http_status() == 200 => ErrorCode::Unavailable,
             Self::BrokeOff { code, .. } => *code,
@@ -91,17 +110,16 @@ impl CallerError for Error {
     fn hint(&self) -> Option<&'static str> {
         match self {
             Self::Path(_) => Some("write it as out/chart.svg"),
-            Self::NotFound { .. } => {
-                Some("GET /api/sessions/{name}/files lists what is in the workspace")
+            Self::InArchive { .. } => {
+                Some("make it in its directory, as `tar -C DIRECTORY -c .` does")
             }
-            Self::Kind { .. } => Some("remove what is in the way, or take another path"),
-            Self::Changed { .. } => Some("read the file again and decide anew"),
-            Self::Large { .. } => Some("code in the session can read it in parts"),
-            Self::Full { .. } => Some("remove files that nobody needs, as `fs.rmSync` does"),
-            Self::NoFiles { .. } => Some(
-                "`mcp-v8 session migrate SESSION` brings it into the engine of the server's version",
-            ),
-            Self::BrokeOff { .. } => Some("repeat the request in a moment"),
+            Self::Body { .. } => Some("send all of it; an archive is tar, with gzip or without"),
+            Self::TooLarge { .. } => Some("an operator can raise --workspace-mb"),
+            Self::TooMany { .. } => Some("leave out what the code does not need"),
+            Self::Refused(refusal) => refusal.hint(),
+            Self::Busy { .. } | Self::Unread(_) | Self::BrokeOff { .. } => {
+                Some("repeat the request in a moment")
+            }
             Self::Session(error) => error.hint(),
             Self::Run(error) => error.hint(),
         }

@@ -1,88 +1,81 @@
 //! The files of sessions, for who is outside of them.
 //!
-//! A file is memory of a session's process, so only code in the session reaches it. To write one is a run like any
-//! other, with fixed code: turns, quotas, commits, the log and a migration know it as they know all runs. To read one is
-//! a look at where the session stands, which is never kept and waits for no run.
+//! Names are memory of a session's process. To change them is a run: turns, quotas, commits, the log and a migration know
+//! it as they know all runs. To find one is a look at where the session stands, which is never kept and waits for no run.
+//! The bytes go between the caller and the blobs, and through no process.
 
+mod archive;
 mod error;
-mod path;
-mod types;
+mod upload;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use serde::{Deserialize, Serialize};
-use serde_json::value::to_raw_value;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::sync::Semaphore;
+use worker_protocol::FileTerms;
 
 pub use self::error::Error;
-pub use self::path::{FilePath, MalformedPath};
-pub use self::types::{
-    Conditions, ContentTag, Entry, EntryKind, FILE_BYTES_MAX, File, Found, Tags, Written,
-};
+pub use self::upload::{Form, Upload};
 use super::executions::Executions;
-use super::run::{Execution, ExecutionRequest, Language, Status};
+use super::run::{ExecutionRequest, Language};
 use super::sessions::{self, Look, Sessions, Target};
+use super::workspace::{
+    Brought, Change, ChangeKind, Conditions, ContentTag, Entry, FilePath, Finding, Order, Refusal,
+    Wanted, Workspaces,
+};
 use crate::caller::Caller;
-use crate::error_code::ErrorCode;
 use crate::workers::RunLimits;
-
-const READ: &str = include_str!("js/read.js");
-const WRITE: &str = include_str!("js/write.js");
-const REMOVE: &str = include_str!("js/remove.js");
 
 /// A look at a file takes moments; this only bounds what code of the session may have made of `node:fs`.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest file as base64, or the names of as many files as a workspace can have.
-const LOOK_BYTES_MAX: u64 = 32 << 20;
+/// So many uploads at once: each has a thread, and some packs in memory.
+const UPLOADS_MAX: usize = 16;
+/// The wait for those that are under way.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The bytes of a file or an archive, as they are read.
+pub type Download = BoxStream<'static, Result<Bytes, Error>>;
 
 /// The files of all sessions. Cheap to clone.
 #[derive(Clone)]
 pub struct Files {
     executions: Executions,
     sessions: Option<Sessions>,
+    uploads: Arc<Semaphore>,
 }
 
-#[derive(Serialize)]
-struct Asked<'a> {
-    path: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    base64: Option<String>,
-    #[serde(flatten)]
-    conditions: Conditions,
+/// Which file a request is to change.
+pub struct Place<'a> {
+    /// The session's name.
+    pub session: &'a str,
+    /// Where in its workspace.
+    pub path: FilePath,
+    /// What has to be true of it.
+    pub conditions: Conditions,
+    /// Makes a retry safe.
+    pub key: Option<String>,
 }
 
-/// What the fixed code says.
-#[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Told<'a> {
-    #[serde(borrow)]
-    File(ToldFile<'a>),
-    Directory {
-        entries: Vec<Entry>,
-    },
-    Done(Written),
-    Changed,
-    Failed {
-        code: String,
-        why: String,
-    },
-}
-
-#[derive(Deserialize)]
-struct ToldFile<'a> {
-    base64: &'a str,
-    #[serde(deserialize_with = "types::milliseconds")]
-    modified_ms: u64,
+/// What was written.
+pub struct Written {
+    /// It is a file that was not there before.
+    pub created: bool,
+    /// The name of the contents of a file.
+    pub tag: Option<ContentTag>,
 }
 
 impl Files {
     /// Those of these sessions.
     pub fn new(executions: Executions, sessions: Option<Sessions>) -> Self {
+        let uploads = Arc::new(Semaphore::new(UPLOADS_MAX));
         Self {
             executions,
             sessions,
+            uploads,
         }
     }
 
@@ -90,108 +83,169 @@ impl Files {
         Ok(self.sessions.as_ref().ok_or(sessions::Error::Off)?)
     }
 
+    fn workspaces(&self) -> &Workspaces {
+        self.executions.runs().workspaces()
+    }
+
     /// What stands at a path where the session stands; of a directory what is in it, or with `deep` all below it.
     ///
     /// # Errors
     /// As [`Error`] tells.
-    pub async fn read(
+    pub async fn find(
         &self,
         caller: &Caller,
         session: &str,
         path: &FilePath,
         deep: bool,
-    ) -> Result<Found, Error> {
-        let input = serde_json::json!({
-            "path": path.as_str(), "deep": deep, "bytes_max": FILE_BYTES_MAX,
-        });
+    ) -> Result<Finding, Error> {
+        let paths = std::slice::from_ref(path);
+        self.look(
+            caller,
+            session,
+            Wanted {
+                paths,
+                deep,
+                all_contents: false,
+            },
+        )
+        .await
+    }
+
+    /// A range of a file that was found.
+    ///
+    /// # Errors
+    /// Its beginning can't be read; later errors end the stream.
+    pub async fn read(&self, file: Entry, range: Range<u64>) -> Result<Download, Error> {
+        let mut bytes = self
+            .workspaces()
+            .read(file, range)
+            .map_err(Error::Unread)
+            .boxed();
+        let first = bytes.try_next().await?;
+        Ok(stream::iter(first.map(Ok)).chain(bytes).boxed())
+    }
+
+    /// All below a directory, or one file, as a tar archive.
+    ///
+    /// # Errors
+    /// As [`Error`] tells; later ones end the stream.
+    pub async fn archive(
+        &self,
+        caller: &Caller,
+        session: &str,
+        path: &FilePath,
+    ) -> Result<Download, Error> {
+        let paths = std::slice::from_ref(path);
+        let found = self.look(
+            caller,
+            session,
+            Wanted {
+                paths,
+                deep: true,
+                all_contents: true,
+            },
+        );
+        Ok(archive::write(self.workspaces().clone(), found.await?))
+    }
+
+    async fn look(
+        &self,
+        caller: &Caller,
+        session: &str,
+        wanted: Wanted<'_>,
+    ) -> Result<Finding, Error> {
         let look = Look {
-            code: READ,
-            input_json: input.to_string(),
+            code: "",
+            input_json: "null".to_owned(),
             limits: RunLimits {
                 timeout: LOOK_TIMEOUT,
-                result_bytes_max: LOOK_BYTES_MAX,
                 ..self.executions.runs().largest_limits()
             },
         };
-        let seen = self.sessions()?.look(caller, session, look).await?;
-        let no_files = || Error::NoFiles {
-            session: session.to_owned(),
+        let terms = FileTerms {
+            wanted: Some(wanted.json()),
+            ..FileTerms::default()
         };
-        let json = seen.ok_or_else(no_files)?;
-        match serde_json::from_str(&json).map_err(|_| no_files())? {
-            Told::File(file) => Ok(Found::File(File {
-                bytes: BASE64_STANDARD
-                    .decode(file.base64)
-                    .map_err(|_| no_files())?
-                    .into(),
-                modified_ms: file.modified_ms,
-            })),
-            Told::Directory { entries } => Ok(Found::Directory(entries)),
-            Told::Failed { code, why } => Err(failed(path, &code, why)),
-            Told::Done(_) | Told::Changed => Err(no_files()),
-        }
+        let done = self
+            .sessions()?
+            .look_with(caller, session, look, Some(terms));
+        // In a box: what waits for the cluster and for a process is large.
+        let done = Box::pin(done).await?;
+        Ok(Finding::all_of(&done)?.pop().ok_or(Refusal::NoFiles)??)
     }
 
-    /// Writes a file, and makes the directories on the way and the session where there are none. It takes its turn as
-    /// a run does.
+    /// Writes a file, or all of an archive, and makes the directories on the way and the session where there are none.
+    /// When the bytes are durable it takes its turn as a run does.
     ///
     /// # Errors
     /// As [`Error`] tells.
     pub async fn write(
         &self,
         caller: &Caller,
-        session: &str,
-        path: &FilePath,
-        bytes: &[u8],
-        conditions: Conditions,
-        key: Option<String>,
+        place: Place<'_>,
+        upload: Upload,
     ) -> Result<Written, Error> {
-        let asked = Asked {
-            path: path.as_str(),
-            base64: Some(BASE64_STANDARD.encode(bytes)),
-            conditions,
+        self.sessions()?;
+        self.workspaces().require_packs()?;
+        let turn = tokio::time::timeout(PATIENCE, self.uploads.acquire()).await;
+        let turn = turn.map_err(|_| Error::Busy {
+            uploads_max: UPLOADS_MAX,
+        })?;
+        let form = upload.form;
+        let (brought, _naming) =
+            Box::pin(upload.keep(self.workspaces(), place.path.clone())).await?;
+        drop(turn);
+        let (verb, tag) = match (form, brought.changes.first().map(|it| &it.kind)) {
+            (Form::File, Some(ChangeKind::File { tag, .. })) => ("write", Some(tag.clone())),
+            _ => ("unpack into", None),
         };
-        self.change(caller, session, path, WRITE, &asked, key).await
+        let created = self.change(caller, place, verb, brought).await? && tag.is_some();
+        Ok(Written { created, tag })
     }
 
     /// Removes a file, or a directory with all that is in it. It takes its turn as a run does.
     ///
     /// # Errors
     /// As [`Error`] tells.
-    pub async fn remove(
-        &self,
-        caller: &Caller,
-        session: &str,
-        path: &FilePath,
-        conditions: Conditions,
-        key: Option<String>,
-    ) -> Result<(), Error> {
+    pub async fn remove(&self, caller: &Caller, place: Place<'_>) -> Result<(), Error> {
         // A run would make the session.
-        self.sessions()?.require(caller, session).await?;
-        let asked = Asked {
-            path: path.as_str(),
-            base64: None,
-            conditions,
+        self.sessions()?.require(caller, place.session).await?;
+        let changes = vec![Change {
+            path: place.path.clone(),
+            kind: ChangeKind::Remove,
+        }];
+        let brought = Brought {
+            changes,
+            ..Brought::default()
         };
-        let removed = self.change(caller, session, path, REMOVE, &asked, key);
-        removed.await.map(drop)
+        self.change(caller, place, "remove", brought)
+            .await
+            .map(drop)
     }
 
+    /// Tells whether a file was made.
     async fn change(
         &self,
         caller: &Caller,
-        session: &str,
-        path: &FilePath,
-        code: &str,
-        asked: &Asked<'_>,
-        key: Option<String>,
-    ) -> Result<Written, Error> {
-        self.sessions()?;
-        let input = to_raw_value(asked).expect("plain data has a JSON form");
+        place: Place<'_>,
+        verb: &str,
+        brought: Brought,
+    ) -> Result<bool, Error> {
+        let Place {
+            session,
+            path,
+            conditions,
+            key,
+        } = place;
         let request = ExecutionRequest {
-            code: code.to_owned(),
+            // A text that does nothing, for who reads the log.
+            code: serde_json::json!(format!("{verb} /workspace/{path}")).to_string(),
             language: Language::JavaScript,
-            input: Some(Arc::from(input)),
+            files: Some(Arc::new(Order {
+                brought,
+                conditions,
+                ..Order::default()
+            })),
             target: Some(Target::Session(caller.name(session))),
             idempotency_key: key,
             principal: caller.principal.clone(),
@@ -199,59 +253,13 @@ impl Files {
             ..ExecutionRequest::default()
         };
         // In a box: it is large, and a part of what each request waits for.
-        let executed = Box::pin(self.executions.run(request, None)).await?;
-        written(session, path, &executed.execution)
-    }
-}
-
-/// What came of a run that changes files.
-fn written(session: &str, path: &FilePath, execution: &Execution) -> Result<Written, Error> {
-    let reply = &execution.reply;
-    let no_files = || Error::NoFiles {
-        session: session.to_owned(),
-    };
-    if reply.status == Status::Completed {
-        let result = reply.result.as_ref().ok_or_else(no_files)?;
-        return match serde_json::from_str(result.get()).map_err(|_| no_files())? {
-            Told::Done(written) => Ok(written),
-            Told::Changed => Err(Error::Changed { path: path.clone() }),
-            Told::Failed { code, why } => Err(failed(path, &code, why)),
-            Told::File(_) | Told::Directory { .. } => Err(no_files()),
-        };
-    }
-    let (path, error) = (path.clone(), reply.error.as_ref());
-    let why = error.map_or_else(String::new, |error| error.message.clone());
-    Err(match error.map(|error| error.code) {
-        // The code is ours, so it is the engine that does not know what it uses.
-        Some(ErrorCode::ScriptError | ErrorCode::SyntaxError | ErrorCode::ModulesUnsupported) => {
-            no_files()
+        let reply = Box::pin(self.executions.run(request, None))
+            .await?
+            .execution
+            .reply;
+        match reply.error {
+            None => Ok(reply.delivered.is_some_and(|it| it.created)),
+            Some(error) => Err(Error::of_run(path, error)),
         }
-        Some(
-            ErrorCode::HeapLimit
-            | ErrorCode::ArrayBufferLimit
-            | ErrorCode::MemoryLimit
-            | ErrorCode::DeltaLimit
-            | ErrorCode::PagesLimit
-            | ErrorCode::MappingsLimit
-            | ErrorCode::AddressLimit
-            | ErrorCode::PageTablesLimit,
-        ) => Error::Full { path, why },
-        code => Error::BrokeOff {
-            path,
-            code: code.unwrap_or(ErrorCode::Internal),
-            why,
-        },
-    })
-}
-
-/// What a call on files said, by the code that Node.js gives it.
-fn failed(path: &FilePath, code: &str, why: String) -> Error {
-    let path = path.clone();
-    match code {
-        "ENOENT" => Error::NotFound { path },
-        "EFBIG" => Error::Large { path, why },
-        "ENOSPC" => Error::Full { path, why },
-        "ENAMETOOLONG" => MalformedPath::Long.into(),
-        _ => Error::Kind { path, why },
     }
 }

@@ -18,6 +18,7 @@ use crate::caller::RequestId;
 use crate::outside::{Failure, FailureCode, Kept, MayCall, Visit};
 use crate::service::quotas::Running;
 use crate::service::sessions::{StatefulRun, Target, Turn};
+use crate::service::workspace::Workspace;
 use crate::workers::{Ask, RunRequest};
 
 /// The work of one execution. It belongs to no caller: dropped half-way, it could leave a record
@@ -107,7 +108,8 @@ impl Runs {
             return Ok((record, None));
         }
         let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
-        let request_bytes = (request.code.len() + input_bytes) as u64;
+        let files_bytes = request.files.as_ref().map_or(0, |files| files.bytes());
+        let request_bytes = (request.code.len() + input_bytes + files_bytes) as u64;
         let admit = || {
             if inner.draining() {
                 return Err(Error::Draining);
@@ -143,6 +145,7 @@ impl Runs {
         let guard = EndsAnyway {
             inner: Arc::clone(inner),
             record: Arc::clone(&record),
+            workspace: Workspace::new(inner.workspaces.clone(), request.files.clone()),
             _request: held,
         };
         let way_out = match told {
@@ -161,6 +164,7 @@ impl Runs {
         };
         // Nobody else has the record yet.
         let _ = record.way_out.set(way_out);
+        let _ = record.workspace.set(Arc::downgrade(&guard.workspace));
         let _ = record.running.set(running);
         let given = Given::of(&request);
         let run = RunRequest {
@@ -171,6 +175,7 @@ impl Runs {
             reproducible: None,
             ask: Ask::Run,
             secret_names: inner.gate.secret_names(),
+            files: None,
         };
         let drive: Drive = match way {
             Way::Place(admitted) => Box::pin(alone(guard, admitted, run, limits).instrument(span)),

@@ -8,13 +8,15 @@ use super::admission::{Admitted, Place, RequestBytes};
 use super::limits::Limits;
 use super::record::{End, Record};
 use super::runs::Inner;
-use super::{Error, outcome};
-use crate::workers::RunRequest;
+use super::{Error, StoredReply, outcome};
+use crate::service::workspace::Workspace;
+use crate::workers::{Outcome, RunRequest};
 
 /// Ends the record of a drive that panicked or was dropped by the runtime's end.
 pub(super) struct EndsAnyway {
     pub(super) inner: Arc<Inner>,
     pub(super) record: Arc<Record>,
+    pub(super) workspace: Arc<Workspace>,
     pub(super) _request: RequestBytes,
 }
 
@@ -28,6 +30,26 @@ impl Drop for EndsAnyway {
 }
 
 impl EndsAnyway {
+    /// What the caller is told of a process that has ended so. An error where it has not taken the request's files.
+    pub(super) async fn reply(
+        &self,
+        ended: Outcome,
+        limits: &Limits,
+    ) -> Result<StoredReply, Error> {
+        let (mut delivered, mut warnings) = (None, Vec::new());
+        if let Outcome::Done(done) = &ended {
+            let bytes_max = limits.run.result_bytes_max;
+            delivered = self
+                .workspace
+                .deliver(done, bytes_max, &mut warnings)
+                .await?;
+        }
+        let mut reply = outcome::reply(ended, limits, &self.inner.config);
+        reply.delivered = delivered;
+        reply.warnings.append(&mut warnings);
+        Ok(reply)
+    }
+
     /// Waits for a place among those that run. None when it was stopped before.
     pub(super) async fn place(&self, admitted: Admitted) -> Option<Place> {
         match admitted {
@@ -48,7 +70,7 @@ impl EndsAnyway {
 pub(super) async fn alone(
     guard: EndsAnyway,
     admitted: Admitted,
-    request: RunRequest,
+    mut request: RunRequest,
     limits: Limits,
 ) {
     let Some(place) = guard.place(admitted).await else {
@@ -59,6 +81,7 @@ pub(super) async fn alone(
         return;
     }
     record.seat.take(place);
+    request.files = Some(guard.workspace.terms(false).await);
     let ended = inner
         .workers
         .run(request, &**record, record.cancel.clone())
@@ -68,15 +91,10 @@ pub(super) async fn alone(
     match ended {
         Ok(ended) => {
             record.used(ended.cpu);
-            let reply = outcome::reply(ended.outcome, &limits, &inner.config);
-            let duration = Some(ended.duration);
-            inner.finish(
-                record,
-                End {
-                    duration,
-                    ..reply.into()
-                },
-            );
+            let reply = guard.reply(ended.outcome, &limits).await;
+            let mut end = reply.map_or_else(End::from, End::from);
+            end.duration = Some(ended.duration);
+            inner.finish(record, end);
         }
         Err(error) => {
             tracing::warn!(execution_id = %record.id, %error, "no worker for an execution");

@@ -4,6 +4,7 @@ use crate::outside::Unreadable;
 use crate::outside::policy::PolicyError;
 use crate::service::quotas::QuotaError;
 use crate::service::sessions::{self, HeapId};
+use crate::service::workspace::Refusal;
 
 /// Why the service did not do what was asked. In none of these cases did any code run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -119,6 +120,9 @@ pub enum Error {
     /// What was kept of them is damaged.
     #[error(transparent)]
     Told(#[from] Unreadable),
+    /// The files of the request were not taken.
+    #[error(transparent)]
+    Files(#[from] Refusal),
     /// What concerns the session or heap.
     #[error(transparent)]
     Session(#[from] sessions::Error),
@@ -174,6 +178,7 @@ impl CallerError for Error {
             Self::Unavailable { .. } => ErrorCode::Unavailable,
             Self::OverQuota(error) => error.code(),
             Self::Session(error) => error.code(),
+            Self::Files(error) => error.code(),
             Self::Told(_) => ErrorCode::Internal,
             Self::Remote { code, .. } => *code,
             Self::CalledOut { .. } | Self::BrokeOff { .. } => ErrorCode::OutcomeUnknown,
@@ -248,6 +253,7 @@ impl CallerError for Error {
             Self::Draining => "nothing ran: repeat the request on another node, or in a moment",
             Self::Unavailable { .. } => "nothing ran: repeat the request in a moment",
             Self::OverQuota(_) => sessions::QUOTA_HINT,
+            Self::Files(error) => return error.hint(),
             Self::Session(error) => return error.hint(),
             Self::Remote { code, .. } => return sessions::hint(*code),
             Self::CalledOut { .. } => {

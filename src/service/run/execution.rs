@@ -9,6 +9,7 @@ use crate::code_summary::summary;
 use crate::outside::CallRecord;
 use crate::raw_json;
 use crate::service::sessions::{Position, Target};
+use crate::service::workspace::Delivered;
 
 /// Everything that is known of one execution.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -87,6 +88,8 @@ struct Told {
     called_out: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     calls: Vec<CallRecord>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    delivered: Option<Arc<Delivered>>,
 }
 
 impl From<Execution> for Told {
@@ -111,6 +114,7 @@ impl From<Execution> for Told {
             asked: execution.asked,
             called_out: reply.called_out,
             calls: reply.calls,
+            delivered: reply.delivered,
         }
     }
 }
@@ -136,6 +140,7 @@ impl From<Told> for Execution {
                 output_truncated: Some(told.output_truncated),
                 called_out: told.called_out,
                 calls: told.calls,
+                delivered: told.delivered,
                 ..StoredReply::new(told.status)
             },
         }

@@ -63,6 +63,9 @@ pub(super) fn of(
             hash.update(host);
         }
     }
+    if let Some(files) = &request.files {
+        hash.update(serde_json::to_vec(files).expect("plain data has a JSON form"));
+    }
     let key = Key {
         principal: request.principal.clone(),
         owner: request.owner.clone(),
@@ -92,6 +95,7 @@ mod tests {
             allow_net: None,
             replies_of: None,
             told: None,
+            files: None,
             idempotency_key: None,
             only_found: false,
             principal: Principal::default(),
@@ -154,6 +158,7 @@ mod tests {
             allow_net: None,
             replies_of: None,
             told: None,
+            files: None,
             idempotency_key: None,
             only_found: false,
             principal: Principal::default(),

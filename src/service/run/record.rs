@@ -1,5 +1,5 @@
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::FutureExt as _;
@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-use worker_protocol::{ConsoleLevel, ConsoleLine};
+use worker_protocol::{ConsoleLevel, ConsoleLine, Question};
 
 use super::key::Key;
 use super::output::{Cursor, Entries, Output};
@@ -19,7 +19,8 @@ use crate::caller::Owner;
 use crate::outside::{Gate, Kept, Trail, Visit};
 use crate::service::quotas::{QuotaError, Running};
 use crate::service::sessions::Position;
-use crate::workers::{Calls, Outside, Refused, Share, ToCode};
+use crate::service::workspace::Workspace;
+use crate::workers::{Answered, Calls, Outside, Refused, Share, ToCode};
 
 /// A caller is told of a wait that was so long.
 const WAIT_TOLD_MS: u64 = 1000;
@@ -40,6 +41,8 @@ pub(super) struct Record {
     pub seat: Seat,
     /// What its code may reach, once that is known.
     pub way_out: OnceLock<WayOut>,
+    /// Its files, for as long as it is driven.
+    pub workspace: OnceLock<Weak<Workspace>>,
     /// What it counts as for its owner, once it is taken.
     pub running: OnceLock<Arc<Running>>,
     /// Why it was stopped, if its owner has used up a quota.
@@ -133,6 +136,19 @@ impl Outside for Record {
         }
     }
 
+    fn answer(&self, question: Question) -> BoxFuture<'_, Answered> {
+        let visit = match self.way_out.get() {
+            Some(WayOut::Open(_, visit)) => Some(visit),
+            _ => None,
+        };
+        Box::pin(async move {
+            match self.workspace.get().and_then(Weak::upgrade) {
+                Some(workspace) => workspace.answer(question, visit).await,
+                None => Answered::by_nobody(),
+            }
+        })
+    }
+
     fn rests(&self, own_bytes: u64) {
         self.seat.rest(own_bytes);
     }
@@ -172,6 +188,7 @@ impl Record {
             cancel: CancellationToken::new(),
             seat: Seat::default(),
             way_out: OnceLock::new(),
+            workspace: OnceLock::new(),
             running: OnceLock::new(),
             over_quota: OnceLock::new(),
             trail: Arc::default(),
@@ -366,6 +383,7 @@ impl Record {
         let mut summary = self.state().told();
         (summary.reply.result, summary.reply.result_text) = (None, None);
         summary.reply.calls = Vec::new();
+        summary.reply.delivered = None;
         summary
     }
 }
@@ -391,7 +409,8 @@ impl StoredReply {
             error.message.len() + error.stack.as_ref().map_or(0, String::len)
         });
         let warnings = self.warnings.iter().map(String::len).sum::<usize>();
-        (RECORD_BYTES + result + text + error + warnings) as u64
+        let files = self.delivered.as_ref().map_or(0, |it| it.bytes());
+        (RECORD_BYTES + result + text + error + warnings + files) as u64
     }
 }
 

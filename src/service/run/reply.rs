@@ -9,6 +9,7 @@ use super::{ExecutionError, ExecutionRequest, LimitOverrides, Status, is_hopeles
 use crate::error_code::ErrorCode;
 use crate::outside::CallRecord;
 use crate::raw_json;
+use crate::service::workspace::{Brought, Delivered};
 
 /// What a caller is told of a run, but for the ids and times of one request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,6 +46,9 @@ pub struct StoredReply {
     /// What it has called, the first of it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<CallRecord>,
+    /// Files and pictures.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivered: Option<Arc<Delivered>>,
     /// What the run was given, for who runs it again; a run of no session has it elsewhere.
     #[serde(default, skip_serializing_if = "Given::is_nothing")]
     pub given: Given,
@@ -59,6 +63,9 @@ pub struct Given {
     /// What it was told from outside, as `outside::Kept` reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heard: Option<String>,
+    /// The files and packages that came to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brought: Option<Arc<Brought>>,
     /// The global `input`.
     #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
     pub input: Option<Arc<RawValue>>,
@@ -74,6 +81,7 @@ impl Given {
         Self {
             allow_net: request.allow_net.clone(),
             heard: None,
+            brought: None,
             input: request.input.clone(),
             limits: (limits != LimitOverrides::default()).then_some(limits),
         }
@@ -83,10 +91,15 @@ impl Given {
         let Self {
             allow_net,
             heard,
+            brought,
             input,
             limits,
         } = self;
-        allow_net.is_none() && heard.is_none() && input.is_none() && limits.is_none()
+        allow_net.is_none()
+            && heard.is_none()
+            && brought.is_none()
+            && input.is_none()
+            && limits.is_none()
     }
 }
 
@@ -112,6 +125,7 @@ impl StoredReply {
             output_truncated: None,
             called_out: false,
             calls: Vec::new(),
+            delivered: None,
             given: Given::default(),
         }
     }

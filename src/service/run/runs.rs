@@ -22,6 +22,7 @@ use crate::config::{QuotasConfig, RunConfig};
 use crate::metrics;
 use crate::outside::Gate;
 use crate::service::quotas::Quotas;
+use crate::service::workspace::Workspaces;
 use crate::workers::{RunLimits, Workers};
 
 /// This node's executions. A cheap handle: clones share everything.
@@ -34,6 +35,7 @@ pub(super) struct Inner {
     pub(super) workers: Workers,
     /// What code may reach.
     pub(super) gate: Gate,
+    pub(super) workspaces: Workspaces,
     /// None for a program that is no node.
     pub(super) cluster: Option<Cluster>,
     pub(super) config: RunConfig,
@@ -54,7 +56,8 @@ impl Runs {
     /// Executions of a program that is no node: it is its own first and only one.
     pub fn alone(workers: Workers, gate: Gate, config: RunConfig) -> Self {
         let quotas = Quotas::new(QuotasConfig::default());
-        let runs = Self::start(workers, gate, config, quotas, None, now_ms());
+        let workspaces = Workspaces::new(&config.workspace, None, std::env::temp_dir());
+        let runs = Self::start(workers, gate, workspaces, config, quotas, None, now_ms());
         runs.set_node(1);
         runs
     }
@@ -65,6 +68,7 @@ impl Runs {
     pub fn start(
         workers: Workers,
         gate: Gate,
+        workspaces: Workspaces,
         config: RunConfig,
         quotas: Quotas,
         cluster: Option<Cluster>,
@@ -80,6 +84,7 @@ impl Runs {
             admission: Admission::new(config.runs_max, config.queue_max, away),
             quotas,
             gate,
+            workspaces,
             cluster,
             registry: Registry::new(&config),
             workers,
@@ -125,7 +130,12 @@ impl Runs {
 
     /// Whether the node lets code reach anything; others of its cluster should have the same rules.
     pub fn may_call_out(&self) -> bool {
-        self.inner.gate.is_open()
+        self.inner.gate.is_open() || self.inner.workspaces.has_writable_mount()
+    }
+
+    /// The files of its runs.
+    pub fn workspaces(&self) -> &Workspaces {
+        &self.inner.workspaces
     }
 
     /// The largest limits that a run may have.

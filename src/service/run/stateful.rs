@@ -7,7 +7,7 @@ use super::limits::Limits;
 use super::record::End;
 use super::{Error, Given, StoredReply, outcome};
 use crate::service::sessions::{self, Before, Kept, Ran, Reply, StatefulRun, Turn};
-use crate::workers::{Ended, Outside as _};
+use crate::workers::Outside as _;
 
 /// Takes its turn, and drives it to its end.
 pub(super) async fn in_turn(
@@ -50,16 +50,22 @@ pub(super) async fn in_turn(
 
 /// Runs it, makes its reply, and keeps the two together.
 async fn run_and_keep(
-    EndsAnyway { inner, record, .. }: &EndsAnyway,
+    guard: &EndsAnyway,
     turn: Turn,
-    run: StatefulRun,
+    mut run: StatefulRun,
     given: Given,
     limits: &Limits,
 ) -> Result<End, sessions::Error> {
+    let EndsAnyway {
+        inner,
+        record,
+        workspace,
+        ..
+    } = guard;
+    run.request.files = Some(workspace.terms(true).await);
     let ran = turn.run(run, &**record, record.cancel.clone()).await;
     // The code has run. Others need not wait for what the cluster says of it, which may take for ever.
     record.seat.leave();
-    let told = |ended: &Ended| outcome::reply(ended.outcome.clone(), limits, &inner.config);
     let attempt = match ran? {
         Ran::Ended(attempt) => attempt,
         Ran::Refused { end, position } => {
@@ -67,7 +73,7 @@ async fn run_and_keep(
             record.used(ended.cpu);
             let reply = match refused.code() {
                 Some(_) => outcome::not_kept(&refused, record.called_out()),
-                None => told(&ended),
+                None => outcome::reply(ended.outcome, limits, &inner.config),
             };
             return Ok(End {
                 duration: Some(ended.duration),
@@ -78,7 +84,15 @@ async fn run_and_keep(
         Ran::Before(before) => return replayed(before),
     };
     record.used(attempt.ended().cpu);
-    let (reply, duration) = (told(attempt.ended()), attempt.ended().duration);
+    let (ended, duration) = (attempt.ended().outcome.clone(), attempt.ended().duration);
+    let reply = match guard.reply(ended, limits).await {
+        Ok(reply) => reply,
+        Err(error) => {
+            attempt.give_up();
+            return Ok(error.into());
+        }
+    };
+    let (packs, _naming) = workspace.keep().await?;
     let printed = record.view().reply;
     let kept = StoredReply {
         output: printed.output,
@@ -88,6 +102,7 @@ async fn run_and_keep(
         calls: printed.calls,
         given: Given {
             heard: record.heard(),
+            brought: workspace.brought(),
             ..given
         },
         ..reply.clone()
@@ -95,6 +110,7 @@ async fn run_and_keep(
     let kept = Reply {
         bytes: kept.encode(),
         end_of_task: kept.end_of_task(),
+        packs,
     };
     let mut unknown = || {
         let error = sessions::Error::Propose(ProposeError::Unknown);

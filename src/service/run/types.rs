@@ -10,6 +10,7 @@ use crate::caller::{Owner, Principal};
 pub use crate::config::LimitOverrides;
 use crate::raw_json;
 use crate::service::sessions::{HeapId, Target, TaskFence};
+use crate::service::workspace::Order;
 pub use worker_protocol::{ConsoleLevel, Language};
 
 /// What a caller asks for. Serialized it is only for other nodes of the cluster.
@@ -36,6 +37,9 @@ pub struct ExecutionRequest {
     /// What that run was told, once it is looked up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub told: Option<Arc<str>>,
+    /// The files that it brings and wants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<Arc<Order>>,
     /// Makes a retry safe: the same key and request give the stored execution.
     pub idempotency_key: Option<String>,
     /// It may have run, and may have called outside: what it made is looked up, and it does not run again.

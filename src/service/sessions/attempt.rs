@@ -39,6 +39,13 @@ impl Attempt {
         self.ran.ended()
     }
 
+    /// The run has not happened; the process that it began in serves the next.
+    pub fn give_up(mut self) {
+        self.ran.attach(&mut self.live.session).abort();
+        self.state.live = Some(self.live);
+        self.turn.leave(self.state);
+    }
+
     /// Keeps the run, with the reply that its caller gets. `unknown` is called when it stays unknown for long whether it
     /// is kept; this goes on until it is known.
     ///

@@ -148,6 +148,7 @@ impl Inner {
             false => (Vec::new(), put(wanted.delta.to_vec()).await?),
         };
         let (code, reply) = (wanted.code, wanted.reply);
+        let packs = reply.packs.iter().map(|id| id.0.to_vec()).collect();
         let fits = reply.bytes.len() <= REPLY_BYTES_MAX && code.len() <= CODE_BYTES_MAX;
         // Where the reply stands in the command, it is the task's report too.
         let finish_task = match wanted.task {
@@ -193,6 +194,7 @@ impl Inner {
             request_digest: digest.map_or_else(Vec::new, |digest| digest.to_vec()),
             record_blob,
             finish_task,
+            packs,
         };
         Ok((Kind::CommitHeap(command), heap))
     }

@@ -99,6 +99,7 @@ impl Inner {
             reproducible: None,
             ask: Ask::Globals,
             secret_names: Vec::new(),
+            files: None,
         };
         let (engine, outcome) = self.look_into(None, Some(heap), request).await?;
         match outcome {

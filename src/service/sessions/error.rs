@@ -230,7 +230,7 @@ impl Error {
     }
 
     /// What could not be kept.
-    pub(super) fn not_durable(error: blobs::Error) -> Self {
+    pub(in crate::service) fn not_durable(error: blobs::Error) -> Self {
         match error {
             blobs::Error::Propose(error) => error.into(),
             error => Self::NotDurable {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
+use worker_protocol::{Done, FileTerms};
 
 use super::{Error, HeapId, Inner, Sessions};
 use crate::caller::Caller;
@@ -44,6 +45,21 @@ impl Sessions {
         name: &str,
         look: Look,
     ) -> Result<Option<String>, Error> {
+        let done = self.look_with(caller, name, look, None).await?;
+        Ok(done.result_json.filter(|_| done.error.is_none()))
+    }
+
+    /// The same with a question about files, and all that the worker says.
+    ///
+    /// # Errors
+    /// As [`Error`] tells.
+    pub async fn look_with(
+        &self,
+        caller: &Caller,
+        name: &str,
+        look: Look,
+        files: Option<FileTerms>,
+    ) -> Result<Done, Error> {
         let record = self.record(caller, name).await?;
         let heap = HeapId::from_record(&record.heap_id)?;
         let place = tokio::time::timeout(PATIENCE, self.inner.looks.acquire()).await;
@@ -58,11 +74,12 @@ impl Sessions {
             reproducible: None,
             ask: Ask::Run,
             secret_names: Vec::new(),
+            files,
         };
         let engine = Some(&record.engine_id[..]);
         let (_, outcome) = self.inner.look_into(engine, heap, request).await?;
         match outcome {
-            Outcome::Done(done) => Ok(done.result_json.filter(|_| done.error.is_none())),
+            Outcome::Done(done) => Ok(done),
             outcome => Err(Error::Unavailable {
                 reason: format!("it could not be looked at: {outcome:?}").into(),
             }),

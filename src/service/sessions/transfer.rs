@@ -1,5 +1,6 @@
 //! A session leaves a cluster as one file, and comes into another.
 
+use std::collections::HashSet;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,6 +19,8 @@ use super::{Error, HeapId, Reply, SessionInfo, Sessions};
 use crate::caller::Caller;
 use crate::record_file::FileError;
 use crate::service::engines::Parts;
+use crate::service::workspace::Pack;
+use crate::storage::BlobId;
 use crate::workers::{EngineId, Facts};
 
 /// So many imports are under way at a time; the others wait.
@@ -32,6 +35,11 @@ const ENGINE_BYTES_MAX: usize = 256 << 20;
 const RECORD_REST: usize = 64 << 20;
 /// After the last commit the session is made in this time.
 const MAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A pack is durable in this time.
+const PACK_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// What a file has of a heap: a pack that its commit is the first to name, or else the commit.
+type Part = (HeapId, Option<Vec<u8>>);
 
 /// The engine that a session's file brings along, if it does.
 ///
@@ -83,8 +91,9 @@ impl Sessions {
         let mut heaps = Vec::new();
         let mut next = HeapId::from_record(&record.heap_id)?;
         while let Some(heap) = next {
-            heaps.push(heap);
-            next = HeapId::from_record(&self.commit_at(heap).await?.parent)?;
+            let commit = self.commit_at(heap).await?;
+            next = HeapId::from_record(&commit.parent)?;
+            heaps.push((heap, commit.packs));
         }
         let header = SessionFileHeader {
             name: Name::of_record(&record.name).plain().to_owned(),
@@ -114,21 +123,29 @@ impl Sessions {
             })));
         }
         let first = futures::stream::iter(first.into_iter().map(Ok));
-        // One commit is in memory at a time.
-        let begin = (self.clone(), heaps, Some(encoder), place);
+        let (mut parts, mut sent) = (Vec::<Part>::new(), HashSet::new());
+        for (heap, packs) in heaps.into_iter().rev() {
+            let unsent = packs.into_iter().filter(|pack| sent.insert(pack.clone()));
+            parts.extend(unsent.map(Some).chain([None]).map(|pack| (heap, pack)));
+        }
+        // One part is in memory at a time.
+        let begin = (self.clone(), parts.into_iter(), Some(encoder), place);
         let rest =
-            futures::stream::try_unfold(begin, |(sessions, mut heaps, encoder, place)| async {
+            futures::stream::try_unfold(begin, |(sessions, mut parts, encoder, place)| async {
                 // Whoever asks for the commits has taken the engine.
                 drop(place);
                 let Some(mut encoder) = encoder else {
                     return Ok(None);
                 };
-                let Some(heap) = heaps.pop() else {
-                    return Ok(Some((encoder.end(), (sessions, heaps, None, None))));
+                let record = match parts.next() {
+                    None => return Ok(Some((encoder.end(), (sessions, parts, None, None)))),
+                    Some((heap, None)) => Record::Commit(sessions.commit_file(heap).await?),
+                    Some((heap, Some(pack))) => {
+                        Record::Pack(sessions.inner.blob(heap, &pack).await?.into())
+                    }
                 };
-                let commit = sessions.commit_file(heap).await?;
-                let bytes = encoder.record(Record::Commit(commit));
-                Ok(Some((bytes, (sessions, heaps, Some(encoder), None))))
+                let bytes = encoder.record(record);
+                Ok(Some((bytes, (sessions, parts, Some(encoder), None))))
             });
         Ok(first.chain(rest))
     }
@@ -140,6 +157,7 @@ impl Sessions {
         let (language, principal) = (record.language.clone(), record.principal.clone());
         Ok(SessionFileCommit {
             heap_id: heap.0.to_vec(),
+            packs: record.packs.clone(),
             delta: inner.delta(heap, record).await?.to_vec(),
             reply,
             code,
@@ -167,6 +185,7 @@ impl Sessions {
         let mut file = std::pin::pin!(file);
         let mut header: Option<(SessionFileHeader, EngineId)> = None;
         let (mut heap, mut commits, mut ended) = (None, 0, false);
+        let (mut packs, _naming) = (HashSet::new(), inner.blobs.naming());
         loop {
             let next = tokio::time::timeout(SILENCE_MAX, file.next()).await;
             let Some(bytes) = next.map_err(|_| FileError::Unread)? else {
@@ -182,7 +201,14 @@ impl Sessions {
                         header = Some((found, id));
                     }
                     (Record::Engine(engine), Some((_, id))) => self.bring(*id, engine).await?,
-                    (Record::Commit(commit), Some((_, id))) => {
+                    (Record::Pack(pack), Some(_)) if Pack::is_one(&pack) => {
+                        let put = Box::pin(inner.blobs.put(pack, Instant::now() + PACK_TIMEOUT));
+                        packs.insert(put.await.map_err(Error::not_durable)?.0.to_vec());
+                    }
+                    // A blob that the file does not have would come out with the next export, whose ever it is.
+                    (Record::Commit(commit), Some((_, id)))
+                        if commit.packs.iter().all(|pack| packs.contains(pack)) =>
+                    {
                         if commits == 0 {
                             self.takes(*id).await?;
                         }
@@ -251,6 +277,11 @@ impl Sessions {
             reply: Reply {
                 bytes: commit.reply,
                 end_of_task: FinishTask::default(),
+                packs: commit
+                    .packs
+                    .iter()
+                    .flat_map(|it| BlobId::try_from(&it[..]))
+                    .collect(),
             },
             code: &commit.code,
             language: language_of(&commit.language).ok_or(FileError::Damaged)?,

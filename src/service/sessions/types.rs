@@ -151,6 +151,8 @@ pub struct Reply {
     pub bytes: Vec<u8>,
     /// What it is for the run's task; whose that is, the commit tells.
     pub end_of_task: FinishTask,
+    /// The blobs with contents of files that came with the run. They are durable.
+    pub packs: Vec<crate::storage::BlobId>,
 }
 
 /// Where a state stands after a run.

@@ -9,6 +9,8 @@ use super::table::{Cast, Comes, For, Thing, Who, same};
 
 /// Takes a file, not JSON.
 const IMPORT: &str = "POST /api/sessions/{name}/import";
+/// Takes an archive.
+const UNPACK: &str = "PUT /api/sessions/{name}/files";
 
 /// A route, for whom it is, what it is about, and a body that it takes.
 type Row = (&'static str, For, Thing, Value);
@@ -63,6 +65,7 @@ fn table() -> Vec<Row> {
             ItsUsers,
             Session,
         ),
+        plain(UNPACK, Users, Nothing),
         (IMPORT, Users, Nothing, none.clone()),
         (
             "POST /api/sessions/{name}/reset",
@@ -127,11 +130,16 @@ async fn each_route_is_for_whom_the_table_says() {
             };
             let person = cast.who_asks(who, thing);
             let (status, answer) = match route {
-                IMPORT => {
-                    let request = person.request(&what).body(file.clone());
+                IMPORT | UNPACK => {
+                    let bytes = if route == IMPORT {
+                        file.to_vec()
+                    } else {
+                        vec![0; 1024]
+                    };
+                    let request = person.request(&what).body(bytes);
                     let reply = request.send().await.expect("the node answers");
                     let status = reply.status().as_u16();
-                    (status, reply.json().await.expect("JSON"))
+                    (status, reply.json().await.unwrap_or_default())
                 }
                 _ => person.ask(&what, body.clone()).await,
             };

@@ -83,7 +83,6 @@ async fn files_go_along_with_a_migration() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = node_in(directory.path(), &[]).await;
     let large = directory.path().join("large");
-    // As text in JSON it is more than bodies had at the most in the first releases.
     fs::write(&large, vec![b'x'; 6 << 20]).expect("a file");
     let copied = cp(&node, directory.path(), "large", "s:large").await;
     assert_eq!(copied, (Some(0), String::new()));
@@ -101,6 +100,11 @@ async fn files_go_along_with_a_migration() {
     let report: Value = serde_json::from_str(&ended.out).unwrap_or(Value::Null);
     assert_eq!(report["differences"], json!([]), "{}", ended.err);
     assert_eq!(report["migrated"], true, "{report}");
-    let size = run(&node, "s", "require('fs').statSync('large').size").await;
+    let size = run(
+        &node,
+        "s",
+        "require('fs').readFileSync('large').lastIndexOf('x') + 1",
+    )
+    .await;
     assert_eq!(size["result"], 6 << 20);
 }

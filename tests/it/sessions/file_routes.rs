@@ -9,11 +9,12 @@ use super::{get, node_in, post, run};
 use crate::cluster::fleet::Fleet;
 use crate::support::Node;
 
-/// All files of a workspace have so many bytes at the most.
-const WORKSPACE_BYTES: usize = 16 << 20;
+/// All files of a workspace have so many bytes at the most, with these flags.
+const WORKSPACE_BYTES: usize = 18 << 20;
+const BOUNDED: [&str; 2] = ["--workspace-mb", "18"];
 
 /// Sends a request about a file, or `""` for the workspace, with headers and a body.
-async fn send(
+pub async fn send(
     node: &Node,
     method: Method,
     file: &str,
@@ -28,7 +29,7 @@ async fn send(
     request.send().await.expect("an answer")
 }
 
-async fn put(node: &Node, file: &str, body: impl Into<reqwest::Body>) -> StatusCode {
+pub async fn put(node: &Node, file: &str, body: impl Into<reqwest::Body>) -> StatusCode {
     send(node, Method::PUT, file, &[], body).await.status()
 }
 
@@ -41,7 +42,7 @@ fn header<'a>(reply: &'a Response, name: &str) -> &'a str {
 }
 
 /// The code of a refusal, behind its status.
-async fn refusal(reply: Response) -> (u16, String) {
+pub async fn refusal(reply: Response) -> (u16, String) {
     let status = reply.status().as_u16();
     let problem: Value = reply.json().await.expect("JSON");
     assert!(problem["detail"].is_string(), "{problem}");
@@ -157,7 +158,7 @@ async fn conditions_and_ranges_are_those_of_http() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_can_not_be_is_refused_and_changes_nothing() {
     let directory = tempfile::tempdir().expect("a directory");
-    let node = node_in(directory.path(), &[]).await;
+    let node = node_in(directory.path(), &BOUNDED).await;
     let missing = send(&node, Method::GET, "a", &[], "").await;
     assert_eq!(refusal(missing).await, (404, "session_not_found".into()));
     let missing = send(&node, Method::DELETE, "a", &[], "").await;
@@ -169,7 +170,7 @@ async fn what_can_not_be_is_refused_and_changes_nothing() {
         (Method::GET, "%2E%2E%2Ftmp", (400, "invalid_request")),
         (Method::PUT, "a%2F..%2F..%2Fb", (400, "invalid_request")),
         (Method::PUT, "%2Ftmp%2Fa", (400, "invalid_request")),
-        (Method::PUT, "", (405, "method_not_allowed")),
+        (Method::PUT, "", (400, "invalid_request")),
         (Method::GET, "b", (404, "file_not_found")),
         (Method::DELETE, "b", (404, "file_not_found")),
         (Method::GET, "dir/a/b", (409, "file_conflict")),
@@ -185,7 +186,11 @@ async fn what_can_not_be_is_refused_and_changes_nothing() {
         Method::PUT,
         "dir/a",
         &[],
-        vec![1_u8; WORKSPACE_BYTES + 1],
+        reqwest::Body::wrap_stream(futures::stream::iter([std::io::Result::Ok(vec![
+            1_u8;
+            WORKSPACE_BYTES
+                + 1
+        ])])),
     )
     .await;
     assert_eq!(refusal(large).await, (413, "body_too_large".into()));
@@ -214,7 +219,7 @@ async fn what_can_not_be_is_refused_and_changes_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_file_goes_in_and_out() {
     let directory = tempfile::tempdir().expect("a directory");
-    let node = node_in(directory.path(), &[]).await;
+    let node = node_in(directory.path(), &BOUNDED).await;
     let mut random = super::Random(7);
     let words = (0..WORKSPACE_BYTES / 8).flat_map(|_| random.next().to_le_bytes());
     let bytes: Vec<u8> = words.collect();

@@ -21,7 +21,7 @@ const OTHERS: &str = "globalThis.n = (globalThis.n ?? 0) + 1; \
      var big = Array.from({length: 50_000}, (_, i) => ({i: i * Math.random()})); n";
 
 /// The blobs of a node. Those of its engine come some seconds after its first session.
-fn blobs(directory: &Path) -> BTreeSet<String> {
+pub fn blobs(directory: &Path) -> BTreeSet<String> {
     let entries = std::fs::read_dir(directory.join("blobs")).expect("blobs");
     let of_names = entries
         .flatten()

@@ -188,3 +188,41 @@ async fn without_sessions_there_are_no_tools_for_them() {
     let list = call(&node, "session_list", json!({}), None).await;
     assert!(list.is_null(), "{list}");
 }
+
+#[tokio::test]
+async fn a_picture_is_shown_and_files_are_resources() {
+    let node = Node::start(&[]).await;
+    let run = async |code: &str| {
+        call(
+            &node,
+            "run_js",
+            json!({"code": code, "session": "a/b"}),
+            None,
+        )
+        .await
+    };
+    let png = "iVBORw0KGgo=";
+    run(&format!("const fs = require('fs'); fs.writeFileSync('c d.png', '{png}', 'base64'); fs.writeFileSync('e.txt', 'text')")).await;
+    for code in [
+        "fs.readFileSync('c d.png')",
+        "new Blob([fs.readFileSync('c d.png')])",
+    ] {
+        let shown = json!({"type": "image", "data": png, "mimeType": "image/png"});
+        assert_eq!(run(code).await["content"][1], shown, "{code}");
+    }
+    assert_eq!(
+        run("fs.readFileSync('e.txt')").await["content"][1],
+        Value::Null
+    );
+
+    let read = async |path: &str| {
+        let params = json!({"uri": format!("workspace://a%2Fb/{path}")});
+        let body = json!({"jsonrpc": "2.0", "id": 1, "method": "resources/read", "params": params});
+        let reply = post(&node).body(body.to_string()).send().await;
+        result(reply.expect("an answer")).await["contents"][0].clone()
+    };
+    assert_eq!(read("c%20d.png").await["blob"], png);
+    assert_eq!(read("e.txt").await["text"], "text");
+    assert!(read("").await["text"].to_string().contains("e.txt"));
+    assert_eq!(read("missing").await, Value::Null);
+}

@@ -65,7 +65,7 @@ fn without_its_first_commit(file: &[u8]) -> Vec<u8> {
                     sha256: encoder.sha256(),
                 }
             }
-            Record::Engine(_) => {}
+            Record::Engine(_) | Record::Pack(_) => {}
         }
         let record = Some(record);
         forged.extend_from_slice(&encoder.record(&SessionFileRecord { record }));

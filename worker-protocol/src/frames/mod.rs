@@ -3,12 +3,14 @@
 mod call;
 mod console;
 mod probe;
+mod question;
 mod run;
 mod start;
 
 pub use call::*;
 pub use console::*;
 pub use probe::*;
+pub use question::*;
 pub use run::*;
 pub use start::*;
 
@@ -16,7 +18,7 @@ pub use start::*;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ToWorker {
     /// The frame; `None` is one that this build does not know.
-    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub frame: Option<to_worker::Frame>,
 }
 
@@ -46,6 +48,9 @@ pub mod to_worker {
         /// The next part of what goes with a call may come.
         #[prost(message, tag = "7")]
         Want(super::Want),
+        /// The answer to the question that the code waits for.
+        #[prost(message, tag = "8")]
+        Told(super::Told),
     }
 }
 
@@ -55,7 +60,7 @@ pub struct FromWorker {
     /// The frame; `None` is one that this build does not know.
     #[prost(
         oneof = "from_worker::Frame",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
     )]
     pub frame: Option<from_worker::Frame>,
 }
@@ -110,5 +115,8 @@ pub mod from_worker {
         /// It has something to do again.
         #[prost(message, tag = "15")]
         GoesOn(super::GoesOn),
+        /// Code asks, and stands still.
+        #[prost(message, tag = "16")]
+        Question(super::Question),
     }
 }

@@ -52,6 +52,9 @@ pub struct Run {
     /// The secrets that the code may use: it finds a placeholder for each in `process.env`.
     #[prost(string, repeated, tag = "10")]
     pub secret_names: Vec<String>,
+    /// What the node does for files; an older one does nothing.
+    #[prost(message, optional, tag = "11")]
+    pub files: Option<super::FileTerms>,
 }
 
 /// Clocks that go on by one step with each reading, so that two runs of the same code read the same.
@@ -113,6 +116,9 @@ pub struct Done {
     /// It was asked, and understood: an older worker does not know the question.
     #[prost(bool, tag = "8")]
     pub globals_told: bool,
+    /// Files and pictures; most runs have none.
+    #[prost(message, optional, boxed, tag = "9")]
+    pub handed: Option<Box<super::Handed>>,
 }
 
 /// A name of a world, and what stands behind it.

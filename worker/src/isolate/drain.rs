@@ -6,8 +6,8 @@ use super::errors::{Failure, Thrown};
 use super::platform;
 use super::run::{Evaluator, Settled};
 use crate::address_space::clock;
-use crate::channel::{self, ReadError};
 use crate::prelude::EndedCalls;
+use crate::{channel, questions};
 
 /// How often waiters of `Atomics.waitAsync` are looked at: V8 keeps their deadlines to itself.
 const WAITER_POLL_NS: i64 = 500_000;
@@ -127,7 +127,7 @@ impl<'s> Evaluator<'_, 's, '_> {
 
     /// Waits for a time, or until the node has said something.
     fn listen(&mut self, nanoseconds: i64) -> bool {
-        let is_said = clock::wait_ns(fd::CHANNEL, nanoseconds);
+        let is_said = questions::is_word_put_off() || clock::wait_ns(fd::CHANNEL, nanoseconds);
         if is_said {
             self.take_word();
         }
@@ -160,13 +160,7 @@ impl<'s> Evaluator<'_, 's, '_> {
     }
 
     fn take_word(&mut self) {
-        let word = match channel::read_frame() {
-            Ok(word) => word.frame,
-            Err(ReadError::Malformed(error)) => panic!("{error}"),
-            // Nobody is left to run for.
-            Err(ReadError::Closed) => channel::exit(0),
-        };
-        match word {
+        match questions::next_word() {
             Some(to_worker::Frame::Answer(answer)) => self.prelude.answered(self.scope, answer),
             Some(to_worker::Frame::Piece(piece)) => self.prelude.piece_came(self.scope, piece),
             Some(to_worker::Frame::Want(want)) => self.prelude.piece_wanted(self.scope, want),

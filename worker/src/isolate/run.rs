@@ -68,6 +68,10 @@ impl Isolate<'_, '_, '_> {
 impl<'s> Evaluator<'_, 's, '_> {
     pub(super) fn evaluate_and_drain(&mut self, run: &Run, language: Language) -> Done {
         let mut done = Done::default();
+        let files = run.files.as_ref();
+        if !self.prelude.begin_files(self.scope, files, &mut done) {
+            return done;
+        }
         let mut stripped = None;
         let outcome = self
             .start(&run.code, language, &mut stripped)
@@ -87,6 +91,7 @@ impl<'s> Evaluator<'_, 's, '_> {
                 Failure::Thrown(thrown) => self.script_error(thrown, stripped.as_ref()),
             });
         }
+        self.prelude.end_files(self.scope, files, &mut done);
         self.state.uncaught.replace(None);
         self.state.rejections.borrow_mut().clear();
         self.state.handled_late.borrow_mut().clear();
@@ -109,6 +114,10 @@ impl<'s> Evaluator<'_, 's, '_> {
                 done.result_text_bytes = rendered.text_bytes;
                 done.result_text = rendered.text;
                 done.result_truncated = rendered.truncated;
+                let picture = Prelude::picture(self.scope, value);
+                if let Some(picture) = picture.filter(|it| it.len() as u64 <= bytes_max) {
+                    done.handed.get_or_insert_default().picture = Some(picture);
+                }
                 Ok(())
             }
             Err(thrown) => {

@@ -70,7 +70,7 @@ modules! {
     "stream/promises" "stream/web" "string_decoder" "sys" "test" "test/reporters" "timers" "timers/promises" "tls"
     "trace_events" "tty" "url" "util" "util/types" "v8" "vm" "wasi" "worker_threads" "zlib";
     internal:
-    "abort_listener" "assert_throws" "assertion_error" "async_context" "buffer_numbers" "buffer_search" "buffer_text"
+    "abort_listener" "ask" "assert_throws" "assertion_error" "async_context" "buffer_numbers" "buffer_search" "buffer_text"
     "char_codes" "comparisons" "crypto_bytes" "crypto_cipher" "crypto_derive" "crypto_hash" "crypto_random"
     "crypto_sign" "cwd" "der" "emitter_resource" "errors" "events_wait" "format" "fs/arguments" "fs/calls"
     "fs/constants" "fs/contents" "fs/copy" "fs/dir" "fs/directories" "fs/errors" "fs/file_handle" "fs/forms" "fs/glob"
@@ -84,8 +84,9 @@ modules! {
     "streams/passthrough" "streams/pipeline" "streams/readable" "streams/readable_flow" "streams/readable_pipe"
     "streams/readable_state" "streams/state" "streams/transform" "streams/utils" "streams/web" "streams/writable"
     "streams/writable_flow" "streams/writable_state" "test_mocks" "ticks" "url_files" "url_parse" "url_resolve" "util"
-    "validators" "versions" "warnings" "workspace" "workspace/contents" "workspace/descriptors" "workspace/failures"
-    "workspace/limits" "workspace/nodes" "workspace/paths" "workspace/tree" "zlib_codec";
+    "validators" "versions" "warnings" "workspace" "workspace/changes" "workspace/contents" "workspace/descriptors"
+    "workspace/extents" "workspace/failures" "workspace/findings" "workspace/limits" "workspace/mounts" "workspace/nodes"
+    "workspace/packs" "workspace/paths" "workspace/tree" "zlib_codec";
 }
 
 #[cfg(test)]

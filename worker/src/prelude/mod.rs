@@ -10,6 +10,7 @@ mod imports;
 mod modules;
 mod plain;
 mod shared;
+mod workspace;
 
 use calls::Ears;
 pub use calls::EndedCalls;

@@ -3,6 +3,8 @@
 
 use std::cell::Cell;
 
+use worker_protocol::FileTerms;
+
 /// The state of `Math.random` comes first.
 const SEED_WORDS: usize = 4;
 /// Not 0 when there may be something that a run waits for, or that the next run must not find: a timer, a waiter, an
@@ -12,7 +14,12 @@ const LEFT: usize = SEED_WORDS;
 const SECRETS: usize = LEFT + 1;
 /// Another number in each run. `RUN` in the prelude's files.
 const RUN: usize = SECRETS + 1;
-const WORDS: usize = RUN + 1;
+/// What the node does for files in this run: the fields of `FileTerms` by these names.
+const WORKSPACE_MB: usize = RUN + 1;
+const PACKING: usize = WORKSPACE_MB + 1;
+/// Not 0 when files have to be put in order at the end of the run.
+const UNTIDY: usize = PACKING + 1;
+const WORDS: usize = UNTIDY + 1;
 
 const WORD: usize = size_of::<i32>();
 
@@ -38,6 +45,17 @@ impl Shared {
         for (index, word) in words.into_iter().enumerate() {
             self.set(index, word);
         }
+    }
+
+    /// Says what the node does for files.
+    pub fn set_file_terms(&self, terms: Option<&FileTerms>) {
+        self.set(WORKSPACE_MB, terms.map_or(0, |it| it.workspace_mb as i32));
+        self.set(PACKING, terms.map_or(0, |it| it.packing));
+    }
+
+    /// Whether files have to be put in order.
+    pub fn is_untidy(&self) -> bool {
+        self.word(UNTIDY).iter().any(|byte| byte.get() != 0)
     }
 
     /// Whether something may be left.

@@ -22,6 +22,9 @@ use super::{owners, refuse, refuse_as, require, tasks};
 use crate::proto::{self, CommitRecord, ImageRecord, Reason, SessionRecord};
 use crate::state::table;
 
+/// One commit names so many packs at most: its row stays below what a snapshot takes.
+const PACKS_MAX: usize = 16_384;
+
 pub(super) fn commit<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,
@@ -166,11 +169,17 @@ fn record<V: View>(
     };
     blobs::refer(rows, &command.delta_blob)?;
     blobs::refer(rows, &command.record_blob)?;
+    let mut packs_bytes = 0_u64;
+    for pack in &command.packs {
+        blobs::refer(rows, pack)?;
+        packs_bytes = packs_bytes.saturating_add(owners::blob_bytes(rows, pack)?);
+    }
     let stored_bytes = match context.owner {
         "" => 0,
         _ => {
             let inline = command.delta.len() + command.reply.len() + command.code.len();
             inline as u64
+                + packs_bytes
                 + owners::blob_bytes(rows, &command.delta_blob)?
                 + owners::blob_bytes(rows, &command.record_blob)?
         }
@@ -196,6 +205,7 @@ fn record<V: View>(
         loose_ms: 0,
         owner: context.owner.to_owned(),
         stored_bytes,
+        packs: command.packs,
     };
     if references == 0 {
         garbage::loosen(rows, &mut record, context.time_ms)?;
@@ -227,6 +237,8 @@ fn is_valid(command: &proto::CommitHeap) -> bool {
         && command.delta.len() <= limits::DELTA_BYTES_MAX
         && limits::optional_blob_hash(&command.delta_blob)
         && limits::optional_blob_hash(&command.record_blob)
+        && command.packs.len() <= PACKS_MAX
+        && command.packs.iter().all(|pack| limits::blob_hash(pack))
         && command.reply.len() <= limits::REPLY_BYTES_MAX
         && command.code.len() <= limits::CODE_BYTES_MAX
         && limits::text(&command.language)

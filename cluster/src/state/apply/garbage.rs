@@ -121,5 +121,8 @@ fn forget<V: View>(
     }
     blobs::unrefer(rows, context, &record.delta_blob)?;
     blobs::unrefer(rows, context, &record.record_blob)?;
+    for pack in &record.packs {
+        blobs::unrefer(rows, context, pack)?;
+    }
     release(rows, &record.parent, since_ms)
 }

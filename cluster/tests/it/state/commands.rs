@@ -59,6 +59,7 @@ pub fn commit(fence: u64, heap: u64, parent: u64) -> proto::CommitHeap {
         request_digest: hash(heap),
         record_blob: Vec::new(),
         finish_task: None,
+        packs: Vec::new(),
     }
 }
 

@@ -67,6 +67,7 @@ pub fn request(code: &str) -> RunRequest {
         reproducible: None,
         ask: Ask::Run,
         secret_names: Vec::new(),
+        files: None,
     }
 }
 

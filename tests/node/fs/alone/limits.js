@@ -7,7 +7,7 @@ const { deepStrictEqual, ok, strictEqual, throws } = require("node:assert");
 const MIB = 2 ** 20;
 const PIECE = 64 * 1024;
 
-exports["contents have 16 MiB together"] = (fs) => {
+exports["without packs contents have 16 MiB together"] = (fs) => {
   fs.writeFileSync("/workspace/a", Buffer.alloc(10 * MIB, 1));
   fs.writeFileSync("/tmp/b", Buffer.alloc(6 * MIB - 1, 1));
   fs.appendFileSync("/tmp/b", "x");
@@ -15,10 +15,11 @@ exports["contents have 16 MiB together"] = (fs) => {
     code: "ENOSPC",
     errno: -28,
     syscall: "write",
-    message: "ENOSPC: no space left on device (the files of a workspace have at most 16 MiB together), write",
+    message: "ENOSPC: no space left on device (the files of a workspace have at most 16 MiB together; " +
+      "more once all nodes are of this version), write",
   };
   throws(() => fs.appendFileSync("/tmp/b", "x"), full);
-  throws(() => fs.copyFileSync("a", "c"), { code: "ENOSPC", message: /16 MiB together\), copyfile 'a' -> 'c'$/u });
+  throws(() => fs.copyFileSync("a", "c"), { code: "ENOSPC", message: /16 MiB together.*\), copyfile 'a' -> 'c'$/u });
   ok(!fs.existsSync("c"));
   strictEqual(fs.statSync("/tmp/b").size, 6 * MIB);
   // Holes take nothing, and what is cut or removed is free again.

@@ -5,10 +5,17 @@ const { ROOT, cwd, setCwd } = require("internal:cwd");
 const { onPaths } = require("internal:fs/calls");
 const { ENOTDIR } = require("internal:workspace/failures");
 const { FOLLOW, get, realPath } = require("internal:workspace/paths");
-const { makeFixed } = require("internal:workspace/tree");
+const { makeFixed, makeMounts } = require("internal:workspace/tree");
+const { packLarge } = require("internal:workspace/contents");
+const mounts = require("internal:workspace/mounts");
+const packs = require("internal:workspace/packs");
+
+/** `Packing` of `worker-protocol`, for a process that is kept. */
+const AT_THE_END = 2;
 
 makeFixed(ROOT.slice(1), 0o755);
 makeFixed("tmp", 0o1777);
+makeMounts("mnt");
 
 const change = onPaths("chdir", (from, to) => {
   if (get(to, FOLLOW).entries === null) throw ENOTDIR;
@@ -17,3 +24,13 @@ const change = onPaths("chdir", (from, to) => {
 
 /** `process.chdir`, with its errors. @param {string} path */
 exports.changeDirectory = (path) => change(cwd(), path);
+
+/** The run is over: memory keeps no more of files than it has to. */
+exports.tidy = () => {
+  try {
+    if (host.shared[internal.PACKING] === AT_THE_END) packLarge();
+  } finally {
+    packs.tidy();
+    mounts.tidy();
+  }
+};

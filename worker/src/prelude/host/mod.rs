@@ -12,6 +12,7 @@ mod module_files;
 mod module_text;
 mod modules;
 mod node;
+mod questions;
 mod text;
 mod url;
 
@@ -51,7 +52,7 @@ fn internal_function<'s>(
 }
 
 /// Calls `internal[name]`; nothing when it is not there yet or throws.
-fn call_internal<'s>(
+pub fn call_internal<'s>(
     scope: &v8::PinScope<'s, '_>,
     name: &str,
     arguments: &[v8::Local<'s, v8::Value>],
@@ -100,6 +101,8 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
         "sendPiece" => calls::send_piece,
         "wantPiece" => calls::want_piece,
         "closeCall" => calls::close_call,
+        "askNode" => questions::ask_node,
+        "dropBytes" => questions::drop_bytes,
         "structuredClone" => clone::structured_clone,
         "utf8Encode" => text::utf8_encode,
         "utf8EncodeInto" => text::utf8_encode_into,
@@ -168,7 +171,7 @@ fn array_buffer<'s>(
 }
 
 /// The bytes under a view; nothing when the argument is none.
-fn view_bytes(value: v8::Local<'_, v8::Value>) -> Option<Vec<u8>> {
+pub fn view_bytes(value: v8::Local<'_, v8::Value>) -> Option<Vec<u8>> {
     let view: v8::Local<v8::ArrayBufferView> = value.try_into().ok()?;
     let mut bytes = vec![0; view.byte_length()];
     let copied = view.copy_contents(&mut bytes);

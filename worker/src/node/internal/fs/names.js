@@ -10,7 +10,8 @@ const { constants } = require("internal:fs/constants");
 const { errorOf } = require("internal:fs/errors");
 const { statFs, statsOf } = require("internal:fs/stats");
 const { nodeOf } = require("internal:workspace/descriptors");
-const { EACCES, EEXIST, ENOENT, ENOTDIR } = require("internal:workspace/failures");
+const { EACCES, EEXIST, ENOENT, ENOTDIR, EPERM } = require("internal:workspace/failures");
+const mounts = require("internal:workspace/mounts");
 const { touch } = require("internal:workspace/nodes");
 const { FOLLOW, KEEP, find, get, realPath } = require("internal:workspace/paths");
 const tree = require("internal:workspace/tree");
@@ -22,7 +23,8 @@ const ID_MAX = 2 ** 32 - 1;
 
 const access = onPath("access", (path, mode) => {
   const node = get(path, FOLLOW);
-  // All may be read and written by the only user there is.
+  if (node.mounted !== null && (mode & constants.W_OK) !== 0) mounts.change(node, { do: "may_write" });
+  // All else may be read and written by the only user there is.
   const isProgram = node.entries !== null || (node.mode & 0o111) !== 0;
   if ((mode & constants.X_OK) !== 0 && !isProgram) throw EACCES;
 });
@@ -41,7 +43,7 @@ const nodeAt = (last) => (path, isOptional) => {
   try {
     return get(path, last);
   } catch (failure) {
-    if (isOptional && failure === ENOENT) return undefined;
+    if (isOptional && failure.code === ENOENT.code) return undefined;
     throw failure;
   }
 };
@@ -175,6 +177,7 @@ exports.mkdtemp = (prefix, options) => {
 
 /** @param {Node} node */
 const setMode = (node, mode) => {
+  if (node.mounted !== null) mounts.change(node, { do: "set_mode", mode });
   node.mode = (node.mode & ~PERMISSIONS) | (mode & PERMISSIONS);
   touch(node);
 };
@@ -185,6 +188,7 @@ exports.fchmod = (fd, mode) => fchmod(toDescriptor(fd), toMode(mode));
 
 /** @param {Node} node */
 const setOwner = (node, user, group) => {
+  if (node.mounted !== null) throw EPERM;
   if (user !== -1 && user !== ID_MAX) node.user = user;
   if (group !== -1 && group !== ID_MAX) node.group = group;
   touch(node);
@@ -199,6 +203,7 @@ exports.fchown = (fd, user, group) => fchown(toDescriptor(fd), toId(user, "uid")
 
 /** @param {Node} node */
 const setTimes = (node, readMs, writtenMs) => {
+  if (node.mounted !== null) mounts.change(node, { do: "set_times", read_ms: readMs, written_ms: writtenMs });
   node.readMs = readMs;
   node.writtenMs = writtenMs;
   touch(node);

@@ -2,8 +2,8 @@
 
 const { Buffer } = require("buffer");
 const { constants } = require("internal:fs/constants");
-const { held, heldBy } = require("internal:workspace/contents");
-const { BYTES_MAX, FILES_MAX } = require("internal:workspace/limits");
+const { held } = require("internal:workspace/contents");
+const { FILES_MAX, allBytesMax } = require("internal:workspace/limits");
 const { count } = require("internal:workspace/nodes");
 
 const { S_IFBLK, S_IFCHR, S_IFDIR, S_IFIFO, S_IFLNK, S_IFMT, S_IFREG, S_IFSOCK } = constants;
@@ -78,15 +78,16 @@ const sizeOf = (node) => {
 /** @param {Node} node @param {{ bigint?: boolean }} [options] */
 exports.statsOf = (node, options) => {
   const { changedMs, contents, group, links, madeMs, mode, number, readMs, user, writtenMs } = node;
-  const pages = contents === null ? 0 : Math.ceil(heldBy(contents) / PAGE_BYTES);
+  const pages = contents === null ? 0 : Math.ceil(contents.held / PAGE_BYTES);
   const blocks = (pages * PAGE_BYTES) / BLOCK_BYTES;
   const size = sizeOf(node);
+  const device = node.mounted === null ? DEVICE : DEVICE + 1;
   if (options?.bigint) {
-    const numbers = [DEVICE, mode, links, user, group, 0, PAGE_BYTES, number, size, blocks];
+    const numbers = [device, mode, links, user, group, 0, PAGE_BYTES, number, size, blocks];
     return new BigIntStats(numbers, [readMs, writtenMs, changedMs, madeMs]);
   }
   return new Stats(
-    DEVICE, mode, links, user, group, 0, PAGE_BYTES, number, size, blocks, readMs, writtenMs, changedMs, madeMs,
+    device, mode, links, user, group, 0, PAGE_BYTES, number, size, blocks, readMs, writtenMs, changedMs, madeMs,
   );
 };
 
@@ -98,8 +99,8 @@ class StatFs {
 
 /** @param {{ bigint?: boolean }} [options] */
 exports.statFs = (options) => {
-  const free = Math.floor((BYTES_MAX - held()) / PAGE_BYTES);
-  const numbers = [TMPFS, PAGE_BYTES, BYTES_MAX / PAGE_BYTES, free, free, FILES_MAX, FILES_MAX - count()];
+  const free = Math.floor(Math.max(0, allBytesMax() - held()) / PAGE_BYTES);
+  const numbers = [TMPFS, PAGE_BYTES, allBytesMax() / PAGE_BYTES, free, free, FILES_MAX, FILES_MAX - count()];
   return new StatFs(...(options?.bigint ? numbers.map(BigInt) : numbers));
 };
 

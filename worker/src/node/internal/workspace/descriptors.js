@@ -3,6 +3,7 @@
 const { copy, read, resize, write } = require("internal:workspace/contents");
 const { EBADF, EEXIST, EINVAL, EISDIR, ELOOP, EMFILE, ENOENT, ENOTDIR } = require("internal:workspace/failures");
 const { DESCRIPTORS_MAX } = require("internal:workspace/limits");
+const mounts = require("internal:workspace/mounts");
 const { makeFile, release, touchContents } = require("internal:workspace/nodes");
 const { FOLLOW, KEEP, MAKE, NAME, find, get } = require("internal:workspace/paths");
 const { add, removeFile } = require("internal:workspace/tree");
@@ -46,6 +47,10 @@ const findToOpen = (path, flags, mode) => {
   if (place.isPlain && place.hasSlash) throw EISDIR;
   if (node === undefined) {
     if (place.directory.links === 0) throw ENOENT;
+    if (place.directory.mounted !== null) {
+      mounts.changeName(place, { do: "make_file", mode, is_new: (flags & O_EXCL) !== 0 });
+      return get(path, FOLLOW);
+    }
     const file = makeFile(mode);
     add(place, file);
     return file;
@@ -64,6 +69,7 @@ exports.open = (path, flags, mode) => {
   if (node.target !== null) throw ELOOP;
   if (node.entries === null && (flags & O_DIRECTORY) !== 0) throw ENOTDIR;
   if (node.entries !== null && (flags & (ACCESS | O_TRUNC)) !== 0) throw EISDIR;
+  if (node.mounted !== null && (flags & ACCESS) !== 0) mounts.change(node, { do: "may_write" });
   if ((flags & O_TRUNC) !== 0) {
     resize(node.contents, 0);
     touchContents(node);
@@ -81,7 +87,10 @@ exports.close = (fd) => {
 };
 
 /** What a descriptor was opened for. @returns {Node} */
-exports.nodeOf = (fd) => opened(fd).node;
+exports.nodeOf = (fd) => {
+  const { node } = opened(fd);
+  return node.mounted ? mounts.refresh(node) : node;
+};
 
 /**
  * Reads from a position on, or from where the last call ended.
@@ -109,7 +118,8 @@ exports.write = (fd, source, position) => {
   if (source.length === 0) return 0;
   const { flags, node } = descriptor;
   const start = (flags & O_APPEND) !== 0 ? node.contents.size : (position ?? descriptor.position);
-  write(node.contents, start, source);
+  // Only the node knows where a mounted file ends.
+  write(node.contents, node.mounted !== null && (flags & O_APPEND) !== 0 ? null : start, source);
   touchContents(node);
   if (position === null) descriptor.position = start + source.length;
   return source.length;
@@ -134,7 +144,7 @@ exports.copyFile = (from, to, isNew) => {
   const fd = exports.open(to, O_WRONLY | O_CREAT | (isNew ? O_EXCL : 0), source.mode & 0o7777);
   try {
     const { node } = opened(fd);
-    if (node === source) return;
+    if (node === source || (node.mounted && source.mounted && node.number === source.number)) return;
     copy(source.contents, node.contents);
     node.mode = source.mode;
     touchContents(node);

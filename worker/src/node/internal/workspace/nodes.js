@@ -24,6 +24,7 @@ let changesOfNames = 0;
  * `entries`, `parent` and `name` are those of a directory, `target` is that of a symbolic link, `contents` those of a
  * file. `links` counts the names that lead here, with a directory's own `.` and the `..` of those in it, and `opened`
  * the descriptors. Without any the node is gone. `change` tells one state of its contents from all others.
+ * `tag` is the name of contents that came from outside, and `mounted` the path below /mnt of what is not ours.
  * @typedef {object} Node
  * @property {number} number
  * @property {number} mode
@@ -41,17 +42,26 @@ let changesOfNames = 0;
  * @property {string} name
  * @property {string | null} target
  * @property {import("./contents").Contents | null} contents
+ * @property {string | null} tag
+ * @property {string | null} mounted
+ * @property {import("./failures").Failure} [refusal] why a mounted link is not followed
  */
 
-/** @returns {Node} */
-const make = (mode, entries, target, contents) => {
-  if (count === FILES_MAX) throw full;
+/** One that takes no room in the workspace. @returns {Node} */
+const uncounted = (mode, entries, target, contents) => {
   const ms = now();
-  count++;
   return {
     number: ++lastNumber, mode, change: 0, links: 0, opened: 0, user: USER, group: USER,
     readMs: ms, writtenMs: ms, changedMs: ms, madeMs: ms, entries, parent: null, name: "", target, contents,
+    tag: null, mounted: null,
   };
+};
+exports.uncounted = uncounted;
+
+const make = (mode, entries, target, contents) => {
+  if (count === FILES_MAX) throw full;
+  count++;
+  return uncounted(mode, entries, target, contents);
 };
 
 exports.makeDirectory = (mode) => make(DIRECTORY | mode, new Map(), null, null);
@@ -64,9 +74,13 @@ exports.touch = (node) => void (node.changedMs = now());
 /** What is in it has changed. @param {Node} node */
 exports.touchContents = (node) => {
   node.change = ++changes;
+  node.tag = null;
   if (node.entries !== null) changesOfNames++;
   node.writtenMs = node.changedMs = now();
 };
+
+/** A name for what is in a file, as HTTP's `ETag`; nothing is read for it. @param {Node} node */
+exports.tagOf = ({ change, changedMs, number, tag }) => tag ?? `${number}-${change}-${changedMs}`;
 
 /** How often something in a file or a directory has changed. */
 exports.changes = () => changes;
@@ -76,7 +90,7 @@ exports.changesOfNames = () => changesOfNames;
 
 /** Frees what no name and no descriptor leads to any more. @param {Node} node */
 exports.release = (node) => {
-  if (node.links > 0 || node.opened > 0) return;
+  if (node.links > 0 || node.opened > 0 || node.mounted !== null) return;
   count--;
   if (node.contents !== null) resize(node.contents, 0);
 };

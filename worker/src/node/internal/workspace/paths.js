@@ -89,6 +89,7 @@ const find = (path, last) => {
     const isFollowed = !isLast || last === FOLLOW || last === MAKE || (last === KEEP && hasSlash);
     if (node.target !== null && isFollowed) {
       if (++links > LINKS_MAX) throw ELOOP;
+      if (node.refusal !== undefined) throw node.refusal;
       rest = isLast && !hasSlash ? node.target : `${node.target}/${rest.slice(at)}`;
       at = 0;
       if (rest.charCodeAt(0) === SLASH) directory = root;

@@ -1,10 +1,11 @@
 // Names in directories: made, moved and removed. What fails does so in the order in which Linux checks.
 
 const { Buffer } = require("buffer");
-const { EBUSY, EEXIST, EINVAL, EISDIR, ENAMETOOLONG, ENOENT, ENOTDIR, ENOTEMPTY, EPERM } =
+const { EBUSY, EEXIST, EINVAL, EISDIR, ENAMETOOLONG, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, because } =
   require("internal:workspace/failures");
 const { PATH_BYTES_MAX } = require("internal:workspace/limits");
-const { makeDirectory, makeLink, release, touch, touchContents } = require("internal:workspace/nodes");
+const mounts = require("internal:workspace/mounts");
+const { makeDirectory, makeLink, release, touch, touchContents, uncounted } = require("internal:workspace/nodes");
 const { FOLLOW, KEEP, NAME, find, get, root } = require("internal:workspace/paths");
 
 /**
@@ -14,6 +15,12 @@ const { FOLLOW, KEEP, NAME, find, get, root } = require("internal:workspace/path
 
 /** Directories that stay, as if something were mounted there. @type {Set<Node>} */
 const fixed = new Set();
+
+// Programs of the node's machine would follow it.
+const NO_LINKS = because(EPERM, "no link is made in a mounted directory");
+
+/** @param {Place} place */
+const isMounted = ({ directory }) => directory.mounted !== null;
 
 /** Gives a node a name. @param {Place} place @param {Node} node */
 const add = ({ directory, name }, node) => {
@@ -30,6 +37,10 @@ exports.add = add;
 
 /** Takes a node's name away. @param {Place} place */
 const remove = ({ directory, name, node }) => {
+  if (directory.mounted !== null) {
+    mounts.changeName({ directory, name }, { do: "remove", is_directory: node.entries !== null });
+    return;
+  }
   directory.entries.delete(name);
   touchContents(directory);
   node.links--;
@@ -50,7 +61,8 @@ const freePlace = (path, isDirectory) => {
 /** @param {string} path */
 exports.makeDirectory = (path, mode) => {
   const place = freePlace(path, true);
-  add(place, makeDirectory(mode));
+  if (isMounted(place)) mounts.changeName(place, { do: "make_directory", mode });
+  else add(place, makeDirectory(mode));
 };
 
 /** @param {string} target @param {string} path */
@@ -58,6 +70,7 @@ exports.makeLink = (target, path) => {
   if (target === "") throw ENOENT;
   if (Buffer.byteLength(target) >= PATH_BYTES_MAX) throw ENAMETOOLONG;
   const place = freePlace(path, false);
+  if (isMounted(place)) throw NO_LINKS;
   add(place, makeLink(target));
 };
 
@@ -66,6 +79,7 @@ exports.link = (from, to) => {
   const node = get(from, KEEP);
   const place = freePlace(to, false);
   if (node.entries !== null) throw EPERM;
+  if (isMounted(place) || node.mounted !== null) throw NO_LINKS;
   add(place, node);
   touch(node);
 };
@@ -97,6 +111,8 @@ exports.removeDirectory = (path) => {
 /** Empties a directory. @param {Node} directory */
 const clear = (directory) => {
   for (const [name, node] of directory.entries) {
+    // Who empties the root does not mean the files of the machine.
+    if (node.mounted === "") throw EBUSY;
     if (node.entries !== null) clear(node);
     if (fixed.has(node)) throw EBUSY;
     remove({ directory, name, node });
@@ -109,6 +125,7 @@ exports.removeAll = (path) => {
   const { node } = find(path, NAME);
   if (node === undefined) throw ENOENT;
   if (node.entries === null) throw ENOTDIR;
+  if (node.mounted === "") throw EBUSY;
   clear(node);
   exports.removeDirectory(path);
 };
@@ -143,6 +160,7 @@ exports.move = (from, to) => {
   const source = find(from, NAME);
   const target = find(to, NAME);
   checkMove(source, target);
+  if (isMounted(source) || isMounted(target)) return mounts.move(source, target);
   const { node } = source;
   const other = target.node;
   // Two names of one file both stay.
@@ -184,4 +202,13 @@ exports.makeFixed = (name, mode) => {
   add({ directory: root, name }, directory);
   fixed.add(directory);
   return directory;
+};
+
+/** Makes the directory in the root that has those of the node. @param {string} name */
+exports.makeMounts = (name) => {
+  const directory = uncounted(root.mode, null, null, null);
+  directory.mounted = "";
+  directory.entries = mounts.entriesOf(directory);
+  add({ directory: root, name }, directory);
+  fixed.add(directory);
 };

@@ -273,6 +273,11 @@ internal.LEFT = 4;
 // Where there is another number in each run.
 internal.RUN = 6;
 
+// What the node does for files in this run, and whether they have to be put in order at its end.
+internal.WORKSPACE_MB = 7;
+internal.PACKING = 8;
+internal.UNTIDY = 9;
+
 // Functions that know how a class of the prelude is shown: `(object) => shownAs(...) or undefined`.
 // The files that follow add theirs.
 internal.inspectHooks = p.list();

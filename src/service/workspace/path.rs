@@ -6,7 +6,8 @@ const BYTES_MAX: usize = 4095 - "/workspace/".len();
 const NAME_BYTES_MAX: usize = 255;
 
 /// A path in a workspace, from there: names with `/` between them.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "String")]
 pub struct FilePath(String);
 
 /// The text is no such path.
@@ -28,6 +29,22 @@ impl FilePath {
         Self(String::new())
     }
 
+    /// What a path means that begins here. `.` and doubled slashes mean nothing, as in archives.
+    ///
+    /// # Errors
+    /// It leads somewhere else, or is too long.
+    pub fn join(&self, path: &str) -> Result<Self, MalformedPath> {
+        if path.starts_with('/') {
+            return Err(MalformedPath::Names);
+        }
+        let names = self.0.split('/').chain(path.split('/'));
+        let names: Vec<_> = names.filter(|name| !matches!(*name, "" | ".")).collect();
+        match names.is_empty() {
+            true => Ok(Self::workspace()),
+            false => names.join("/").parse(),
+        }
+    }
+
     /// As it is written from the workspace on.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -43,6 +60,15 @@ impl fmt::Display for FilePath {
 impl fmt::Debug for FilePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.0, f)
+    }
+}
+
+impl TryFrom<String> for FilePath {
+    type Error = MalformedPath;
+
+    /// As code would write it, too.
+    fn try_from(text: String) -> Result<Self, MalformedPath> {
+        Self::workspace().join(text.strip_prefix("/workspace/").unwrap_or(&text))
     }
 }
 

@@ -1,0 +1,74 @@
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use axum::http::{HeaderMap, Uri, header};
+use bytes::Bytes;
+use futures::FutureExt as _;
+use url::form_urlencoded::Serializer;
+
+use super::Problem;
+use crate::error_code::ErrorCode;
+use crate::service::workspace::{FileContents, FilePath};
+
+/// A body of `multipart/form-data`, as `curl -F code=@main.js -F data.csv=@data.csv -F session=demo` sends it.
+pub struct Parts {
+    /// The part `code`.
+    pub code: Bytes,
+    /// Parts that are files, by their names; `file` and `files` go by the name of the file.
+    pub files: BTreeMap<FilePath, FileContents>,
+    /// All others, with the request's own query.
+    pub options: Uri,
+}
+
+impl Parts {
+    /// Those of a whole body.
+    pub fn read(headers: &HeaderMap, uri: &Uri, body: Bytes) -> Result<Self, Problem> {
+        let read = Self::read_all(headers, uri, body).now_or_never();
+        read.unwrap_or_else(|| Err(malformed(multer::Error::IncompleteStream)))
+    }
+
+    /// It never waits: all bytes are there.
+    async fn read_all(headers: &HeaderMap, uri: &Uri, body: Bytes) -> Result<Self, Problem> {
+        let kind = headers
+            .get(header::CONTENT_TYPE)
+            .and_then(|it| it.to_str().ok());
+        let boundary = multer::parse_boundary(kind.unwrap_or_default()).map_err(malformed)?;
+        let body = futures::stream::iter([Ok::<_, Infallible>(body)]);
+        let mut parts = multer::Multipart::new(body, boundary);
+        let (mut code, mut files) = (None, BTreeMap::new());
+        let mut options = Serializer::new(uri.query().unwrap_or_default().to_owned());
+        while let Some(part) = parts.next_field().await.map_err(malformed)? {
+            let name = part.name().unwrap_or_default().to_owned();
+            let path = part.file_name().map(|file| match &name[..] {
+                "file" | "files" | "files[]" => file.to_owned(),
+                _ => name.clone(),
+            });
+            let bytes = part.bytes().await.map_err(malformed)?;
+            if name == "code" {
+                code = Some(bytes);
+            } else if let Some(path) = path {
+                let wrong = |why| Problem::invalid("files", format!("{path:?}: {why}"));
+                files.insert(
+                    path.clone().try_into().map_err(wrong)?,
+                    Vec::from(bytes).into(),
+                );
+            } else {
+                options.append_pair(&name, &String::from_utf8_lossy(&bytes));
+            }
+        }
+        let options = format!("/?{}", options.finish()).parse();
+        Ok(Self {
+            code: code.ok_or_else(|| Problem::invalid("code", "the form has no part `code`"))?,
+            files,
+            options: options
+                .map_err(|_| malformed("what is no file has over 64 KiB; send data as a file"))?,
+        })
+    }
+}
+
+fn malformed(why: impl std::fmt::Display) -> Problem {
+    Problem::new(
+        ErrorCode::InvalidRequest,
+        format!("the form can't be read: {why}"),
+    )
+}

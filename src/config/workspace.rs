@@ -1,0 +1,86 @@
+use std::path::PathBuf;
+
+use super::range::Range;
+use super::{Error, Settings};
+
+/// The files of runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkspaceConfig {
+    /// Contents of all files of a session or a run, in MiB.
+    pub workspace_mb: u32,
+    /// What code finds below `/mnt`.
+    pub mounts: Vec<Mount>,
+}
+
+/// A directory of this machine that code reaches.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mount {
+    /// Its name in `/mnt`.
+    pub name: String,
+    /// Where it is.
+    pub directory: PathBuf,
+    /// Code may change what is in it.
+    pub is_writable: bool,
+}
+
+impl Default for WorkspaceConfig {
+    fn default() -> Self {
+        Self {
+            workspace_mb: 2048,
+            mounts: Vec::new(),
+        }
+    }
+}
+
+impl WorkspaceConfig {
+    pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
+        let mut config = Self::default();
+        if let Some(mb) = settings.workspace_mb {
+            config.workspace_mb = Range("workspace-mb", 1, 16_384, "MiB").check(mb)? as u32;
+        }
+        for given in settings.mount.iter().flatten() {
+            let wrong = |why| Error::Mount {
+                given: given.clone(),
+                why,
+            };
+            let (name, place) = given
+                .split_once('=')
+                .ok_or_else(|| wrong("it has no name"))?;
+            let is_letter = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+            if name.trim_matches('.').is_empty() || !name.chars().all(is_letter) {
+                return Err(wrong("a name has letters, digits, `-`, `_` and `.`"));
+            }
+            if config.has(name) {
+                return Err(wrong("another mount has this name"));
+            }
+            let mount = Mount::new(name, place);
+            if !mount.directory.is_dir() {
+                return Err(wrong("there is no such directory"));
+            }
+            config.mounts.push(mount);
+        }
+        // The first release started whatever this variable said, so its directory need not be there.
+        if let Some(place) = &settings.projects_path
+            && !config.has("projects")
+        {
+            config.mounts.push(Mount::new("projects", place));
+        }
+        Ok(config)
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.mounts.iter().any(|mount| mount.name == name)
+    }
+}
+
+impl Mount {
+    fn new(name: &str, place: &str) -> Self {
+        let writable = place.strip_suffix(":rw");
+        let directory = writable.or(place.strip_suffix(":ro")).unwrap_or(place);
+        Self {
+            name: name.to_owned(),
+            directory: directory.into(),
+            is_writable: writable.is_some(),
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Directories as tar archives, both ways.
+
+use std::cell::Cell;
+use std::io::{self, Read};
+
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tar::{Archive, Builder, EntryType, Header};
+
+use super::{Download, Error};
+use crate::service::workspace::{
+    ChangeKind, Entry, EntryKind, Failure, FilePath, Finding, Pack, Packer, Workspaces,
+};
+
+const BLOCK_BYTES: u64 = 512;
+/// Two blocks of zeros end an archive.
+static END: [u8; 1024] = [0; 1024];
+/// What stands between two files. Long names are read into memory, whatever length they claim.
+const HEADERS_BYTES_MAX: u64 = 1 << 20;
+/// As many as a workspace can have.
+const ENTRIES_MAX: usize = 100_000;
+/// All paths of an archive together: they go to a worker in one frame.
+const NAMES_BYTES_MAX: usize = 16 << 20;
+
+/// Adds all of an archive below a directory. Devices and pipes are left out.
+pub(super) fn read(
+    bytes: impl Read,
+    directory: &FilePath,
+    bytes_max: u64,
+    packer: &mut Packer<impl FnMut(Pack) -> io::Result<()>>,
+) -> Result<(), Error> {
+    let left = Cell::new(HEADERS_BYTES_MAX);
+    let mut archive = Archive::new(Rationed { bytes, left: &left });
+    let (mut room, mut names_bytes) = (bytes_max, 0);
+    packer.add(directory.clone(), ChangeKind::Directory);
+    for (number, entry) in archive.entries()?.enumerate() {
+        let entry = entry?;
+        let size = entry.size();
+        room = room
+            .checked_sub(size)
+            .ok_or(Error::TooLarge { bytes_max })?;
+        left.set(size + HEADERS_BYTES_MAX);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let place = |name: String| {
+            directory
+                .join(&name)
+                .map_err(|why| Error::InArchive { name, why })
+        };
+        let path = place(text(&entry.path_bytes()))?;
+        let target = text(&entry.link_name_bytes().unwrap_or_default());
+        names_bytes += path.as_str().len() + target.len();
+        if number == ENTRIES_MAX || names_bytes > NAMES_BYTES_MAX {
+            return Err(Error::TooMany {
+                entries_max: ENTRIES_MAX,
+            });
+        }
+        let header = entry.header();
+        let modified_ms = header.mtime().ok().map(|it| it.saturating_mul(1000));
+        let mode = header.mode().ok();
+        match header.entry_type() {
+            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
+                let read = packer.add_file(path, entry, mode, modified_ms)?;
+                if read < size {
+                    return Err(io::Error::other("it ends in the middle of a file").into());
+                }
+                left.set(HEADERS_BYTES_MAX);
+            }
+            EntryType::Directory => packer.add(path, ChangeKind::Directory),
+            EntryType::Symlink => packer.add(path, ChangeKind::Link { target }),
+            EntryType::Link => packer.add(
+                path,
+                ChangeKind::HardLink {
+                    target: place(target)?,
+                },
+            ),
+            _ => {}
+        }
+    }
+    // The checksum of gzip comes last.
+    io::copy(&mut archive.into_inner(), &mut io::sink())?;
+    Ok(())
+}
+
+/// Fails when more is read than is `left`.
+struct Rationed<'a, R> {
+    bytes: R,
+    left: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for Rationed<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.bytes.read(buffer)?;
+        let left = self.left.get().checked_sub(read as u64);
+        self.left
+            .set(left.ok_or_else(|| io::Error::other("too much stands between its files"))?);
+        Ok(read)
+    }
+}
+
+/// The archive of what is below a directory, or of one file.
+pub(super) fn write(
+    all: Workspaces,
+    Finding {
+        mut itself,
+        mut below,
+    }: Finding,
+) -> Download {
+    if itself.kind == EntryKind::File {
+        itself.name = itself
+            .name
+            .rsplit('/')
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+        below = vec![itself];
+    }
+    let entries = stream::iter(below).flat_map(move |entry| {
+        let is_file = entry.kind == EntryKind::File && entry.target.is_none();
+        let size = if is_file { entry.bytes } else { 0 };
+        let padding = Bytes::from_static(&END[..(size.wrapping_neg() % BLOCK_BYTES) as usize]);
+        stream::iter([headers(&entry, size).map_err(Failure::from)])
+            .chain(all.read(entry, 0..size))
+            .chain(stream::iter([Ok(padding)]))
+    });
+    let end = stream::iter([Ok(Bytes::from_static(&END))]);
+    entries.chain(end).map_err(Error::Unread).boxed()
+}
+
+/// What stands before the contents of an entry.
+fn headers(entry: &Entry, size: u64) -> io::Result<Bytes> {
+    let mut header = Header::new_gnu();
+    header.set_size(size);
+    header.set_mode(entry.mode & 0o777);
+    header.set_mtime(entry.modified_ms / 1000);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_entry_type(match (&entry.target, entry.kind) {
+        (Some(_), _) => EntryType::Symlink,
+        (None, EntryKind::File) => EntryType::Regular,
+        (None, _) => EntryType::Directory,
+    });
+    let mut builder = Builder::new(Vec::new());
+    match &entry.target {
+        Some(target) => builder.append_link(&mut header, &entry.name, target)?,
+        None => builder.append_data(&mut header, &entry.name, io::empty())?,
+    }
+    Ok(std::mem::take(builder.get_mut()).into())
+}

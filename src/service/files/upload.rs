@@ -1,0 +1,104 @@
+//! From the body of a request to durable packs.
+
+use std::io::{self, Read};
+use std::pin::Pin;
+use std::time::Duration;
+
+use async_compression::tokio::bufread::GzipDecoder;
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use tokio::io::{AsyncRead, AsyncReadExt as _, BufReader};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::io::StreamReader;
+use tokio_util::sync::CancellationToken;
+
+use super::{Error, archive};
+use crate::service::blobs::Naming;
+use crate::service::workspace::{Brought, FilePath, Packer, Workspaces};
+
+/// A body of which nothing comes for so long is given up.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
+/// Bytes on their way into a workspace.
+pub struct Upload {
+    /// What they are.
+    pub form: Form,
+    /// How many, where the caller has said it.
+    pub length: Option<u64>,
+    /// As they come.
+    pub body: BoxStream<'static, io::Result<Bytes>>,
+}
+
+/// What an upload is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// The contents of one file.
+    File,
+    /// A tar archive, perhaps compressed by gzip.
+    Archive,
+}
+
+impl Upload {
+    /// Makes the bytes durable, and tells what they are to become at a path.
+    pub(super) async fn keep(
+        self,
+        all: &Workspaces,
+        path: FilePath,
+    ) -> Result<(Brought, Naming), Error> {
+        let bytes_max = all.bytes_max();
+        if self.form == Form::File && self.length > Some(bytes_max) {
+            return Err(Error::TooLarge { bytes_max });
+        }
+        let body = Body {
+            bytes: Box::pin(StreamReader::new(self.body)),
+            runtime: Handle::current(),
+            stop: CancellationToken::new(),
+        };
+        let _stops = body.stop.clone().drop_guard();
+        let (full, packs) = mpsc::channel(1);
+        let packing = tokio::task::spawn_blocking(move || {
+            let mut packer = Packer::new(|pack| full.blocking_send(pack).map_err(io::Error::other));
+            if self.form == Form::Archive {
+                archive::read(body.decompressed()?, &path, bytes_max, &mut packer)?;
+            } else if packer.add_file(path, body.take(bytes_max + 1), None, None)? > bytes_max {
+                return Err(Error::TooLarge { bytes_max });
+            }
+            Ok(packer.finish()?)
+        });
+        let naming = all.keep(ReceiverStream::new(packs).map(Ok)).await?;
+        Ok((packing.await.expect("packing does not panic")?, naming))
+    }
+}
+
+/// A body for a thread that may block.
+struct Body {
+    bytes: Pin<Box<dyn AsyncRead + Send>>,
+    runtime: Handle,
+    /// Nobody waits for it any more.
+    stop: CancellationToken,
+}
+
+impl Body {
+    fn decompressed(mut self) -> io::Result<Self> {
+        let mut start = [0; GZIP_MAGIC.len()];
+        self.read_exact(&mut start)?;
+        let whole = tokio::io::AsyncReadExt::chain(io::Cursor::new(start), self.bytes);
+        self.bytes = match start {
+            GZIP_MAGIC => Box::pin(GzipDecoder::new(BufReader::new(whole))),
+            _ => Box::pin(whole),
+        };
+        Ok(self)
+    }
+}
+
+impl Read for Body {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = async { tokio::time::timeout(SILENCE_MAX, self.bytes.read(buffer)).await? };
+        let read = self.runtime.block_on(self.stop.run_until_cancelled(read));
+        read.unwrap_or(Err(io::ErrorKind::ConnectionAborted.into()))
+    }
+}

@@ -1,0 +1,117 @@
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use utoipa::ToSchema;
+
+/// What a caller gets of a run beside its result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Delivered {
+    /// The last file that it brought was not there before.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub created: bool,
+    /// The files that were asked for, by their paths.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, FileContents>,
+    /// Its result, where that is a picture.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub picture: Option<Picture>,
+}
+
+impl Delivered {
+    /// The memory that it takes up, roughly.
+    pub fn bytes(&self) -> usize {
+        let files = self
+            .files
+            .iter()
+            .map(|(path, it)| path.len() + it.as_bytes().len());
+        files.sum::<usize>() + self.picture.as_ref().map_or(0, |it| it.base64.0.len())
+    }
+}
+
+/// What is in a file: a text, or `{"base64": …}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
+#[serde(
+    untagged,
+    expecting = "a file is a text, or an object whose `base64` has its bytes"
+)]
+pub enum FileContents {
+    /// A text, in UTF-8.
+    Text(String),
+    /// Any bytes.
+    Bytes {
+        /// In base64, with padding.
+        #[schemars(with = "String")]
+        #[schema(value_type = String)]
+        base64: Base64,
+    },
+}
+
+impl FileContents {
+    /// What the file has.
+    pub fn as_bytes(&self) -> &[u8] {
+        match self {
+            Self::Text(text) => text.as_bytes(),
+            Self::Bytes { base64 } => &base64.0,
+        }
+    }
+}
+
+impl From<Vec<u8>> for FileContents {
+    /// A text where it is one.
+    fn from(bytes: Vec<u8>) -> Self {
+        let bytes = match String::from_utf8(bytes) {
+            Ok(text) if !text.contains('\0') => return Self::Text(text),
+            Ok(text) => text.into_bytes(),
+            Err(error) => error.into_bytes(),
+        };
+        let base64 = Base64(bytes.into());
+        Self::Bytes { base64 }
+    }
+}
+
+/// A result that is the bytes of a picture.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct Picture {
+    /// `image/png`, `image/jpeg`, `image/gif`, `image/webp` or `image/svg+xml`.
+    pub media_type: String,
+    /// Its bytes, in base64.
+    #[schemars(with = "String")]
+    #[schema(value_type = String)]
+    pub base64: Base64,
+}
+
+/// Bytes that are a text in JSON.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Base64(pub Bytes);
+
+impl Base64 {
+    /// That text.
+    pub fn text(&self) -> String {
+        BASE64_STANDARD.encode(&self.0)
+    }
+}
+
+impl Serialize for Base64 {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.text())
+    }
+}
+
+impl<'de> Deserialize<'de> for Base64 {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut text = String::deserialize(deserializer)?.into_bytes();
+        // The program `base64` breaks lines.
+        if text.contains(&b'\n') {
+            text.retain(|byte| !byte.is_ascii_whitespace());
+        }
+        let bytes = BASE64_STANDARD
+            .decode(text)
+            .map_err(serde::de::Error::custom)?;
+        Ok(Self(bytes.into()))
+    }
+}

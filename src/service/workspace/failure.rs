@@ -1,0 +1,58 @@
+use std::io;
+
+use rustix::io::Errno;
+use serde::Serialize;
+
+/// Why a question of the code has no answer. It finds both fields in the error of its call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
+#[error("{code}: {message}")]
+pub struct Failure {
+    /// As Node.js names it, such as `ENOENT`.
+    pub code: &'static str,
+    /// What the code alone does not tell; it may be empty.
+    pub message: String,
+}
+
+impl Failure {
+    /// One with a reason.
+    pub fn new(code: &'static str, message: impl ToString) -> Self {
+        let message = message.to_string();
+        Self { code, message }
+    }
+
+    /// Something is wrong that is not the code's fault.
+    pub(super) fn io(why: impl ToString) -> Self {
+        Self::new("EIO", why)
+    }
+}
+
+impl From<Errno> for Failure {
+    fn from(errno: Errno) -> Self {
+        let code = match errno {
+            Errno::PERM => "EPERM",
+            Errno::NOENT => "ENOENT",
+            Errno::ACCESS => "EACCES",
+            Errno::BUSY => "EBUSY",
+            Errno::EXIST => "EEXIST",
+            Errno::XDEV => "EXDEV",
+            Errno::NOTDIR => "ENOTDIR",
+            Errno::ISDIR => "EISDIR",
+            Errno::INVAL => "EINVAL",
+            Errno::MFILE => "EMFILE",
+            Errno::FBIG => "EFBIG",
+            Errno::NOSPC | Errno::DQUOT => "ENOSPC",
+            Errno::ROFS => "EROFS",
+            Errno::NAMETOOLONG => "ENAMETOOLONG",
+            Errno::NOTEMPTY => "ENOTEMPTY",
+            Errno::LOOP => "ELOOP",
+            other => return Self::io(other),
+        };
+        Self::new(code, "")
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Errno::from_io_error(&error).map_or_else(|| Self::io(error), Self::from)
+    }
+}

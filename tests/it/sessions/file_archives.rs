@@ -1,0 +1,87 @@
+//! Directories go in and out as the machine's own `tar` writes and reads them.
+
+use std::path::Path;
+
+use reqwest::{Method, StatusCode};
+use tokio::process::Command;
+
+use super::file_routes::{put, refusal, send};
+use super::{get, run};
+use crate::support::Node;
+
+/// What a script prints.
+async fn shell(directory: &Path, script: &str) -> Vec<u8> {
+    let ran = Command::new("sh")
+        .args(["-ec", script])
+        .current_dir(directory)
+        .output()
+        .await;
+    let ran = ran.expect("a shell");
+    assert!(ran.status.success(), "{script}: {ran:?}");
+    ran.stdout
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tree_comes_back_as_it_went() {
+    let (here, node) = (
+        tempfile::tempdir().expect("a directory"),
+        Node::start(&[]).await,
+    );
+    let long = "long".repeat(40);
+    let tree = format!(
+        "mkdir -p in/empty in/{long} back; cd in; seq 900000 >{long}/ä; : >nothing; echo hi >run; chmod 750 run
+         touch -d @1000000000 run; ln run second; ln -s {long}/ä link; tar -cz ."
+    );
+    let archive = shell(here.path(), &tree).await;
+    assert_eq!(
+        put(&node, "to/here?format=tar", archive).await,
+        StatusCode::NO_CONTENT
+    );
+    assert_eq!(get(&node, "/api/sessions/s").await.1["commits"], 1);
+    let read = "require('fs').readFileSync('to/here/link', 'utf8').slice(-7)";
+    assert_eq!(run(&node, "s", read).await["result"], "900000\n");
+    let back = send(&node, Method::GET, "to/here?format=tar", &[], "")
+        .await
+        .bytes()
+        .await;
+    std::fs::write(here.path().join("back.tar"), back.expect("all of it")).expect("a file");
+    let compare =
+        "tar -C back -xpf back.tar; diff -r --no-dereference in back; stat -c '%a %Y' back/run";
+    assert_eq!(shell(here.path(), compare).await, b"750 1000000000\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_stays_of_an_archive_that_is_refused() {
+    let here = tempfile::tempdir().expect("a directory");
+    let node = Node::start(&["--workspace-mb", "1"]).await;
+    put(&node, "z/kept", "kept").await;
+    shell(
+        here.path(),
+        "mkdir in; seq 999 >a; echo >z; head -c 2000000 /dev/zero >zeros",
+    )
+    .await;
+    for (script, expected) in [
+        ("cd in; tar -cP ../a", (400, "invalid_request")),
+        ("tar -c a | head -c 2000", (400, "invalid_request")),
+        ("tar -cz a | head -c -4", (400, "invalid_request")),
+        ("cat a", (400, "invalid_request")),
+        ("tar -cz a zeros", (413, "body_too_large")),
+        ("tar -c a z", (409, "file_conflict")),
+    ] {
+        let reply = send(
+            &node,
+            Method::PUT,
+            "",
+            &[],
+            shell(here.path(), script).await,
+        )
+        .await;
+        let (status, code) = refusal(reply).await;
+        assert_eq!((status, &code[..]), expected, "{script}");
+    }
+    assert_eq!(get(&node, "/api/sessions/s").await.1["commits"], 1);
+    assert_eq!(
+        run(&node, "s", "require('fs').readdirSync('.').join()").await["result"],
+        "z"
+    );
+}

@@ -1,0 +1,78 @@
+//! Files that come with a request to run code, and go with its reply.
+
+use reqwest::Client;
+use serde_json::{Value, json};
+
+use crate::support::Node;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_come_with_a_run_and_go_with_its_reply() {
+    let node = Node::start(&[]).await;
+    for session in [None, Some("s")] {
+        let mut request = json!({
+            "code": "import fs from 'fs'; import { twice } from './lib/twice.ts'; fs.mkdirSync('out');
+                fs.writeFileSync('out/bytes', fs.readFileSync('bytes').reverse());
+                fs.writeFileSync('out/text', twice('ä')); fs.writeFileSync('out/large', Buffer.alloc(2e6))",
+            "files": {"lib/twice.ts": "export const twice = (it: string) => it + it", "./bytes": {"base64": "AP8="}},
+            "return_files": ["out", "/workspace/bytes"],
+            "session": session,
+            "idempotency_key": "once",
+        });
+        let expected =
+            json!({"bytes": {"base64": "AP8="}, "out/bytes": {"base64": "/wA="}, "out/text": "ää"});
+        for _ in 0..2 {
+            let (_, reply) = node.exec(request.clone()).await;
+            assert_eq!(reply["files"], expected, "{reply}");
+            assert!(
+                reply["warnings"].to_string().contains("2000000 bytes"),
+                "{reply}"
+            );
+        }
+        request["files"]["other"] = "".into();
+        assert_eq!(node.exec(request).await.1["code"], "idempotency_conflict");
+        for (files, code) in [
+            (json!({"../a": ""}), "invalid_request"),
+            (json!({"a": {"base64": "?"}}), "invalid_request"),
+            (json!({"a": "", "a/b": ""}), "file_conflict"),
+        ] {
+            let (_, reply) = node
+                .exec(json!({"code": "1", "files": files, "session": session}))
+                .await;
+            assert_eq!(reply["code"], code, "{reply}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_form_has_code_files_and_options() {
+    let node = Node::start(&[]).await;
+    let part = |names: &str, text: &str| {
+        format!("--B\r\nContent-Disposition: form-data; {names}\r\n\r\n{text}\r\n")
+    };
+    let form = [
+        part(r#"name="file"; filename="a.txt""#, "one"),
+        part(r#"name="in/b.txt"; filename="x""#, "two"),
+        part(r#"name="return_files""#, "."),
+        part(r#"name="code"; filename="main.js""#, "input + 1"),
+        "--B--\r\n".to_owned(),
+    ];
+    let send = async |parts: &[String]| {
+        let request = Client::new()
+            .post(node.url("/api/exec?input=2"))
+            .body(parts.concat());
+        let reply = request
+            .header("content-type", "multipart/form-data; boundary=B")
+            .send()
+            .await;
+        reply
+            .expect("an answer")
+            .json::<Value>()
+            .await
+            .expect("JSON")
+    };
+    let reply = send(&form).await;
+    assert_eq!(reply["result"], 3, "{reply}");
+    assert_eq!(reply["files"], json!({"a.txt": "one", "in/b.txt": "two"}));
+    assert_eq!(send(&form[..4]).await["code"], "invalid_request");
+    assert_eq!(send(&form[4..]).await["field"], "code");
+}

@@ -1,0 +1,27 @@
+// Questions to the node. Nothing else runs until the answer is there, so they serve `readFileSync` and `require`.
+
+const { UNTIDY, WORKSPACE_MB } = internal;
+const { askNode, shared } = host;
+const { parse, stringify } = JSON;
+
+// The topics, as in `worker-protocol`.
+exports.READ_PACK = 1;
+exports.STORE_PACK = 2;
+exports.MOUNT = 3;
+exports.PACKAGE = 4;
+
+const UNHEARD = { code: "EIO", message: "the node that runs this code is older than its engine: update it" };
+
+/**
+ * @param {number} topic
+ * @param {object} request
+ * @param {Uint8Array | Uint8Array[]} [body] what goes with it
+ * @param {Uint8Array} [target] takes the bytes of the answer; `bytes` is then how many there were
+ * @returns {{ reply: any, bytes: any }} `reply.error` has a `code` and a `message` where there is no answer
+ */
+exports.ask = (topic, request, body, target) => {
+  if (shared[WORKSPACE_MB] === 0) return { reply: { error: UNHEARD }, bytes: undefined };
+  shared[UNTIDY] = 1;
+  const told = askNode(topic, stringify(request), ArrayBuffer.isView(body) ? [body] : body, target);
+  return { reply: parse(told[0]), bytes: told[1] };
+};

@@ -1,0 +1,88 @@
+// What is done to a workspace from outside. The node has the bytes already, and keeps nothing of a run whose changes fail.
+
+const { ROOT } = require("internal:cwd");
+const { resize, stored } = require("internal:workspace/contents");
+const { EACCES, EISDIR, ENOENT, ENOTDIR, because } = require("internal:workspace/failures");
+const { makeFile, tagOf, touchContents } = require("internal:workspace/nodes");
+const { FOLLOW, MAKE, NAME, find, get } = require("internal:workspace/paths");
+const tree = require("internal:workspace/tree");
+
+const CHANGED = { code: "changed", text: "" };
+const MOUNTED = because(EACCES, "a link leads into a mounted directory");
+
+/** Where a path of the workspace leads. @param {string} path */
+const placeOf = (path, last) => {
+  const place = find(`${ROOT}/${path}`, last);
+  if (place.directory.mounted !== null) throw MOUNTED;
+  return place;
+};
+
+/** Makes the directories that lead to a path. @param {string} path */
+const makeWay = (path) => {
+  for (let end = path.indexOf("/"); end !== -1; end = path.indexOf("/", end + 1)) {
+    const directory = path.slice(0, end);
+    const { node } = placeOf(directory, FOLLOW);
+    if (node === undefined) tree.makeDirectory(`${ROOT}/${directory}`, 0o755);
+    else if (node.entries === null) throw ENOTDIR;
+  }
+};
+
+/** Makes room for a link. @param {string} path */
+const clearFor = (path) => {
+  makeWay(path);
+  if (placeOf(path, NAME).node !== undefined) tree.removeFile(`${ROOT}/${path}`);
+  return `${ROOT}/${path}`;
+};
+
+const check = ({ if_match: wanted, if_none_match: unwanted } = {}, node) => {
+  const is = (tags) => node !== undefined && (tags === "any" || tags.one_of.includes(tagOf(node)));
+  if ((wanted && !is(wanted)) || (unwanted && is(unwanted))) throw CHANGED;
+};
+
+/** Each tells whether it has made what was not there. */
+const kinds = {
+  file({ path, parts, tag, mode, modified_ms: modifiedMs }, conditions) {
+    makeWay(path);
+    const place = placeOf(path, MAKE);
+    check(conditions, place.node);
+    const node = place.node ?? makeFile(0o644);
+    if (node.contents === null) throw EISDIR;
+    if (place.node === undefined) tree.add(place, node);
+    resize(node.contents, 0);
+    node.contents = stored(parts);
+    touchContents(node);
+    node.tag = tag;
+    if (mode !== undefined) node.mode = (node.mode & ~0o7777) | (mode & 0o777);
+    node.writtenMs = modifiedMs ?? node.writtenMs;
+    return place.node === undefined;
+  },
+  directory: ({ path }) => void makeWay(`${path}/`),
+  link: ({ path, target }) => void tree.makeLink(target, clearFor(path)),
+  hard_link: ({ path, target }) => void (path !== target && tree.link(`${ROOT}/${target}`, clearFor(path))),
+  remove({ path }, conditions) {
+    const { node } = placeOf(path, NAME);
+    if (node === undefined) throw ENOENT;
+    check(conditions, node.target !== null && conditions?.if_match ? get(`${ROOT}/${path}`, FOLLOW) : node);
+    (node.entries === null ? tree.removeFile : tree.removeAll)(`${ROOT}/${path}`);
+  },
+};
+
+/** What the node is told of a failure at a path. */
+const refusal = (path, failure) => {
+  if (failure.text === undefined) throw failure;
+  return { Err: { path, code: failure.code, why: failure.text } };
+};
+exports.refusal = refusal;
+
+/** @param {{ changes: { kind: string, path: string }[], conditions?: object }} order */
+exports.change = ({ changes, conditions }) => {
+  let created = false;
+  for (const change of changes) {
+    try {
+      created = kinds[change.kind](change, conditions) === true;
+    } catch (failure) {
+      return refusal(change.path, failure);
+    }
+  }
+  return { Ok: { created } };
+};

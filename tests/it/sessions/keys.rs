@@ -33,3 +33,23 @@ async fn a_key_and_a_half_done_stream_go_on_after_the_node_was_killed() {
                 (await opened).map(part => new TextDecoder().decode(part)).join('')";
     assert_eq!(said(&node, "s", code).await, "'begun here, ended there'");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ed448_signs_in_a_context_and_x448_refuses_a_point_of_small_order() {
+    let node = crate::support::Node::start(&[]).await;
+    let code = "const { subtle } = crypto, data = new Uint8Array(3), nameOf = error => error.name;
+        const within = length => ({ name: 'Ed448', context: new Uint8Array(length) });
+        const ed = await subtle.generateKey('Ed448', false, ['sign', 'verify']);
+        const signature = await subtle.sign(within(255), ed.privateKey, data);
+        const x = await subtle.generateKey('X448', false, ['deriveBits']);
+        const small = await subtle.importKey('raw', new Uint8Array(56), 'X448', true, []);
+        (await Promise.all([
+            ...[255, 0, 256].map(length => subtle.verify(within(length), ed.publicKey, signature, data).catch(nameOf)),
+            ...[x.publicKey, small].map(key => subtle.deriveBits({ name: 'X448', public: key }, x.privateKey)
+                .then(bits => bits.byteLength, nameOf)),
+        ])).join()";
+    assert_eq!(
+        said(&node, "s", code).await,
+        "'true,false,OperationError,56,OperationError'"
+    );
+}

@@ -123,6 +123,17 @@ add("signatures of Node", ({ verify }) => [verify("sha256", message, keys.ec.pub
 add("pss", ({ sign, verify, constants }) => { const key = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: 32 }; return verify("sha256", message, { key: keys.rsa.publicKey, ...key }, sign("sha256", message, { key: keys.rsa.privateKey, ...key })); });
 add("decrypt", ({ privateDecrypt, publicEncrypt }) => [privateDecrypt(keys.rsa.privateKey, Buffer.from(encrypted, "base64")).toString(), privateDecrypt(keys.rsa.privateKey, publicEncrypt(keys.rsa.publicKey, Buffer.from("again"))).toString()]);
 add("ecdh", ({ createECDH }) => { const [a, b] = ["prime256v1", "prime256v1"].map((curve) => createECDH(curve)); a.setPrivateKey("11".repeat(32), "hex"); b.generateKeys(); return [a.getPublicKey("hex"), a.getPublicKey("hex", "compressed"), a.computeSecret(b.getPublicKey()).equals(b.computeSecret(a.getPublicKey()))]; });
+add("curve448", ({ createPrivateKey, createPublicKey, diffieHellman, generateKeyPairSync, sign, verify }) => {
+  const key = (hex) => createPrivateKey({ key: Buffer.from(hex, "hex"), format: "der", type: "pkcs8" });
+  const ed = key(`3047020100300506032b6571043b0439${"17".repeat(57)}`);
+  const [a, b] = ["ff", "03"].map((byte) => key(`3046020100300506032b656f043a0438${byte.repeat(56)}`));
+  const signature = sign(null, message, createPrivateKey({ key: ed.export({ format: "jwk" }), format: "jwk" }));
+  return [
+    signature.toString("hex"), [ed, generateKeyPairSync("ed448").publicKey].map((by) => verify(null, message, by, signature)),
+    verify(null, message, ed, signature.subarray(1)), diffieHellman({ privateKey: a, publicKey: createPublicKey(b) }).toString("hex"),
+    [ed, a].map((own) => [own.asymmetricKeyType, createPublicKey(own).export({ type: "spki", format: "pem" })]),
+  ];
+});
 add("diffieHellman", ({ diffieHellman, generateKeyPairSync }) => { const [a, b] = [generateKeyPairSync("x25519"), generateKeyPairSync("x25519")]; return diffieHellman({ privateKey: a.privateKey, publicKey: b.publicKey }).equals(diffieHellman({ privateKey: b.privateKey, publicKey: a.publicKey })); });
 add("generateKeyPair", async ({ generateKeyPair }) => { const { privateKey, publicKey } = await require("util").promisify(generateKeyPair)("ec", { namedCurve: "P-384" }); return [privateKey.type, publicKey.asymmetricKeyDetails]; });
 add("secret", ({ createSecretKey, createHmac }) => { const key = createSecretKey("ab", "utf8"); return [key.type, key.symmetricKeySize, key.export().toString(), key.export({ format: "jwk" }), createHmac("sha1", key).update("x").digest("hex")]; });

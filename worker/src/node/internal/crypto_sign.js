@@ -38,9 +38,20 @@ const saltOf = ({ padding = constants.RSA_PKCS1_PADDING, saltLength }, hash, mod
 };
 const modulusBytes = (bytes) => cryptography("rsaNumbers", bytes)[0].byteLength;
 
+const isEdwards = (kind) => kind === "Ed25519" || kind === "Ed448";
+
+/** What an Ed448 signature is bound to beside its message. @returns {Uint8Array | undefined} */
+const contextOf = (kind, { context }) => {
+  if (context === undefined) return undefined;
+  const bytes = bytesOf(context, undefined, "options.context");
+  if (bytes.length > 255) throw new codes.ERR_OUT_OF_RANGE("options.context.length", "<= 255", bytes.length);
+  if (bytes.length > 0 && kind !== "Ed448") throw failed("Only Ed448 keys sign with a context");
+  return bytes;
+};
+
 const signBytes = (algorithm, data, key) => {
   const { bytes, kind } = keyData(key, ["private"]);
-  if (kind === "Ed25519") return Buffer.from(cryptography("sign", kind, bytes, undefined, data)[0]);
+  if (isEdwards(kind)) return Buffer.from(cryptography("sign", kind, bytes, contextOf(kind, key), data)[0]);
   const hash = webHashName(algorithm ?? "sha256");
   if (kind === "RSA") {
     const signature = cryptography("rsaSign", bytes, hash, saltOf(key, hash, modulusBytes(bytes)), data);
@@ -53,7 +64,7 @@ const signBytes = (algorithm, data, key) => {
 
 const isSignature = (algorithm, data, key, signature) => {
   const { bytes, kind } = keyData(key, ["public"]);
-  if (kind === "Ed25519") return cryptography("verify", kind, bytes, undefined, data, signature) !== undefined;
+  if (isEdwards(kind)) return cryptography("verify", kind, bytes, contextOf(kind, key), data, signature) !== undefined;
   const hash = webHashName(algorithm ?? "sha256");
   if (kind === "RSA") {
     const most = modulusBytes(bytes) - hashBytes[hash] - 2;

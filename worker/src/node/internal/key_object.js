@@ -18,6 +18,7 @@ const { cryptography } = host;
 // The names that Node has for the host's kinds.
 const kindTypes = {
   __proto__: null, RSA: "rsa", "P-256": "ec", "P-384": "ec", "P-521": "ec", Ed25519: "ed25519", X25519: "x25519",
+  Ed448: "ed448", X448: "x448",
 };
 const curveNames = { __proto__: null, "P-256": "prime256v1", "P-384": "secp384r1", "P-521": "secp521r1" };
 const coordinateBytes = { __proto__: null, "P-256": 32, "P-384": 48, "P-521": 66 };
@@ -85,7 +86,7 @@ const fromJwk = (jwk) => {
     found = jwk.d === undefined
       ? publicOf(jwk.crv, cryptography("public", jwk.crv, point))
       : pairOf(jwk.crv, cryptography("pair", jwk.crv, bytes("d")));
-  } else if (jwk.kty === "OKP" && (jwk.crv === "Ed25519" || jwk.crv === "X25519")) {
+  } else if (jwk.kty === "OKP" && ["Ed25519", "Ed448", "X25519", "X448"].includes(jwk.crv)) {
     found = jwk.d === undefined
       ? publicOf(jwk.crv, cryptography("public", jwk.crv, bytes("x")))
       : pairOf(jwk.crv, cryptography("pair", jwk.crv, bytes("d")));

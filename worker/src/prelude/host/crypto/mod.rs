@@ -5,12 +5,13 @@
 
 mod aes;
 mod curve25519;
+mod curve448;
 mod elliptic;
 mod hash;
 mod operations;
 mod pair;
 mod pieces;
-mod random;
+pub mod random;
 mod rsa;
 mod running;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::aes::{self, Mode};
 use super::pair::{Kind, Pair};
-use super::{curve25519, elliptic, hash, rsa};
+use super::{curve448, curve25519, elliptic, hash, rsa};
 
 /// What the prelude gives an operation.
 pub enum Argument {
@@ -143,7 +143,7 @@ fn of_pairs(operation: &str, kind: Kind, given: &Arguments) -> Option<Vec<Vec<u8
             let private = match kind {
                 Kind::P256 | Kind::P384 | Kind::P521 => elliptic::generate(kind)?,
                 _ => {
-                    let mut seed = vec![0; 32];
+                    let mut seed = vec![0; kind.key_bytes()?];
                     super::random::fill(&mut seed);
                     seed
                 }
@@ -162,11 +162,15 @@ fn of_pairs(operation: &str, kind: Kind, given: &Arguments) -> Option<Vec<Vec<u8
         "sign" if kind == Kind::Ed25519 => {
             curve25519::sign(given.bytes(1), given.bytes(3)).map(one)
         }
+        "sign" if kind == Kind::Ed448 => {
+            curve448::sign(given.bytes(1), given.bytes(2), given.bytes(3)).map(one)
+        }
         "sign" => elliptic::sign(kind, given.bytes(1), given.text(2), given.bytes(3)).map(one),
         "verify" => {
             let [key, data, signature] = [1, 3, 4].map(|at| given.bytes(at));
             match kind {
                 Kind::Ed25519 => curve25519::verify(key, data, signature),
+                Kind::Ed448 => curve448::verify(key, given.bytes(2), data, signature),
                 _ => elliptic::verify(kind, key, given.text(2), data, signature),
             }
             .map(yes)
@@ -174,6 +178,7 @@ fn of_pairs(operation: &str, kind: Kind, given: &Arguments) -> Option<Vec<Vec<u8
         "agree" if kind == Kind::X25519 => {
             curve25519::agree(given.bytes(1), given.bytes(2)).map(one)
         }
+        "agree" if kind == Kind::X448 => curve448::agree(given.bytes(1), given.bytes(2)).map(one),
         "agree" => elliptic::agree(kind, given.bytes(1), given.bytes(2)).map(one),
         _ => None,
     }

@@ -5,7 +5,7 @@ use ::rsa::pkcs8::der::{Decode, Encode};
 use ::rsa::pkcs8::spki::AlgorithmIdentifierRef;
 use ::rsa::pkcs8::{PrivateKeyInfoRef, SubjectPublicKeyInfoRef};
 
-use super::{curve25519, elliptic, rsa};
+use super::{curve448, curve25519, elliptic, rsa};
 
 /// A private key and the public one that goes with it, in the one form in which the prelude keeps them: a scalar and an
 /// uncompressed point; a seed and a point; the two structures of PKCS #1.
@@ -29,6 +29,10 @@ pub enum Kind {
     Ed25519,
     /// Key agreement on Curve25519.
     X25519,
+    /// Signatures on Curve448.
+    Ed448,
+    /// Key agreement on Curve448.
+    X448,
     /// All that RSA does.
     Rsa,
 }
@@ -39,6 +43,8 @@ const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.34");
 const P521: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 const X25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.110");
+const ED448: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.113");
+const X448: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.111");
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 
 impl Kind {
@@ -50,9 +56,21 @@ impl Kind {
             "P-521" => Self::P521,
             "Ed25519" => Self::Ed25519,
             "X25519" => Self::X25519,
+            "Ed448" => Self::Ed448,
+            "X448" => Self::X448,
             "RSA" => Self::Rsa,
             _ => return None,
         })
+    }
+
+    /// How long both keys are, where any bytes of that length are a private one.
+    pub fn key_bytes(self) -> Option<usize> {
+        match self {
+            Self::Ed25519 | Self::X25519 => Some(32),
+            Self::Ed448 => Some(57),
+            Self::X448 => Some(56),
+            Self::P256 | Self::P384 | Self::P521 | Self::Rsa => None,
+        }
     }
 
     fn identifier(self) -> AlgorithmIdentifierRef<'static> {
@@ -62,6 +80,8 @@ impl Kind {
             Self::P521 => (EC, Some(AnyRef::from(&P521))),
             Self::Ed25519 => (ED25519, None),
             Self::X25519 => (X25519, None),
+            Self::Ed448 => (ED448, None),
+            Self::X448 => (X448, None),
             Self::Rsa => (RSA, Some(AnyRef::NULL)),
         };
         AlgorithmIdentifierRef { oid, parameters }
@@ -72,6 +92,7 @@ impl Kind {
         match self {
             Self::P256 | Self::P384 | Self::P521 => elliptic::pair(self, private),
             Self::Ed25519 | Self::X25519 => curve25519::pair(self, private),
+            Self::Ed448 | Self::X448 => curve448::pair(self, private),
             Self::Rsa => rsa::pair(private),
         }
     }
@@ -80,7 +101,9 @@ impl Kind {
     pub fn public(self, public: &[u8]) -> Option<Vec<u8>> {
         match self {
             Self::P256 | Self::P384 | Self::P521 => elliptic::public(self, public),
-            Self::Ed25519 | Self::X25519 => (public.len() == 32).then(|| public.to_vec()),
+            Self::Ed25519 | Self::X25519 | Self::Ed448 | Self::X448 => {
+                (public.len() == self.key_bytes()?).then(|| public.to_vec())
+            }
             Self::Rsa => rsa::public(public),
         }
     }
@@ -117,7 +140,7 @@ impl Kind {
                 let is_same = |public| self.public(public).as_ref() == Some(&pair.public);
                 key.public_key.is_none_or(is_same).then_some(pair)
             }
-            Self::Ed25519 | Self::X25519 => {
+            Self::Ed25519 | Self::X25519 | Self::Ed448 | Self::X448 => {
                 self.pair(<&OctetStringRef>::from_der(inner).ok()?.as_bytes())
             }
             Self::Rsa => self.pair(inner),
@@ -133,7 +156,7 @@ impl Kind {
                 public_key: Some(&pair.public),
             }
             .to_der(),
-            Self::Ed25519 | Self::X25519 => {
+            Self::Ed25519 | Self::X25519 | Self::Ed448 | Self::X448 => {
                 OctetStringRef::new(&pair.private).and_then(|seed| seed.to_der())
             }
             Self::Rsa => Ok(pair.private.clone()),

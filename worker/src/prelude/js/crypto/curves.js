@@ -1,8 +1,8 @@
-// ECDSA, ECDH, Ed25519 and X25519: keys on elliptic curves.
+// ECDSA, ECDH, Ed25519, Ed448, X25519 and X448: keys on elliptic curves.
 
 const { TypedArrayPrototypeSet, Uint8Array } = internal.primordials;
 const { domException } = internal;
-const { convert, defineAlgorithm, operation, required } = internal.algorithms;
+const { convert, defineAlgorithm, operation, optional, required } = internal.algorithms;
 const { lengthOf, pieceOf, toBase64Url } = internal.bytes;
 const { checkJwk, dataError, jwkBytes, newJwk } = internal.jwk;
 const { checkType, exportPair, generatePair, importPair } = internal.keyPairs;
@@ -127,10 +127,10 @@ defineNist("ECDH", deriveKey | deriveBits, 0, {
   }, agreeMembers),
 });
 
-// Curve25519.
+// Curve25519 and Curve448.
 
-const defineCurve25519 = (name, privateUsages, publicUsages, operations) => {
-  const isSigning = name === "Ed25519";
+const defineOctetPair = (name, privateUsages, publicUsages, operations) => {
+  const isSigning = privateUsages === sign;
   const algorithm = { __proto__: null, name };
   const family = {
     name, privateUsages, publicUsages, hasRaw: true,
@@ -169,18 +169,30 @@ const defineCurve25519 = (name, privateUsages, publicUsages, operations) => {
   defineAlgorithm(name, operations);
 };
 
-defineCurve25519("Ed25519", sign, verify, {
+const CONTEXT_BYTES_MAX = 255;
+
+const contextOf = ({ context, name }) => {
+  if (context === undefined || lengthOf(context) <= CONTEXT_BYTES_MAX) return context;
+  throw domException(`${name}: \`context\` has at most ${CONTEXT_BYTES_MAX} bytes`, "OperationError");
+};
+
+const defineSigning = (name, members) => defineOctetPair(name, sign, verify, {
   __proto__: null,
-  sign: operation((_, key, data) => {
+  sign: operation((parameters, key, data) => {
     checkType(key, "private");
-    return cryptography("sign", "Ed25519", key.bytes, undefined, data)[0];
-  }),
-  verify: operation((_, key, data, signature) => {
+    return cryptography("sign", name, key.bytes, contextOf(parameters), data)[0];
+  }, members),
+  verify: operation((parameters, key, data, signature) => {
     checkType(key, "public");
-    return cryptography("verify", "Ed25519", key.bytes, undefined, data, signature) !== undefined;
-  }),
+    return cryptography("verify", name, key.bytes, contextOf(parameters), data, signature) !== undefined;
+  }, members),
 });
-defineCurve25519("X25519", deriveKey | deriveBits, 0, {
+defineSigning("Ed25519", []);
+defineSigning("Ed448", [optional("context", convert.bytes)]);
+
+const defineAgreeing = (name) => defineOctetPair(name, deriveKey | deriveBits, 0, {
   __proto__: null,
-  deriveBits: operation((parameters, key) => agree("X25519", parameters, key), agreeMembers),
+  deriveBits: operation((parameters, key) => agree(name, parameters, key), agreeMembers),
 });
+defineAgreeing("X25519");
+defineAgreeing("X448");

@@ -1,7 +1,8 @@
 // WebAssembly from a Response, by the WebAssembly Web API. The code is compiled when all of it is there.
 
 const {
-  ReflectGetOwnPropertyDescriptor, StringPrototypeToLowerCase, TypeError, define, globalThis, uncurryThis,
+  ObjectDefineProperty, ReflectGetOwnPropertyDescriptor, StringPrototypeToLowerCase, TypeError, define, globalThis,
+  requireArguments, uncurryThis,
 } = internal.primordials;
 const { trimHttpSpace } = internal.bytes;
 const { Headers, Response, WebAssembly } = globalThis;
@@ -41,3 +42,14 @@ const { compileStreaming, instantiateStreaming } = {
 };
 define(WebAssembly, "compileStreaming", compileStreaming, true);
 define(WebAssembly, "instantiateStreaming", instantiateStreaming, true);
+
+// V8 takes a missing value for `undefined`, where the tests of the JavaScript API want an error.
+const { prototype: globals } = WebAssembly.Global;
+const setValue = uncurryThis(ReflectGetOwnPropertyDescriptor(globals, "value").set);
+const { set } = ReflectGetOwnPropertyDescriptor({
+  set value(value) {
+    requireArguments(arguments.length, 1, "set WebAssembly.Global.value");
+    setValue(this, value);
+  },
+}, "value");
+ObjectDefineProperty(globals, "value", { __proto__: null, set });

@@ -1,0 +1,50 @@
+//! Ed448 and X448.
+
+use ed448_goldilocks::elliptic_curve::bigint::U448;
+use ed448_goldilocks::elliptic_curve::scalar::FromUintUnchecked;
+use ed448_goldilocks::{EdwardsScalar, MontgomeryPoint, Signature, SigningKey, VerifyingKey};
+use subtle::ConstantTimeEq;
+
+use super::pair::{Kind, Pair};
+
+/// The pair of a seed of 57 bytes, or of a scalar of 56.
+pub fn pair(kind: Kind, private: &[u8]) -> Option<Pair> {
+    let public = match kind {
+        Kind::Ed448 => {
+            let key = SigningKey::try_from(private).ok()?;
+            key.verifying_key().to_bytes().to_vec()
+        }
+        Kind::X448 => agree(private, &MontgomeryPoint::GENERATOR.0)?,
+        _ => return None,
+    };
+    Some(Pair {
+        private: private.to_vec(),
+        public,
+    })
+}
+
+/// Signs (RFC 8032); nothing when the context has more than 255 bytes.
+pub fn sign(seed: &[u8], context: &[u8], data: &[u8]) -> Option<Vec<u8>> {
+    u8::try_from(context.len()).ok()?;
+    let key = SigningKey::try_from(seed).ok()?;
+    Some(key.sign_ctx(context, data).ok()?.to_bytes().to_vec())
+}
+
+/// Whether a signature is that of a message in a context.
+pub fn verify(public: &[u8], context: &[u8], data: &[u8], signature: &[u8]) -> Option<()> {
+    u8::try_from(context.len()).ok()?;
+    let key = VerifyingKey::from_bytes(public.try_into().ok()?).ok()?;
+    let signature = Signature::try_from(signature).ok()?;
+    key.verify_ctx(&signature, context, data).ok()
+}
+
+/// The secret that two keys share (RFC 7748); nothing when the other one's point makes it a constant.
+pub fn agree(private: &[u8], public: &[u8]) -> Option<Vec<u8>> {
+    let mut scalar: [u8; 56] = private.try_into().ok()?;
+    scalar[0] &= 0xfc;
+    scalar[55] |= 0x80;
+    // Not reduced: as a multiple of 4 it takes the part of small order out of any point.
+    let scalar = EdwardsScalar::from_uint_unchecked(U448::from_le_slice(&scalar));
+    let MontgomeryPoint(secret) = &MontgomeryPoint(public.try_into().ok()?) * &scalar;
+    bool::from(secret[..].ct_ne(&[0; 56])).then(|| secret.to_vec())
+}

@@ -13,6 +13,7 @@ const TARGET: &str = "x86_64-unknown-linux-gnu";
 fn main() {
     let root = PathBuf::from(env::var("CARGO_MANIFEST_DIR").expect("cargo sets it"));
     for input in [
+        ".cargo/config.toml",
         "worker/src",
         "worker/build.rs",
         "worker/Cargo.toml",

@@ -17,6 +17,7 @@ mod mcp;
 mod names;
 #[path = "../../../src/workers/session/tests/programs.rs"]
 mod programs;
+mod sqlite;
 mod transfer;
 mod twins;
 mod world;

@@ -66,7 +66,7 @@ modules! {
     "_tls_wrap" "assert" "assert/strict" "async_hooks" "buffer" "child_process" "cluster" "console" "constants"
     "crypto" "dgram" "diagnostics_channel" "dns" "dns/promises" "domain" "events" "fs" "fs/promises" "http" "http2"
     "https" "inspector" "inspector/promises" "module" "net" "os" "path" "path/posix" "path/win32" "perf_hooks"
-    "process" "punycode" "querystring" "readline" "readline/promises" "repl" "sea" "stream" "stream/consumers"
+    "process" "punycode" "querystring" "readline" "readline/promises" "repl" "sea" "sqlite" "stream" "stream/consumers"
     "stream/promises" "stream/web" "string_decoder" "sys" "test" "test/reporters" "timers" "timers/promises" "tls"
     "trace_events" "tty" "url" "util" "util/types" "v8" "vm" "wasi" "worker_threads" "zlib";
     internal:
@@ -79,6 +79,8 @@ modules! {
     "inspect_text" "inspect_value" "key_object" "mime" "missing" "modules/commonjs" "modules/files"
     "modules/load" "modules/packages" "modules/read" "modules/records" "modules/resolve" "os_constants" "parse_args" "parse_args_options"
     "parse_env" "path_common" "path_posix" "path_win32" "querystring" "queue" "readline_question" "stdio"
+    "sqlite/arguments" "sqlite/backup" "sqlite/changes" "sqlite/connection" "sqlite/database" "sqlite/files"
+    "sqlite/functions" "sqlite/statement" "sqlite/tag_store"
     "streams/add-abort-signal" "streams/compose" "streams/destroy" "streams/duplex" "streams/duplexify"
     "streams/duplexpair" "streams/end-of-stream" "streams/from" "streams/legacy" "streams/operators"
     "streams/passthrough" "streams/pipeline" "streams/readable" "streams/readable_flow" "streams/readable_pipe"

@@ -131,7 +131,9 @@ const members = {
   umask: () => 0o22,
   uptime: () => nowMs() / 1000,
   version: `v${versions.node}`,
-  versions: Object.freeze({ node: versions.node, v8: v8Version, modules: versions.modules, napi: versions.napi }),
+  versions: Object.freeze({
+    node: versions.node, v8: v8Version, modules: versions.modules, napi: versions.napi, sqlite: host.sqliteVersion,
+  }),
 };
 
 // The prelude has put accessors there that lead here.

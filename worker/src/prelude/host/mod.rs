@@ -12,6 +12,7 @@ mod module_files;
 mod module_text;
 mod modules;
 mod node;
+mod sqlite;
 mod text;
 mod url;
 
@@ -96,6 +97,8 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
         "cipherTag" => crypto::cipher_tag,
         "openCodec" => compression::open_codec,
         "stepCodec" => compression::step_codec,
+        "sqlite" => sqlite::sqlite,
+        "prepareSqlite" => sqlite::prepare_sqlite,
         "callNode" => calls::call_node,
         "sendPiece" => calls::send_piece,
         "wantPiece" => calls::want_piece,
@@ -138,6 +141,7 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
     });
     for pair in [
         ["userAgent", USER_AGENT],
+        ["sqliteVersion", &sqlite::VERSION.to_string_lossy()],
         ["v8Version", v8::V8::get_version()],
     ] {
         let [key, text] = pair.map(|text| v8::String::new(scope, text));

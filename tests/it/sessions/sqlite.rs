@@ -1,0 +1,131 @@
+//! `node:sqlite`: a database is files and memory of its session, and goes where that goes.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+use serde_json::{Value, json};
+
+use super::{run, until_answered};
+use crate::cluster::fleet::Fleet;
+use crate::support::Node;
+
+/// Runs a script that asserts what it expects.
+async fn passes(script: &str) {
+    let node = Node::start(&[]).await;
+    let reply = run(&node, "s", script).await;
+    assert_eq!(reply["status"], "completed", "{reply}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_interface_is_that_of_node() {
+    passes(include_str!("sqlite/interface.js")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn connections_lock_each_other_and_recover_from_journals() {
+    passes(include_str!("sqlite/locks.js")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hostile_code_and_failing_files_get_errors() {
+    passes(include_str!("sqlite/hostile.js")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_run_has_changed_nothing_and_branches_differ_in_chance() {
+    let node = Node::start(&[]).await;
+    let code = "const db = new (require('node:sqlite').DatabaseSync)('a.db');
+        db.exec('CREATE TABLE t AS SELECT random()')";
+    run(&node, "s", code).await;
+    let code = "db.exec('DELETE FROM t; WITH n AS (SELECT 1 UNION ALL SELECT 1 FROM n) SELECT count(*) FROM n')";
+    let (_, killed) = node
+        .exec(json!({"code": code, "session": "s", "timeout_ms": 300}))
+        .await;
+    assert_eq!(killed["status"], "timed_out", "{killed}");
+    let code = "db.prepare('SELECT count(*) AS n, hex(randomblob(16)) AS drawn FROM t').get()";
+    let branch = json!({"code": code, "heap": killed["heap"]});
+    let (first, second) = (node.exec(branch).await.1, run(&node, "s", code).await);
+    for reply in [&first, &second] {
+        assert_eq!(reply["result"]["n"], 1, "{reply}");
+    }
+    assert_ne!(first["result"]["drawn"], second["result"]["drawn"]);
+}
+
+/// What code gives, which runs once however often it has to be sent.
+async fn result(fleet: &Fleet, through: usize, session: &str, code: &str) -> Value {
+    let key = BuildHasherDefault::<DefaultHasher>::new()
+        .hash_one(code)
+        .to_string();
+    let body = json!({"code": code, "session": session, "idempotency_key": key});
+    let mut reply = until_answered(fleet, through, &body).await;
+    assert_eq!(reply["status"], "completed", "{reply}");
+    reply["result"].take()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_open_database_outlives_its_node_and_forks() {
+    const LOAD: &str = r#"
+        import fs from 'node:fs';
+        import { DatabaseSync } from 'node:sqlite';
+        const db = new DatabaseSync('sales.db');
+        db.exec('PRAGMA journal_mode = WAL; CREATE TABLE sales (fruit TEXT, n INTEGER)');
+        db.function('bar', (fruit, n) => `<rect id="${fruit}" width="${n}"/>`);
+        const insert = db.prepare('INSERT INTO sales VALUES (?, ?)');
+        for (const line of fs.readFileSync('sales.csv', 'utf8').trim().split('\n').slice(1)) insert.run(...line.split(','));
+        const bars = db.prepare('SELECT bar(fruit, sum(n)) AS bar FROM sales GROUP BY fruit');
+        const draw = () => fs.writeFileSync('chart.svg', `<svg>${bars.all().map(row => row.bar).join('')}</svg>`);
+        draw();
+        db.exec('BEGIN');
+        insert.run('plum', 1);
+        const rows = db.prepare('SELECT fruit FROM sales').iterate();
+        rows.next().value.fruit"#;
+    let chart = async |fleet: &Fleet, through: usize, session: &str| {
+        let url = fleet.members[through].url(&format!("/api/sessions/{session}/files/chart.svg"));
+        let reply = fleet.client.get(url).send().await.expect("an answer");
+        reply.text().await.expect("text")
+    };
+    let with = |more: &str| {
+        format!(r#"<svg><rect id="apple" width="5"/><rect id="pear" width="4"/>{more}</svg>"#)
+    };
+
+    let mut fleet = Fleet::of_three().await;
+    let upload = fleet
+        .client
+        .put(fleet.members[0].url("/api/sessions/s/files/sales.csv"));
+    let upload = upload.body("fruit,n\napple,3\npear,4\napple,2\n").send();
+    assert_eq!(upload.await.expect("an answer").status(), 201);
+    assert_eq!(result(&fleet, 0, "s", LOAD).await, "apple");
+    assert_eq!(chart(&fleet, 0, "s").await, with(""));
+    let (_, session) = fleet.get(0, "/api/sessions/s").await;
+    assert_eq!(session["owner"], fleet.members[0].name);
+
+    fleet.kill(0);
+    let rest = result(
+        &fleet,
+        1,
+        "s",
+        "[db.isTransaction, ...rows.map(row => row.fruit)]",
+    )
+    .await;
+    assert_eq!(rest, json!([true, "pear", "apple", "plum"]));
+    assert_eq!(chart(&fleet, 1, "s").await, with(""));
+
+    let fork = fleet.client.post(fleet.members[2].url("/api/sessions"));
+    let fork = fork.json(&json!({"name": "fork", "from": "s"})).send();
+    assert!(fork.await.expect("an answer").status().is_success());
+    result(
+        &fleet,
+        2,
+        "fork",
+        "db.exec('ROLLBACK'); insert.run('quince', 9); draw()",
+    )
+    .await;
+    result(&fleet, 1, "s", "db.exec('COMMIT'); draw()").await;
+    assert_eq!(
+        chart(&fleet, 2, "fork").await,
+        with(r#"<rect id="quince" width="9"/>"#)
+    );
+    assert_eq!(
+        chart(&fleet, 1, "s").await,
+        with(r#"<rect id="plum" width="1"/>"#)
+    );
+}

@@ -1,0 +1,73 @@
+// What SQLite asks of the workspace. Paths and contents go through one array, so that no code sees SQLite's memory.
+
+const { Buffer } = require("buffer");
+const { dirname, join } = require("path");
+const { errorOf } = require("internal:fs/errors");
+const descriptors = require("internal:workspace/descriptors");
+const { EISDIR } = require("internal:workspace/failures");
+const { FOLLOW, KEEP, find, realPath } = require("internal:workspace/paths");
+const { removeFile } = require("internal:workspace/tree");
+require("internal:workspace");
+
+const ROOM_BYTES = 64 * 1024;
+const MODE = 0o644;
+
+const memory = new ArrayBuffer(ROOM_BYTES);
+const room = Buffer.from(memory);
+exports.room = room;
+
+/** @param {number} length */
+const bytes = (length) => new Uint8Array(memory, 0, length);
+/** @param {number} length */
+const path = (length) => room.toString("utf8", 0, length);
+
+/** Links are followed, so that all names of a database lead to one journal. @param {string} given */
+const fullPath = (given) => {
+  const { name, node } = find(given, FOLLOW);
+  if (node !== undefined && node.entries !== null) throw EISDIR;
+  if (node !== undefined) return realPath(given);
+  const target = find(given, KEEP).node?.target;
+  if (target === undefined) return join(realPath(dirname(given)), name);
+  return fullPath(target.startsWith("/") ? target : `${dirname(given)}/${target}`);
+};
+
+/**
+ * In the order of `Ask` in `host/sqlite/callbacks.rs`; `length` is that of the bytes in the room.
+ * @type {((length: number, a: number, b: number) => number | void)[]}
+ */
+const calls = Object.values({
+  open: (length, flags) => descriptors.open(path(length), flags, MODE),
+  close: (_, fd) => descriptors.close(fd),
+  read: (length, fd, position) => descriptors.read(fd, bytes(length), position),
+  write: (length, fd, position) => descriptors.write(fd, bytes(length), position),
+  ftruncate: (_, fd, size) => descriptors.truncate(fd, size),
+  size: (_, fd) => descriptors.nodeOf(fd).contents?.size,
+  identity: (_, fd) => descriptors.nodeOf(fd).number,
+  unlink: (length) => removeFile(path(length)),
+  // An empty journal is none.
+  access: (length) => {
+    const { node } = find(path(length), FOLLOW);
+    return node === undefined || node.contents?.size === 0 ? 0 : 1;
+  },
+  realpath: (length) => room.write(fullPath(path(length))),
+});
+
+/** @type {{ failure: import("../workspace/failures").Failure, name: string } | undefined} */
+let last;
+
+/** Gives the call's number, or an errno below zero. @param {number} which */
+exports.onFile = (which, length, a, b) => {
+  const call = calls[which];
+  try {
+    return call(length, a, b) ?? 0;
+  } catch (failure) {
+    if (!(failure?.errno < 0)) throw failure;
+    last ??= { failure, name: call.name };
+    return failure.errno;
+  }
+};
+
+exports.forgetFailure = () => void (last = undefined);
+
+/** Why the workspace has first refused since then. @returns {Error | undefined} */
+exports.failure = () => last && errorOf(last.failure, last.name);

@@ -1,0 +1,137 @@
+//! What SQLite has for an operating system: the names of the workspace, the worker's clock, the kernel's random bytes.
+
+use std::ffi::{CStr, c_char, c_int};
+
+use libsqlite3_sys::{self as ffi, SQLITE_OK, sqlite3_vfs};
+
+use super::super::crypto::random;
+use super::callbacks::{Ask, ask_files};
+use super::file;
+use crate::address_space::clock;
+
+/// The start of 1970 in milliseconds of Julian days.
+const UNIX_EPOCH_MS: i64 = 210_866_760_000_000;
+const DAY_SECS: i64 = 86_400;
+
+/// SQLite calls it when it is first used.
+#[unsafe(no_mangle)]
+extern "C" fn sqlite3_os_init() -> c_int {
+    let system = sqlite3_vfs {
+        iVersion: 2,
+        szOsFile: size_of::<file::File>() as c_int,
+        mxPathname: libc::PATH_MAX,
+        zName: c"workspace".as_ptr(),
+        xOpen: Some(file::open),
+        xDelete: Some(remove),
+        xAccess: Some(exists),
+        xFullPathname: Some(full_path),
+        xRandomness: Some(randomness),
+        xSleep: Some(sleep),
+        xCurrentTimeInt64: Some(now),
+        // SAFETY: the rest are pointers that may be null.
+        ..unsafe { core::mem::zeroed() }
+    };
+    // SAFETY: it stays for ever.
+    unsafe { ffi::sqlite3_vfs_register(Box::into_raw(Box::new(system)), 1) }
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn sqlite3_os_end() -> c_int {
+    SQLITE_OK
+}
+
+unsafe extern "C" fn remove(_: *mut sqlite3_vfs, path: *const c_char, _sync: c_int) -> c_int {
+    // SAFETY: SQLite's text.
+    let path = unsafe { CStr::from_ptr(path) }.to_bytes();
+    match ask_files(Ask::Remove, [0; 2], path, &mut []) {
+        Ok(_) => SQLITE_OK,
+        Err(libc::ENOENT) => ffi::SQLITE_IOERR_DELETE_NOENT,
+        Err(_) => ffi::SQLITE_IOERR_DELETE,
+    }
+}
+
+unsafe extern "C" fn exists(
+    _: *mut sqlite3_vfs,
+    path: *const c_char,
+    _access: c_int,
+    answer: *mut c_int,
+) -> c_int {
+    // SAFETY: SQLite's text.
+    let path = unsafe { CStr::from_ptr(path) }.to_bytes();
+    let found = ask_files(Ask::Exists, [0; 2], path, &mut []);
+    // SAFETY: SQLite's place for the answer.
+    unsafe { *answer = (found == Ok(1)).into() };
+    match found {
+        Ok(_) | Err(libc::ENOENT | libc::ENOTDIR | libc::ENAMETOOLONG) => SQLITE_OK,
+        Err(_) => ffi::SQLITE_IOERR_ACCESS,
+    }
+}
+
+unsafe extern "C" fn full_path(
+    _: *mut sqlite3_vfs,
+    path: *const c_char,
+    room: c_int,
+    answer: *mut c_char,
+) -> c_int {
+    // SAFETY: SQLite's text, and its room for the answer.
+    let (path, answer) = unsafe {
+        (
+            CStr::from_ptr(path).to_bytes(),
+            core::slice::from_raw_parts_mut(answer.cast(), room as usize),
+        )
+    };
+    let length = ask_files(Ask::FullPath, [0; 2], path, answer);
+    // SQLite measures the answer before it looks at the code.
+    let (end, code) = match length {
+        Ok(length) if (1..room.into()).contains(&length) => (length as usize, SQLITE_OK),
+        _ => (0, ffi::SQLITE_CANTOPEN),
+    };
+    answer[end] = 0;
+    code
+}
+
+unsafe extern "C" fn randomness(_: *mut sqlite3_vfs, length: c_int, start: *mut c_char) -> c_int {
+    // SAFETY: SQLite's room for so many bytes.
+    random::fill(unsafe { core::slice::from_raw_parts_mut(start.cast(), length as usize) });
+    length
+}
+
+/// SQLite sleeps for a lock, whose holder is on this same thread: waiting would not help.
+extern "C" fn sleep(_: *mut sqlite3_vfs, microseconds: c_int) -> c_int {
+    microseconds
+}
+
+unsafe extern "C" fn now(_: *mut sqlite3_vfs, answer: *mut i64) -> c_int {
+    // SAFETY: SQLite's place for the answer.
+    unsafe { *answer = UNIX_EPOCH_MS + clock::realtime_ns() / 1_000_000 };
+    SQLITE_OK
+}
+
+/// SQLite's `localtime_r`, in UTC like `Date`: libc's would open a file, and the sandbox would end the run. SQLite asks
+/// for the years 1970 to 2037 alone, of which each fourth is a leap year.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn sqlite_local_time(
+    time: *const libc::time_t,
+    answer: *mut libc::tm,
+) -> *mut libc::tm {
+    // SAFETY: SQLite's time, and its place for the answer, which it has zeroed.
+    let (time, parts) = unsafe { (*time, &mut *answer) };
+    let (mut days, secs) = (time / DAY_SECS, (time % DAY_SECS) as c_int);
+    let mut months = 70 * 12;
+    loop {
+        let length = match months % 12 {
+            1 if months / 12 % 4 == 0 => 29,
+            1 => 28,
+            3 | 5 | 8 | 10 => 30,
+            _ => 31,
+        };
+        if days < length {
+            break;
+        }
+        days -= length;
+        months += 1;
+    }
+    (parts.tm_year, parts.tm_mon, parts.tm_mday) = (months / 12, months % 12, days as c_int + 1);
+    (parts.tm_hour, parts.tm_min, parts.tm_sec) = (secs / 3600, secs / 60 % 60, secs % 60);
+    answer
+}

@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn other_content_types_are_refused() {
         for content_type in [
-            "multipart/form-data; boundary=x",
+            "multipart/mixed; boundary=x",
             "image/png",
             "text/plain; charset=latin1",
         ] {

@@ -19,6 +19,7 @@ mod input;
 mod observe;
 pub(crate) mod openapi;
 mod owners;
+mod packages;
 mod parts;
 mod prefer;
 mod problem;
@@ -69,6 +70,7 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(events::routes())
         .merge(sessions::routes())
         .merge(files::routes())
+        .merge(packages::routes())
         .merge(tasks::routes())
         .merge(tags::routes())
         .merge(owners::routes())

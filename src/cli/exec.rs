@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::args::ExecArgs;
+use super::project::Project;
 use super::report::Report;
 use super::source::{self, Source};
 use super::{Exit, http_client};
@@ -16,7 +17,9 @@ use crate::caller::{Owner, Principal};
 use crate::config::{Config, Machine, Settings};
 use crate::hint::Reader;
 use crate::outside::Gate;
+use crate::service::packages::Packages;
 use crate::service::run::{Event, ExecutionRequest, Runs, level_prefix};
+use crate::service::workspace::Order;
 use crate::wire::{ExecutionBody, ExecutionRequestBody};
 use crate::workers::{Engine, Options, Workers};
 
@@ -30,9 +33,16 @@ pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
         Ok(input) => input,
         Err(error) => return Ok(wrong(&error)),
     };
+    let project = match Project::around(&args.source, source) {
+        Ok(project) => project,
+        Err(error) => return Ok(wrong(&error)),
+    };
+    for warning in &project.warnings {
+        eprintln!("mcp-v8: {warning}");
+    }
     match &args.url {
-        Some(url) => remote(url, &args, source, input).await,
-        None => local(&args, source, input).await,
+        Some(url) => remote(url, &args, project, input).await,
+        None => local(&args, project, input).await,
     }
 }
 
@@ -44,7 +54,7 @@ pub(super) fn wrong(reason: &dyn std::fmt::Display) -> Exit {
 /// In processes of this program's own; the console's lines are printed while they come.
 async fn local(
     args: &ExecArgs,
-    source: Source,
+    Project { source, files, .. }: Project,
     input: Option<Arc<RawValue>>,
 ) -> anyhow::Result<Exit> {
     let limits = args.limits.asked();
@@ -57,6 +67,9 @@ async fn local(
         runs_ready: Some(1),
         sandbox: Some(args.sandbox),
         mount: args.mount.clone(),
+        allow_packages: args.allow_packages.clone(),
+        npm_registry: args.npm_registry.clone(),
+        npmrc: args.npmrc.clone(),
         ..Settings::allowing(limits)
     };
     let settings = settings.or(file.of_the_network(args.allow_net.clone()));
@@ -70,7 +83,12 @@ async fn local(
         .await
         .context("can't start V8")?;
     let gate = Gate::new(&config.net)?;
-    let runs = Runs::alone(workers.clone(), gate, config.run);
+    let packages = Packages::new(&config, &gate);
+    let runs = Runs::alone(workers.clone(), gate, packages, config.run);
+    let files = Order {
+        given: files,
+        ..Order::default()
+    };
     let request = ExecutionRequest {
         code: source.code,
         language: source.language.into(),
@@ -80,7 +98,7 @@ async fn local(
         allow_net: None,
         replies_of: None,
         told: None,
-        files: None,
+        files: (!files.given.is_empty()).then(|| Arc::new(files)),
         idempotency_key: None,
         only_found: false,
         principal: Principal::default(),
@@ -127,13 +145,14 @@ async fn local(
 async fn remote(
     url: &str,
     args: &ExecArgs,
-    source: Source,
+    Project { source, files, .. }: Project,
     input: Option<Arc<RawValue>>,
 ) -> anyhow::Result<Exit> {
     let request = ExecutionRequestBody {
         code: source.code,
         language: Some(source.language.into()),
         input,
+        files,
         session: args.session.clone(),
         heap: args.heap.clone(),
         allow_net: args.allow_net.clone(),

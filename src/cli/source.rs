@@ -107,7 +107,8 @@ fn read(name: &str) -> Result<String, Error> {
     }
 }
 
-fn language_of(path: &Path) -> Option<LanguageArg> {
+/// The language that a file's name tells.
+pub fn language_of(path: &Path) -> Option<LanguageArg> {
     match path.extension()?.to_str()? {
         "js" | "mjs" | "cjs" => Some(LanguageArg::JavaScript),
         "ts" | "mts" | "cts" => Some(LanguageArg::TypeScript),

@@ -139,6 +139,9 @@ pub enum Error {
     /// What concerns the network of code.
     #[error(transparent)]
     Net(#[from] NetError),
+    /// What concerns packages.
+    #[error(transparent)]
+    Packages(#[from] super::PackagesError),
     /// What concerns the cluster.
     #[error(transparent)]
     Cluster(#[from] ClusterError),

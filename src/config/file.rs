@@ -28,7 +28,7 @@ impl Settings {
         toml::from_str(&text).map_err(|source| wrong(path, &text, source))
     }
 
-    /// Those of them that say what code may reach, with a list of its own in place of `allow-net`.
+    /// Those of them that say what code may reach and install, with a list of its own in place of `allow-net`.
     #[must_use]
     pub fn of_the_network(self, allow_net: Option<Vec<String>>) -> Self {
         Self {
@@ -43,6 +43,11 @@ impl Settings {
             net_redirects_max: self.net_redirects_max,
             net_header_kb: self.net_header_kb,
             net_connect_secs: self.net_connect_secs,
+            allow_packages: self.allow_packages,
+            npm_registry: self.npm_registry,
+            npmrc: self.npmrc,
+            npm_timeout_secs: self.npm_timeout_secs,
+            packages_mb: self.packages_mb,
             ..Self::default()
         }
     }

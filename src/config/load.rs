@@ -4,8 +4,8 @@ use super::capacity::{Capacity, Wanted};
 use super::range::{Range, number};
 use super::{
     AccessConfig, BackupConfig, BlobsConfig, ClusterConfig, Config, Error, HttpConfig, Machine,
-    McpConfig, NetConfig, PerLimit, RunConfig, SessionsConfig, Settings, StateConfig, TasksConfig,
-    TracesConfig,
+    McpConfig, NetConfig, PackagesConfig, PerLimit, RunConfig, SessionsConfig, Settings,
+    StateConfig, TasksConfig, TracesConfig,
 };
 
 impl Config {
@@ -47,6 +47,7 @@ impl Config {
             http,
             mcp: McpConfig::new(&settings)?,
             net,
+            packages: PackagesConfig::new(&settings)?,
             access,
             engine_file: settings.engine_file.clone(),
             sandbox: settings.sandbox.unwrap_or_default(),

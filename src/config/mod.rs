@@ -26,6 +26,8 @@ mod net;
 mod net_error;
 mod net_tables;
 mod network;
+mod npmrc;
+mod packages;
 mod quotas;
 mod range;
 mod run;
@@ -61,6 +63,8 @@ pub use mcp::McpConfig;
 pub use net::{NetConfig, NetLimits, NetRule};
 pub use net_error::NetError;
 pub use network::Network;
+pub use npmrc::Credential;
+pub use packages::{PackagesConfig, PackagesError, is_package_name};
 pub use quotas::{OwnerQuota, QuotasConfig, QuotasError};
 pub use run::RunConfig;
 pub use secret::{Place, SecretConfig, SecretSource, SecretText};
@@ -99,6 +103,8 @@ pub struct Config {
     pub mcp: McpConfig,
     /// What code may reach.
     pub net: NetConfig,
+    /// What code may install, if anything.
+    pub packages: Option<PackagesConfig>,
     /// File of the engine that new sessions run in; else the one of this program.
     pub engine_file: Option<PathBuf>,
     /// How much of the sandbox must hold.

@@ -441,6 +441,27 @@ settings! {
     #[arg(long, value_name = "MIB", help_heading = "Network of code")]
     replies_kept_mb: u64,
 
+    /// Packages that code may import from the registry, comma-separated: lodash, @acme/*, or * for all [default: none]
+    ///
+    /// What an allowed package depends on comes with it.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Packages")]
+    allow_packages: Vec<String>,
+    /// Registry of the packages [default: npm_config_registry of the environment, else that of --npmrc]
+    #[arg(long, value_name = "URL", hide_env_values = true, help_heading = "Packages")]
+    npm_registry: String,
+    /// An .npmrc with registries, scopes and tokens; none is read that is not named here
+    #[arg(long, value_name = "FILE", help_heading = "Packages")]
+    npmrc: PathBuf,
+    /// How long one request to a registry may take, in seconds [default: 20]
+    #[arg(long, value_name = "SECONDS", help_heading = "Packages")]
+    npm_timeout_secs: u64,
+    /// What one run may install, in MiB, unpacked [default: 256]
+    #[arg(long, value_name = "MIB", help_heading = "Packages")]
+    packages_mb: u64,
+    /// Memory in which this node keeps packages for later runs, in MiB [default: 256]
+    #[arg(long, value_name = "MIB", help_heading = "Packages")]
+    packages_cache_mb: u64,
+
     /// Processes of sessions that wait for their next run; those unused for longest go first [default: 64]
     ///
     /// A session without a process is restored from its history when it is used again.

@@ -8,6 +8,10 @@ use crate::config::{NetConfig, RunConfig};
 
 /// What is said of the network where the operator allows none.
 const NO_HOST: &str = "`fetch` reaches no host here";
+/// The same of packages.
+const NO_PACKAGE: &str = "no package can be installed";
+/// So many of the allowed packages are told.
+const PACKAGES_MAX: usize = 20;
 /// So much of the list of hosts is told.
 const HOSTS_CHARS_MAX: usize = 200;
 
@@ -37,6 +41,19 @@ pub(super) fn open_world(tool: &mut Tool, reachable: &str) {
         if let Some(annotations) = &mut tool.annotations {
             annotations.open_world_hint = None;
         }
+    }
+}
+
+/// Says in the description of a tool that runs code which packages the code may import.
+pub(super) fn with_packages(tool: &mut Tool, allowed: &[String]) {
+    let which = match allowed.len() {
+        _ if allowed.iter().any(|entry| entry == "*") => "any".to_owned(),
+        ..=PACKAGES_MAX => allowed.join(", "),
+        _ => format!("{} and others", allowed[..PACKAGES_MAX].join(", ")),
+    };
+    let told = format!("npm packages ({which}) come by name or as npm:name@range");
+    if let Some(description) = &mut tool.description {
+        *description = description.replace(NO_PACKAGE, &told).into();
     }
 }
 
@@ -117,7 +134,7 @@ pub(super) fn running(config: &RunConfig, has_sessions: bool) -> String {
         "Runs JavaScript or TypeScript (types are removed, not checked) and returns the value of the last expression \
          and the console output. As in a browser's console: no `return` at the top level, `await` works there, an \
          object literal needs parentheses: `({{a: 1}})`. Pass data as `input`, not in the code. {NO_HOST}. `import` \
-         and `require` give Node's built-in modules, such as node:path; no package can be installed. There are all of \
+         and `require` give Node's built-in modules, such as node:path; {NO_PACKAGE}. There are all of \
          ECMAScript and the web's interfaces: timers, URL, streams, crypto.subtle, WebAssembly, Intl. {memory} A run \
          has {} and {} MB of heap, if the arguments don't say more. Filter and summarize in the code: long results \
          and outputs are cut in the reply. A result that is the bytes of a picture is shown.",
@@ -182,7 +199,9 @@ mod tests {
         let text = running(&RunConfig::default(), true);
         let mut tool = Tool::new("run_js", text, std::sync::Arc::default());
         open_world(&mut tool, &told);
+        with_packages(&mut tool, &["zod".to_owned()]);
         let text = tool.description.expect("it has one");
+        assert!(text.contains("npm packages (zod)"), "{text}");
         assert!(text.contains(&told) && !text.contains(NO_HOST), "{text}");
     }
 

@@ -103,7 +103,8 @@ impl Gate {
         &self.0.figures
     }
 
-    pub(super) fn net(&self) -> &Net {
+    /// The HTTP client.
+    pub fn net(&self) -> &Net {
         &self.0.net
     }
 

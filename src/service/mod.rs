@@ -12,6 +12,7 @@ pub mod files;
 pub mod holdings;
 mod names;
 mod over_quota;
+pub mod packages;
 pub mod quotas;
 mod readiness;
 pub mod run;

@@ -12,6 +12,7 @@ use super::engines::Engines;
 use super::executions::Executions;
 use super::files::Files;
 use super::holdings::Holdings;
+use super::packages::Packages;
 use super::quotas::Quotas;
 use super::run::Runs;
 use super::sessions::Sessions;
@@ -103,7 +104,8 @@ impl Services {
         let run = config.run.clone();
         let (node, life) = (Some(cluster.clone()), cluster.incarnation());
         let kept_by = Some((cluster.clone(), blobs.clone()));
-        let workspaces = Workspaces::new(&run.workspace, kept_by, directory.to_owned());
+        let packages = Packages::new(&config, &gate);
+        let workspaces = Workspaces::new(&run.workspace, packages, kept_by, directory.to_owned());
         let runs = Runs::start(
             workers.clone(),
             gate.clone(),

@@ -22,6 +22,7 @@ mod module_files;
 mod modules;
 mod net;
 mod node_modules;
+mod packages;
 mod processes;
 mod sandbox;
 mod server;

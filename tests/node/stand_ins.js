@@ -97,7 +97,7 @@ const internal = {
   queueTask: (run) => void setImmediate(run),
   addBackgroundTimer: (callback, delay) => Number(setTimeout(callback, delay).unref()),
   blobAt: () => undefined,
-  streams: {},
+  streams: { stateOf() {} },
   keys: {},
   modules: {},
 };

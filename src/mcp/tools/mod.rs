@@ -58,6 +58,10 @@ impl Tools {
             let tools = offered.iter_mut().map(|definition| &mut definition.tool);
             tools.for_each(|tool| guide::open_world(tool, &reachable));
         }
+        if let Some(packages) = &config.packages {
+            let tools = offered.iter_mut().map(|definition| &mut definition.tool);
+            tools.for_each(|tool| guide::with_packages(tool, &packages.allowed));
+        }
         if services.kept_in.is_none() {
             let tools = offered.iter_mut().map(|definition| &mut definition.tool);
             tools.for_each(tasks::in_memory);

@@ -147,7 +147,7 @@ impl Net {
     }
 
     /// Sends the request, on another connection if an old one turns out to be closed.
-    async fn send(
+    pub(super) async fn send(
         &self,
         key: &Key,
         mut connection: Connection,
@@ -174,7 +174,7 @@ impl Net {
         }
     }
 
-    async fn connect(&self, key: &Key) -> Result<Connection, Failure> {
+    pub(super) async fn connect(&self, key: &Key) -> Result<Connection, Failure> {
         let pool = &self.0.pool;
         let mut first = None;
         // Of many requests at once one connects: if the host speaks HTTP/2, the others share that.

@@ -1,6 +1,6 @@
 //! The network: one HTTP request, or one WebSocket.
 //!
-//! * `fetch`, `web_socket`: the two operations.
+//! * `fetch`, `web_socket`: the two operations. `get`: what the node fetches for itself.
 //! * `request`: what code asks for; `upload` and `download`: the bodies, piece by piece.
 //! * `messages`: what goes over a WebSocket.
 //! * `connect`, with `tls`, `proxy` and `sockets` below it: a new connection, to an address that the rule allows.
@@ -13,6 +13,7 @@ mod decode;
 mod download;
 mod fault;
 mod fetch;
+mod get;
 mod messages;
 mod pool;
 mod proxy;
@@ -34,6 +35,7 @@ use super::Failure;
 use super::secrets::Secrets;
 use crate::config::NetConfig;
 use connect::Connector;
+pub use get::Got;
 use pool::Pool;
 pub use proxy::Proxies;
 use sockets::{OfSystem, Sockets};

@@ -46,7 +46,7 @@ impl Destination {
     }
 
     /// What allows this host and nothing else.
-    pub(super) fn entry(&self, port: Option<u16>) -> HostEntry {
+    pub fn entry(&self, port: Option<u16>) -> HostEntry {
         let hosts = match &self.host {
             Host::Domain(name) => Hosts::Name(name.clone()),
             Host::Ipv4(address) => Hosts::Network(Network::of((*address).into())),

@@ -21,6 +21,7 @@ use crate::caller::Caller;
 use crate::config::{QuotasConfig, RunConfig};
 use crate::metrics;
 use crate::outside::Gate;
+use crate::service::packages::Packages;
 use crate::service::quotas::Quotas;
 use crate::service::workspace::Workspaces;
 use crate::workers::{RunLimits, Workers};
@@ -54,9 +55,9 @@ pub(super) struct Inner {
 
 impl Runs {
     /// Executions of a program that is no node: it is its own first and only one.
-    pub fn alone(workers: Workers, gate: Gate, config: RunConfig) -> Self {
+    pub fn alone(workers: Workers, gate: Gate, packages: Packages, config: RunConfig) -> Self {
         let quotas = Quotas::new(QuotasConfig::default());
-        let workspaces = Workspaces::new(&config.workspace, None, std::env::temp_dir());
+        let workspaces = Workspaces::new(&config.workspace, packages, None, std::env::temp_dir());
         let runs = Self::start(workers, gate, workspaces, config, quotas, None, now_ms());
         runs.set_node(1);
         runs

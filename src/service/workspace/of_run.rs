@@ -16,6 +16,7 @@ use super::{
 use super::{PACK_BYTES_MAX, Pack, Packer, Picture, Refusal, Wanted, Workspaces, mounts};
 use crate::outside::Visit;
 use crate::service::blobs::Naming;
+use crate::service::packages::Installs;
 use crate::service::sessions;
 use crate::storage::BlobId;
 use crate::workers::Answered;
@@ -52,6 +53,7 @@ pub struct Workspace {
     /// What has come from outside so far, and the packs of it that may be no blobs yet.
     came: Mutex<(Brought, BTreeMap<BlobId, Pack>)>,
     staged: Mutex<Staged>,
+    installs: Installs,
 }
 
 #[derive(Deserialize)]
@@ -79,6 +81,7 @@ impl Workspace {
             order,
             came: Mutex::default(),
             staged: Mutex::default(),
+            installs: Installs::default(),
         })
     }
 
@@ -147,7 +150,8 @@ impl Workspace {
             Topic::ReadPack => self.read_pack(&question).await,
             Topic::StorePack => self.blocking(move |this| this.store_pack(&question)).await,
             Topic::Mount => self.in_mount(question, visit).await,
-            Topic::Package | Topic::Unknown => Err(Failure::io(
+            Topic::Package => self.install(&question, visit.is_none()).await,
+            Topic::Unknown => Err(Failure::io(
                 "this node does not know what the code asks it for: it is older than the session's engine; update it",
             )),
         };
@@ -166,6 +170,16 @@ impl Workspace {
             length,
         } = request_of(question)?;
         Ok((json!({}), self.pack(pack).await?.part(offset, length)))
+    }
+
+    async fn install(
+        &self,
+        question: &Question,
+        is_repeated: bool,
+    ) -> Result<(Value, Bytes), Failure> {
+        let (packages, asked) = (&self.all.0.packages, request_of(question)?);
+        let reply = self.installs.answer(packages, self, asked, is_repeated);
+        Ok((reply.await, Bytes::new()))
     }
 
     fn store_pack(&self, question: &Question) -> Result<(Value, Bytes), Failure> {

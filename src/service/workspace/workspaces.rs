@@ -13,6 +13,7 @@ use super::mounts::Mounts;
 use super::{Entry, Failure, Pack};
 use crate::config::WorkspaceConfig;
 use crate::service::blobs::{Blobs, Naming};
+use crate::service::packages::Packages;
 use crate::service::sessions;
 use crate::storage::BlobId;
 
@@ -31,6 +32,7 @@ pub struct Workspaces(pub(super) Arc<Inner>);
 pub(super) struct Inner {
     pub workspace_mb: u32,
     pub mounts: Mounts,
+    pub packages: Packages,
     /// Where packs wait for the end of their run.
     pub scratch: PathBuf,
     /// None for a program that is no node.
@@ -41,11 +43,17 @@ pub(super) struct Inner {
 
 impl Workspaces {
     /// Those of a node, or of a program that is none. `scratch` is a directory on a disk.
-    pub fn new(config: &WorkspaceConfig, node: Option<(Cluster, Blobs)>, scratch: PathBuf) -> Self {
+    pub fn new(
+        config: &WorkspaceConfig,
+        packages: Packages,
+        node: Option<(Cluster, Blobs)>,
+        scratch: PathBuf,
+    ) -> Self {
         let name = node.as_ref().map(|(cluster, _)| cluster.name().to_string());
         Self(Arc::new(Inner {
             workspace_mb: config.workspace_mb,
             mounts: Mounts::new(config.mounts.clone(), name),
+            packages,
             scratch,
             node,
             recent: Mutex::new((LruCache::unbounded(), 0)),

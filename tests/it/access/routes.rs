@@ -55,6 +55,7 @@ fn table() -> Vec<Row> {
         plain("GET /api/sessions/{name}/log", ItsReaders, Session),
         // Nobody needs to have the name: each finds what his own sessions have left.
         plain("GET /api/sessions/{name}/reflog", Readers, Session),
+        plain("GET /api/sessions/{name}/packages", ItsReaders, Session),
         plain("GET /api/sessions/{name}/diff", ItsReaders, Session),
         plain("GET /api/sessions/{name}/export", ItsReaders, Session),
         plain("GET /api/sessions/{name}/files", ItsReaders, Session),

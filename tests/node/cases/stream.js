@@ -145,4 +145,14 @@ const consumed = ["text", "json", "buffer", "arrayBuffer"].map((name) => Object.
   return got instanceof ArrayBuffer ? got.byteLength : Buffer.isBuffer(got) || got instanceof Uint8Array ? `${got}` : got;
 }, { label: name }));
 
-module.exports = [{ module: "stream", calls }, { module: "stream/consumers", calls: consumed }];
+const ofTheWeb = ["close", "error", "enqueue"].map((how) => Object.assign(async (it) => {
+  const stream = new ReadableStream({ pull: (controller) => controller[how](new RangeError()) }, { highWaterMark: 0 });
+  const state = () => [it.isReadable(stream), it.isErrored(stream), it.isDisturbed(stream)];
+  const [before, stop] = [state(), new AbortController()];
+  const ended = it.promises.finished(stream, { signal: stop.signal }).catch((error) => error.name);
+  await stream.getReader().read().catch(() => {});
+  if (how === "enqueue") stop.abort();
+  return [before, await ended, state()];
+}, { label: `a stream of the web: ${how}` }));
+
+module.exports = [{ module: "stream", calls }, { module: "stream", inProduct: true, calls: ofTheWeb }, { module: "stream/consumers", calls: consumed }];

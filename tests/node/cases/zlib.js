@@ -34,6 +34,7 @@ calls.push(
   named("garbage", (zlib) => zlib.gunzipSync(Buffer.concat([Buffer.from(compressed.gunzip, "base64"), Buffer.from("garbage")]))),
   named("pipeline", async (zlib) => { const { promises, Readable, Writable } = require("stream"); let out = ""; await promises.pipeline(Readable.from([long.slice(0, 1000), long.slice(1000)]), zlib.createGzip(), zlib.createGunzip(), new Writable({ write(piece, e, done) { out += piece; done(); } })); return out === long; }),
   named("stream error", async (zlib) => { const stream = zlib.createGunzip(); stream.end("nonsense"); try { for await (const piece of stream); } catch (error) { return [error.code, error.errno, error.message]; } }),
+  named("_processChunk", (zlib) => zlib.gunzipSync(new zlib.Gzip()._processChunk(Buffer.from("text"), zlib.constants.Z_FINISH)).toString()),
   named("crc32", (zlib) => [zlib.crc32("hello"), zlib.crc32("world", zlib.crc32("hello")), zlib.crc32(Buffer.alloc(10))]),
   named("bad", (zlib) => zlib.gzipSync(5)), named("bad level", (zlib) => zlib.gzipSync("x", { level: 20 })), named("no callback", (zlib) => zlib.gzip("x")), named("codes", (zlib) => [zlib.codes.Z_OK, zlib.codes["-3"], zlib.constants.Z_BEST_SPEED]),
 );

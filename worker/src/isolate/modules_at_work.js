@@ -39,6 +39,13 @@
   await Promise.all([fs.promises.stat(file), fs.promises.readdir(directory), fs.promises.access(file)]);
   await new Promise((resolve) => fs.readFile(file, "utf8", (error, text) => resolve([error, text])));
   await pipelineLater(fs.createReadStream(file), fs.createWriteStream(`${file}.copy`));
+  const library = path.join(directory, "node_modules/warm");
+  fs.mkdirSync(library, { recursive: true });
+  fs.writeFileSync(`${library}/package.json`, '{"exports": {".": {"import": "./a.mjs"}}}');
+  fs.writeFileSync(`${library}/a.mjs`, 'export { b } from "./b.js"');
+  fs.writeFileSync(`${library}/b.js`, 'exports["b"] = require("../../c")');
+  fs.writeFileSync(`${directory}/main.mjs`, 'import "warm"');
+  await import(`${directory}/main.mjs`);
   await fs.promises.rm(directory, { recursive: true, force: true });
   fs.rmSync(path.dirname(directory), { recursive: true });
 

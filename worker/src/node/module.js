@@ -1,9 +1,9 @@
 // node:module.
 
-const { codes: { ERR_INVALID_ARG_VALUE }, unavailable } = require("internal:errors");
+const { codes: { ERR_INVALID_ARG_VALUE } } = require("internal:errors");
 const { validateString } = require("internal:validators");
-const { basename, dirname, join } = require("path");
-const { builtinNames } = host;
+const { dirname, resolve } = require("path");
+const { builtinNames, compileCommonJs } = host;
 const { modules } = internal;
 
 // These are built in only by their names with `node:`, since packages have the short ones.
@@ -42,8 +42,11 @@ class Module {
   require(id) {
     return modules.createRequire(this.filename || "/", this)(id);
   }
-  _compile() {
-    throw unavailable("module._compile", "use import or require");
+  _compile(code, filename) {
+    validateString(code, "content");
+    const path = resolve(filename || "anonymous.js");
+    const given = [this.exports, modules.createRequire(path, this), this, filename, dirname(path)];
+    return Reflect.apply(compileCommonJs(path, code), this.exports, given);
   }
 }
 
@@ -56,10 +59,11 @@ module.exports = Object.assign(Module, {
   _load: (request, parent) => createRequire(parent?.filename || "/")(request),
   _nodeModulePaths(from) {
     const paths = [];
-    for (let directory = from; ; directory = dirname(directory)) {
-      if (basename(directory) !== "node_modules") paths.push(join(directory, "node_modules"));
-      if (directory === dirname(directory)) return paths;
+    let directory = /^[^/]|\/[./]|\/$/.test(from) ? resolve(from) : from;
+    for (; directory.length > 1; directory = directory.slice(0, directory.lastIndexOf("/"))) {
+      if (!directory.endsWith("/node_modules")) paths.push(`${directory}/node_modules`);
     }
+    return [...paths, "/node_modules"];
   },
   _resolveFilename: (request, parent) => createRequire(parent?.filename || "/").resolve(request),
   enableCompileCache: () => ({ status: 3 }),
@@ -68,3 +72,6 @@ module.exports = Object.assign(Module, {
   wrap: (script) => WRAPPER[0] + script + WRAPPER[1],
   wrapper: WRAPPER,
 });
+
+// How the node reads a session's lock.
+Object.defineProperty(Module, "_installedPackages", { value: () => require("internal:modules/installed").list() });

@@ -55,6 +55,7 @@ class Zlib extends Transform {
   #codec;
   #open;
   bytesWritten = 0;
+  _handle = { close() {} };
 
   constructor(options, format, isCompressor) {
     const { level } = checkOptions(options);
@@ -80,6 +81,13 @@ class Zlib extends Transform {
 
   _flush(callback) {
     this.#step(new Uint8Array(0), true, callback);
+  }
+
+  /** Not documented by Node, and what minizlib, and so tar, stands on. It swaps `_handle.close` meanwhile. */
+  _processChunk(chunk, flush) {
+    const pieces = [];
+    this.#codec.step(bytesOf(chunk), flush === constants.Z_FINISH, (piece) => pieces.push(piece));
+    return Buffer.concat(pieces);
   }
 
   /** What the compressor holds back comes at the end; the callback says only that it has taken all until now. */

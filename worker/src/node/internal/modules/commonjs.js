@@ -2,7 +2,7 @@
 
 const { forget, get, note } = require("internal:modules/records");
 const read = require("internal:modules/read");
-const { dirname } = require("path");
+const { dirname } = require("internal:modules/files");
 const { commonJsExports } = host;
 const { modules } = internal;
 const { cache } = modules;
@@ -11,6 +11,19 @@ const { cache } = modules;
 
 /** The record of a module that may still be running. @type {Map<string, Record>} */
 const running = new Map();
+
+/**
+ * Packages with machine code look for it in ways of their own, and advise to install them again, which can't help.
+ * @param {any} error what a file has thrown while it was loaded
+ * @param {string} path
+ */
+const explained = (error, path) => {
+  const owner = path.startsWith(modules.PACKAGES) ? require("internal:modules/installed").ownerOf(path) : undefined;
+  const what = owner?.directory?.entries.has("binding.gyp") ? "binding.gyp" : owner?.native[0];
+  const isAboutIt = /native|binding|binary|\.node\b|prebuil|optional dep/i.test(error?.message);
+  if (what === undefined || !isAboutIt || error.code === "ERR_DLOPEN_DISABLED") return error;
+  return Object.assign(require("internal:modules/packages").nativeAddOn(path, what), { cause: error });
+};
 
 /** Runs a module, unless it has run or is running. @param {Record} record @param {object} [parent] */
 const exportsOf = (record, parent) => {
@@ -30,6 +43,8 @@ const exportsOf = (record, parent) => {
     const require = modules.createRequire(path, module);
     Reflect.apply(record.make, module.exports, [module.exports, require, module, path, dirname(path)]);
     module.loaded = record.isDone = true;
+  } catch (error) {
+    throw explained(error, path);
   } finally {
     running.delete(path);
     if (!module.loaded) {

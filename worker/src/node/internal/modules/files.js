@@ -1,19 +1,57 @@
 // The files of a workspace, as modules look for them.
 
 require("internal:workspace");
+const { onPath } = require("internal:fs/calls");
+const { errorOf } = require("internal:fs/errors");
 const { fileURLToPath, pathToFileURL } = require("internal:url_files");
 const { read } = require("internal:workspace/contents");
-const { BYTES_MAX } = require("internal:workspace/limits");
-const { FOLLOW, get, realPath } = require("internal:workspace/paths");
+const { BYTES_MAX, PATH_BYTES_MAX } = require("internal:workspace/limits");
+const { changesOfNames } = require("internal:workspace/nodes");
+const { FOLLOW, get, realPath, root } = require("internal:workspace/paths");
 
 /** @typedef {import("../workspace/nodes").Node} Node */
+
+const DIRECTORIES_MAX = 4096;
+
+/** Directories by their paths without links, until a name changes anywhere. @type {Map<string, Node>} */
+const directories = new Map();
+let seenChanges = -1;
+
+/** A directory of the session's own whose path has no link, `.` or `..`. @returns {Node | undefined} */
+const plainDirectory = (path) => {
+  if (path === "") return root;
+  let node = directories.get(path);
+  if (node !== undefined) return node;
+  const slash = path.lastIndexOf("/");
+  node = plainDirectory(path.slice(0, slash))?.entries.get(path.slice(slash + 1));
+  if (node === undefined || node.entries === null || node.mounted !== null) return undefined;
+  directories.set(path, node);
+  return node;
+};
+
+/**
+ * What is at a path, without the walk from the root that each module would need several times; null where it takes one.
+ * @returns {Node | undefined | null}
+ */
+const nearby = (path) => {
+  if (seenChanges !== changesOfNames() || directories.size > DIRECTORIES_MAX) directories.clear();
+  seenChanges = changesOfNames();
+  const slash = path.lastIndexOf("/");
+  const name = path.slice(slash + 1);
+  if (path[0] !== "/" || path.length >= PATH_BYTES_MAX || name === "" || name[0] === ".") return null;
+  const directory = plainDirectory(path.slice(0, slash));
+  const node = directory?.entries.get(name);
+  return directory === undefined || typeof node?.target === "string" ? null : node;
+};
 
 /** What is at a path, if anything is. @returns {Node | undefined} */
 const nodeAt = (path) => {
   try {
-    return get(path, FOLLOW);
+    const node = nearby(path);
+    return node === null ? get(path, FOLLOW) : node;
   } catch (failure) {
-    if (failure instanceof Error) throw failure;
+    // A file of a package needs room when it is first looked for.
+    if (failure instanceof Error || failure.code === "ENOSPC") throw errorOf(failure, "open", path);
     return undefined;
   }
 };
@@ -28,14 +66,18 @@ exports.isDirectory = (path) => {
   return node !== undefined && node.entries !== null;
 };
 
+const readAll = onPath("read", (path, contents, bytes) => read(contents, 0, bytes));
+const decoder = new TextDecoder();
+
 /** The text of a file, without a mark that says how it is encoded. @param {Node} node @param {string} path */
 const textOf = (node, path) => {
   const { contents } = node;
   // One with holes can be larger than all memory.
   if (contents.size > BYTES_MAX) throw new RangeError(`The file ${path} is too large for a module`);
   const bytes = new Uint8Array(contents.size);
-  read(contents, 0, bytes);
-  return new TextDecoder().decode(bytes);
+  readAll(path, contents, bytes);
+  if (path.endsWith(".wasm")) return require("buffer").Buffer.from(bytes.buffer).toString("base64");
+  return decoder.decode(bytes);
 };
 
 /**
@@ -62,7 +104,7 @@ exports.isSame = (taken) => {
 };
 
 /** The path without symbolic links, of a file that is there. */
-exports.realPath = realPath;
+exports.realPath = (path) => (nearby(path) ? path : realPath(path));
 
 // Most paths have nothing that an address writes in another way.
 const isPlain = (path) => /^[\w\-./@+]+$/.test(path);
@@ -78,4 +120,18 @@ exports.pathOf = (file) => {
   if (file.startsWith("/")) return file;
   const path = file.startsWith("file:///") ? file.slice(7) : "";
   return isPlain(path) ? path : fileURLToPath(file);
+};
+
+// `node:path` goes through a path character by character, which a fresh process feels with hundreds of modules.
+
+/** Of an absolute path. @param {string} path */
+const dirname = (path) => path.slice(0, path.lastIndexOf("/")) || "/";
+exports.dirname = dirname;
+
+/** Where a relative path leads from a directory. @param {string} directory @param {string} relative */
+exports.join = (directory, relative) => {
+  const path = `${directory}/${relative.startsWith("./") ? relative.slice(2) : relative}`;
+  if (!/\/[./]/.test(path)) return path;
+  const isUp = relative.startsWith("../") && !/\/\.|\/$/.test(directory);
+  return isUp ? exports.join(dirname(directory), relative.slice(3)) : require("path").normalize(path);
 };

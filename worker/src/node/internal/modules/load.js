@@ -1,7 +1,7 @@
 // ES modules in files, and how they see the others: read with all that they import, linked, then evaluated by V8.
 
 const { exportsOf, namesOf } = require("internal:modules/commonjs");
-const { forget, get, note, withoutText } = require("internal:modules/records");
+const { forget, get, note, outdate, withoutText } = require("internal:modules/records");
 const read = require("internal:modules/read");
 const {
   compileModule, evaluateModule, instantiateModule, isModuleAsync, linkModule, makeModule, namespaceOfModule,
@@ -162,4 +162,20 @@ exports.requireModule = (address, parent) => {
     finish(record);
   }
   return requiredForm(record);
+};
+
+/** Makes a file the one that this run is: it runs anew, and names are relative to it. @param {string} relative */
+exports.enter = (relative) => {
+  const { MAIN_DIRECTORY, MAIN_FILE, entry, entryFile } = modules;
+  entry.file = `${MAIN_DIRECTORY}/${decodeURIComponent(relative)}`;
+  entry.run = host.shared[internal.RUN];
+  outdate(require("internal:modules/files").addressOf(entry.file));
+  require("process").argv[1] = entry.file;
+  const file = () => entryFile() ?? MAIN_FILE;
+  const directory = () => require("path").dirname(file());
+  for (const [name, usual, get] of [["__filename", MAIN_FILE, file], ["__dirname", MAIN_DIRECTORY, directory]]) {
+    const set = (value) => Reflect.defineProperty(globalThis, name, { value, writable: true });
+    // What a session has made of the names stays.
+    if (globalThis[name] === usual) Reflect.defineProperty(globalThis, name, { get, set });
+  }
 };

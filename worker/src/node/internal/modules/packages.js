@@ -1,8 +1,7 @@
 // What a package.json says: of the files around it, and of what a package exports and imports.
 
 const { coded } = require("internal:fs/errors");
-const { isSame, take } = require("internal:modules/files");
-const { dirname, join } = require("path");
+const { dirname, isSame, join, take } = require("internal:modules/files");
 
 /**
  * @typedef {import("./files").Snapshot} Snapshot
@@ -57,6 +56,19 @@ exports.around = (file) => {
     if (directory === "/") break;
   }
   return undefined;
+};
+
+/** The error for machine code that a file is or asks for. @param {string} file @param {string} what */
+exports.nativeAddOn = (file, what) => {
+  let found = exports.around(file);
+  // One without a name only tells the type of a directory.
+  while (found !== undefined && found.data.name === undefined && found.directory !== "/") {
+    found = exports.around(found.directory);
+  }
+  const who = found?.data.name === undefined ? "The code" : `The package '${found.data.name}'`;
+  const message = `${who} needs a native add-on (${what}), and machine code can't be loaded here: ` +
+    "use a package that is written in JavaScript or WebAssembly";
+  return coded(Error, "ERR_DLOPEN_DISABLED", message);
 };
 
 const has = (object, key) => Object.prototype.hasOwnProperty.call(object, key);

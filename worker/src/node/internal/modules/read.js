@@ -2,7 +2,7 @@
 
 const { coded } = require("internal:fs/errors");
 const { pathOf, take } = require("internal:modules/files");
-const { around } = require("internal:modules/packages");
+const { around, nativeAddOn } = require("internal:modules/packages");
 const { add } = require("internal:modules/records");
 const { extname } = require("path");
 const { compileCommonJs, compileModule, stripTypes } = host;
@@ -11,6 +11,21 @@ const { compileCommonJs, compileModule, stripTypes } = host;
 
 const kinds = {
   __proto__: null, ".mjs": "module", ".mts": "module", ".cjs": "commonjs", ".cts": "commonjs", ".json": "json",
+  ".wasm": "module",
+};
+
+/** An ES module that imports and exports what a module of WebAssembly does. @param {string} base64 */
+const aroundWebAssembly = (base64) => {
+  const { Module } = globalThis.WebAssembly;
+  const compiled = new Module(Uint8Array.fromBase64(base64));
+  const from = [...new Set(Module.imports(compiled).map(({ module }) => JSON.stringify(module)))];
+  const names = Module.exports(compiled).map(({ name }) => JSON.stringify(name));
+  return `${from.map((name, i) => `import * as i${i} from ${name};`).join("")}
+    const { Global, Instance, Module } = globalThis.WebAssembly;
+    const compiled = new Module(globalThis.Uint8Array.fromBase64("${base64}"));
+    const { exports } = new Instance(compiled, { ${from.map((name, i) => `[${name}]: i${i}`)} });
+    const plain = (it) => (it instanceof Global ? it.value : it);
+    ${names.map((name, i) => `const e${i} = plain(exports[${name}]); export { e${i} as ${name} };`).join("")}`;
 };
 
 /** What the names say; "" if they leave it to the text. */
@@ -63,6 +78,7 @@ const readText = (record) => {
  */
 module.exports = (address, isRequired) => {
   const path = pathOf(address);
+  if (path.endsWith(".node")) throw nativeAddOn(path, path);
   const taken = take(path);
   const type = around(path)?.data.type;
   const record = {
@@ -79,7 +95,8 @@ module.exports = (address, isRequired) => {
     }
     record.isDone = true;
   } else {
-    record.code = /\.[cm]?ts$/.test(path) ? stripTypes(path, text) : text;
+    if (path.endsWith(".wasm")) record.code = aroundWebAssembly(text);
+    else record.code = /\.[cm]?ts$/.test(path) ? stripTypes(path, text) : text;
     readText(record);
   }
   add(record);

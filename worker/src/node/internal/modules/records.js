@@ -53,6 +53,7 @@ const forget = (record) => {
   withoutText.delete(record.number);
 };
 exports.forget = forget;
+exports.forgetAll = () => records.forEach(forget);
 
 /**
  * Whether each specifier of a module leads where it led.
@@ -60,6 +61,8 @@ exports.forget = forget;
  * @param {Map<string, string>} found what others have found
  */
 const leadsThere = (record, found) => {
+  // The lock says where those lead, and there may be thousands.
+  if (record.path.startsWith(modules.PACKAGES)) return true;
   const directory = dirname(record.path);
   for (const [key, { specifier, isRequired, address }] of record.imports) {
     const place = `${directory} ${key}`;
@@ -126,6 +129,12 @@ const refresh = () => {
 exports.get = (address) => {
   refresh();
   return records.get(address);
+};
+
+/** Has a module made anew, as if its file had changed; before the run's first import. @param {string} address */
+exports.outdate = (address) => {
+  const record = records.get(address);
+  if (record !== undefined) record.isDone = false;
 };
 
 /** @param {Record} record */

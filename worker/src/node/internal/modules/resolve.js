@@ -1,13 +1,14 @@
 // The file that a specifier stands for, by Node's rules: those of `import`, and those of `require`, which tries more.
 
 const { coded } = require("internal:fs/errors");
-const { addressOf, isDirectory, isFile, pathOf, realPath } = require("internal:modules/files");
+const { addressOf, dirname, isDirectory, isFile, join, pathOf, realPath } = require("internal:modules/files");
 const { around, exported, imported, read } = require("internal:modules/packages");
-const { basename, dirname, join, resolve } = require("path");
+const { resolve } = require("path");
+const { PACKAGES } = internal.modules;
 
 const IMPORT = new Set(["node", "import", "module-sync"]);
 const REQUIRE = new Set(["node", "require", "module-sync"]);
-const EXTENSIONS = [".js", ".json", ".ts", ".cts", ".mjs", ".mts"];
+const EXTENSIONS = [".js", ".json", ".ts", ".cts", ".mjs", ".mts", ".node"];
 const MAINS = ["index.js", "index.json", "index.ts"];
 
 /** Errors of `require` name all who have asked; one is enough. */
@@ -42,34 +43,52 @@ const asDirectory = (path) => {
   return inIndex(path);
 };
 
-/** `[name, subpath]` of `@acme/x/sub`; nothing where no package has such a name. */
-const nameOf = (specifier) => {
-  const parts = specifier.split("/");
-  const length = specifier[0] === "@" ? 2 : 1;
-  const name = parts.slice(0, length).join("/");
-  if (parts.length < length || parts.includes("") || name[0] === "." || /[\\%]/.test(name)) return undefined;
-  return [name, ["."].concat(parts.slice(length)).join("/")];
+/** `@acme/x/sub` or `npm:@acme/x@^1/sub`: the name, the range, and the path in the package. */
+const BARE = /^((?:@[^/\\%]+\/)?[^/\\%.@][^/\\%]*)()(\/.*)?$/;
+const NPM = /^npm:\/?((?:@[^/@]+\/)?[^/@]+)(?:@([^/]*))?(\/.*)?$/;
+
+/** The directory of a package in the nearest `node_modules` that has it. */
+const inNodeModules = (name, from) => {
+  for (let directory = from; ; directory = dirname(directory)) {
+    const root = join(directory, `node_modules/${name}`);
+    if (!directory.endsWith("/node_modules") && isDirectory(root)) return root;
+    if (directory === "/") return undefined;
+  }
+};
+
+/** The directory of a package: by the lock, in the files, or from a registry. */
+const directoryOf = (name, range, isBare, parent, isRequired) => {
+  const installed = () => require("internal:modules/installed");
+  const isOfRegistry = parent.startsWith(PACKAGES);
+  let id = isBare && isOfRegistry ? installed().ownerOf(parent)?.dependencies[name] : undefined;
+  // What a package brings along in its archive has a `node_modules` of its own.
+  if (isBare && (id === undefined || parent.includes("/node_modules/"))) {
+    const found = inNodeModules(name, dirname(parent));
+    if (found !== undefined) return found;
+  }
+  id ??= require("internal:modules/registry")(name, range, parent, isRequired);
+  if (id === undefined && isOfRegistry) throw notFound(name, parent, isRequired, `. Import '${name}' before it`);
+  return id === undefined ? undefined : installed().directoryOf(id);
 };
 
 /** The file of a package, if the package is there; its path may lead nowhere. */
 const inPackage = (specifier, parent, isRequired) => {
   const conditions = isRequired ? REQUIRE : IMPORT;
-  const parts = nameOf(specifier);
-  if (parts === undefined) return undefined;
-  const [name, subpath] = parts;
-  const own = around(parent);
+  const isBare = !specifier.startsWith("npm:");
+  const parts = (isBare ? BARE : NPM).exec(specifier);
+  if (parts === null) throw notFound(specifier.slice(0, 200), parent, isRequired, ". No package has such a name");
+  const [, name, range, rest = ""] = parts;
+  // `require("buffer/")` means the package, and not the built-in module.
+  const subpath = rest === "/" ? "." : `.${rest}`;
+  const own = isBare ? around(parent) : undefined;
   if (own?.data.name === name && own.data.exports != null) return exported(own, subpath, conditions, parent);
-  for (let directory = dirname(parent); ; directory = dirname(directory)) {
-    const root = join(directory, "node_modules", name);
-    if (basename(directory) !== "node_modules" && isDirectory(root)) {
-      const found = read(root);
-      if (found.data?.exports != null) return exported(found, subpath, conditions, parent);
-      const path = join(root, subpath);
-      if (subpath === ".") return asDirectory(root) ?? join(root, "index.js");
-      return isRequired ? asFile(path) ?? asDirectory(path) ?? path : path;
-    }
-    if (directory === "/") return undefined;
-  }
+  const root = directoryOf(name, range || undefined, isBare, parent, isRequired);
+  if (root === undefined) return undefined;
+  const found = read(root);
+  if (found.data?.exports != null) return exported(found, subpath, conditions, parent);
+  if (subpath === ".") return asDirectory(root) ?? join(root, "index.js");
+  const path = join(root, subpath);
+  return isRequired || !isBare ? asFile(path) ?? asDirectory(path) ?? path : path;
 };
 
 /** What might have been meant by a path that leads nowhere. */
@@ -99,15 +118,15 @@ module.exports = (specifier, isRequired, referrer) => {
   const parent = pathOf(referrer);
   if (/^(?:\.{0,2}\/|\.{1,2}$|file:)/.test(specifier)) {
     if (isRequired && !specifier.startsWith("file:")) {
-      const path = resolve(dirname(parent), specifier);
       const isPlain = !/(?:^|\/)\.{0,2}$/.test(specifier);
+      const path = (isPlain && specifier[0] === "." ? join : resolve)(dirname(parent), specifier);
       const found = (isPlain ? asFile(path) : undefined) ?? asDirectory(path);
       if (found === undefined) throw notFound(specifier, parent, true);
       return addressOf(realPath(found));
     }
     // Most need no reading as an address, which takes longer.
     if (/^\.\.?\/[\w\-./]*\w$/.test(specifier)) {
-      return addressOf(existing(resolve(dirname(parent), specifier), parent, isRequired));
+      return addressOf(existing(join(dirname(parent), specifier), parent, isRequired));
     }
     const url = new URL(specifier, addressOf(parent));
     return addressOf(existing(pathOf(url.href), parent, isRequired), url.search + url.hash);

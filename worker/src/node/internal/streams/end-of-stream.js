@@ -23,6 +23,17 @@ function isRequest(stream) {
 
 const nop = () => {};
 
+/** @param {ReadableStream} stream @param {{ signal?: AbortSignal }} options @param {Function} callback */
+function endOfWebStream(stream, { signal }, callback) {
+  const tell = (error) => queueMicrotask(() => {
+    listening?.[Symbol.dispose]();
+    callback.call(stream, error);
+  });
+  const listening = signal && addAbortListener(signal, () => tell(new AbortError(undefined, { cause: signal.reason })));
+  internal.streams.whenEnded(stream, tell);
+  return nop;
+}
+
 function eos(stream, options, callback) {
   if (arguments.length === 2) {
     callback = options;
@@ -37,8 +48,9 @@ function eos(stream, options, callback) {
 
   callback = once(callback);
 
+  if (internal.streams.stateOf(stream) !== undefined) return endOfWebStream(stream, options, callback);
   if (isReadableStream(stream) || isWritableStream(stream)) {
-    throw unavailable("finished() of a stream of the web", "read it to its end, or use pipeline()");
+    throw unavailable("finished() of this stream of the web", "await `closed` of its writer or reader, or use pipeline()");
   }
 
   if (!isNodeStream(stream)) {

@@ -11,6 +11,9 @@ const kIsReadable = Symbol.for("nodejs.stream.readable");
 const kIsWritable = Symbol.for("nodejs.stream.writable");
 const kIsDisturbed = Symbol.for("nodejs.stream.disturbed");
 
+// Of a ReadableStream of the web; nothing for any other value.
+const { stateOf } = internal.streams;
+
 const kOnConstructed = Symbol("kOnConstructed");
 
 const kState = Symbol("kState");
@@ -138,6 +141,7 @@ function isReadableFinished(stream, strict) {
 }
 
 function isReadable(stream) {
+  if (stateOf(stream) !== undefined) return stateOf(stream) === "readable";
   if (stream && stream[kIsReadable] != null) return stream[kIsReadable];
   if (typeof stream?.readable !== "boolean") return null;
   if (isDestroyed(stream)) return false;
@@ -253,6 +257,7 @@ function willEmitClose(stream) {
 }
 
 function isDisturbed(stream) {
+  if (stateOf(stream) !== undefined) return internal.streams.isDisturbed(stream);
   return !!(stream && (
     stream[kIsDisturbed] ??
     (stream.readableDidRead || stream.readableAborted)
@@ -260,6 +265,7 @@ function isDisturbed(stream) {
 }
 
 function isErrored(stream) {
+  if (stateOf(stream) !== undefined) return stateOf(stream) === "errored";
   return !!(stream && (
     stream[kIsErrored] ??
     stream.readableErrored ??

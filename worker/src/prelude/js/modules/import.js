@@ -5,7 +5,7 @@ const {
   globalThis, list, uncurryThis,
 } = internal.primordials;
 const { resolveImport } = internal;
-const { MAIN_DIRECTORY, MAIN_FILE, requireBuiltin, resolve } = internal.modules;
+const { MAIN_DIRECTORY, MAIN_FILE, entryFile, requireBuiltin, resolve } = internal.modules;
 const { moduleNamespace } = host;
 const { URL } = globalThis;
 const hrefOf = uncurryThis(ReflectGetOwnPropertyDescriptor(URL.prototype, "href").get);
@@ -117,7 +117,7 @@ const fillMeta = (meta, address, file, directory, isMain) => {
 
 internal.fillImportMeta = (address, meta) => {
   const file = requireBuiltin("internal:modules/files").pathOf(address);
-  fillMeta(meta, address, file, requireBuiltin("path").dirname(file), false);
+  fillMeta(meta, address, file, requireBuiltin("path").dirname(file), file === entryFile());
 };
 
 // That of code sent as text, which knows it by a name that is as long: `import_syntax.rs`.

@@ -21,9 +21,10 @@ internal.beginTrial = (names) => {
 internal.endTrial = () => {
   // Such a name would go on to stand for what is forgotten.
   if (ReflectOwnKeys(touchedGlobals).length > 0) throw new Error("a trial of modules has touched a global name");
+  requireBuiltin("internal:modules/records").forgetAll();
   forgetModules();
   internal.process = process;
-  internal.flushOutput = undefined;
+  internal.flushOutput = internal.exportsOfModule = undefined;
   for (let i = 0; i < PRELOADED.length; i++) requireBuiltin(PRELOADED[i]);
   // Their first touch would write to the global object.
   for (let i = 0; i < GLOBALS.length; i++) void globalThis[GLOBALS[i]];

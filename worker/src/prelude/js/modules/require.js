@@ -23,16 +23,17 @@ modules.cache = cache;
 
 /**
  * A function like the one that code has by that name.
- * @param {string} file the path or the address of the file that has it
+ * @param {string} [file] the path or the address of the file that has it, unless that is the code of the run
  * @param {object} [module] that file as a module
  */
-const createRequire = (file = MAIN_FILE, module = undefined) => {
+const createRequire = (file = undefined, module = undefined) => {
   const { require, resolve: resolveId, paths } = {
     require(id) {
       checkId(id, "id");
       const address = resolve(id, true, file);
       if (StringPrototypeStartsWith(address, "node:")) return requireBuiltin(address);
-      return requireBuiltin("internal:modules/commonjs").requireFile(address, id, file, module ?? modules.main);
+      const { requireFile } = requireBuiltin("internal:modules/commonjs");
+      return requireFile(address, id, file ?? MAIN_FILE, module ?? modules.main);
     },
     resolve(request) {
       checkId(request, "request");

@@ -6,13 +6,21 @@ const {
   Error, StringPrototypeCharCodeAt, StringPrototypeEndsWith, StringPrototypeIndexOf, StringPrototypeSlice,
   StringPrototypeStartsWith, TypeError, define,
 } = internal.primordials;
-const { isBuiltin } = host;
+const { isBuiltin, shared } = host;
 
 const SPECIFIER_CHARS_MAX = 200;
 
 // The file that code sent as text would be.
 const MAIN_DIRECTORY = "/workspace";
 const MAIN_FILE = `${MAIN_DIRECTORY}/main.js`;
+// Where the packages of registries are.
+const PACKAGES = "/packages/";
+// By an import of this, with a path behind it, `mcp-v8 exec` tells which file it runs.
+const MAIN_MARKER = "mcp-v8:main/";
+
+/** The file that a run has been told to be, and that run. */
+const entry = { __proto__: null, file: MAIN_FILE, run: -1 };
+const entryFile = () => (entry.run === shared[internal.RUN] ? entry.file : undefined);
 
 // Node has these under their names with `node:` alone.
 const schemeOnly = { __proto__: null, sea: true, sqlite: true, test: true, "test/reporters": true };
@@ -45,10 +53,10 @@ const INLINE = "Put the code that you need into your own";
 /** `[what can't be found, why and what to do, Node's code for `import`]` */
 const whyNot = (specifier) => {
   const scheme = schemeOf(specifier);
-  const isPackage = scheme === "" || scheme === "npm:" || scheme === "jsr:";
   const code = scheme === "" ? "ERR_MODULE_NOT_FOUND" : "ERR_UNSUPPORTED_ESM_URL_SCHEME";
-  if (isPackage) {
-    const there = "packages are not available here, but for those that code writes into /workspace/node_modules";
+  if (scheme === "jsr:") return ["package", `packages are not available by jsr:, only by npm:. ${INLINE}`, code];
+  if (scheme === "" || scheme === "npm:") {
+    const there = "packages are not available without --allow-packages, but for those in /workspace/node_modules";
     return ["package", `${there}; built-in modules are, such as 'node:path'. ${INLINE}`, code];
   }
   return ["module", `nothing is imported from a URL. ${INLINE}`, code];
@@ -60,7 +68,7 @@ const whyNot = (specifier) => {
  * @param {boolean} isRequired by `require`, whose errors have other codes
  * @param {string} referrer the path or the address of the file that asks
  */
-const resolve = (specifier, isRequired, referrer = MAIN_FILE) => {
+const resolve = (specifier, isRequired, referrer = entryFile() ?? MAIN_FILE) => {
   const hasScheme = StringPrototypeStartsWith(specifier, "node:");
   const name = hasScheme ? StringPrototypeSlice(specifier, 5) : specifier;
   if (isBuiltin(name) && (hasScheme || schemeOnly[name] === undefined)) return `node:${name}`;
@@ -68,7 +76,11 @@ const resolve = (specifier, isRequired, referrer = MAIN_FILE) => {
     throw errorOf(Error, "ERR_UNKNOWN_BUILTIN_MODULE", `No such built-in module: ${shown(specifier)}`);
   }
   const scheme = schemeOf(specifier);
-  if (scheme === "" || scheme === "file:") {
+  if (StringPrototypeStartsWith(specifier, MAIN_MARKER)) {
+    modules.requireBuiltin("internal:modules/load").enter(StringPrototypeSlice(specifier, MAIN_MARKER.length));
+    return "node:process";
+  }
+  if (scheme === "" || scheme === "file:" || scheme === "npm:") {
     const address = modules.requireBuiltin("internal:modules/resolve")(specifier, isRequired, referrer);
     if (address !== undefined) return address;
   }
@@ -118,6 +130,6 @@ const resolveImport = (specifier, attributes, referrer) => {
   return address;
 };
 
-const modules = { MAIN_DIRECTORY, MAIN_FILE, checkType, errorOf, resolve };
+const modules = { MAIN_DIRECTORY, MAIN_FILE, PACKAGES, checkType, entry, entryFile, errorOf, resolve };
 internal.modules = modules;
 internal.resolveImport = resolveImport;

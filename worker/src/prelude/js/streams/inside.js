@@ -148,6 +148,17 @@ class OpenReader {
 streams.isReadableStream = (value) => isObject(value) && recordOf(value) !== undefined;
 streams.isLocked = (stream) => recordOf(stream).reader !== undefined;
 streams.isDisturbed = (stream) => recordOf(stream).isDisturbed;
+streams.stateOf = (value) => (isObject(value) ? recordOf(value)?.state : undefined);
+/** Calls `tell` with the error, if there is one. It must run no user code. */
+streams.whenEnded = (stream, tell) => {
+  const record = recordOf(stream);
+  if (record.state !== streams.READABLE) return tell(record.error);
+  const before = record.ended;
+  record.ended = () => {
+    before?.();
+    tell(record.error);
+  };
+};
 streams.errorStream = (stream, reason) => recordOf(stream).controller.fail(reason);
 streams.cancelUnlocked = (stream, reason) => {
   markHandled(cancelStream(recordOf(stream), reason));

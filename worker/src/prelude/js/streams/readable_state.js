@@ -17,6 +17,8 @@ class Readable {
   controller = undefined;
   // What user code knows of it.
   shell = undefined;
+  // Called when it is closed or has failed, for `finished` of node:stream.
+  ended = undefined;
 }
 
 /**
@@ -97,6 +99,7 @@ const releaseReader = (reader) => {
 
 const closeStream = (stream) => {
   stream.state = CLOSED;
+  stream.ended?.();
   const { reader } = stream;
   if (reader === undefined) return;
   if (reader.closed !== undefined) reader.closed.resolve(undefined);
@@ -107,6 +110,7 @@ const closeStream = (stream) => {
 const failStream = (stream, reason) => {
   stream.state = ERRORED;
   stream.error = reason;
+  stream.ended?.();
   const { reader } = stream;
   if (reader === undefined) return;
   if (reader.closed !== undefined) reader.closed.reject(reason);

@@ -1,0 +1,211 @@
+//! What a source text imports. Its tokens tell that, so this program needs no parser of JavaScript and TypeScript.
+
+/// What a file says of other files.
+#[derive(Debug, Default)]
+pub struct Scanned<'a> {
+    /// It has an `import` or `export` declaration.
+    pub is_module: bool,
+    /// What it imports or requires by a plain text.
+    pub specifiers: Vec<&'a str>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Token<'a> {
+    Word(&'a str),
+    Text(&'a str),
+    Sign(u8),
+    /// A regular expression, or the end of a template.
+    Value,
+    /// `${`, or the `)` of a condition: a value begins behind it.
+    Before,
+}
+use Token::{Before, Sign, Text, Value, Word};
+
+pub fn scan(code: &str) -> Scanned<'_> {
+    let (tokens, depths) = tokens(code);
+    let mut scanned = Scanned::default();
+    let mut is_of_types = false;
+    for (at, depth) in depths.into_iter().enumerate() {
+        let before = &tokens[..at];
+        if matches!(before, [.., Sign(b'.' | b'#')]) && !before.ends_with(&[Sign(b'.'); 3]) {
+            continue;
+        }
+        match tokens[at..] {
+            [
+                Word("import" | "require"),
+                Sign(b'('),
+                Text(name),
+                Sign(b')' | b','),
+                ..,
+            ]
+            | [
+                Word("require"),
+                Sign(b'.'),
+                Word("resolve"),
+                Sign(b'('),
+                Text(name),
+                ..,
+            ] => scanned.specifiers.push(name),
+            _ if depth > 0 => {}
+            // The second is TypeScript's name for something else.
+            [Word("import"), Sign(b'(' | b'.'), ..] | [Word("import"), Word(_), Sign(b'='), ..] => {
+            }
+            [Word("import" | "export"), next, ..] => {
+                scanned.is_module = true;
+                is_of_types = next == Word("type")
+                    && !matches!(tokens.get(at + 2), Some(Word("from") | Sign(b',')));
+                if let Text(name) = next {
+                    scanned.specifiers.push(name);
+                }
+            }
+            [Word("from"), Text(name), ..] if !is_of_types => scanned.specifiers.push(name),
+            _ => {}
+        }
+    }
+    scanned
+}
+
+/// The tokens, and in how many brackets each is.
+fn tokens(code: &str) -> (Vec<Token<'_>>, Vec<usize>) {
+    let bytes = code.as_bytes();
+    let behind = |from: usize, end: &str| {
+        code[from..]
+            .find(end)
+            .map_or(code.len(), |at| from + at + end.len())
+    };
+    let is_of_word =
+        |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..);
+    let (mut tokens, mut depths) = (Vec::new(), Vec::new());
+    // The open brackets: a backtick for `${`, and `?` for the `(` of a condition.
+    let mut open = Vec::new();
+    let mut at = if code.starts_with("#!") {
+        behind(0, "\n")
+    } else {
+        0
+    };
+    while let Some(&byte) = bytes.get(at) {
+        let start = at;
+        at += 1;
+        let token = match (byte, bytes.get(at)) {
+            (b'/', Some(&second @ (b'/' | b'*'))) => {
+                at = behind(at + 1, if second == b'/' { "\n" } else { "*/" });
+                continue;
+            }
+            (b'/', _) if !expects_value(&tokens) => Sign(byte),
+            (b'/' | b'"' | b'\'', _) => match closing(bytes, at, byte) {
+                Some(end) => {
+                    at = end + 1;
+                    if byte == b'/' {
+                        Value
+                    } else {
+                        Text(&code[start + 1..end])
+                    }
+                }
+                None => Sign(byte),
+            },
+            (b'`' | b'}', _) => {
+                if byte == b'}' && open.pop() != Some(b'`') {
+                    Sign(byte)
+                } else {
+                    let Some(end) = closing(bytes, at, b'`') else {
+                        break;
+                    };
+                    at = end + 1;
+                    match (byte, bytes[end]) {
+                        (b'`', b'`') => Text(&code[start + 1..end]),
+                        (_, b'`') => Value,
+                        _ => {
+                            open.push(b'`');
+                            Before
+                        }
+                    }
+                }
+            }
+            (b'(' | b'[' | b'{', _) => {
+                let is_condition = matches!(tokens.last(), Some(Word("if" | "while" | "for")));
+                open.push(if is_condition { b'?' } else { byte });
+                Sign(byte)
+            }
+            (b')' | b']', _) => match open.pop() {
+                Some(b'?') => Before,
+                _ => Sign(byte),
+            },
+            _ if byte.is_ascii_whitespace() => continue,
+            _ if is_of_word(byte) => {
+                at += bytes[at..].iter().take_while(|it| is_of_word(**it)).count();
+                Word(&code[start..at])
+            }
+            _ => Sign(byte),
+        };
+        tokens.push(token);
+        depths.push(open.len());
+    }
+    (tokens, depths)
+}
+
+/// Whether a slash behind these begins a regular expression, and does not divide.
+fn expects_value(before: &[Token<'_>]) -> bool {
+    const WORDS: &str =
+        "await case default delete do else in instanceof of return throw typeof void yield";
+    // A `!` negates what follows, or is TypeScript's mark on what came.
+    let end = before
+        .iter()
+        .rposition(|it| *it != Sign(b'!'))
+        .map_or(0, |at| at + 1);
+    match before[..end] {
+        [.., Sign(b'.'), Word(_)] | [.., Sign(b'+'), Sign(b'+')] | [.., Sign(b'-'), Sign(b'-')] => {
+            false
+        }
+        [.., Text(_) | Value | Sign(b')' | b']')] => false,
+        [.., Word(word)] => WORDS.split(' ').any(|it| it == word),
+        _ => true,
+    }
+}
+
+/// Where a text, a regular expression or a piece of a template ends.
+fn closing(bytes: &[u8], mut at: usize, quote: u8) -> Option<usize> {
+    let mut is_in_class = false;
+    loop {
+        match (*bytes.get(at)?, quote) {
+            (b'\\', _) => {
+                at += if bytes[at..].starts_with(b"\\\r\n") {
+                    2
+                } else {
+                    1
+                }
+            }
+            (b'$', b'`') if bytes.get(at + 1) == Some(&b'{') => return Some(at + 1),
+            (b'\n', b'/' | b'"' | b'\'') => return None,
+            (byte @ (b'[' | b']'), b'/') => is_in_class = byte == b'[',
+            (byte, _) if byte == quote && !is_in_class => return Some(at),
+            _ => {}
+        }
+        at += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn declarations_and_specifiers_are_told_from_what_looks_like_them() {
+        for (code, is_module, specifiers) in [
+            ("import a, {b} from 'a'; import \"b\"", true, "a b"),
+            ("#!/bin/it's\nexport * as ä from 'a'", true, "a"),
+            ("import type {T} from 't'; import type from 'a'", true, "a"),
+            ("await import(`a`); [...require('b')]", false, "a b"),
+            ("require('a' + b); c.require('d'); import.meta", false, ""),
+            ("// import 'a'\n/* export */ \"import 'b'\"", false, ""),
+            ("`\nimport 'a' ${{b: require('b')}} export {}`", false, "b"),
+            ("if (a) /[/`(]/.test(b); export {}", true, ""),
+            ("(a! / 2) / (b++ / 2) / 3; export {}", true, ""),
+            ("namespace A { export let b }; import c = A.b", false, ""),
+            ("({ import: 1 }).export; `never ends \\", false, ""),
+        ] {
+            let scanned = scan(code);
+            assert_eq!(scanned.is_module, is_module, "{code}");
+            assert_eq!(scanned.specifiers.join(" "), specifiers, "{code}");
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! An `.npmrc`: its registries, and who one is to them. All its other keys are npm's own business.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use percent_encoding::percent_decode_str;
+use url::{Position, Url};
+use zeroize::Zeroizing;
+
+use super::{PackagesError, SecretText};
+use crate::text;
+
+type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// What such a file says.
+#[derive(Debug, Default)]
+pub(super) struct Npmrc {
+    pub registry: Option<Url>,
+    pub scopes: BTreeMap<String, Url>,
+    pub credentials: Vec<Credential>,
+}
+
+/// Who the node is to all that lies below a place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Credential {
+    /// `//host:port/path/`
+    pub place: String,
+    /// The value of the header.
+    pub authorization: SecretText,
+}
+
+impl Credential {
+    fn new(place: &str, authorization: String) -> Result<Self, PackagesError> {
+        let place = format!("{}/", place.trim_end_matches('/'));
+        if !authorization
+            .bytes()
+            .all(|byte| (b' '..=b'~').contains(&byte))
+        {
+            return Err(PackagesError::Credential { place });
+        }
+        Ok(Self {
+            place,
+            authorization: authorization.into(),
+        })
+    }
+
+    /// Whether a URL lies below its place.
+    pub fn covers(&self, url: &Url) -> bool {
+        let place = url.join(&self.place);
+        place.is_ok_and(|place| {
+            place.origin() == url.origin() && url.path().starts_with(place.path())
+        })
+    }
+}
+
+impl Npmrc {
+    pub fn read(path: &Path, variables: Variables<'_>) -> Result<Self, PackagesError> {
+        let text = std::fs::read(path)
+            .and_then(|bytes| text::decode_owned(bytes).map_err(std::io::Error::other));
+        let text = text
+            .map(Zeroizing::new)
+            .map_err(|source| PackagesError::Read {
+                path: path.to_owned(),
+                source,
+            })?;
+        Self::parse(&text, variables)
+    }
+
+    fn parse(text: &str, variables: Variables<'_>) -> Result<Self, PackagesError> {
+        let mut npmrc = Self::default();
+        let mut places = BTreeMap::<String, BTreeMap<&str, SecretText>>::new();
+        for (line, content) in (1..).zip(text.lines()) {
+            let Some((key, value)) = content.split_once('=') else {
+                continue;
+            };
+            let (of, key) = key.trim().rsplit_once(':').unwrap_or(("", key.trim()));
+            let value = || filled(unquoted(value), line, variables);
+            if of.starts_with("//") {
+                let fields = places.entry(filled(of, line, variables)?).or_default();
+                fields.insert(key, value()?.into());
+            } else if key == "registry" && (of.is_empty() || of.starts_with('@')) {
+                let url = npmrc.address(&format!("line {line} of --npmrc"), &value()?)?;
+                match of {
+                    "" => npmrc.registry.replace(url),
+                    scope => npmrc.scopes.insert(scope.to_owned(), url),
+                };
+            }
+        }
+        for (place, fields) in places {
+            let field = |name| {
+                fields
+                    .get(name)
+                    .map(SecretText::reveal)
+                    .filter(|it| !it.is_empty())
+            };
+            let authorization = if let Some(token) = field("_authToken") {
+                format!("Bearer {token}")
+            } else if let Some(both) = field("_auth") {
+                format!("Basic {both}")
+            } else if let Some((user, password)) = field("username").zip(field("_password")) {
+                let Ok(password) = BASE64_STANDARD.decode(password) else {
+                    return Err(PackagesError::Credential { place });
+                };
+                basic(user.as_bytes(), &password)
+            } else {
+                continue;
+            };
+            npmrc
+                .credentials
+                .push(Credential::new(&place, authorization)?);
+        }
+        Ok(npmrc)
+    }
+
+    /// A registry's URL. A name and a password in it are taken out, and become a credential.
+    pub fn address(&mut self, place: &str, text: &str) -> Result<Url, PackagesError> {
+        let wrong = || PackagesError::Registry {
+            place: place.to_owned(),
+        };
+        let given = Url::parse(text).map_err(|_| wrong())?;
+        if !matches!(given.scheme(), "http" | "https") || !given[Position::AfterPath..].is_empty() {
+            return Err(wrong());
+        }
+        let bare = format!("//{}/", given[Position::BeforeHost..].trim_end_matches('/'));
+        if !given.username().is_empty() || given.password().is_some() {
+            let [user, password] = [given.username(), given.password().unwrap_or_default()]
+                .map(|part| percent_decode_str(part).collect::<Vec<u8>>());
+            self.credentials
+                .push(Credential::new(&bare, basic(&user, &password))?);
+        }
+        Url::parse(&format!("{}:{bare}", given.scheme())).map_err(|_| wrong())
+    }
+}
+
+fn basic(user: &[u8], password: &[u8]) -> String {
+    format!(
+        "Basic {}",
+        BASE64_STANDARD.encode([user, password].join(&b':'))
+    )
+}
+
+/// A value without its quotes, or without the comment behind it.
+fn unquoted(value: &str) -> &str {
+    let value = value.trim();
+    let within = |quote| Some(value.strip_prefix(quote)?.split_once(quote)?.0);
+    let quoted = ['"', '\''].into_iter().find_map(within);
+    quoted.unwrap_or_else(|| value.split([';', '#']).next().unwrap_or_default().trim())
+}
+
+/// With the values of `${NAME}`, and of `${NAME?}`, which may have none.
+fn filled(mut text: &str, line: usize, variables: Variables<'_>) -> Result<String, PackagesError> {
+    let mut filled = String::new();
+    while let Some((before, rest)) = text.split_once("${")
+        && let Some((name, after)) = rest.split_once('}')
+    {
+        filled += before;
+        filled += &match name.strip_suffix('?') {
+            Some(name) => variables(name).unwrap_or_default(),
+            None => variables(name).ok_or_else(|| PackagesError::Variable {
+                line,
+                name: name.to_owned(),
+            })?,
+        };
+        text = after;
+    }
+    Ok(filled + text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Npmrc, PackagesError> {
+        Npmrc::parse(text, &|name| (name == "TOKEN").then(|| "t0".to_owned()))
+    }
+
+    #[test]
+    fn registries_and_each_kind_of_credential_are_read() {
+        let npmrc = parse(
+            "registry = https://u:p%40@a.example/npm ; ours\n# registry=x\n;@b:registry=x\ncache=${UNSET}\n\
+             @b:registry=\"https://b.example:8443\"\n//b.example:8443/:_authToken=${TOKEN}${UNSET?}\n\
+             //c.example/:_auth=dTpw\n//d.example/x:username=u\n//d.example/x:_password=cA==",
+        )
+        .unwrap();
+        assert_eq!(npmrc.registry.unwrap().as_str(), "https://a.example/npm/");
+        assert_eq!(npmrc.scopes["@b"].as_str(), "https://b.example:8443/");
+        let told = npmrc
+            .credentials
+            .iter()
+            .map(|it| (it.place.as_str(), it.authorization.reveal()));
+        assert_eq!(
+            told.collect::<Vec<_>>(),
+            [
+                ("//a.example/npm/", "Basic dTpwQA=="),
+                ("//b.example:8443/", "Bearer t0"),
+                ("//c.example/", "Basic dTpw"),
+                ("//d.example/x/", "Basic dTpw"),
+            ]
+        );
+    }
+
+    #[test]
+    fn a_credential_covers_its_host_port_and_path_alone() {
+        let credential = Credential::new("//a.example/npm", String::new()).unwrap();
+        let covers = |url| credential.covers(&Url::parse(url).unwrap());
+        assert!(covers("https://A.example:443/npm/x"));
+        assert!(!covers("https://a.example/npm2/x"));
+        assert!(!covers("https://a.example:444/npm/x"));
+        assert!(!covers("https://a.example.b.example/npm/x"));
+    }
+
+    #[test]
+    fn what_is_wrong_is_told_without_its_value() {
+        for (text, told) in [
+            ("\nregistry=ftp://u:hush@a.example", "line 2 of --npmrc"),
+            ("//a.example/:_authToken=hush${UNSET}", "variable UNSET"),
+            ("//a.example/:_authToken=hush\u{e4}", "can't be sent"),
+        ] {
+            let error = parse(text).unwrap_err().to_string();
+            assert!(error.contains(told) && !error.contains("hush"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! What was fetched lately, in memory.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use lru::LruCache;
+use tokio::sync::OnceCell;
+
+use super::error::Error;
+
+/// What an entry costs beside its bytes, so that small ones are bounded too.
+const ENTRY_BYTES: u64 = 1024;
+
+type Fetching<T> = OnceCell<Result<Arc<T>, Error>>;
+
+/// Values by keys, up to so many bytes; the one that was unused for longest goes first.
+pub struct Cache<T> {
+    bytes_max: u64,
+    state: Mutex<State<T>>,
+}
+
+struct State<T> {
+    kept: LruCache<String, (Arc<T>, u64)>,
+    bytes: u64,
+    fetching: HashMap<String, Weak<Fetching<T>>>,
+}
+
+impl<T> Cache<T> {
+    pub fn new(bytes_max: u64) -> Self {
+        let state = State {
+            kept: LruCache::unbounded(),
+            bytes: 0,
+            fetching: HashMap::new(),
+        };
+        Self {
+            bytes_max,
+            state: Mutex::new(state),
+        }
+    }
+
+    pub fn get(&self, key: &str) -> Option<Arc<T>> {
+        self.lock()
+            .kept
+            .get(key)
+            .map(|(value, _)| Arc::clone(value))
+    }
+
+    /// Keeps what `fetch` gives with its size. Of all who want a key at once one fetches; when he leaves, the next.
+    pub async fn fill(
+        &self,
+        key: &str,
+        fetch: impl Future<Output = Result<(T, u64), Error>>,
+    ) -> Result<Arc<T>, Error> {
+        let fetching = self.fetching(key);
+        let fetched = fetching.get_or_init(|| async {
+            let (value, bytes) = fetch.await?;
+            let value = Arc::new(value);
+            self.keep(key, &value, bytes + ENTRY_BYTES);
+            Ok(value)
+        });
+        fetched.await.clone()
+    }
+
+    fn fetching(&self, key: &str) -> Arc<Fetching<T>> {
+        let all = &mut self.lock().fetching;
+        all.retain(|_, it| it.strong_count() > 0);
+        all.get(key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let fetching = Arc::default();
+            all.insert(key.to_owned(), Arc::downgrade(&fetching));
+            fetching
+        })
+    }
+
+    fn keep(&self, key: &str, value: &Arc<T>, bytes: u64) {
+        let mut state = self.lock();
+        if let Some((_, before)) = state.kept.pop(key) {
+            state.bytes -= before;
+        }
+        if bytes > self.bytes_max {
+            return;
+        }
+        state.kept.put(key.to_owned(), (Arc::clone(value), bytes));
+        state.bytes += bytes;
+        while state.bytes > self.bytes_max
+            && let Some((_, (_, bytes))) = state.kept.pop_lru()
+        {
+            state.bytes -= bytes;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State<T>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,246 @@
+//! Which versions an import needs, beside those that its session has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{FutureExt as _, StreamExt as _, stream};
+
+use super::catalog::{Need, Release};
+use super::error::Error;
+use super::registry::{AT_ONCE, Registry};
+use super::wanted::{Id, Versions, Wanted};
+
+/// Packages of one run.
+pub const PACKAGES_MAX: usize = 1000;
+/// Dependencies that are looked at for one import, also those that lead nowhere.
+const EDGES_MAX: usize = 20 * PACKAGES_MAX;
+
+/// What a session has, by its worker's word. One that lies gets less, and never another package.
+pub struct Present {
+    pub installed: BTreeSet<Id>,
+    /// Those that code has imported itself, or that are peers: of them there should be no second version.
+    pub shared: BTreeSet<Id>,
+    /// The ranges of its package.json.
+    pub declared: BTreeMap<String, String>,
+}
+
+/// A package that is to be installed.
+pub struct Member {
+    pub release: Release,
+    /// What the names that it imports stand for.
+    pub dependencies: BTreeMap<String, (Id, Need)>,
+    /// Its optional dependencies that are machine code, and are left out.
+    pub native: Vec<String>,
+    /// Who needed it first.
+    user: Option<Id>,
+}
+
+struct Edge {
+    from: Id,
+    name: String,
+    range: String,
+    need: Need,
+}
+
+struct Graph<'a> {
+    registry: &'a Registry,
+    present: &'a Present,
+    members: BTreeMap<Id, Member>,
+    /// Members that lack something. That fails the import, unless they are optional.
+    broken: BTreeMap<Id, Error>,
+    open: Vec<Edge>,
+}
+
+/// The version that is meant, and all that is missing for it.
+pub async fn resolve(
+    registry: &Registry,
+    wanted: &Wanted,
+    present: &Present,
+) -> Result<(Id, BTreeMap<Id, Member>), Error> {
+    // A name alone does not mean an old version that some package happens to need.
+    let has_range = !matches!(wanted.versions, Versions::Any);
+    let installed = wanted.best_of(&present.installed).filter(|_| has_range);
+    if let Some(id) = wanted.best_of(&present.shared).or(installed) {
+        return Ok((id.clone(), BTreeMap::new()));
+    }
+    let mut graph = Graph {
+        registry,
+        present,
+        members: BTreeMap::new(),
+        broken: BTreeMap::new(),
+        open: Vec::new(),
+    };
+    let (root, release) = registry.choose(wanted).await?;
+    graph.add(&root, release, None);
+    let mut edges = 0;
+    while !graph.open.is_empty() {
+        edges += graph.open.len();
+        if edges > EDGES_MAX {
+            return Err(Error::Many { max: PACKAGES_MAX });
+        }
+        graph.widen().await?;
+    }
+    let members = graph.needed_by(&root)?;
+    Ok((root, members))
+}
+
+impl Graph<'_> {
+    fn add(&mut self, id: &Id, release: Release, user: Option<Id>) {
+        if self.present.installed.contains(id) || self.members.contains_key(id) {
+            return;
+        }
+        self.open.extend(
+            release
+                .needs()
+                .into_iter()
+                .map(|(name, (range, need))| Edge {
+                    from: id.clone(),
+                    name: name.to_owned(),
+                    range: range.to_owned(),
+                    need,
+                }),
+        );
+        let member = Member {
+            release,
+            dependencies: BTreeMap::new(),
+            native: Vec::new(),
+            user,
+        };
+        self.members.insert(id.clone(), member);
+    }
+
+    /// Follows the open edges: several are asked for at once, and settled in their order, so that the outcome does not
+    /// depend on which answer comes first.
+    async fn widen(&mut self) -> Result<(), Error> {
+        let mut edges = std::mem::take(&mut self.open);
+        edges.sort_by_key(|edge| edge.need);
+        let registry = self.registry;
+        let mut asked = Vec::new();
+        for edge in edges {
+            match self.wanted(&edge) {
+                Err(error) => self.lacks(edge, error)?,
+                Ok(wanted) => match self.at_hand(&edge, &wanted) {
+                    Some(id) => self.link(edge, id),
+                    None => asked.push(
+                        async move { (edge, registry.choose(&wanted).await, wanted) }.boxed(),
+                    ),
+                },
+            }
+            tokio::task::consume_budget().await;
+        }
+        let mut answers = stream::iter(asked).buffered(AT_ONCE).boxed();
+        while let Some((edge, chosen, wanted)) = answers.next().await {
+            match (self.at_hand(&edge, &wanted), chosen) {
+                (Some(id), _) => self.link(edge, id),
+                (None, Err(error)) => self.lacks(edge, error)?,
+                (None, Ok((_, release))) if edge.need == Need::Optional && release.is_native() => {
+                    self.members
+                        .entry(edge.from)
+                        .and_modify(|it| it.native.push(edge.name));
+                }
+                (None, Ok((id, release))) => {
+                    self.add(&id, release, Some(edge.from.clone()));
+                    self.link(edge, id);
+                }
+            }
+            if self.members.len() > PACKAGES_MAX {
+                return Err(Error::Many { max: PACKAGES_MAX });
+            }
+        }
+        Ok(())
+    }
+
+    /// A peer is what the session's package.json has of it, where both can be content.
+    fn wanted(&self, edge: &Edge) -> Result<Wanted, Error> {
+        let mut wanted = Wanted::parse(&edge.name, &edge.range)?;
+        if edge.need == Need::Peer
+            && let Some(declared) = self.present.declared.get(&edge.name)
+            && let Ok(Wanted {
+                name,
+                versions: Versions::Range(declared),
+                ..
+            }) = Wanted::parse(&edge.name, declared)
+            && name == wanted.name
+        {
+            let both = match &wanted.versions {
+                Versions::Any => Some(declared),
+                Versions::Range(own) => own.intersect(&declared).map(Box::new),
+                Versions::Tag => None,
+            };
+            if let Some(both) = both {
+                wanted.text = both.to_string();
+                wanted.versions = Versions::Range(both);
+            }
+        }
+        Ok(wanted)
+    }
+
+    /// A version that is there already and will do; for a peer first that of the nearest user.
+    fn at_hand(&self, edge: &Edge, wanted: &Wanted) -> Option<Id> {
+        let user_of = |id: &Id| {
+            self.members
+                .get_key_value(self.members.get(id)?.user.as_ref()?)
+        };
+        let first = user_of(&edge.from).filter(|_| edge.need == Need::Peer);
+        let of_user = std::iter::successors(first, |(id, _)| user_of(id)).find_map(|(id, user)| {
+            let its = user.dependencies.get(&edge.name).map(|(id, _)| id);
+            wanted.best_of(its.into_iter().chain([id]))
+        });
+        of_user
+            .or_else(|| wanted.best_of(&self.present.shared))
+            .or_else(|| wanted.best_of(self.present.installed.iter().chain(self.members.keys())))
+            .cloned()
+    }
+
+    fn link(&mut self, edge: Edge, to: Id) {
+        if let Some(member) = self.members.get_mut(&edge.from) {
+            member.dependencies.insert(edge.name, (to, edge.need));
+        }
+    }
+
+    /// A registry's bad moment fails the import, for an optional package too: the lock would keep the gap for good.
+    fn lacks(&mut self, edge: Edge, error: Error) -> Result<(), Error> {
+        let error = Error::Dependency {
+            by: edge.from.to_string(),
+            name: edge.name,
+            source: Box::new(error),
+        };
+        if !error.is_absence() {
+            return Err(error);
+        }
+        if edge.need != Need::Optional {
+            self.broken.entry(edge.from).or_insert(error);
+        }
+        Ok(())
+    }
+
+    /// The members without optional ones that are broken, and without what only those need.
+    fn needed_by(mut self, root: &Id) -> Result<BTreeMap<Id, Member>, Error> {
+        let mut spreading: Vec<_> = self.broken.clone().into_iter().collect();
+        while let Some((broken, error)) = spreading.pop() {
+            for (id, member) in &self.members {
+                let mut needs = member.dependencies.values();
+                if needs.any(|(it, need)| *it == broken && *need != Need::Optional)
+                    && !self.broken.contains_key(id)
+                {
+                    self.broken.insert(id.clone(), error.clone());
+                    spreading.push((id.clone(), error.clone()));
+                }
+            }
+        }
+        if let Some(error) = self.broken.remove(root) {
+            return Err(error);
+        }
+        let mut needed = BTreeMap::new();
+        let mut next = vec![root.clone()];
+        while let Some(id) = next.pop() {
+            if let Some(mut member) = self.members.remove(&id) {
+                member
+                    .dependencies
+                    .retain(|_, (id, _)| !self.broken.contains_key(id));
+                next.extend(member.dependencies.values().map(|(id, _)| id.clone()));
+                needed.insert(id, member);
+            }
+        }
+        Ok(needed)
+    }
+}

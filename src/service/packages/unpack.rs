@@ -1,0 +1,148 @@
+//! From a package's archive to packs. Nothing is written to a disk, and no file's contents are looked at.
+//!
+//! The packs are pieces of one row of bytes: an index (a tree in JSON, with start and length), the files that may
+//! be modules, and all others. The same archive gives the same packs on each node, so a cluster keeps them once.
+
+use std::collections::{BTreeMap, HashSet};
+use std::io::{self, Read};
+
+use flate2::bufread::GzDecoder;
+use serde_json::Value;
+
+use crate::service::workspace::{PACK_BYTES_MAX, Pack};
+
+const ENTRIES_MAX: usize = 50_000;
+const PATH_BYTES_MAX: usize = 1024;
+const DEPTH_MAX: usize = 32;
+const NAME_BYTES_MAX: usize = 255;
+
+/// The files of a package.
+pub struct Unpacked {
+    /// Each with its length.
+    pub packs: Vec<(Pack, usize)>,
+    /// Where the index ends.
+    pub index_end: usize,
+    /// Where the files end that may be modules.
+    pub code_end: usize,
+    pub bytes: u64,
+}
+
+/// What is wrong with an archive.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Damage {
+    #[error("it is no whole .tgz ({kind})")]
+    Unreadable { kind: io::ErrorKind },
+    #[error("its path {path:?} leads out of the package")]
+    LeadsOut { path: String },
+    #[error("{path:?} is both a file and a directory in it")]
+    Clash { path: String },
+    #[error(
+        "it has a path of more than {PATH_BYTES_MAX} bytes or {DEPTH_MAX} names, or a name of more than {NAME_BYTES_MAX} bytes"
+    )]
+    LongPath,
+    #[error("it has more than {ENTRIES_MAX} files and directories")]
+    Many,
+    #[error("it has no package.json")]
+    NoPackage,
+    #[error("it is too large")]
+    Large,
+}
+
+impl From<io::Error> for Damage {
+    fn from(error: io::Error) -> Self {
+        Self::Unreadable { kind: error.kind() }
+    }
+}
+
+/// Takes its time: not for a thread of the runtime.
+pub fn unpack(archive: &[u8], bytes_max: u64) -> Result<Unpacked, Damage> {
+    let mut tar = GzDecoder::new(archive).take(bytes_max + 1);
+    let files = files(&mut tar);
+    if tar.limit() == 0 {
+        return Err(Damage::Large);
+    }
+    let files = files?;
+    if !files.contains_key("package.json") {
+        return Err(Damage::NoPackage);
+    }
+    Ok(packed(files))
+}
+
+fn files(mut tar: impl Read) -> Result<BTreeMap<String, Vec<u8>>, Damage> {
+    let (mut files, mut directories) = (BTreeMap::new(), HashSet::new());
+    for (count, entry) in tar::Archive::new(&mut tar).entries()?.enumerate() {
+        if count + directories.len() >= ENTRIES_MAX {
+            return Err(Damage::Many);
+        }
+        let mut entry = entry?;
+        let path = inside(&String::from_utf8_lossy(&entry.path_bytes()))?;
+        // npm leaves out links and devices too.
+        if entry.header().entry_type().is_file()
+            && !path.is_empty()
+            && !entry.path_bytes().ends_with(b"/")
+        {
+            let mut bytes = Vec::new();
+            entry.read_to_end(&mut bytes)?;
+            directories.extend(path.match_indices('/').map(|(at, _)| path[..at].to_owned()));
+            files.insert(path, bytes);
+        }
+    }
+    // The checksum of gzip comes last.
+    io::copy(&mut tar, &mut io::sink())?;
+    match files.keys().find(|it| directories.contains(*it)) {
+        Some(path) => Err(Damage::Clash { path: path.clone() }),
+        None => Ok(files),
+    }
+}
+
+/// A path without the directory that all of an archive is in, whatever that is called.
+fn inside(path: &str) -> Result<String, Damage> {
+    if path.len() > PATH_BYTES_MAX
+        || path.split('/').count() > DEPTH_MAX
+        || path.split('/').any(|name| name.len() > NAME_BYTES_MAX)
+    {
+        return Err(Damage::LongPath);
+    }
+    if path.starts_with('/') || path.split(['/', '\\']).any(|name| name == "..") {
+        return Err(Damage::LeadsOut {
+            path: path.to_owned(),
+        });
+    }
+    let names = path
+        .split('/')
+        .skip(1)
+        .filter(|name| !matches!(*name, "" | "."));
+    Ok(names.collect::<Vec<_>>().join("/"))
+}
+
+fn packed(files: BTreeMap<String, Vec<u8>>) -> Unpacked {
+    let is_code = |path: &str| {
+        [".js", ".mjs", ".cjs", ".json"]
+            .iter()
+            .any(|end| path.ends_with(end))
+    };
+    let (code, others): (Vec<_>, Vec<_>) = files.into_iter().partition(|(path, _)| is_code(path));
+    let (mut index, mut start) = (Value::Null, 0);
+    for (path, bytes) in code.iter().chain(&others) {
+        let place = path
+            .split('/')
+            .fold(&mut index, |directory, name| &mut directory[name]);
+        *place = [start, bytes.len()].into();
+        start += bytes.len();
+    }
+    let mut row = index.to_string().into_bytes();
+    let index_end = row.len();
+    let code_end = index_end + code.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
+    for (_, bytes) in code.into_iter().chain(others) {
+        row.extend_from_slice(&bytes);
+    }
+    Unpacked {
+        packs: row
+            .chunks(PACK_BYTES_MAX)
+            .map(|it| (Pack::new(it), it.len()))
+            .collect(),
+        index_end,
+        code_end,
+        bytes: row.len() as u64,
+    }
+}

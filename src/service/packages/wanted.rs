@@ -1,0 +1,104 @@
+//! How a package is asked for, and how one is named.
+
+use std::fmt;
+
+use nodejs_semver::{Range, Version};
+
+use super::error::Error;
+use crate::config::is_package_name;
+
+const RANGE_BYTES_MAX: usize = 1024;
+
+/// One version of a package; as text `name@version`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Id {
+    pub name: String,
+    pub version: Version,
+}
+
+impl Id {
+    pub fn parse(text: &str) -> Option<Self> {
+        let (name, version) = text.rsplit_once('@')?;
+        Some(Self {
+            name: name.to_owned(),
+            version: Version::parse(version).ok()?,
+        })
+    }
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.name, self.version)
+    }
+}
+
+/// A package, and the versions of it that will do.
+#[derive(Clone, Debug)]
+pub struct Wanted {
+    /// Its name in the registry, where it was asked for by an alias too.
+    pub name: String,
+    /// The versions as they were written.
+    pub text: String,
+    pub versions: Versions,
+}
+
+/// Which versions.
+#[derive(Clone, Debug)]
+pub enum Versions {
+    /// Nothing is said of them.
+    Any,
+    Range(Box<Range>),
+    /// The one that the registry has under the text.
+    Tag,
+}
+
+impl Wanted {
+    /// Reads an entry of `dependencies`.
+    pub fn parse(name: &str, range: &str) -> Result<Self, Error> {
+        let (name, text) = match range.strip_prefix("npm:") {
+            Some(other) => other
+                .rsplit_once('@')
+                .filter(|(name, _)| !name.is_empty())
+                .unwrap_or((other, "")),
+            None => (name, range.trim()),
+        };
+        let shown = |text: &str| text.chars().take(100).collect();
+        if !is_package_name(name) {
+            return Err(Error::Name { name: shown(name) });
+        }
+        let wrong = || Error::Range {
+            name: name.to_owned(),
+            range: shown(text),
+        };
+        if text.len() > RANGE_BYTES_MAX || !text.is_ascii() || text.contains([':', '/']) {
+            return Err(wrong());
+        }
+        let versions = match Range::parse(text) {
+            _ if matches!(text, "" | "*") => Versions::Any,
+            Ok(range) => Versions::Range(Box::new(range)),
+            Err(_) if is_package_name(text) => Versions::Tag,
+            Err(_) => return Err(wrong()),
+        };
+        Ok(Self {
+            name: name.to_owned(),
+            text: text.to_owned(),
+            versions,
+        })
+    }
+
+    /// Whether a version will do, as far as that is known without the registry.
+    pub fn takes(&self, version: &Version) -> bool {
+        match &self.versions {
+            Versions::Any => true,
+            Versions::Range(range) => range.satisfies(version),
+            Versions::Tag => false,
+        }
+    }
+
+    /// The highest of these that will do.
+    pub fn best_of<'a>(&self, ids: impl IntoIterator<Item = &'a Id>) -> Option<&'a Id> {
+        ids.into_iter()
+            .filter(|id| id.name == self.name && self.takes(&id.version))
+            .max()
+    }
+}

@@ -1,0 +1,132 @@
+//! Which packages code may have, which registry is asked, and who learns a token.
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::registry::Answer;
+use super::{Registry, node_of, refused, result};
+use crate::support::{Node, program, run};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_what_is_allowed_is_asked_for() {
+    let registry = Registry::start().await;
+    registry.publish_plain("leaf@1.0.0 topmost@1.0.0 @acme/a@1.0.0");
+    registry.publish("top@1.0.0", json!({"dependencies": {"leaf": "1"}}), &[]);
+    let closed = Node::start(&["--npm-registry", &registry.url]).await;
+    refused(
+        &closed,
+        None,
+        "top",
+        "ERR_MODULE_NOT_FOUND",
+        "--allow-packages",
+    )
+    .await;
+    let node = Node::start(&[
+        "--npm-registry",
+        &registry.url,
+        "--allow-packages",
+        "top,@acme/*",
+    ])
+    .await;
+    for name in ["leaf", "topmost", "@acmes/a", "npm:top@npm:leaf"] {
+        refused(&node, None, name, "package_denied", "--allow-packages").await;
+    }
+    assert_eq!(registry.requests(), []);
+    let code = "const top = require('top'); let why;
+        try { top.use('npm:topmost@1') } catch (error) { why = error.cause.code }
+        [top.use('leaf').id, require('@acme/a').id, why]";
+    assert_eq!(
+        result(&node, None, code).await,
+        json!(["leaf@1.0.0", "@acme/a@1.0.0", "package_denied"])
+    );
+    let fetch = format!(
+        "fetch('{}/leaf').catch(error => error.cause.code)",
+        registry.url
+    );
+    assert_eq!(result(&node, None, &fetch).await, "network_denied");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_goes_to_its_registry_alone() {
+    let (open, own) = (Registry::start().await, Registry::start().await);
+    open.publish_plain("leaf@1.0.0 @acme/absent@1.0.0");
+    let archive = own.publish("@acme/a@1.0.0", json!({"dependencies": {"leaf": "1"}}), &[]);
+    own.answer(
+        "/@acme/a@1.0.0.tgz",
+        Answer::Moved(format!("{}/stored", open.url)),
+    );
+    open.answer("/stored", Answer::Bytes(archive));
+    let npmrc = tempfile::NamedTempFile::new().expect("a file");
+    let text = format!(
+        "@acme:registry={}\n//{}/:_authToken=${{TOKEN}}",
+        own.url, own.host
+    );
+    std::fs::write(&npmrc, text).expect("room");
+    let mut command = program();
+    command
+        .args(["--http-port", "0", "--allow-packages", "*", "--npmrc"])
+        .arg(npmrc.path());
+    command.envs([
+        ("TOKEN", "hush-hush"),
+        ("npm_config_registry", &open.url),
+        ("RUST_LOG", "mcp_v8=trace"),
+    ]);
+    let node = Node::spawn(command, 1).await;
+    assert_eq!(
+        result(&node, None, "require('@acme/a').use('leaf').id").await,
+        "leaf@1.0.0"
+    );
+    refused(&node, None, "@acme/absent", "package_not_found", &own.host).await;
+    for (registry, token) in [(&own, Some("Bearer hush-hush")), (&open, None)] {
+        let requests = registry.requests();
+        let told: Vec<_> = requests.iter().map(|(_, token)| token.as_deref()).collect();
+        assert_eq!(told, [token; 3], "{requests:?}");
+    }
+    node.signal(Signal::TERM);
+    let (_, log) = node.ended().await;
+    assert!(
+        log.contains("@acme/a@1.0.0") && !log.contains("hush"),
+        "{log}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_is_asked_for_archives_and_leads_to_no_private_host() {
+    let (mirror, other) = (Registry::start().await, Registry::start().await);
+    let at = |path: &str| json!({"dist": {"tarball": format!("{}{path}", other.url)}});
+    let archive = mirror.publish("a@1.0.0", at("/a/-/a-1.0.0.tgz"), &[]);
+    mirror.answer("/a/-/a-1.0.0.tgz", Answer::Bytes(archive));
+    other.answer(
+        "/b",
+        Answer::Bytes(mirror.publish("b@1.0.0", at("/b"), &[])),
+    );
+    let node = node_of(&mirror, &[]).await;
+    assert_eq!(result(&node, None, "require('a').id").await, "a@1.0.0");
+    refused(&node, None, "b", "registry_failed", "--allow-net").await;
+    assert_eq!(other.requests(), []);
+    let node = node_of(&mirror, &["--allow-net", &other.host]).await;
+    assert_eq!(result(&node, None, "require('b').id").await, "b@1.0.0");
+}
+
+#[tokio::test]
+async fn wrong_settings_stop_the_start() {
+    for (flags, words) in [
+        (&["*"][..], "--npm-registry \"$(npm config get registry)\""),
+        (&["lodash@4"], "names without versions"),
+        (
+            &["*", "--npm-registry", "nowhere"],
+            "--npm-registry is no registry",
+        ),
+        (
+            &["*", "--npmrc", "no-such-file"],
+            "can't read --npmrc no-such-file",
+        ),
+    ] {
+        let ended = run(program()
+            .args(["--http-port", "0", "--allow-packages"])
+            .args(flags))
+        .await;
+        assert_eq!(ended.code, Some(2), "{ended:?}");
+        assert!(ended.err.contains(words), "{ended:?}");
+    }
+}

@@ -1,0 +1,127 @@
+//! What a session has installed it keeps, wherever it goes and whatever becomes of the registry.
+
+use reqwest::Client;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::{Registry, lock_of, node_of, result};
+use crate::cluster::fleet::Fleet;
+use crate::sessions::until_answered;
+use crate::support::{Node, program, run};
+
+const FIRST: &str = "import { id } from 'npm:a@1'; id";
+/// Reads what the first run has not touched.
+const LATER: &str =
+    "[require('npm:a@1').id, require('a/late'), require('a').use('leaf').id].join(' ')";
+const SAME: &str = "a@1.0.0 late leaf@1.0.0";
+
+async fn registry() -> Registry {
+    let registry = Registry::start().await;
+    registry.publish_plain("leaf@1.0.0");
+    let files = [("late.js", "module.exports = 'late'")];
+    registry.publish("a@1.0.0", json!({"dependencies": {"leaf": "1"}}), &files);
+    registry
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_keeps_its_versions_over_a_crash_a_migration_and_an_export() {
+    let registry = registry().await;
+    let directory = tempfile::tempdir().expect("a directory");
+    let flags = ["--directory-path", directory.path().to_str().expect("text")];
+    let node = node_of(&registry, &flags).await;
+    assert_eq!(result(&node, Some("s"), FIRST).await, "a@1.0.0");
+    let absent = "import('b').catch(error => error.cause.code)";
+    assert_eq!(result(&node, Some("s"), absent).await, "package_not_found");
+    let lock = lock_of(&node, "s").await;
+    let told = |at: usize| {
+        json!(["name", "version", "imported_as", "dependencies"].map(|key| &lock[at][key]))
+    };
+    assert_eq!(
+        told(0),
+        json!(["a", "1.0.0", ["a@1"], {"leaf": "leaf@1.0.0"}])
+    );
+    assert_eq!(told(1), json!(["leaf", "1.0.0", [], {}]));
+    assert_eq!(node.get("/api/sessions/none/packages").await.status(), 404);
+    node.signal(Signal::KILL);
+    node.ended().await;
+
+    registry.clear();
+    registry.publish_plain("a@1.1.0 b@1.0.0");
+    let node = node_of(&registry, &flags).await;
+    let migrate = [
+        "session",
+        "--json",
+        "--url",
+        &node.url(""),
+        "migrate",
+        "s",
+        "--force",
+    ];
+    let ended = run(program().args(migrate)).await;
+    let report: Value = serde_json::from_str(&ended.out).unwrap_or_default();
+    assert_eq!(report["differences"], json!([]), "{ended:?}");
+    assert_eq!(report["migrated"], true, "{report}");
+    assert_eq!(lock_of(&node, "s").await, lock);
+    let file = node.get("/api/sessions/s/export").await.bytes().await;
+    assert_eq!(result(&node, Some("s"), LATER).await, SAME);
+    assert_eq!(
+        result(&node, Some("s"), "require('npm:a@^1.0').id").await,
+        "a@1.0.0"
+    );
+    assert_eq!(registry.requests(), []);
+    assert_eq!(result(&node, Some("other"), FIRST).await, "a@1.1.0");
+
+    let without = Node::start(&[]).await;
+    let request = Client::new().post(without.url("/api/sessions/copy/import"));
+    let reply = request
+        .body(file.expect("a file"))
+        .send()
+        .await
+        .expect("an answer");
+    assert!(reply.status().is_success(), "{:?}", reply.text().await);
+    assert_eq!(result(&without, Some("copy"), LATER).await, SAME);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_node_has_the_packages_of_one_that_died() {
+    let registry = registry().await;
+    let mut fleet = Fleet::of_three_planned();
+    for member in &mut fleet.members {
+        member
+            .flags
+            .extend(["--allow-packages", "a", "--npm-registry", &registry.url].map(str::to_owned));
+    }
+    fleet.start_all().await;
+    let reply = until_answered(&fleet, 0, &json!({"code": FIRST, "session": "s"})).await;
+    assert_eq!(reply["result"], "a@1.0.0", "{reply}");
+    registry.clear();
+    fleet.kill(0);
+    let reply = until_answered(&fleet, 1, &json!({"code": LATER, "session": "s"})).await;
+    assert_eq!(reply["result"], SAME, "{reply}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_file_of_a_package_is_whole_and_comes_back_when_it_is_removed() {
+    let registry = Registry::start().await;
+    registry.publish(
+        "a@1.0.0",
+        json!({}),
+        &[
+            ("data", &"0123456".repeat(650_000)),
+            ("empty", ""),
+            ("__proto__/b/c", ""),
+        ],
+    );
+    let node = node_of(&registry, &[]).await;
+    let read = "const fs = require('fs'), read = name => fs.readFileSync(require.resolve(name));
+        [read('a/data').equals(Buffer.alloc(4_550_000, '0123456')), read('a/empty').length,
+         fs.readdirSync('/packages/a@1.0.0', { recursive: true }).length]";
+    assert_eq!(result(&node, Some("s"), read).await, json!([true, 0, 7]));
+    result(
+        &node,
+        Some("s"),
+        "fs.rmSync('/packages', { recursive: true })",
+    )
+    .await;
+    assert_eq!(result(&node, Some("s"), read).await, json!([true, 0, 7]));
+}

@@ -1,0 +1,72 @@
+// Which package of a registry a name stands for. What the lock does not say the node is asked for: it decides what is
+// allowed, and chooses the versions.
+
+const { PACKAGE, ask } = require("internal:ask");
+const { asked, installed, nameOf, ownerOf } = require("internal:modules/installed");
+const { around, nativeAddOn, read } = require("internal:modules/packages");
+const { MAIN_DIRECTORY } = internal.modules;
+
+/** Ids by names, of what code has imported last and of peers: what a name alone means. @type {Map<string, string>} */
+const shared = new Map();
+
+/** The ranges by names in these package.json; later ones count more. @returns {{ [name: string]: string }} */
+const rangesIn = (...manifests) => {
+  const ranges = { __proto__: null };
+  for (const data of manifests) {
+    for (const table of ["peerDependencies", "devDependencies", "dependencies", "optionalDependencies"]) {
+      for (const [name, range] of Object.entries(data?.[table] ?? {})) {
+        if (typeof range === "string") ranges[name] = range;
+      }
+    }
+  }
+  return ranges;
+};
+
+/** The id for a name and a range; nothing on a node without packages. @returns {string | undefined} */
+const install = (name, range, declared, isRequired) => {
+  const key = range === "" ? name : `${name}@${range}`;
+  let id = asked.get(key) ?? (range === "" ? shared.get(name) : installed.get(key)?.id);
+  if (id === undefined) {
+    const { reply } = ask(PACKAGE, {
+      name, range, declared, installed: [...installed.keys()], shared: [...shared.values()],
+    });
+    if (reply.error !== undefined) {
+      const { code, message } = reply.error;
+      if (code === "packages_off") return undefined;
+      const error = new Error(`Cannot install package '${key.slice(0, 200)}': ${message}`, { cause: { code } });
+      throw Object.assign(error, { code: isRequired ? "MODULE_NOT_FOUND" : "ERR_MODULE_NOT_FOUND" });
+    }
+    for (const it of reply.packages) {
+      Object.setPrototypeOf(it.dependencies, null);
+      if (!installed.has(it.id)) installed.set(it.id, it);
+      for (const peer of it.peers) {
+        if (!shared.has(peer)) shared.set(peer, it.dependencies[peer]);
+      }
+    }
+    id = reply.id;
+  }
+  asked.set(key, id);
+  shared.set(name, id);
+  return id;
+};
+
+/**
+ * The id of the package that a file means by a name, where no `node_modules` has it.
+ * @param {string} name
+ * @param {string | undefined} range that of an `npm:` specifier
+ * @param {string} parent the file
+ * @param {boolean} isRequired
+ * @returns {string | undefined}
+ */
+module.exports = (name, range, parent, isRequired) => {
+  const owner = ownerOf(parent);
+  if (owner?.native.includes(name)) throw nativeAddOn(parent, name);
+  if (owner !== undefined && range === undefined && nameOf(owner.id) === name) return owner.id;
+  const own = around(parent)?.data;
+  const isOfPackage = owner !== undefined || parent.includes("/node_modules/");
+  const declared = rangesIn(read(MAIN_DIRECTORY).data, isOfPackage ? { dependencies: own?.dependencies } : own);
+  const wanted = range ?? declared[name];
+  if (wanted !== undefined || !isOfPackage) return install(name, wanted ?? "", declared, isRequired);
+  // Packages try names to see what is there, which must not install anything.
+  return shared.get(name) ?? [...installed.keys()].find((id) => nameOf(id) === name);
+};

@@ -153,20 +153,8 @@ pub struct ExecArgs {
     /// the server allows
     #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
     pub allow_net: Option<Vec<String>>,
-    /// Packages that the code may import from the registry, comma-separated: lodash, @acme/*, or * for all
-    #[arg(
-        long,
-        value_name = "NAMES",
-        value_delimiter = ',',
-        conflicts_with = "url"
-    )]
-    pub allow_packages: Option<Vec<String>>,
-    /// Registry of the packages [default: npm_config_registry of the environment, else that of --npmrc]
-    #[arg(long, value_name = "URL", conflicts_with = "url")]
-    pub npm_registry: Option<String>,
-    /// An .npmrc with registries, scopes and tokens
-    #[arg(long, value_name = "FILE", conflicts_with = "url")]
-    pub npmrc: Option<std::path::PathBuf>,
+    #[command(flatten)]
+    pub packages: super::package_args::PackageArgs,
     /// File with the server's settings, of which those for the network, secrets and packages count here
     #[arg(long, value_name = "FILE", conflicts_with = "url")]
     pub config: Option<std::path::PathBuf>,

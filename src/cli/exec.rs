@@ -54,7 +54,12 @@ pub(super) fn wrong(reason: &dyn std::fmt::Display) -> Exit {
 /// In processes of this program's own; the console's lines are printed while they come.
 async fn local(
     args: &ExecArgs,
-    Project { source, files, .. }: Project,
+    Project {
+        source,
+        files,
+        is_module,
+        ..
+    }: Project,
     input: Option<Arc<RawValue>>,
 ) -> anyhow::Result<Exit> {
     let limits = args.limits.asked();
@@ -67,9 +72,9 @@ async fn local(
         runs_ready: Some(1),
         sandbox: Some(args.sandbox),
         mount: args.mount.clone(),
-        allow_packages: args.allow_packages.clone(),
-        npm_registry: args.npm_registry.clone(),
-        npmrc: args.npmrc.clone(),
+        allow_packages: args.packages.allow_packages.clone(),
+        npm_registry: args.packages.npm_registry.clone(),
+        npmrc: args.packages.npmrc.clone(),
         ..Settings::allowing(limits)
     };
     let settings = settings.or(file.of_the_network(args.allow_net.clone()));
@@ -138,14 +143,19 @@ async fn local(
     };
     workers.shutdown().await;
     let json = serde_json::to_vec(&ExecutionBody::from(*execution))?;
-    print_end(&json, args.json, &Report::parse(&json)?)
+    print_end(&json, args.json, Report::parse(&json)?, is_module)
 }
 
 /// On a server, which stops the execution when this program goes away.
 async fn remote(
     url: &str,
     args: &ExecArgs,
-    Project { source, files, .. }: Project,
+    Project {
+        source,
+        files,
+        is_module,
+        ..
+    }: Project,
     input: Option<Arc<RawValue>>,
 ) -> anyhow::Result<Exit> {
     let request = ExecutionRequestBody {
@@ -168,7 +178,7 @@ async fn remote(
     if !args.json {
         report.print_output(&mut io::stdout().lock())?;
     }
-    print_end(&reply.body, args.json, &report)
+    print_end(&reply.body, args.json, report, is_module)
 }
 
 /// What is shown of a problem document.
@@ -202,7 +212,15 @@ pub(super) fn refused(reply: &http_client::Reply) -> anyhow::Result<Exit> {
     Ok(Exit::CouldNotRun)
 }
 
-fn print_end(json: &[u8], as_json: bool, report: &Report) -> anyhow::Result<Exit> {
+fn print_end(
+    json: &[u8],
+    as_json: bool,
+    mut report: Report,
+    is_module: bool,
+) -> anyhow::Result<Exit> {
+    if is_module {
+        report.forget_place();
+    }
     let mut out = io::stdout().lock();
     if as_json {
         out.write_all(json)?;

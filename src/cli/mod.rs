@@ -13,6 +13,7 @@ mod http_client;
 mod image;
 mod key;
 mod migrate;
+mod package_args;
 mod project;
 mod report;
 mod sandbox;

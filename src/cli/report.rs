@@ -37,6 +37,13 @@ impl Report {
         serde_json::from_slice(json).context("this is no execution")
     }
 
+    /// For a module, whose errors name their files: line and column are those of the code that imports it.
+    pub fn forget_place(&mut self) {
+        if let Some(error) = &mut self.error {
+            error.line = None;
+        }
+    }
+
     /// The exit for the execution's status.
     pub fn exit(&self) -> anyhow::Result<Exit> {
         match Exit::of_status(&self.status) {

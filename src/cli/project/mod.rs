@@ -29,6 +29,8 @@ const IN_ADDRESS: &AsciiSet = &NON_ALPHANUMERIC
 pub struct Project {
     /// What is run.
     pub source: Source,
+    /// That only imports the file, which is one of `files`.
+    pub is_module: bool,
     /// By their paths in the workspace.
     pub files: BTreeMap<FilePath, FileContents>,
     /// What is imported and not taken, and why.
@@ -40,12 +42,13 @@ impl Project {
     pub fn around(argument: &str, mut source: Source) -> Result<Self, Error> {
         let path = Path::new(argument);
         let mut gathered = Gathered::default();
+        let mut is_module = false;
         if path.is_file() {
             let file = path.canonicalize().map_err(unreadable(path))?;
             // A module's language is told by its name alone.
             let by_name =
                 language_of(&file).or(file.extension().is_none().then_some(LanguageArg::Auto));
-            let is_module = by_name == Some(source.language) && scan::scan(&source.code).is_module;
+            is_module = by_name == Some(source.language) && scan::scan(&source.code).is_module;
             let root = root_of(&file);
             let main = file.strip_prefix(root).unwrap_or(&file);
             let mut own = Own::new(root, Path::new(""), &mut gathered);
@@ -68,6 +71,7 @@ impl Project {
         }
         Ok(Self {
             source,
+            is_module,
             files: gathered.files,
             warnings: gathered.warnings,
         })

@@ -142,7 +142,7 @@ async fn an_error_names_its_file() {
     ] {
         let ended = exec(&directory, &[file]).await;
         assert!(
-            ended.code == Some(1) && ended.err.contains(words),
+            ended.code == Some(1) && ended.err.contains(words) && !ended.err.contains("at line 1"),
             "{ended:?}"
         );
     }

@@ -25,7 +25,8 @@ let entries = [];
 const observers = new Set();
 
 const add = (entry) => {
-  if (entry.entryType !== "function") entries.push(entry);
+  // The others are for observers alone: they would pile up in a session.
+  if (entry.entryType === "mark" || entry.entryType === "measure") entries.push(entry);
   for (const observer of observers) observer._tell(entry);
   return entry;
 };
@@ -62,7 +63,7 @@ class PerformanceObserverEntryList {
 }
 
 class PerformanceObserver {
-  static supportedEntryTypes = Object.freeze(["function", "mark", "measure"]);
+  static supportedEntryTypes = Object.freeze(["function", "mark", "measure", "resource"]);
   #callback;
   #types = new Set();
   #waiting = [];
@@ -149,6 +150,8 @@ const members = {
       : timeOf(options.start, 0);
     return add(new PerformanceMeasure(`${name}`, "measure", from, to - from, options.detail ?? null));
   },
+  markResourceTiming: ({ startTime, endTime }, url) =>
+    add(new PerformanceEntry(`${url}`, "resource", startTime, endTime - startTime)),
   clearMarks: (name) => remove("mark", name),
   clearMeasures: (name) => remove("measure", name),
   getEntries: () => byStart(entries),

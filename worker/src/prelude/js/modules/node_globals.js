@@ -39,6 +39,17 @@ defineLazily("Buffer", "buffer");
 defineLazily("setImmediate", "timers");
 defineLazily("clearImmediate", "timers");
 
+// In Node the global `performance` is that of `perf_hooks`.
+const performanceNames = [
+  "clearMarks", "clearMeasures", "getEntries", "getEntriesByName", "getEntriesByType", "mark", "markResourceTiming",
+  "measure",
+];
+const { performance } = globalThis;
+for (let i = 0; i < performanceNames.length; i++) {
+  const name = performanceNames[i];
+  put(performance, name, (a, b, c) => requireBuiltin("perf_hooks").performance[name](a, b, c));
+}
+
 // Of `process` the environment is always there. The first touch of anything else makes it what Node has.
 const processNames = [
   "abort", "addListener", "allowedNodeEnvironmentFlags", "arch", "argv", "argv0", "availableMemory", "binding", "chdir",

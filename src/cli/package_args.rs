@@ -1,0 +1,20 @@
+use clap::Args;
+
+/// What code may install that runs without a server.
+#[derive(Debug, Args)]
+pub struct PackageArgs {
+    /// Packages that the code may import from the registry, comma-separated: lodash, @acme/*, or * for all
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        conflicts_with = "url"
+    )]
+    pub allow_packages: Option<Vec<String>>,
+    /// Registry of the packages [default: npm_config_registry of the environment, else that of --npmrc]
+    #[arg(long, value_name = "URL", conflicts_with = "url")]
+    pub npm_registry: Option<String>,
+    /// An .npmrc with registries, scopes and tokens
+    #[arg(long, value_name = "FILE", conflicts_with = "url")]
+    pub npmrc: Option<std::path::PathBuf>,
+}

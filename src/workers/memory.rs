@@ -2,21 +2,37 @@
 
 use std::fs::{self, File};
 use std::io::Read;
-use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use process_image::layout::PAGE;
 use rustix::process::Pid;
 
 use super::proc_file;
 
 /// Watches one process while it runs.
 ///
-/// The resident size counts pages that are shared with the zygote, so it only tells when a closer
-/// look is due; the look itself costs in proportion to the process.
+/// What it has of its own is told only by a walk through all of its pages, during which it can't map memory. So the
+/// kernel's counters, which cost nothing, decide whether it can be over its limit at all.
 pub struct Watch {
     pid: Pid,
-    statm: Option<File>,
-    looks: u32,
+    status: Option<File>,
+    last: Option<Look>,
+}
+
+/// The last closer look, with the counters as they were before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Look {
+    dirty_bytes: u64,
+    anonymous_bytes: u64,
+    faults: u64,
+}
+
+impl Look {
+    /// The most that the process can have by now: a fault copies one page, and what brings more makes it larger.
+    fn dirty_bytes_max(self, anonymous_bytes: u64, faults: u64) -> u64 {
+        let copied = faults.saturating_sub(self.faults) * PAGE as u64;
+        self.dirty_bytes + copied + anonymous_bytes.saturating_sub(self.anonymous_bytes)
+    }
 }
 
 /// What a closer look at a process found.
@@ -24,60 +40,65 @@ pub struct Watch {
 pub struct Own {
     /// Private dirty pages, in memory and swapped out.
     pub dirty_bytes: u64,
-    /// Page tables.
-    pub tables_bytes: u64,
 }
 
 impl Watch {
-    /// Page tables are looked at with every so many samples: they grow only by touching much memory.
-    const TABLES_EVERY: u32 = 10;
-
     /// Begins to watch.
     pub fn new(pid: Pid) -> Self {
-        let statm = File::open(format!("/proc/{}/statm", pid.as_raw_nonzero())).ok();
         Self {
             pid,
-            statm,
-            looks: 0,
+            status: File::open(format!("/proc/{}/status", pid.as_raw_nonzero())).ok(),
+            last: None,
         }
     }
 
-    /// Whether the process has more than `bytes_max` of its own.
+    /// Whether the process has more than `bytes_max` of its own, with its page tables.
     pub fn is_over(&mut self, bytes_max: u64) -> bool {
-        self.looks += 1;
-        let resident = self.resident_bytes().unwrap_or(0);
-        if resident <= bytes_max && !self.looks.is_multiple_of(Self::TABLES_EVERY) {
+        let Some(Ok(status)) = self.status.as_ref().map(proc_file::read_again) else {
+            return own(self.pid).dirty_bytes + page_table_bytes(self.pid) > bytes_max;
+        };
+        let fits = |bytes: u64| bytes + field(&status, "VmPTE:") <= bytes_max;
+        let anonymous_bytes = field(&status, "RssAnon:") + field(&status, "VmSwap:");
+        if fits(anonymous_bytes) {
             return false;
         }
-        let own = own(self.pid);
-        own.dirty_bytes + own.tables_bytes > bytes_max
+        let faults = faults(self.pid);
+        if let (Some(last), Some(faults)) = (self.last, faults)
+            && fits(last.dirty_bytes_max(anonymous_bytes, faults))
+        {
+            return false;
+        }
+        let dirty_bytes = own(self.pid).dirty_bytes;
+        self.last = faults.map(|faults| Look {
+            dirty_bytes,
+            anonymous_bytes,
+            faults,
+        });
+        !fits(dirty_bytes)
     }
+}
 
-    fn resident_bytes(&self) -> Option<u64> {
-        let mut text = [0; 64];
-        let length = self.statm.as_ref()?.read_at(&mut text, 0).ok()?;
-        let text = std::str::from_utf8(&text[..length]).ok()?;
-        let pages: u64 = text.split(' ').nth(1)?.parse().ok()?;
-        Some(pages * rustix::param::page_size() as u64)
-    }
+/// The page faults of a process, minor and major.
+fn faults(pid: Pid) -> Option<u64> {
+    let stat = proc_file::read(&format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+    let (minor, major) = (fields.nth(7)?, fields.nth(1)?);
+    Some(minor.parse::<u64>().ok()? + major.parse::<u64>().ok()?)
 }
 
 /// The resident memory of a process.
 pub fn resident_bytes(pid: Pid) -> Option<u64> {
-    Watch::new(pid).resident_bytes()
+    let text = proc_file::read(&format!("/proc/{}/statm", pid.as_raw_nonzero())).ok()?;
+    Some(text.split(' ').nth(1)?.parse::<u64>().ok()? * PAGE as u64)
 }
 
 /// The memory that a process has of its own; nothing when it is gone.
 pub fn own(pid: Pid) -> Own {
     let pid = pid.as_raw_nonzero();
-    let mut own = Own::default();
-    if let Ok(text) = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")) {
-        own.dirty_bytes = field(&text, "Private_Dirty:") + field(&text, "Swap:");
+    let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap_or_default();
+    Own {
+        dirty_bytes: field(&text, "Private_Dirty:") + field(&text, "Swap:"),
     }
-    if let Ok(text) = fs::read_to_string(format!("/proc/{pid}/status")) {
-        own.tables_bytes = field(&text, "VmPTE:");
-    }
-    own
 }
 
 /// The page tables of a process; nothing when it is gone.
@@ -160,8 +181,11 @@ mod tests {
         let after = own(pid).dirty_bytes;
         assert!(after >= before + (30 << 20), "{before} {after}");
         let mut watch = Watch::new(pid);
-        assert!(watch.is_over(1 << 20));
         assert!(!watch.is_over(1 << 40));
+        assert_eq!(watch.last, None, "far from the limit no page is looked at");
+        assert!(watch.is_over(1 << 20));
+        assert!(watch.last.is_some_and(|look| look.faults > 0));
+        assert!(watch.is_over(1 << 20));
         drop(stdin);
         assert!(child.wait().expect("it is our child").success());
     }

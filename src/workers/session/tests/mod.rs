@@ -4,6 +4,7 @@ mod entry;
 mod garbage;
 mod hostile;
 mod listening;
+mod memory;
 mod programs;
 mod rules;
 mod twins;

@@ -1,0 +1,30 @@
+//! What counts against the memory of a run.
+
+use tokio_util::sync::CancellationToken;
+
+use super::{keep, open, request, workers};
+use crate::workers::session::Session;
+use crate::workers::{Nobody, OomCause, Outcome};
+
+/// Writes all of `b`, a part at a time so that it is looked at in between, under a limit of half of it.
+async fn overwrite(session: &mut Session) {
+    let mut request = request(
+        "for (let i = 0; ; i++) { b.fill(2, i << 21, i + 1 << 21); await new Promise(r => setTimeout(r, 5)) }",
+    );
+    request.limits.memory_bytes_max = 16 << 20;
+    let attempt = session.run(request, &Nobody, CancellationToken::new());
+    let outcome = attempt.await.expect("a process").abort().outcome;
+    let is_over = matches!(outcome, Outcome::OutOfMemory(OomCause::Memory));
+    assert!(is_over, "{outcome:?}");
+}
+
+/// The process gets no larger by it: only its faults tell.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_written_again_counts() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    keep(&mut session, "var b = new Uint8Array(32 << 20).fill(1); 0").await;
+    overwrite(&mut session).await;
+    session.close().await;
+    workers.shutdown().await;
+}

@@ -42,7 +42,7 @@ pub fn plan(image: &ImageHeader, ground: Ground<'_>) -> Vec<Step> {
             same,
         } => (table.mappings(), present.difference(image.present()), same),
     };
-    let read = image.present().difference(same);
+    let read = image.present().difference(same).difference(image.mapped());
     plan.mappings(before, image.table().mappings(), &read);
     // Fresh mappings have no pages to drop, which does no harm.
     for range in mapped(&dropped, image.table()).ranges() {
@@ -51,6 +51,10 @@ pub fn plan(image: &ImageHeader, ground: Ground<'_>) -> Vec<Step> {
     for range in read.ranges() {
         let offset = image.offset_of(range.start).expect("a page of the image");
         plan.step(StepKind::Read, bytes(range), offset);
+    }
+    for range in image.mapped().ranges() {
+        let offset = image.offset_of(range.start).expect("a page of the image");
+        plan.step(StepKind::MapFile, bytes(range), offset);
     }
     plan.steps.append(&mut plan.protect);
     plan.step(StepKind::Resume, 0..0, 0);
@@ -183,7 +187,7 @@ mod tests {
                         assert!(pages.clone().all(|page| self.mapped.contains_key(&page)));
                         self.pages.retain(|page, _| !inside(*page));
                     }
-                    StepKind::Read => {
+                    StepKind::Read | StepKind::MapFile => {
                         for (index, page) in pages.enumerate() {
                             assert_eq!(self.mapped.get(&page), Some(&3), "{page:#x} is writable");
                             let at = step.value as usize + index * PAGE;

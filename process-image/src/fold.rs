@@ -8,11 +8,14 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use crate::delta::{Delta, DeltaError, TableChange};
+use crate::extents::Extents;
 use crate::ids::{EngineId, StateId};
 use crate::image::{ImageError, ImageHeader};
 use crate::layout::PAGE;
 use crate::mapping_table::{Bounds, MappingTable};
 use crate::page_set::PageSet;
+
+mod of_process;
 
 /// How many pages of the old image are read at once.
 const READ_PAGES: u64 = 64;
@@ -73,10 +76,23 @@ pub struct Folding<'a> {
 pub struct Folded {
     /// What the state's own image would say of itself, but for the checksum of its pages.
     pub header: ImageHeader,
-    /// Has the pages where that image would have them, and holes for those of `as_before`.
+    /// Has the pages where the header says, and holes for those of `as_before`.
     pub file: File,
     /// The pages that are as in the image that was folded.
     pub as_before: PageSet,
+}
+
+impl Folded {
+    /// Writes pages of the state, whose bytes stand side by side, to their places.
+    fn put(&self, pages: &PageSet, mut bytes: &[u8]) -> io::Result<()> {
+        for range in pages.ranges() {
+            let (these, rest) = bytes.split_at((range.end - range.start) as usize * PAGE);
+            let offset = self.header.offset_of(range.start).expect("a page of it");
+            self.file.write_all_at(these, offset)?;
+            bytes = rest;
+        }
+        Ok(())
+    }
 }
 
 /// Where a changed page's bytes are.
@@ -214,13 +230,16 @@ impl<'a> Folding<'a> {
         2 * new.count() as u64 > pages.count()
     }
 
-    /// Writes what is not as in the image to an empty file, where the state's own image would have it.
+    /// Writes what is not as in the image to an empty file, from which a process is to map `extents`.
     ///
     /// # Errors
     /// When it can't be written.
-    pub fn write(self, file: File) -> Result<Folded, ImageError> {
+    pub fn write(self, file: File, extents: Extents) -> Result<Folded, ImageError> {
         let engine = self.base.header.engine();
         let header = ImageHeader::laid_out(engine, self.state, self.table, self.present)?;
+        let changed = self.changed.keys().copied().collect();
+        let as_before = header.present().difference(&changed);
+        let header = extents.lay_out(header, &as_before);
         let mut pending = Vec::new();
         let mut start = 0;
         for (page, place) in &self.changed {
@@ -233,9 +252,8 @@ impl<'a> Folding<'a> {
             pending.extend_from_slice(place.bytes(&self.large));
         }
         file.write_all_at(&pending, start)?;
-        let changed = self.changed.keys().copied().collect();
         Ok(Folded {
-            as_before: header.present().difference(&changed),
+            as_before,
             header,
             file,
         })

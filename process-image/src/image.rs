@@ -42,7 +42,9 @@ pub struct ImageHeader {
     table: MappingTable,
     present: PageSet,
     pages_digest: [u8; 32],
-    /// For each range of `present`, how many pages lie in the ranges before it.
+    /// What a process maps from the file, which has holes for absent pages in there. None in a file that is kept.
+    mapped: PageSet,
+    /// For each range of `present`, how many pages the file has before it.
     ranks: Vec<u64>,
     header_pages: u32,
 }
@@ -112,6 +114,7 @@ impl ImageHeader {
             table,
             ranks: ranks.collect(),
             present,
+            mapped: PageSet::new(),
             pages_digest: [0; 32],
             header_pages: 0,
         })
@@ -131,6 +134,29 @@ impl ImageHeader {
         }
         header.header_pages = bytes.div_ceil(PAGE) as u32;
         Ok(header)
+    }
+
+    /// The same for a file from which these pages are mapped, of which each range begins with one that is present.
+    pub(crate) fn with_mapped(mut self, mapped: PageSet) -> Self {
+        let holes = mapped.difference(&self.present);
+        let (mut holes, mut passed) = (holes.ranges().iter().peekable(), 0);
+        for (range, rank) in self.present.ranges().iter().zip(&mut self.ranks) {
+            while let Some(hole) = holes.next_if(|hole| hole.start < range.start) {
+                passed += hole.end - hole.start;
+            }
+            *rank += passed;
+        }
+        Self { mapped, ..self }
+    }
+
+    /// The pages that a process maps from the file instead of reading them.
+    pub fn mapped(&self) -> &PageSet {
+        &self.mapped
+    }
+
+    /// The pages that have a place in the file.
+    pub fn in_file(&self) -> PageSet {
+        self.present.union(&self.mapped)
     }
 
     /// The same image as one of another engine: a base image names its program, and the engine is named by
@@ -165,7 +191,7 @@ impl ImageHeader {
 
     /// The length of the file.
     pub fn file_bytes(&self) -> u64 {
-        (u64::from(self.header_pages) + self.present.count()) * PAGE as u64
+        (u64::from(self.header_pages) + self.in_file().count()) * PAGE as u64
     }
 
     /// Where a page's bytes begin in the file; nothing for one that is not in the image.

@@ -10,6 +10,7 @@
 //! | [`Delta`] | by how much a run's state differs from its parent's |
 //! | [`ImageHeader`] | a whole state, in a file whose pages can be mapped |
 //! | [`ProcessMemory`] | the memory of a process that waits, read from outside |
+//! | [`Extents`], [`Backing`] | what a process is to map from a file, and what has become of that |
 //! | [`Shadow`] | a whole state in memory, to be held against a process |
 //! | [`capture`] | a process as an image, and what one changed since it was forked from another |
 //! | [`Folding`](fold::Folding) | an image and the deltas after it make the next image |
@@ -26,6 +27,7 @@ pub mod capture;
 mod codec;
 mod delta;
 pub mod entry_plan;
+mod extents;
 pub mod fold;
 mod ids;
 mod image;
@@ -44,10 +46,11 @@ mod worker_table;
 
 pub use codec::Malformed;
 pub use delta::{Delta, DeltaError, DeltaLimits, TableChange};
+pub use extents::Extents;
 pub use ids::{EngineId, StateId};
 pub use image::{ImageError, ImageHeader, ImageWriter};
 pub use mapping_table::{Bounds, Mapping, MappingError, MappingTable, Protection};
 pub use page_set::{PageSet, PageSetError};
-pub use process::{ProcessMemory, Scan, ScanError};
+pub use process::{Backing, ProcessMemory, Scan, ScanError};
 pub use shadow::Shadow;
 pub use worker_table::TableError;

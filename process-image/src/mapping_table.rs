@@ -177,6 +177,13 @@ impl MappingTable {
         pages
     }
 
+    /// The same as a set.
+    pub(crate) fn page_set(&self) -> PageSet {
+        let mut set = PageSet::new();
+        self.pages().into_iter().for_each(|it| set.push_range(it));
+        set
+    }
+
     /// The first page of a set that is not mapped.
     pub fn first_unmapped(&self, pages: &PageSet) -> Option<u64> {
         let mapped = self.pages();

@@ -117,6 +117,25 @@ impl PageSet {
         self.0.iter().cloned().flatten()
     }
 
+    /// Its pages in sets of so many, and the rest.
+    pub(crate) fn chunks(&self, count: u64) -> Vec<Self> {
+        let (mut chunks, mut chunk, mut room) = (Vec::new(), Self::new(), count);
+        for mut range in self.0.iter().cloned() {
+            while !range.is_empty() {
+                let end = range.end.min(range.start + room);
+                chunk.push_range(range.start..end);
+                room -= end - range.start;
+                range.start = end;
+                if room == 0 {
+                    chunks.push(std::mem::take(&mut chunk));
+                    room = count;
+                }
+            }
+        }
+        chunks.extend((!chunk.is_empty()).then_some(chunk));
+        chunks
+    }
+
     /// How many pages there are.
     pub fn count(&self) -> u64 {
         self.0.iter().map(|range| range.end - range.start).sum()

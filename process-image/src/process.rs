@@ -9,7 +9,10 @@ use crate::layout::PAGE;
 use crate::mapping_table::MappingTable;
 use crate::page_set::PageSet;
 
+mod backing;
 mod own_pages;
+
+pub use backing::Backing;
 
 const PAGE_BYTES: u64 = PAGE as u64;
 /// Regions that the kernel tells in one call.
@@ -112,6 +115,7 @@ impl Region {
 
 /// `_IOWR('f', 16, struct pm_scan_arg)`.
 const PAGEMAP_SCAN: libc::c_ulong = 0xc060_6610;
+const IS_FILE: u64 = 1 << 2;
 const IS_PRESENT: u64 = 1 << 3;
 const IS_SWAPPED: u64 = 1 << 4;
 const IS_ZERO: u64 = 1 << 5;
@@ -140,7 +144,7 @@ impl ProcessMemory {
     ///
     /// An absent page counts as zeros, which holds for private anonymous memory alone: a file's page
     /// that is absent reads as the file. So all of a table's memory must be anonymous, the program's
-    /// variables too.
+    /// variables too; [`Self::scan_backed`] is for other processes.
     ///
     /// Where the kernel has no `PAGEMAP_SCAN` (Linux before 6.7) this is [`Self::scan_by_pagemap`].
     ///
@@ -153,21 +157,40 @@ impl ProcessMemory {
         pages_max: u64,
         deadline: Instant,
     ) -> Result<Scan, ScanError> {
-        let (mut scan, mut count) = (Scan::default(), 0);
+        Ok(self
+            .scan_beside(&PageSet::new(), table, pages_max, deadline)?
+            .0)
+    }
+
+    /// The anonymous pages, and apart from them the pages of a file that are there, which may lie in `mapped` alone.
+    fn scan_beside(
+        &self,
+        mapped: &PageSet,
+        table: &MappingTable,
+        pages_max: u64,
+        deadline: Instant,
+    ) -> Result<(Scan, PageSet), ScanError> {
+        let (mut scan, mut read, mut count) = (Scan::default(), PageSet::new(), 0);
+        // To be told whether pages are a file's takes a third of the whole call.
+        let more = if mapped.is_empty() { 0 } else { IS_FILE };
         let mut regions = [Region::default(); REGIONS];
-        let mapped = table.pages();
+        let all = table.pages();
         // One call for all that lies close together: the kernel passes over what is not there.
-        for near in mapped.chunk_by(|range, next| next.start - range.end < GAP_MAX) {
+        for near in all.chunk_by(|range, next| next.start - range.end < GAP_MAX) {
             let mut start = near[0].start * PAGE_BYTES;
             let end = near[near.len() - 1].end * PAGE_BYTES;
             while start < end {
                 if Instant::now() >= deadline {
                     return Err(ScanError::Deadline);
                 }
-                let Some((found, next)) = self.regions(start..end, &mut regions)? else {
-                    return self.scan_by_pagemap(table, pages_max, deadline);
+                let Some((found, next)) = self.regions(start..end, more, &mut regions)? else {
+                    return self.scan_by_pagemap_beside(mapped, table, pages_max, deadline);
                 };
+                for region in found.iter().filter(|it| it.categories & IS_FILE != 0) {
+                    region.within(near).for_each(|pages| read.push_range(pages));
+                }
                 let data = found.iter().filter(|it| it.categories & IS_ZERO == 0);
+                let data = data.filter(|it| it.categories & IS_FILE == 0);
                 let data = data.flat_map(|region| region.within(near));
                 for pages in data {
                     count += pages.end - pages.start;
@@ -180,7 +203,7 @@ impl ProcessMemory {
                 start = next.max(start + PAGE_BYTES);
             }
         }
-        let mut of_file = None;
+        let mut of_file = read.difference(mapped).pages().next();
         self.entries(&scan.present, |page, entry| {
             if entry & OF_FILE != 0 {
                 of_file = of_file.or(Some(page));
@@ -194,7 +217,7 @@ impl ProcessMemory {
                 start: page * PAGE_BYTES,
                 pages: 1,
             }),
-            None => Ok(scan),
+            None => Ok((scan, read)),
         }
     }
 
@@ -213,6 +236,19 @@ impl ProcessMemory {
         pages_max: u64,
         deadline: Instant,
     ) -> Result<Scan, ScanError> {
+        Ok(self
+            .scan_by_pagemap_beside(&PageSet::new(), table, pages_max, deadline)?
+            .0)
+    }
+
+    fn scan_by_pagemap_beside(
+        &self,
+        mapped: &PageSet,
+        table: &MappingTable,
+        pages_max: u64,
+        deadline: Instant,
+    ) -> Result<(Scan, PageSet), ScanError> {
+        let mut read = PageSet::new();
         let (mut there, mut shared, mut unshared) =
             (PageSet::new(), PageSet::new(), PageSet::new());
         let mut count = 0;
@@ -232,6 +268,10 @@ impl ProcessMemory {
                         continue;
                     }
                     if entry & OF_FILE != 0 {
+                        if mapped.contains(page) {
+                            read.push(page);
+                            continue;
+                        }
                         let start = page * PAGE_BYTES;
                         return Err(ScanError::NotPrivate { start, pages: 1 });
                     }
@@ -249,15 +289,14 @@ impl ProcessMemory {
             }
         }
         let mut zeros = PageSet::new();
-        self.read(&shared, deadline, |page, bytes| {
+        // The kernel puts its page of zeros into no mapping of a file.
+        self.read(&shared.difference(mapped), deadline, |page, bytes| {
             if *bytes == [0; PAGE] {
                 zeros.push(page);
             }
         })?;
-        Ok(Scan {
-            present: there.difference(&zeros),
-            unshared,
-        })
+        let present = there.difference(&zeros);
+        Ok((Scan { present, unshared }, read))
     }
 
     /// The regions with pages, as many as fit, and where to go on; nothing where the kernel lacks the
@@ -265,6 +304,7 @@ impl ProcessMemory {
     fn regions<'a>(
         &self,
         range: Range<u64>,
+        more_categories: u64,
         regions: &'a mut [Region; REGIONS],
     ) -> Result<Option<(&'a [Region], u64)>, ScanError> {
         let mut arguments = ScanArguments {
@@ -279,8 +319,7 @@ impl ProcessMemory {
             category_inverted: 0,
             category_mask: 0,
             category_anyof_mask: IS_PRESENT | IS_SWAPPED,
-            // To be told here whether pages are a file's takes a third of the whole call.
-            return_mask: IS_PRESENT | IS_SWAPPED | IS_ZERO,
+            return_mask: IS_PRESENT | IS_SWAPPED | IS_ZERO | more_categories,
         };
         // SAFETY: the kernel reads and writes one `pm_scan_arg` and at most `regions_len` regions,
         // and both live until the call returns.

@@ -7,7 +7,7 @@ use crate::image::ImageHeader;
 use crate::layout::PAGE;
 use crate::mapping_table::MappingTable;
 use crate::page_set::PageSet;
-use crate::process::{ProcessMemory, ScanError};
+use crate::process::{Backing, ProcessMemory, ScanError};
 
 /// A whole state in memory, kept by an image and the deltas after it, to be held against the process
 /// that it is said to be. It costs as much as the state, so it is for tests and debug builds.
@@ -27,10 +27,12 @@ impl Shadow {
     /// When they can't be read.
     pub fn of_image(header: &ImageHeader, reader: &mut impl Read) -> io::Result<Self> {
         let mut pages = BTreeMap::new();
-        for page in header.present().pages() {
+        for page in header.in_file().pages() {
             let mut bytes = [0; PAGE];
             reader.read_exact(&mut bytes)?;
-            pages.insert(page, Box::new(bytes));
+            if header.present().contains(page) {
+                pages.insert(page, Box::new(bytes));
+            }
         }
         Ok(Self {
             pages,
@@ -61,7 +63,13 @@ impl Shadow {
         table: &MappingTable,
         deadline: Instant,
     ) -> Result<Vec<u64>, ScanError> {
-        let mut present = memory.scan(table, u64::MAX, deadline)?.present;
+        // Whatever the kernel says has a file behind it is read, whatever anybody has noted of that.
+        let anywhere = Backing {
+            mapped: table.page_set(),
+            ..Backing::default()
+        };
+        let (scan, _) = memory.scan_backed(&anywhere, table, u64::MAX, deadline)?;
+        let mut present = scan.present;
         let changed = delta.map(|delta| self.changed(delta)).unwrap_or_default();
         let nothing = PageSet::new();
         let dropped = delta.map_or(&nothing, |delta| &delta.dropped);

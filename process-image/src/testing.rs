@@ -38,7 +38,10 @@ impl Random {
 /// The image of what was folded: what the folding writes, and the rest as the image before has it.
 pub fn whole_image(folding: Folding<'_>, before: &ImageHeader, image: &File) -> Vec<u8> {
     let folded = folding
-        .write(tempfile::tempfile().expect("a temporary file"))
+        .write(
+            tempfile::tempfile().expect("a temporary file"),
+            crate::Extents::NONE,
+        )
         .expect("room");
     let header = folded.header;
     let (table, present) = (header.table().clone(), header.present().clone());

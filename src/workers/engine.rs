@@ -11,10 +11,11 @@ use process_image::{Bounds, EngineId, ImageHeader, program};
 use rustix::fs::MemfdFlags;
 use serde::{Deserialize, Serialize};
 use worker_protocol::Step;
+use worker_protocol::layout::{ABILITIES_AT, MAPS_FILES, PAGE, TABLE_START};
 
 use super::detour;
 use super::program::Program;
-use super::sealed_file::sealed_file;
+use super::sealed_file::{maps_privately, sealable_file, sealed_file};
 
 /// More pages than any base image has: 1 GiB.
 const BASE_PAGES_MAX: u64 = 1 << 18;
@@ -272,6 +273,22 @@ impl Engine {
     /// When there is no descriptor left.
     pub fn image_file(&self) -> io::Result<File> {
         self.image.try_clone()
+    }
+
+    /// Whether its processes can have their heaps mapped from a [file](Self::heap_file) here.
+    pub fn maps_files(&self) -> bool {
+        let header = self.base.offset_of((TABLE_START / PAGE) as u64);
+        let abilities =
+            header.and_then(|at| self.base_bytes[at as usize + ABILITIES_AT..].first_chunk());
+        abilities.is_some_and(|it| u64::from_le_bytes(*it) & MAPS_FILES != 0) && maps_privately()
+    }
+
+    /// An empty file in memory for a state, which is sealed when a process enters it.
+    ///
+    /// # Errors
+    /// When there is no descriptor left.
+    pub fn heap_file() -> io::Result<File> {
+        sealable_file("mcp-v8-heap", MemfdFlags::empty())
     }
 
     /// Where the memory of its processes may lie.

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use process_image::ProcessMemory;
 use process_image::layout::PAGE;
 use rustix::process::Pid;
 
@@ -38,7 +39,7 @@ impl Look {
 /// What a closer look at a process found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Own {
-    /// Private dirty pages, in memory and swapped out.
+    /// Pages that it has written, in memory and swapped out.
     pub dirty_bytes: u64,
 }
 
@@ -95,9 +96,22 @@ pub fn resident_bytes(pid: Pid) -> Option<u64> {
 /// The memory that a process has of its own; nothing when it is gone.
 pub fn own(pid: Pid) -> Own {
     let pid = pid.as_raw_nonzero();
+    let memory = ProcessMemory::open(pid.get() as u32).ok();
+    let only_read = || {
+        memory
+            .as_ref()
+            .and_then(|it| it.file_pages_read_alone().ok())
+            .unwrap_or(0)
+    };
+    // The process goes on meanwhile, and must not be blamed for what it reads or unmaps in between.
+    let read_before = only_read();
     let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap_or_default();
+    let read_bytes = read_before.max(only_read()) * PAGE as u64;
+    // The status leaves out what is swapped of a file.
+    let status = proc_file::read(&format!("/proc/{pid}/status")).unwrap_or_default();
+    let written_bytes = field(&text, "Private_Dirty:").saturating_sub(read_bytes);
     Own {
-        dirty_bytes: field(&text, "Private_Dirty:") + field(&text, "Swap:"),
+        dirty_bytes: written_bytes + field(&status, "VmSwap:"),
     }
 }
 

@@ -6,14 +6,35 @@ use rustix::fs::{MemfdFlags, SealFlags};
 /// An anonymous file of these bytes, which nobody can change: nothing is left behind, and it works
 /// on a read-only file system.
 pub fn sealed_file(name: &str, kind: MemfdFlags, bytes: &[u8]) -> io::Result<File> {
-    let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING | kind;
-    let mut file = File::from(rustix::fs::memfd_create(name, flags)?);
+    let mut file = sealable_file(name, kind)?;
     file.write_all(bytes)?;
+    seal(&file)?;
+    Ok(file)
+}
+
+/// An empty anonymous file, to be [sealed](seal) when it is written.
+pub fn sealable_file(name: &str, kind: MemfdFlags) -> io::Result<File> {
+    let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING | kind;
+    Ok(rustix::fs::memfd_create(name, flags)?.into())
+}
+
+/// Lets nobody change such a file any more.
+pub fn seal(file: &File) -> io::Result<()> {
     // Not `WRITE`: that one waits until nobody in the kernel holds a page, and gives up with EBUSY.
     // `FUTURE_WRITE` forbids as much, since nothing has mapped the file yet.
     let seals = SealFlags::SEAL | SealFlags::SHRINK | SealFlags::GROW | SealFlags::FUTURE_WRITE;
-    rustix::fs::fcntl_add_seals(&file, seals)?;
-    Ok(file)
+    Ok(rustix::fs::fcntl_add_seals(file, seals)?)
+}
+
+/// Whether a private mapping of a sealed file is private across a fork: before Linux 5.5 parent and child may see
+/// what the other writes.
+pub fn maps_privately() -> bool {
+    is_5_5_or_later(&rustix::system::uname().release().to_string_lossy())
+}
+
+fn is_5_5_or_later(release: &str) -> bool {
+    let numbers = release.split(['.', '-']);
+    numbers.map_while(|it| it.parse::<u32>().ok()).ge([5, 5])
 }
 
 #[cfg(test)]
@@ -21,6 +42,16 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
+
+    #[test]
+    fn old_and_unknown_kernels_map_nothing() {
+        assert!(
+            ["5.5.0", "5.10.0-8-amd64", "6.1-rc2"]
+                .into_iter()
+                .all(is_5_5_or_later)
+        );
+        assert!(!["5.4.0-150", "4.19.7", ""].into_iter().any(is_5_5_or_later));
+    }
 
     #[test]
     fn a_sealed_file_can_be_read_but_not_changed() {

@@ -18,6 +18,9 @@ pub enum StepKind {
     Protect = 5,
     /// The last step: the process goes on as the image.
     Resume = 6,
+    /// It becomes a private, writable mapping of the image's bytes from `value` on, whatever was there. Only for
+    /// workers that tell [`MAPS_FILES`](crate::layout::MAPS_FILES), and only in the arena.
+    MapFile = 7,
 }
 
 /// One step of entering an image. A plan of steps is sent over the channel, one after the other and

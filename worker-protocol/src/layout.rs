@@ -22,9 +22,19 @@ pub const STACK_BYTES: usize = 16 << 20;
 /// list itself and the stack.
 pub const TABLE_START: usize = REGION_START + 0x1000_0000;
 
-/// What stands before the table's entries: their number as a 64-bit integer, then zeros or what is
-/// the worker's own business.
+/// What stands before the table's entries: their number and the worker's abilities as 64-bit integers, then zeros or
+/// what is the worker's own business.
 pub const TABLE_HEADER_BYTES: usize = 64;
+
+/// Where in that header the abilities stand. So an engine's base image tells them, through whichever node it came.
+pub const ABILITIES_AT: usize = 8;
+
+/// An ability: the worker follows [`MapFile`](crate::StepKind::MapFile), and can live on such memory.
+pub const MAPS_FILES: u64 = 1;
+
+/// To the kernel a file's mapping is cut at each multiple of this: a fork copies no page tables of a piece in which
+/// nothing was written.
+pub const FILE_PIECE_BYTES: usize = 4 << 20;
 
 /// An entry: the first byte, the byte after the last, and the `PROT_*` bits of a mapping, each a
 /// 64-bit integer.

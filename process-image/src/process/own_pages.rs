@@ -36,11 +36,10 @@ impl ProcessMemory {
             if Instant::now() >= deadline {
                 return Err(ScanError::Deadline);
             }
-            let is_first = bytes.is_empty();
             match self.read_pieces(&pieces, count * PAGE, &mut bytes) {
                 Ok(()) => left -= count,
-                // Some sandboxes around a node know the other way only.
-                Err(error) if is_first && is_refusal(&error) => {
+                // Some sandboxes around a node know the other way only, and only that reads what is protected.
+                Err(error) if is_refusal(&error) => {
                     return self.read_all(pages, deadline);
                 }
                 Err(error) => return Err(error.into()),
@@ -100,5 +99,9 @@ impl ProcessMemory {
 }
 
 fn is_refusal(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(libc::EPERM | libc::ENOSYS))
+    error.kind() == io::ErrorKind::UnexpectedEof
+        || matches!(
+            error.raw_os_error(),
+            Some(libc::EPERM | libc::ENOSYS | libc::EFAULT)
+        )
 }

@@ -344,7 +344,10 @@ fn what_does_not_fit_is_not_folded() {
             added.map_err(|error| (index, error))?;
         }
         let out = tempfile::tempfile().expect("a temporary file");
-        Ok(folding.write(out).expect("room").header)
+        Ok(folding
+            .write(out, process_image::Extents::NONE)
+            .expect("room")
+            .header)
     };
     let nothing = with(|_| ());
     let after = with(|it| it.parent = CHILD);

@@ -5,6 +5,7 @@
 //! * `standing`: whether a session was reset or deleted under a run.
 //! * `commit`: what a run changed goes into the cluster's history, before its process takes over.
 //! * `restore`: a process from the nearest image and the deltas after it; new images in the background.
+//! * `renewals`: heaps that have grown are mapped anew between two runs.
 //! * `reach`: which heaps an owner may use.
 //! * `room`: the memory that restores may take together.
 //! * `warm`: the processes that are kept, and which goes first.
@@ -28,6 +29,7 @@ mod look;
 mod making;
 mod owner;
 mod reach;
+mod renewals;
 mod restore;
 mod room;
 mod standing;
@@ -131,6 +133,7 @@ impl Sessions {
             looks: Semaphore::new(look::LOOKS_MAX),
             tasks: TaskTracker::new(),
         });
+        renewals::Renewals::start(&inner);
         let asked = Arc::downgrade(&inner);
         inner.cluster.tell_sessions_in_use(move || {
             let inner = asked.upgrade();
@@ -158,6 +161,7 @@ impl Sessions {
     /// Ends all processes of sessions; what was kept is in the cluster.
     pub async fn close(&self) {
         self.inner.tasks.close();
+        self.inner.warm.renewals.close().await;
         self.inner.warm.close().await;
         // A new image may be under way: it is not needed.
         let _ = tokio::time::timeout(Duration::from_secs(2), self.inner.tasks.wait()).await;

@@ -11,7 +11,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitRecord, PutImage};
 use process_image::fold::{FoldError, Folded, Folding};
-use process_image::{Delta, DeltaLimits, ImageError};
+use process_image::{Delta, DeltaLimits, Extents, ImageError};
 use tokio::task::spawn_blocking;
 
 use super::room::Largest;
@@ -265,10 +265,24 @@ fn in_file(
     room: Largest,
     scratch: &Path,
 ) -> Result<Folded, Error> {
-    let file = tempfile::tempfile_in(scratch).map_err(|error| Error::Unavailable {
-        reason: format!("{}: {error}", scratch.display()).into(),
-    })?;
-    folded(engine, links, room, |folding| folding.write(file))
+    let unavailable = |place: &dyn std::fmt::Display, error| Error::Unavailable {
+        reason: format!("{place}: {error}").into(),
+    };
+    let (file, extents) = if engine.maps_files() {
+        let file = Engine::heap_file();
+        (
+            file.map_err(|it| unavailable(&"a heap's file", it))?,
+            Extents::LARGE,
+        )
+    } else {
+        // The process copies all of it: in memory it would be there twice.
+        let file = tempfile::tempfile_in(scratch);
+        (
+            file.map_err(|it| unavailable(&scratch.display(), it))?,
+            Extents::NONE,
+        )
+    };
+    folded(engine, links, room, |folding| folding.write(file, extents))
 }
 
 fn damaged(heap: HeapId, error: &dyn std::error::Error) -> Error {

@@ -53,6 +53,12 @@ impl Room {
         }
     }
 
+    /// So much memory, for what can do without: only if it is free, and no more than there is.
+    pub fn spare(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
+        let mb = u32::try_from((bytes >> 20) + 1).ok()?;
+        self.free_mb.try_acquire_many(mb).ok()
+    }
+
     /// Waits for so much memory. What needs more than all of it has it alone.
     pub async fn take(&self, bytes: u64) -> SemaphorePermit<'_> {
         let mb = u32::try_from((bytes >> 20) + 1).unwrap_or(u32::MAX);
@@ -74,7 +80,9 @@ mod tests {
 
         let both = (take(40).await, take(40).await);
         assert!(take(40).now_or_never().is_none());
+        assert!(room.spare(40 << 20).is_none() && room.spare(1 << 20).is_some());
         drop(both);
+        assert!(room.spare(1000 << 20).is_none());
         let alone = take(1000).now_or_never().expect("nobody else is there");
         assert!(take(0).now_or_never().is_none());
         drop(alone);

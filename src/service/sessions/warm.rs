@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use tokio::sync::OwnedMutexGuard;
 use tokio::task::coop::unconstrained;
 
+use super::renewals::Renewals;
 use super::{Error, HeapId};
 use crate::config::SessionsConfig;
 use crate::workers::session::Session;
@@ -27,8 +28,9 @@ const NAMES_MAX: usize = 10_000;
 pub struct Slot {
     /// Runs that wait for their turn, and the one that has it.
     waiting: AtomicUsize,
-    used: AtomicU64,
-    state: Arc<tokio::sync::Mutex<SlotState>>,
+    /// Another number after each run.
+    pub used: AtomicU64,
+    pub state: Arc<tokio::sync::Mutex<SlotState>>,
 }
 
 /// What only the run whose turn it is may touch.
@@ -115,6 +117,8 @@ pub struct Warm {
     totals: Arc<Totals>,
     clock: AtomicU64,
     config: SessionsConfig,
+    /// The sessions whose heaps are to be mapped anew.
+    pub renewals: Renewals,
 }
 
 /// A turn in a session: while it lives no other run of the session begins.
@@ -156,6 +160,7 @@ impl Warm {
             totals: Arc::default(),
             clock: AtomicU64::new(0),
             config,
+            renewals: Renewals::default(),
         }
     }
 
@@ -329,7 +334,7 @@ impl Live {
     pub fn weigh(&mut self) {
         let session = &self.session;
         let own = session
-            .pages()
+            .memory_pages()
             .saturating_sub(session.engine().base().present().count());
         self.counted.set(own * process_image::layout::PAGE as u64);
     }
@@ -349,7 +354,8 @@ impl Slot {
                 .is_ok_and(|state| state.live.is_none())
     }
 
-    fn is_idle(&self) -> bool {
+    /// Whether no run has its turn or waits for it.
+    pub fn is_idle(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) == 0
     }
 }
@@ -368,10 +374,14 @@ impl SlotTurn {
 
     /// Ends the turn, and leaves this to the next one.
     pub fn leave(mut self, state: SlotState, warm: &Warm) {
+        let due = state.live.as_ref().and_then(|it| it.session.renewal_due());
         if let Lock::Here(here) = &mut self.lock {
             **here = state;
         }
         self.slot.used.store(warm.now(), Ordering::Relaxed);
+        if let Some(due) = due {
+            warm.renewals.ask(&self.slot, due);
+        }
     }
 }
 

@@ -62,6 +62,7 @@ impl Attempt<'_> {
         session.leaving = Some(Leaving::new(before));
         session.next = session.undecided.take();
         session.state = state;
+        session.burden.ran(&session.living.backing);
         if let (Some(shadow), Some(delta)) = (&mut session.shadow, &successor.delta) {
             Arc::make_mut(shadow).apply(delta);
         }

@@ -1,7 +1,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use process_image::capture::{self, Child, Parent};
+use process_image::capture::{self, Child};
 use process_image::layout::PAGE;
 use process_image::{MappingError, MappingTable, Shadow, StateId, TableError};
 
@@ -30,15 +30,11 @@ pub fn successor(
     let table = table(engine, &ready, limits)?;
     // Pages that the process shares with its parent are not looked at, only counted.
     let present_max = parent.present.count().saturating_add(limits.pages_max);
-    let scan = ready.memory.scan(&table, present_max, deadline);
-    let scan = scan.map_err(Refused::scan)?;
-    let before = Parent {
-        state,
-        memory: &parent.memory,
-        table: &parent.table,
-        present: &parent.present,
-        known: &parent.known,
-    };
+    let scan = ready
+        .memory
+        .scan_backed(&parent.backing, &table, present_max, deadline);
+    let (scan, backing) = scan.map_err(Refused::scan)?;
+    let before = parent.as_parent(state);
     let after = Child {
         memory: &ready.memory,
         table: &table,
@@ -97,6 +93,7 @@ pub fn successor(
             memory: ready.memory,
             table,
             present,
+            backing,
             known,
             changed: delta.changed.clone(),
             page_table_bytes: OnceLock::new(),

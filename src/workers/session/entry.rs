@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use process_image::capture::KnownPages;
 use process_image::entry_plan::{Ground, plan};
 use process_image::layout::PAGE;
-use process_image::{ImageHeader, PageSet, ProcessMemory, Shadow};
+use process_image::{Backing, ImageHeader, PageSet, ProcessMemory, Shadow};
 use worker_protocol::{Step, from_worker};
 
 use super::{Living, Origin, SessionError, family};
@@ -16,6 +16,7 @@ use crate::workers::engine::Engine;
 use crate::workers::guard::Guard;
 use crate::workers::handle::Workers;
 use crate::workers::line::LineChild;
+use crate::workers::sealed_file::seal;
 
 /// More pages than any image has that fits into a node: 64 GiB.
 const PAGES_MAX: u64 = 1 << 24;
@@ -30,6 +31,8 @@ const COMPARED_PAGES: u64 = 64;
 pub struct Opened {
     pub header: ImageHeader,
     pub living: Living,
+    /// How many pages the file has, which stays for as long as any of it is mapped.
+    pub file_pages: u64,
     pub shadow: Option<Shadow>,
 }
 
@@ -42,6 +45,7 @@ pub async fn open(
 ) -> Result<Opened, SessionError> {
     let opened = async {
         let target = blocking(move || Target::of(engine, origin)).await?;
+        let file_pages = target.header.in_file().difference(&target.as_base).count();
         let image = target.file.try_clone().map_err(SessionError::Entry)?;
         let forked = workers.supply().fork_line(image.into()).await?;
         let mut child = Guard::new(forked, workers.supply().clone());
@@ -72,6 +76,11 @@ pub async fn open(
             memory,
             table: header.table().clone(),
             present: header.present().clone(),
+            backing: Backing {
+                mapped: header.mapped().clone(),
+                anonymous_pages: header.present().difference(header.mapped()).count(),
+                ..Backing::default()
+            },
             known: KnownPages::default(),
             changed: PageSet::new(),
             page_table_bytes: OnceLock::new(),
@@ -79,6 +88,7 @@ pub async fn open(
         Ok(Opened {
             header,
             living,
+            file_pages,
             shadow,
         })
     };
@@ -88,7 +98,7 @@ pub async fn open(
         .unwrap_or_else(|_| timed_out())
 }
 
-async fn blocking<T: Send + 'static>(
+pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, SessionError> + Send + 'static,
 ) -> Result<T, SessionError> {
     tokio::task::spawn_blocking(work)
@@ -205,6 +215,10 @@ fn prepare(
         target.fill(engine, &missing).map_err(SessionError::Entry)?;
     }
     let Target { header, file, .. } = target;
+    if !header.mapped().is_empty() {
+        // A write to the file would show in each page that the process has not written itself.
+        seal(&file).map_err(SessionError::Entry)?;
+    }
     let present = base.present().union(&scan.present);
     let ground = Ground::Process {
         table: &table,
@@ -215,7 +229,7 @@ fn prepare(
     let shadow = match verify {
         true => {
             let mut pages = PositionedFile::new(&file);
-            pages.at = header.file_bytes() - header.present().count() * PAGE as u64;
+            pages.at = header.file_bytes() - header.in_file().count() * PAGE as u64;
             let read = Shadow::of_image(&header, &mut io::BufReader::new(pages));
             Some(read.map_err(SessionError::Entry)?)
         }

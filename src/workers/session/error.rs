@@ -24,6 +24,12 @@ pub enum SessionError {
     /// The process could not be read.
     #[error("the process can't be read")]
     Scan(#[from] ScanError),
+    /// The memory of its process is not its state. That is a defect of this program.
+    #[error("{count} pages differ from the state")]
+    Different {
+        /// How many.
+        count: usize,
+    },
     /// The process's table of mappings is refused.
     #[error("the table of mappings is refused")]
     Table(#[source] process_image::TableError),

@@ -1,7 +1,7 @@
 use std::sync::OnceLock;
 
-use process_image::capture::KnownPages;
-use process_image::{MappingTable, PageSet, ProcessMemory};
+use process_image::capture::{KnownPages, Parent};
+use process_image::{Backing, MappingTable, PageSet, ProcessMemory, StateId};
 
 use crate::workers::guard::Guard;
 use crate::workers::line::Line;
@@ -13,6 +13,7 @@ pub struct Living {
     pub memory: ProcessMemory,
     pub table: MappingTable,
     pub present: PageSet,
+    pub backing: Backing,
     /// What was read of it when it was a run.
     pub known: KnownPages,
     /// What that run changed, as the next one is likely to.
@@ -21,6 +22,17 @@ pub struct Living {
 }
 
 impl Living {
+    /// As something to be read, whose state has this name.
+    pub fn as_parent(&self, state: StateId) -> Parent<'_> {
+        Parent {
+            state,
+            memory: &self.memory,
+            table: &self.table,
+            present: &self.present,
+            known: &self.known,
+        }
+    }
+
     /// What its page tables take: a process that was taken over may have more mappings than its table tells. The
     /// kernel is asked once, which takes a moment.
     pub fn page_table_bytes(&self) -> u64 {

@@ -6,12 +6,14 @@
 //!
 //! * `entry`: a process that has become an image; `living`: one that waits in a state.
 //! * `ahead`: the fork that waits for the next run; `attempt`: a run that is not kept yet.
+//! * `burden`: what its runs pay for pages that are in no file; `renewal`: the same state, mapped anew.
 //! * `seen`: whether a process waits.
 //! * `capture`: what a run changed, within bounds; `capture_thread`: where that is found out.
 //! * `family`: processes that nobody asked for; `leaving`: the one before, which is not needed any more.
 
 mod ahead;
 mod attempt;
+mod burden;
 mod capture;
 mod capture_thread;
 mod entry;
@@ -21,6 +23,7 @@ mod leaving;
 mod limits;
 mod living;
 mod refused;
+mod renewal;
 mod seen;
 
 use std::fs::File;
@@ -42,6 +45,8 @@ use super::{Ended, Outcome, Outside, RunLimits, RunRequest};
 use ahead::{Preparing, Ready};
 use attempt::Successor;
 pub use attempt::{Attempt, Detached};
+use burden::Burden;
+pub use burden::Due;
 pub(super) use capture_thread::CaptureThread;
 pub use error::SessionError;
 use leaving::Leaving;
@@ -73,6 +78,7 @@ pub struct Session {
     limits: StateLimits,
     state: StateId,
     living: Arc<Living>,
+    burden: Burden,
     next: Option<Preparing>,
     /// The fork ahead of a run of which it is not decided whether it is kept.
     undecided: Option<Preparing>,
@@ -99,6 +105,7 @@ impl Session {
             engine,
             limits,
             state: opened.header.state(),
+            burden: Burden::new(&opened.living.backing, opened.file_pages),
             living: Arc::new(opened.living),
             next: None,
             undecided: None,
@@ -122,6 +129,15 @@ impl Session {
     /// How many pages its state has.
     pub fn pages(&self) -> u64 {
         self.living.present.count()
+    }
+
+    /// How many pages of memory it takes: what is written over a file's page is there twice.
+    pub fn memory_pages(&self) -> u64 {
+        let backing = &self.living.backing;
+        match backing.mapped.is_empty() {
+            true => self.pages(),
+            false => self.burden.file_pages + backing.anonymous_pages,
+        }
     }
 
     /// The number of its process.

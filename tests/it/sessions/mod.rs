@@ -17,6 +17,7 @@ mod garbage;
 mod history;
 mod hostile;
 mod keys;
+mod mapped;
 mod mcp;
 mod names;
 #[path = "../../../src/workers/session/tests/programs.rs"]

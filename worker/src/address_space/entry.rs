@@ -9,7 +9,10 @@ use core::sync::atomic::{AtomicUsize, Ordering};
 
 use worker_protocol::{STEP_BYTES, StepKind, fd};
 
-use super::layout::{ENTRY_STACK_BYTES, ENTRY_STACK_START, PAGE, REGION_END, REGION_START};
+use super::layout::{
+    ARENA_START, ENTRY_STACK_BYTES, ENTRY_STACK_START, FILE_PIECE_BYTES, PAGE, REGION_END,
+    REGION_START,
+};
 use super::program_pages;
 use crate::arch::{become_thread, on_stack, park, syscall, thread_pointer};
 use crate::channel::exit;
@@ -219,10 +222,38 @@ unsafe fn follow(step: RawStep) -> bool {
                 done += read as usize;
             }
             true
+        } else if kind == StepKind::MapFile as u32 {
+            start >= ARENA_START && map_file(start, bytes, value)
         } else {
             false
         }
     }
+}
+
+/// # Safety
+/// Nothing in the range may be in use.
+#[inline(always)]
+unsafe fn map_file(start: usize, bytes: usize, offset: usize) -> bool {
+    const FLAGS: usize = (libc::MAP_PRIVATE | libc::MAP_NORESERVE | libc::MAP_FIXED) as usize;
+    const PROTECTION: usize = (libc::PROT_READ | libc::PROT_WRITE) as usize;
+    let arguments = [start, bytes, PROTECTION, FLAGS, fd::IMAGE as usize, offset];
+    // SAFETY: the caller's promise.
+    if unsafe { syscall(libc::SYS_mmap, arguments) } != start as isize {
+        return false;
+    }
+    // Equal neighbours are one mapping to the kernel, so every other piece gets a mark that means nothing here.
+    let mut piece = (start & !(2 * FILE_PIECE_BYTES - 1)) | FILE_PIECE_BYTES;
+    while piece < start + bytes {
+        let (from, to) = (
+            piece.max(start),
+            (piece + FILE_PIECE_BYTES).min(start + bytes),
+        );
+        let advice = libc::MADV_DONTDUMP as usize;
+        // SAFETY: only about core files, of which a worker has none.
+        unsafe { syscall(libc::SYS_madvise, [from, to - from, advice, 0, 0, 0]) };
+        piece += 2 * FILE_PIECE_BYTES;
+    }
+    true
 }
 
 /// # Safety

@@ -12,7 +12,7 @@ use core::ptr;
 use core::sync::atomic::{AtomicBool, Ordering};
 
 use super::layout::{PAGE, pages};
-use super::mappings::{map_anywhere, unmap};
+use super::mappings::{drop_writable, map_anywhere, unmap};
 use crate::arch::syscall;
 
 const HEADER: usize = size_of::<Header>();
@@ -163,14 +163,8 @@ pub fn wipe_the_rest() {
                 let pages = start.next_multiple_of(PAGE)..end & !(PAGE - 1);
                 wipe(start, pages.start);
                 wipe(pages.end, end);
-                let advice = libc::MADV_DONTNEED as usize;
-                // SAFETY: nothing but this free block lies there, and the memory is private.
-                unsafe {
-                    syscall(
-                        libc::SYS_madvise,
-                        [pages.start, pages.len(), advice, 0, 0, 0],
-                    )
-                };
+                // SAFETY: nothing but this free block lies there.
+                unsafe { drop_writable(pages) };
                 block = free.next;
             }
         }

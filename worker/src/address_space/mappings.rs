@@ -2,24 +2,28 @@
 //!
 //! The addresses come from the [`table`](super::table), the kernel only confirms them; hints are
 //! not looked at, because V8 draws them at random. All mappings are private, anonymous and not
-//! reserved: equal neighbours then merge in the kernel as they do in the table.
+//! reserved: equal neighbours then merge in the kernel as they do in the table. Only the
+//! [entry](super::entry) of an image may put a file behind some, of which the table knows nothing.
 
 use core::ffi::{c_int, c_void};
 use core::ptr;
 use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::layout::{
-    ARENA_START, PAGE, REGION_END, REGION_START, TABLE_BYTES, TABLE_ENTRIES_MAX,
-    TABLE_HEADER_BYTES, TABLE_START, pages,
+    ABILITIES_AT, ARENA_START, MAPS_FILES, PAGE, REGION_END, REGION_START, TABLE_BYTES,
+    TABLE_ENTRIES_MAX, TABLE_HEADER_BYTES, TABLE_START, pages,
 };
 use super::table::{Entry, Refused, Table};
-use crate::arch::syscall;
+use crate::arch::{syscall, zero_pages};
 
 /// What stands before the table's entries, for the node to read.
 #[repr(C)]
 pub struct TableHeader {
     length: usize,
+    abilities: u64,
 }
+
+const _: () = assert!(core::mem::offset_of!(TableHeader, abilities) == ABILITIES_AT);
 
 /// Whether the table's memory is there yet, and whether somebody is at it.
 struct State {
@@ -64,6 +68,8 @@ fn with_table<T>(body: impl FnOnce(&mut Table<'_>) -> T) -> T {
             // SAFETY: ends the process; without a table there is nothing to go on with.
             unsafe { syscall(libc::SYS_exit_group, [70, 0, 0, 0, 0, 0]) };
         }
+        // SAFETY: just mapped, and the lock is held.
+        unsafe { (*(TABLE_START as *mut TableHeader)).abilities = MAPS_FILES };
         STATE.started.store(true, Ordering::Relaxed);
     }
     let first = TABLE_START + TABLE_HEADER_BYTES;
@@ -225,6 +231,56 @@ fn protect(start: usize, bytes: usize, protection: usize) -> isize {
     })
 }
 
+/// Up to so many bytes stay in their mapping when they are given up: in a fork the kernel never joins a new one with
+/// its neighbours, and there is a bound for how many it keeps.
+const IN_PLACE_BYTES_MAX: usize = 256 << 10;
+
+/// Gives up some pages of the arena: they read as zeros, whatever is behind them.
+///
+/// # Safety
+/// Whole pages that can be read and written, and whose contents nobody needs.
+pub unsafe fn drop_writable(pages: core::ops::Range<usize>) {
+    if !pages.is_empty() {
+        // SAFETY: the caller's promise.
+        unsafe { zero_pages(pages.start, pages.len(), PRIVATE) };
+    }
+}
+
+/// The same for any number of pages with any protection; gives 0 or a negated `errno`.
+///
+/// # Safety
+/// Nobody needs their contents.
+unsafe fn drop_pages(start: usize, bytes: usize) -> isize {
+    let end = pages(bytes).and_then(|bytes| start.checked_add(bytes));
+    let Some(end) = end.filter(|_| start.is_multiple_of(PAGE)) else {
+        return -(libc::EINVAL as isize);
+    };
+    with_table(|table| {
+        let first = table.entries().partition_point(|entry| entry.end <= start);
+        let mut entries = table.entries()[first..].iter();
+        let mut at = start;
+        while at < end {
+            let Some(entry) = entries.next().filter(|entry| entry.start <= at) else {
+                return -(libc::ENOMEM as isize);
+            };
+            let part = at..entry.end.min(end);
+            at = part.end;
+            let is_writable = entry.protection == (libc::PROT_READ | libc::PROT_WRITE) as usize;
+            if is_writable && part.len() <= IN_PLACE_BYTES_MAX {
+                // SAFETY: the caller's promise, and the table's word.
+                unsafe { drop_writable(part) };
+                continue;
+            }
+            // SAFETY: the caller's promise; the protection stays.
+            let mapped = unsafe { kernel_map(part.start, part.len(), entry.protection) };
+            if mapped < 0 {
+                return mapped;
+            }
+        }
+        0
+    })
+}
+
 /// Turns a raw result into what a C caller expects.
 fn with_errno(result: isize) -> Result<usize, ()> {
     if result < 0 {
@@ -323,10 +379,10 @@ pub unsafe extern "C" fn madvise(address: *mut c_void, bytes: usize, advice: c_i
     };
     // SAFETY: the caller gives up the contents of these pages.
     let result = unsafe {
-        syscall(
-            libc::SYS_madvise,
-            [address as usize, bytes, advice as usize, 0, 0, 0],
-        )
+        match address as usize {
+            start @ ARENA_START..REGION_END => drop_pages(start, bytes),
+            start => syscall(libc::SYS_madvise, [start, bytes, advice as usize, 0, 0, 0]),
+        }
     };
     with_errno(result).map_or(-1, |_| 0)
 }
@@ -348,4 +404,47 @@ pub unsafe extern "C" fn posix_madvise(
 #[unsafe(no_mangle)]
 pub extern "C" fn pkey_alloc(_flags: u32, _rights: u32) -> c_int {
     with_errno(-(libc::ENOSPC as isize)).map_or(-1, |_| 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::fd::AsRawFd;
+
+    use super::*;
+
+    /// In place, by a mapping after a look, by one without a look, and where nobody can look.
+    #[test]
+    fn pages_of_a_file_that_are_given_up_are_zeros() {
+        const BYTES: usize = 128 * PAGE;
+        let read_write = (libc::PROT_READ | libc::PROT_WRITE) as usize;
+        let file = std::fs::File::open("/proc/self/exe").expect("this program");
+        for (count, protection) in [(2, read_write), (20, read_write), (99, read_write), (2, 0)] {
+            let start = map_anywhere(BYTES, read_write) as usize;
+            let flags = PRIVATE & !(libc::MAP_ANONYMOUS as usize);
+            let arguments = [
+                start,
+                BYTES,
+                read_write,
+                flags,
+                file.as_raw_fd() as usize,
+                0,
+            ];
+            // SAFETY: all of it is about the test's own mapping.
+            unsafe {
+                assert_eq!(syscall(libc::SYS_mmap, arguments), start as isize);
+                let bytes = || core::slice::from_raw_parts(start as *const u8, BYTES).to_vec();
+                let mut expected = bytes();
+                expected[..count * PAGE].fill(0);
+                assert!(bytes() != expected);
+                assert_eq!(protect(start, BYTES, protection), 0);
+                assert_eq!(
+                    madvise(start as *mut _, count * PAGE, libc::MADV_DONTNEED),
+                    0
+                );
+                assert_eq!(protect(start, BYTES, read_write), 0);
+                assert!(bytes() == expected, "{count} pages");
+            }
+            unmap(start, BYTES);
+        }
+    }
 }

@@ -15,6 +15,72 @@ pub const V8_BASELINE_FLAGS: &str = "--no-enable-avx-vnni --no-enable-avx-vnni-i
 /// The name by which simdutf knows its implementation for [`BASELINE`].
 pub const SIMDUTF_IMPLEMENTATION: &core::ffi::CStr = c"SIMDUTF_FORCE_IMPLEMENTATION=haswell";
 
+/// Gives up pages so that they read as zeros, also where they are a file's, whose bytes `MADV_DONTNEED` brings back:
+/// there they are mapped anew with `flags`, or wiped where they are too few to be worth a mapping.
+///
+/// What backs memory is no part of a state, so the way that was taken must leave no trace: no stack is used, and
+/// all ways end with the same registers.
+///
+/// # Safety
+/// Whole pages, one at least, that can be read and written and whose contents nobody needs.
+pub unsafe fn zero_pages(start: usize, bytes: usize, flags: usize) {
+    // SAFETY: the caller's promise; nothing outside of the range is touched.
+    unsafe {
+        asm!(
+            "mov edx, {dontneed}",
+            "mov eax, {madvise}",
+            "syscall",
+            "xor ecx, ecx",
+            "2:",
+            "mov rax, [rdi + rcx]",
+            "or rax, [rdi + rcx + 8]",
+            "or rax, [rdi + rcx + 16]",
+            "or rax, [rdi + rcx + 24]",
+            "jnz 3f",
+            "add rcx, 32",
+            "cmp rcx, rsi",
+            "jb 2b",
+            // Zeros. The look has left entries in the page tables, which each fork would copy.
+            "mov eax, {madvise}",
+            "syscall",
+            "jmp 5f",
+            "3:",
+            "cmp rsi, {mapped_min}",
+            "jb 4f",
+            "mov edx, {read_write}",
+            "mov eax, {mmap}",
+            "syscall",
+            "cmp rax, rdi",
+            "je 5f",
+            "4:",
+            "mov rcx, rsi",
+            "xor eax, eax",
+            "rep stosb",
+            "5:",
+            "xor eax, eax",
+            "xor ecx, ecx",
+            "xor edx, edx",
+            "xor edi, edi",
+            "xor r11d, r11d",
+            dontneed = const libc::MADV_DONTNEED,
+            madvise = const libc::SYS_madvise,
+            mmap = const libc::SYS_mmap,
+            read_write = const libc::PROT_READ | libc::PROT_WRITE,
+            mapped_min = const 32 << 10,
+            inout("rdi") start => _,
+            in("rsi") bytes,
+            in("r10") flags,
+            in("r8") usize::MAX,
+            in("r9") 0_usize,
+            out("rax") _,
+            out("rcx") _,
+            out("rdx") _,
+            out("r11") _,
+            options(nostack),
+        );
+    }
+}
+
 /// The parts of [`BASELINE`] that this CPU lacks.
 pub fn missing_features() -> Vec<&'static str> {
     let mut missing = Vec::new();

@@ -17,6 +17,7 @@ async fn rule_17_entry_touches_nothing_outside() {
         (StepKind::Map, 0x1_0000, page),
         (StepKind::Unmap, text, page),
         (StepKind::Read, text, page),
+        (StepKind::MapFile, text, page),
         (StepKind::Protect, variables.start - page, page),
         (
             StepKind::Map,

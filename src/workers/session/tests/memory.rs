@@ -2,9 +2,9 @@
 
 use tokio_util::sync::CancellationToken;
 
-use super::{keep, open, request, workers};
+use super::{keep, open, renew, request, workers};
 use crate::workers::session::Session;
-use crate::workers::{Nobody, OomCause, Outcome};
+use crate::workers::{Nobody, OomCause, Outcome, memory};
 
 /// Writes all of `b`, a part at a time so that it is looked at in between, under a limit of half of it.
 async fn overwrite(session: &mut Session) {
@@ -25,6 +25,26 @@ async fn what_is_written_again_counts() {
     let mut session = open(&workers).await;
     keep(&mut session, "var b = new Uint8Array(32 << 20).fill(1); 0").await;
     overwrite(&mut session).await;
+    session.close().await;
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_only_read_of_a_file_does_not_count() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    keep(&mut session, "var b = new Uint8Array(32 << 20).fill(1); 0").await;
+    // A comparison reads all, and the run would not be alone with it.
+    (session.shadow, session.limits.verify) = (None, false);
+    renew(&mut session).await;
+    overwrite(&mut session).await;
+    let attempt = session.run(request("b.indexOf(2)"), &Nobody, CancellationToken::new());
+    let attempt = attempt.await.expect("a process");
+    let living = &attempt.successor.as_ref().expect("it can be kept").living;
+    assert!(living.memory.file_pages_read_alone().expect("alive") > 4096);
+    let own = memory::own(living.line.process().pid());
+    assert!(own.dirty_bytes < 4 << 20, "{own:?}");
+    attempt.abort();
     session.close().await;
     workers.shutdown().await;
 }

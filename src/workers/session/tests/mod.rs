@@ -4,6 +4,7 @@ mod entry;
 mod garbage;
 mod hostile;
 mod listening;
+mod mapped;
 mod memory;
 mod programs;
 mod rules;
@@ -20,7 +21,7 @@ use crate::workers::{
     Ask, ConsoleLine, Engine, Language, Nobody, Options, Outcome, Outside, RunLimits, RunRequest,
     SandboxMode, Workers,
 };
-use process_image::{PageSet, StateId};
+use process_image::{Extents, PageSet, StateId};
 use tokio_util::sync::CancellationToken;
 use worker_protocol::Role;
 
@@ -122,6 +123,19 @@ pub async fn keep(session: &mut Session, code: &str) -> (String, usize) {
         .commit(StateId(name))
         .unwrap_or_else(|refused| panic!("{code}: {refused:?}"));
     (said(&ended.outcome), bytes)
+}
+
+/// All that can be mapped, so that small heaps meet what large ones do.
+pub const EVERYTHING: Extents = Extents {
+    pages_min: 1,
+    together_min: 1,
+};
+
+/// Lets a session go on with its heap mapped from a file.
+pub async fn renew(session: &mut Session) {
+    let before = session.renew(EVERYTHING, || true).await;
+    before.expect("renewed").close().await;
+    assert!(!session.living.backing.mapped.is_empty());
 }
 
 /// The same session in another process.

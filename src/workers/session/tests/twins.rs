@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use process_image::fold::Folding;
-use process_image::{Delta, ImageError, StateId};
+use process_image::{Delta, Extents, ImageError, StateId};
 use tokio_util::sync::CancellationToken;
 
 use super::programs::{OPENING, Program, Random};
-use super::{Lines, request, said, workers};
+use super::{EVERYTHING, Lines, renew, request, said, workers};
 use crate::workers::session::{Origin, Session, StateLimits};
-use crate::workers::{Reproducible, VirtualClock, Workers};
+use crate::workers::{Engine, Reproducible, VirtualClock, Workers};
+
+/// In how many ways a session can move.
+const WAYS: u64 = 4;
 
 /// What can be set from outside, for the long runs of `make soak`.
 fn setting(name: &str, usual: u64) -> u64 {
@@ -92,17 +95,22 @@ impl Moving {
         }
     }
 
-    /// Goes on in a fresh process: from an image of the old one, or from all that came after the base image.
-    async fn go_to(&mut self, workers: &Workers, by_folding: bool) {
-        let file = tempfile::tempfile().expect("a file");
-        let origin = if by_folding {
-            self.squash();
-            let folded = self.fold(|folding| folding.write(file));
-            Origin::Folded(Box::new(folded))
-        } else {
-            let out = file.try_clone().expect("a file");
-            self.session.save(out).await.expect("saved");
-            Origin::Image(file)
+    /// Goes on in a fresh process, in one of [`WAYS`]: with all that came after the base image, mapped or read; with
+    /// the memory of the old one, mapped or read from an image.
+    async fn go_to(&mut self, workers: &Workers, way: u64) {
+        let file = Engine::heap_file().expect("a file");
+        let origin = match way {
+            0 | 1 => {
+                self.squash();
+                let extents = if way == 0 { Extents::NONE } else { EVERYTHING };
+                Origin::Folded(Box::new(self.fold(|folding| folding.write(file, extents))))
+            }
+            2 => return renew(&mut self.session).await,
+            _ => {
+                let out = file.try_clone().expect("a file");
+                self.session.save(out).await.expect("saved");
+                Origin::Image(file)
+            }
         };
         let session = Session::open(workers, origin, limits()).await;
         let old = std::mem::replace(&mut self.session, session.expect("a session"));
@@ -169,8 +177,7 @@ async fn program(seed: u64, runs: u64, homes: &[Workers; 2]) -> Count {
             next_move += 2 + random.below(20);
             count.moves += 1;
             let home = &homes[random.below(2) as usize];
-            let by_folding = random.below(2) == 0;
-            moves.go_to(home, by_folding).await;
+            moves.go_to(home, random.below(WAYS)).await;
         }
         let seen = run_both(&mut stays, &mut moves, &code, number).await;
         if number == 1 {
@@ -254,7 +261,7 @@ async fn twins_stay_equal_with_large_heaps() {
         let code = "{ const b = new Uint8Array(20 << 20); for (let i = 0; i < b.length; i += 256) b[i] = i >> 8; \
              bytes.push(b); for (let i = 0; i < 5e4; i++) objects.push({ i, next: objects.at(-1) }); bytes.length }";
         assert_eq!(run(&mut moves, code).await, step.to_string());
-        moves.go_to(&home, step % 2 == 0).await;
+        moves.go_to(&home, step % WAYS).await;
         let sum = "bytes.reduce((a, b) => a + b[b.length - 256], objects.at(-1).next.i)";
         let expected = step * 255 + 49_998;
         println!("{} MB", moves.session.pages() >> 8);

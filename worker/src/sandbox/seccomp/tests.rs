@@ -244,6 +244,30 @@ fn only_private_anonymous_memory_can_be_mapped() {
 }
 
 #[test]
+fn of_files_only_the_image_is_mapped_and_in_one_way() {
+    let flags = (libc::MAP_PRIVATE | libc::MAP_FIXED | libc::MAP_NORESERVE) as u64;
+    let good = [ADDRESS, 4096, 3, flags, 6, 8192];
+    assert_eq!(ask(CloneBan::Filter, libc::SYS_mmap, good), Verdict::Allow);
+    let text = crate::arch::fork_returns_to() as u64 & !0xfff;
+    let shared = flags ^ (libc::MAP_PRIVATE | libc::MAP_SHARED) as u64;
+    let anywhere = flags ^ libc::MAP_FIXED as u64;
+    for (index, other) in [
+        (0, text),
+        (2, 7),
+        (2, 5),
+        (3, shared),
+        (3, anywhere),
+        (4, 3),
+        (4, 7),
+    ] {
+        let mut arguments = good;
+        arguments[index] = other;
+        let verdict = ask(CloneBan::Filter, libc::SYS_mmap, arguments);
+        assert_eq!(verdict, Verdict::Kill, "{arguments:x?}");
+    }
+}
+
+#[test]
 fn protections_are_read_write_execute() {
     let ask = |bits| {
         ask(

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `read` `pread64` `write` `writev` `recvfrom` `recvmsg` `sendto` `sendmsg` `close` `dup3` `poll` `ppoll` | the channels; only descriptors that the node gave exist, and none can be made but by `dup3` and from a message of the node |
 //! | `fcntl` | `F_GETFD`, `F_GETFL`; not `F_SETOWN` and `F_SETSIG`, which send signals |
-//! | `mmap` | private anonymous memory, also executable (V8 compiles); never shared, a file, huge pages, a growing stack, below 4 GB by flag |
+//! | `mmap` | private anonymous memory, also executable (V8 compiles); never shared, huge pages, a growing stack, below 4 GB by flag. Of a file one form: the descriptor of the image, which is closed before the image lives, private, fixed, to read and write |
 //! | `mprotect` `munmap` | V8's pages; no other bit of protection than read, write, execute. Like `mmap` only behind the program's text and constants, which stay what they are: `clone` counts on it |
 //! | `madvise` | what gives pages back, fetches them, or is only about core files. `MADV_FREE` is refused: it leaves it to chance when a page becomes zero, and V8 then uses `MADV_DONTNEED`; so are merging across processes, huge pages, fork behaviour |
 //! | `mremap` `brk` | refused: the worker's allocator uses neither, a C library goes on without |
@@ -48,6 +48,7 @@ const MMAP_FLAGS_FREE: u64 = (libc::MAP_FIXED
     | libc::MAP_NORESERVE
     | libc::MAP_POPULATE
     | libc::MAP_STACK) as u64;
+const MMAP_FLAGS_OF_IMAGE: u64 = (libc::MAP_PRIVATE | libc::MAP_FIXED | libc::MAP_NORESERVE) as u64;
 const PROTECTIONS: u64 = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
 /// Not an operation but how it waits.
 const FUTEX_MODIFIERS: u64 = (libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME) as u64;
@@ -133,11 +134,19 @@ pub(super) const RULES: &[Rule] = &[
     when(
         libc::SYS_mmap,
         "mmap",
-        &[with(&[
-            BehindText { index: 0 },
-            long_but(2, PROTECTIONS, 0),
-            long_but(3, MMAP_FLAGS_FREE, MMAP_FLAGS_NEEDED),
-        ])],
+        &[
+            with(&[
+                BehindText { index: 0 },
+                long_but(2, PROTECTIONS, 0),
+                long_but(3, MMAP_FLAGS_FREE, MMAP_FLAGS_NEEDED),
+            ]),
+            with(&[
+                BehindText { index: 0 },
+                long(2, (libc::PROT_READ | libc::PROT_WRITE) as u64),
+                long(3, MMAP_FLAGS_OF_IMAGE),
+                long(4, worker_protocol::fd::IMAGE as u64),
+            ]),
+        ],
         Kill,
     ),
     when(

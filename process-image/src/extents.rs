@@ -1,0 +1,110 @@
+//! Which parts of a state a process maps from a file.
+
+use worker_protocol::layout::ARENA_START;
+
+use crate::image::ImageHeader;
+use crate::layout::PAGE;
+use crate::mapping_table::Protection;
+use crate::page_set::PageSet;
+
+/// Absent pages in a row that a mapping may span. They take memory in the file once they are touched.
+const GAP_PAGES_MAX: u64 = 64;
+
+/// With all that a worker's table can hold, this stays far below the kernel's bound for mappings.
+const EXTENTS_MAX: usize = 4096;
+
+/// What is worth being mapped: each mapping costs each run of the session a little.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extents {
+    /// The fewest pages of one mapping.
+    pub pages_min: u64,
+    /// The fewest of all together.
+    pub together_min: u64,
+}
+
+impl Extents {
+    /// From 256 KiB each and 4 MiB together.
+    pub const LARGE: Self = Self {
+        pages_min: 64,
+        together_min: 1024,
+    };
+    /// Nothing: all is read.
+    pub const NONE: Self = Self {
+        pages_min: u64::MAX,
+        together_min: u64::MAX,
+    };
+
+    /// Lays a file out for them: writable memory of the arena, at least half full, and without the pages that are
+    /// `shared` with all processes of the engine.
+    pub(crate) fn lay_out(self, header: ImageHeader, shared: &PageSet) -> ImageHeader {
+        let mut writable = PageSet::new();
+        for it in header.table().mappings() {
+            if it.protection == Protection::READ_WRITE && it.start >= ARENA_START as u64 {
+                writable.push_range(it.start / PAGE as u64..it.end / PAGE as u64);
+            }
+        }
+        let own = header.present().difference(shared).intersection(&writable);
+        let empty = writable.difference(header.present());
+        let near = own.ranges().chunk_by(|range, next| {
+            let gap = range.end..next.start;
+            let found = empty
+                .ranges()
+                .binary_search_by_key(&gap.start, |it| it.start);
+            gap.end - gap.start <= GAP_PAGES_MAX && found.is_ok_and(|at| empty.ranges()[at] == gap)
+        });
+        let worthy = near.filter_map(|ranges| {
+            let extent = ranges[0].start..ranges[ranges.len() - 1].end;
+            let pages: u64 = ranges.iter().map(|it| it.end - it.start).sum();
+            (pages >= self.pages_min && 2 * pages >= extent.end - extent.start).then_some(extent)
+        });
+        let mut mapped = PageSet::new();
+        worthy
+            .take(EXTENTS_MAX)
+            .for_each(|it| mapped.push_range(it));
+        match mapped.count() >= self.together_min {
+            true => header.with_mapped(mapped),
+            false => header,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{ENGINE, bounds};
+    use crate::{Mapping, MappingTable, StateId};
+
+    #[test]
+    fn extents_span_small_gaps_and_nothing_else() {
+        let first = (ARENA_START / PAGE) as u64;
+        let set = |pages: &[u64]| pages.iter().map(|it| first + it).collect::<PageSet>();
+        let (read, write) = (Protection::READ, Protection::READ_WRITE);
+        let mappings = [
+            (0, 8, write),
+            (8, 9, read),
+            (9, 12, write),
+            (13, 300, write),
+        ];
+        let mappings = mappings.map(|(start, end, protection)| Mapping {
+            start: (first + start) * PAGE as u64,
+            end: (first + end) * PAGE as u64,
+            protection,
+        });
+        let table = MappingTable::check(mappings.to_vec(), &bounds()).expect("good");
+        let present = set(&[0, 2, 3, 4, 5, 7, 8, 9, 10, 13, 100, 110, 200, 201]);
+        let header = ImageHeader::laid_out(ENGINE, StateId([1; 32]), table, present).expect("good");
+        let extents = Extents {
+            pages_min: 2,
+            together_min: 0,
+        };
+        let header = extents.lay_out(header, &set(&[4]));
+        assert_eq!(
+            *header.mapped(),
+            set(&[0, 1, 2, 3, 5, 6, 7, 9, 10, 200, 201])
+        );
+        for page in header.present().pages() {
+            let rank = header.in_file().rank(page).expect("it has a place");
+            assert_eq!(header.offset_of(page), Some((1 + rank) * PAGE as u64));
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The file of a state, from a process that waits in it.
+
+use std::fs::File;
+use std::io;
+use std::time::Instant;
+
+use super::Folded;
+use crate::capture::{CaptureError, Parent};
+use crate::extents::Extents;
+use crate::image::{ImageError, ImageHeader};
+use crate::layout::PAGE;
+use crate::page_set::PageSet;
+
+/// Pages that are copied between two questions whether it is still wanted.
+const COPIED_PAGES: u64 = 256;
+
+impl Folded {
+    /// What folding all deltas of a process onto `base`, an image with its bytes, would write to an empty file.
+    ///
+    /// # Errors
+    /// When the process can't be read or the file not be written, past the deadline, or once it is not wanted.
+    pub fn of_process(
+        process: Parent<'_>,
+        (base, base_bytes): (&ImageHeader, &[u8]),
+        (file, extents): (File, Extents),
+        deadline: Instant,
+        is_wanted: impl Fn() -> bool,
+    ) -> Result<Self, CaptureError> {
+        let mut as_before = PageSet::new();
+        let in_both = base.present().intersection(process.present);
+        process.memory.read(&in_both, deadline, |page, bytes| {
+            let at = base.offset_of(page).expect("a page of the image") as usize;
+            if bytes[..] == base_bytes[at..at + PAGE] {
+                as_before.push(page);
+            }
+        })?;
+        let (table, present) = (process.table.clone(), process.present.clone());
+        let header = ImageHeader::laid_out(base.engine(), process.state, table, present)?;
+        let own = process.present.difference(&as_before);
+        let folded = Self {
+            header: extents.lay_out(header, &as_before),
+            file,
+            as_before,
+        };
+        let mut bytes = Vec::new();
+        for pages in own.chunks(COPIED_PAGES) {
+            if !is_wanted() {
+                return Err(ImageError::Io(io::ErrorKind::Interrupted.into()).into());
+            }
+            bytes.clear();
+            let append = |_, page: &[u8; PAGE]| bytes.extend_from_slice(page);
+            process.memory.read(&pages, deadline, append)?;
+            folded.put(&pages, &bytes).map_err(ImageError::from)?;
+        }
+        Ok(folded)
+    }
+}

@@ -1,0 +1,184 @@
+//! Memory that has a file behind it: there an absent page is the file's, and not zeros.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::ops::Range;
+use std::time::Instant;
+
+use worker_protocol::layout::FILE_PIECE_BYTES;
+
+use super::{EXCLUSIVE, OF_FILE, PAGE_BYTES, ProcessMemory, Scan, ScanError};
+use crate::layout::{REGION_END, REGION_START};
+use crate::mapping_table::MappingTable;
+use crate::page_set::PageSet;
+
+const PIECE_PAGES: u64 = FILE_PIECE_BYTES as u64 / PAGE_BYTES;
+
+/// What of a process's memory is a private mapping of a file that never changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Backing {
+    /// The pages that have the file behind them.
+    pub mapped: PageSet,
+    /// Those among them of which the process has a copy, since it or one before it has written them.
+    pub written: PageSet,
+    /// How many anonymous pages it has, in there and elsewhere.
+    pub anonymous_pages: u64,
+    /// How many pages of the file it has read in pieces that were written: a fork copies their entries too.
+    pub carried_pages: u64,
+}
+
+impl ProcessMemory {
+    /// As [`Self::scan`], for a fork of a process with this backing; and its own. Pages that still have the file
+    /// behind them count as there, and not against `pages_max`.
+    ///
+    /// # Errors
+    /// As there; or it has a file where its parent has none.
+    pub fn scan_backed(
+        &self,
+        parent: &Backing,
+        table: &MappingTable,
+        pages_max: u64,
+        deadline: Instant,
+    ) -> Result<(Scan, Backing), ScanError> {
+        // The kernel is asked: a range that was unmapped and mapped again is the same to the worker's table.
+        let mapped = match parent.mapped.is_empty() {
+            true => PageSet::new(),
+            false => self.file_mappings()?.intersection(&table.page_set()),
+        };
+        if let Some(range) = mapped.difference(&parent.mapped).ranges().first() {
+            let (start, pages) = (range.start * PAGE_BYTES, range.end - range.start);
+            return Err(ScanError::NotPrivate { start, pages });
+        }
+        let (mut scan, read) = self.scan_beside(&mapped, table, pages_max, deadline)?;
+        let mut backing = Backing {
+            anonymous_pages: scan.present.count(),
+            ..Backing::default()
+        };
+        if !mapped.is_empty() {
+            backing.written = scan.present.intersection(&mapped);
+            backing.carried_pages = read.intersection(&pieces(&backing.written)).count();
+            // Who gives up its copy of a page has the file's again: a change without a write.
+            let reverted = parent.written.difference(&backing.written);
+            scan.unshared = scan.unshared.union(&reverted.intersection(&mapped));
+            scan.present = scan.present.union(&mapped);
+            backing.mapped = mapped;
+        }
+        Ok((scan, backing))
+    }
+
+    /// The pages of the region that have a file behind them. It goes by the number of the process, which must not
+    /// have been reaped.
+    pub(crate) fn file_mappings(&self) -> io::Result<PageSet> {
+        let mut maps = BufReader::new(File::open(format!("/proc/{}/maps", self.pid))?);
+        let (mut line, mut pages, mut end) = (Vec::new(), PageSet::new(), REGION_START);
+        while maps.read_until(b'\n', &mut line)? > 0 {
+            let (range, is_file) = mapping(&line).ok_or(io::ErrorKind::InvalidData)?;
+            // Of a process that runs, addresses can be told twice.
+            if is_file && range.end > end && range.end <= REGION_END {
+                pages.push_range(range.start.max(end) / PAGE_BYTES..range.end / PAGE_BYTES);
+                end = range.end;
+            }
+            line.clear();
+        }
+        Ok(pages)
+    }
+
+    /// How many pages of a file in the region this process alone has read. Where the file is memory, the kernel
+    /// counts them as private and dirty.
+    ///
+    /// # Errors
+    /// When the process can't be read.
+    pub fn file_pages_read_alone(&self) -> io::Result<u64> {
+        let mut count = 0;
+        self.entries(&self.file_mappings()?, |_, entry| {
+            count += u64::from(entry & OF_FILE != 0 && entry & EXCLUSIVE != 0);
+        })?;
+        Ok(count)
+    }
+}
+
+/// The addresses in a line of `maps`, and whether it names an inode.
+fn mapping(line: &[u8]) -> Option<(Range<u64>, bool)> {
+    let mut fields = line.split(u8::is_ascii_whitespace);
+    let (start, end) = str::from_utf8(fields.next()?).ok()?.split_once('-')?;
+    let number = |text| u64::from_str_radix(text, 16).ok();
+    let is_anonymous = (fields.nth(2)?, fields.next()?) == (&b"00:00"[..], &b"0"[..]);
+    Some((number(start)?..number(end)?, !is_anonymous))
+}
+
+/// The whole pieces in which these pages lie.
+fn pieces(pages: &PageSet) -> PageSet {
+    let (mut pieces, mut end) = (PageSet::new(), 0);
+    for range in pages.ranges() {
+        if range.end > end {
+            let start = end.max(range.start / PIECE_PAGES * PIECE_PAGES);
+            end = range.end.next_multiple_of(PIECE_PAGES);
+            pieces.push_range(start..end);
+        }
+    }
+    pieces
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::os::fd::AsRawFd as _;
+
+    use super::*;
+    use crate::layout::PAGE;
+    use crate::testing::live::{Memory, soon, this_process};
+
+    fn map(memory: &Memory, pages: Range<usize>, flags: i32, file: i32) {
+        let (at, bytes) = (memory.address(pages.start), pages.len() * PAGE);
+        let flags = flags | libc::MAP_PRIVATE | libc::MAP_FIXED;
+        let protection = libc::PROT_READ | libc::PROT_WRITE;
+        // SAFETY: the test's own memory.
+        let mapped = unsafe { libc::mmap(at as *mut _, bytes, protection, flags, file, 0) };
+        assert_eq!(mapped as u64, at);
+    }
+
+    #[test]
+    fn what_a_fork_does_to_a_files_pages_is_seen() {
+        let memory = Memory::new(50);
+        let set = |pages: &[usize]| {
+            pages
+                .iter()
+                .map(|it| memory.number(*it))
+                .collect::<PageSet>()
+        };
+        let mut file = tempfile::tempfile().expect("a file");
+        file.write_all(&[7; 6 * PAGE]).expect("room");
+        map(&memory, 0..6, 0, file.as_raw_fd());
+        memory.write(0, 1);
+        memory.write(1, 1);
+        let table = memory.table_of(0..6);
+        let mut entered = Backing {
+            mapped: set(&[0, 1, 2, 3, 4, 5]),
+            ..Backing::default()
+        };
+        let parent = this_process().scan_backed(&entered, &table, 9, soon());
+        let (_, parent) = parent.expect("its own memory");
+        assert_eq!(parent.written, set(&[0, 1]));
+
+        let fork = memory.fork(|memory| {
+            memory.advise(1, libc::MADV_DONTNEED);
+            memory.write(2, 1);
+            memory.read(3);
+            map(memory, 4..5, libc::MAP_ANONYMOUS, -1);
+        });
+        let child = fork.memory();
+        let (scan, backing) = child.scan_backed(&parent, &table, 2, soon()).expect("read");
+        assert_eq!(scan.present, set(&[0, 1, 2, 3, 5]));
+        assert_eq!(scan.unshared, set(&[1, 2]));
+        assert_eq!(backing.written, set(&[0, 2]));
+        assert!(backing.carried_pages > 0);
+        // An older kernel tells the same.
+        let quick = child.scan_beside(&backing.mapped, &table, 2, soon());
+        let slow = child.scan_by_pagemap_beside(&backing.mapped, &table, 2, soon());
+        assert_eq!(quick.expect("read"), slow.expect("read"));
+
+        entered.mapped = set(&[0, 1, 2, 3]);
+        let foreign = child.scan_backed(&entered, &table, 9, soon());
+        assert!(matches!(foreign, Err(ScanError::NotPrivate { .. })));
+    }
+}

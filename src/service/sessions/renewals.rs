@@ -1,0 +1,129 @@
+//! Heaps that have grown in their processes are mapped anew, between two runs and one at a time.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use process_image::Extents;
+use process_image::layout::PAGE;
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use super::Inner;
+use super::warm::Slot;
+use crate::error_chain::error_chain;
+use crate::workers::session::Due;
+
+/// A session without a run for so long counts as idle; and so long the turn of a busy one is waited for.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// So many may wait. Whoever is left out, here or later, asks again after its next run.
+const ASKED_MAX: usize = 256;
+
+/// The sessions that wait for it, and the loop that does it.
+#[derive(Default)]
+pub struct Renewals {
+    asked: Mutex<Vec<Asked>>,
+    news: Arc<Notify>,
+    stop: CancellationToken,
+    task: Mutex<Option<JoinHandle<()>>>,
+}
+
+struct Asked {
+    slot: Weak<Slot>,
+    used: u64,
+    due: Due,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Renewals {
+    /// Starts the loop of these sessions, which ends with them.
+    pub(super) fn start(inner: &Arc<Inner>) {
+        let renewals = &inner.warm.renewals;
+        let (news, stop) = (Arc::clone(&renewals.news), renewals.stop.clone());
+        let task = stop.run_until_cancelled_owned(renew_loop(Arc::downgrade(inner), news));
+        *lock(&renewals.task) = Some(tokio::spawn(async {
+            task.await;
+        }));
+    }
+
+    /// Takes note of a session whose run has just ended.
+    pub fn ask(&self, slot: &Arc<Slot>, due: Due) {
+        let (used, slot) = (slot.used.load(Ordering::Relaxed), Arc::downgrade(slot));
+        let mut asked = lock(&self.asked);
+        asked.retain(|it| !it.slot.ptr_eq(&slot));
+        if asked.len() < ASKED_MAX {
+            asked.push(Asked { slot, used, due });
+            self.news.notify_one();
+        }
+    }
+
+    /// Ends the loop: it holds no session after this.
+    pub async fn close(&self) {
+        self.stop.cancel();
+        let task = lock(&self.task).take();
+        if let Some(task) = task {
+            drop(task.await);
+        }
+    }
+}
+
+impl Drop for Renewals {
+    fn drop(&mut self) {
+        self.stop.cancel();
+    }
+}
+
+async fn renew_loop(sessions: Weak<Inner>, news: Arc<Notify>) {
+    loop {
+        news.notified().await;
+        let Some(inner) = sessions.upgrade() else {
+            return;
+        };
+        let asked = std::mem::take(&mut *lock(&inner.warm.renewals.asked));
+        tokio::time::sleep(PAUSE).await;
+        for asked in asked {
+            Box::pin(inner.renew(asked)).await;
+        }
+    }
+}
+
+impl Inner {
+    /// Renews a session's process, if that is still due and there is room; nothing where it is not tried.
+    async fn renew(&self, asked: Asked) -> Option<()> {
+        let slot = asked.slot.upgrade()?;
+        let turn = Arc::clone(&slot.state).lock_owned();
+        let stop = self.warm.renewals.stop.clone();
+        let is_wanted = move |due| {
+            let is_idle = slot.is_idle() && slot.used.load(Ordering::Relaxed) == asked.used;
+            !stop.is_cancelled() && (due == Due::Now || is_idle)
+        };
+        if !is_wanted(asked.due) {
+            return None;
+        }
+        let mut state = tokio::time::timeout(PAUSE, turn).await.ok()?;
+        let live = state.live.as_mut()?;
+        let due = live.session.renewal_due().filter(|due| is_wanted(*due))?;
+        let is_wanted = move || is_wanted(due);
+        let pages = live.session.pages();
+        let _place = self.room.spare(pages * PAGE as u64)?;
+        let renewed = live.session.renew(Extents::LARGE, is_wanted.clone()).await;
+        match &renewed {
+            Ok(_) => tracing::debug!(pages, "a heap is mapped anew"),
+            Err(error) if is_wanted() => {
+                tracing::warn!(error = error_chain(error), "a heap can't be mapped anew");
+                live.session.put_renewal_off();
+            }
+            Err(_) => {}
+        }
+        live.weigh();
+        drop(state);
+        self.make_room(0);
+        renewed.ok()?.close().await;
+        Some(())
+    }
+}

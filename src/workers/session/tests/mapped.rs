@@ -1,0 +1,107 @@
+//! Heaps that have a file behind them. The whole memory is compared after each run, unless a test says otherwise.
+
+use std::os::unix::fs::FileExt as _;
+use std::time::{Duration, Instant};
+
+use process_image::fold::Folded;
+
+use super::{EVERYTHING, keep, move_to_fresh, open, renew, workers};
+use crate::workers::session::{Due, Origin, Session};
+use crate::workers::{Engine, memory};
+
+/// Makes V8 collect all garbage, and leaves no data.
+const COLLECT: &str = "for (let i = 0; i < 40; i++) new ArrayBuffer(4 << 20);";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_20_a_fresh_mapping_in_a_files_place_is_zeros() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    let code = "var b = new ArrayBuffer(1 << 20, { maxByteLength: 1 << 20 }); new Uint8Array(b).fill(7); 0";
+    keep(&mut session, code).await;
+    renew(&mut session).await;
+    keep(&mut session, "b.resize(0); b.resize(1 << 20)").await;
+    keep(&mut session, "var a = new Uint8Array(3 << 20).fill(7); 0").await;
+    renew(&mut session).await;
+    let code = "a.buffer.transfer(0); a = new Uint8Array(3 << 20); 0";
+    keep(&mut session, code).await;
+    let mut moved = move_to_fresh(session, &workers).await;
+    let code = "a.includes(7) || new Uint8Array(b).includes(7)";
+    assert_eq!(keep(&mut moved, code).await.0, "false");
+    moved.close().await;
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_21_what_is_freed_does_not_come_back_from_the_file() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    let marked = |session: &Session| {
+        let (living, mut count) = (&session.living, 0);
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let each = |_, bytes: &[u8; 4096]| count += usize::from(*bytes == [0xa7; 4096]);
+        living
+            .memory
+            .read(&living.present, deadline, each)
+            .expect("readable");
+        count
+    };
+    let code =
+        "var all = Array.from({ length: 40 }, (_, i) => new Uint8Array(i * 5000).fill(0xa7)); 0";
+    keep(&mut session, code).await;
+    renew(&mut session).await;
+    assert!(marked(&session) > 800);
+    keep(&mut session, &format!("all = null; {COLLECT} 0")).await;
+    assert_eq!(marked(&session), 0);
+    session.close().await;
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_23_nobody_can_change_a_file_that_is_mapped() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    keep(&mut session, "var b = new Uint8Array(1 << 20).fill(1); 0").await;
+    let (engine, file) = (session.engine(), Engine::heap_file().expect("a file"));
+    let folded = Folded::of_process(
+        session.living.as_parent(session.state()),
+        (engine.base(), engine.base_bytes()),
+        (file.try_clone().expect("a file"), EVERYTHING),
+        Instant::now() + Duration::from_secs(60),
+        || true,
+    );
+    let origin = Origin::Folded(Box::new(folded.expect("copied")));
+    let mapped = Session::open(&workers, origin, session.limits).await;
+    assert!(file.write_all_at(&[1], 0).is_err() && file.set_len(0).is_err());
+    mapped.expect("a session").close().await;
+    session.close().await;
+    workers.shutdown().await;
+}
+
+/// What a run costs goes by the pages that its process has entries for.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_run_does_not_carry_the_heap_even_after_one_that_read_it() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    (session.shadow, session.limits.verify) = (None, false);
+    let mb = |session: &Session| {
+        memory::resident_bytes(session.living.line.process().pid()).expect("alive") >> 20
+    };
+    keep(&mut session, "var b = new Uint8Array(64 << 20).fill(1); 0").await;
+    let grown = mb(&session);
+    assert_eq!(session.renewal_due(), Some(Due::WhenIdle));
+    let pid = session.pid();
+    assert!(session.renew(EVERYTHING, || false).await.is_err());
+    assert_eq!(session.pid(), pid);
+
+    renew(&mut session).await;
+    assert_eq!(session.renewal_due(), None);
+    assert!(session.memory_pages() >= session.pages());
+    assert_eq!(
+        keep(&mut session, "b[1 << 25] = 3; b.indexOf(2)").await.0,
+        "-1"
+    );
+    assert_eq!(keep(&mut session, "b[0] + b[1 << 25]").await.0, "4");
+    assert!(mb(&session) + 48 < grown, "{} of {grown} MB", mb(&session));
+    session.close().await;
+    workers.shutdown().await;
+}

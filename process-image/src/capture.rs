@@ -11,6 +11,10 @@ use crate::mapping_table::MappingTable;
 use crate::page_set::PageSet;
 use crate::process::{ProcessMemory, Scan, ScanError};
 
+mod encoded;
+
+pub use encoded::{Encoded, encoded};
+
 /// Why nothing was captured.
 #[derive(Debug, thiserror::Error)]
 pub enum CaptureError {
@@ -82,14 +86,19 @@ impl Child<'_> {
     /// # Errors
     /// When it can't be read, past the deadline, or when there are more than `pages_max` such pages.
     pub fn own_pages(&self, pages_max: u64, deadline: Instant) -> Result<KnownPages, ScanError> {
-        let pages = &self.scan.unshared;
-        if pages.count() > pages_max {
-            return Err(ScanError::TooManyPages { pages_max });
-        }
+        let pages = self.unshared(pages_max)?;
         Ok(KnownPages {
             pages: pages.clone(),
             bytes: self.memory.read_own(pages, deadline)?,
         })
+    }
+
+    fn unshared(&self, pages_max: u64) -> Result<&PageSet, ScanError> {
+        let pages = &self.scan.unshared;
+        if pages.count() > pages_max {
+            return Err(ScanError::TooManyPages { pages_max });
+        }
+        Ok(pages)
     }
 }
 
@@ -130,22 +139,29 @@ pub fn delta(
             differing.push((index, old));
         }
     }
-    // All others are the parent's own pages, also those of zeros, which its state does not have.
-    let present = parent
-        .present
-        .intersection(&child.scan.present)
-        .union(&own.pages)
-        .difference(&zeros);
+    let delta = outline(engine, parent, child, changed, &zeros);
     let (xor, known) = xored(own, &differing);
-    let delta = Delta {
+    Ok((Delta { xor, ..delta }, known))
+}
+
+/// A delta but for its `xor`, from those of the child's own pages that have changed and those that are zeros.
+fn outline(
+    engine: EngineId,
+    parent: Parent<'_>,
+    child: Child<'_>,
+    changed: PageSet,
+    zeros: &PageSet,
+) -> Delta {
+    Delta {
         engine,
         parent: parent.state,
         table: TableChange::between(parent.table, child.table),
-        dropped: parent.present.difference(&present),
+        dropped: parent
+            .present
+            .difference(&child.scan.present.difference(zeros)),
         changed,
-        xor,
-    };
-    Ok((delta, known))
+        xor: Vec::new(),
+    }
 }
 
 /// What changed, each page XORed with what it was before, side by side; and what is kept of all pages.

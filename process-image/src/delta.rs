@@ -1,15 +1,19 @@
 use std::cell::RefCell;
+use std::convert::Infallible;
 
 use sha2::{Digest, Sha256};
 use zstd::bulk::Compressor;
 
 use crate::codec::{Malformed, Reader, put_number};
+use crate::cores;
 use crate::ids::{EngineId, StateId};
 use crate::layout::PAGE;
 use crate::mapping_table::{
     Bounds, Mapping, MappingError, MappingTable, decode_mappings, encode_mappings,
 };
 use crate::page_set::{PageSet, PageSetError};
+
+pub(crate) mod parts;
 
 const MAGIC: [u8; 8] = *b"mcpv8dlt";
 /// Pages as they are.
@@ -50,6 +54,9 @@ const SPARSE_EXTRA_BYTES: u64 = 8;
 /// the parent's mappings are gone, each as the gap to the one before it; the new ones), the pages that
 /// are gone, the pages that changed, and for each of these, ascending, 4,096 bytes to be XORed with
 /// the parent's page, or with zeros where the parent has none.
+///
+/// In version 1 the compressed body is written as several frames, one for the tables and one for each 4 MiB of pages at
+/// most. To zstd that is the same as one, and who knows of it can take each by itself.
 ///
 /// In version 2 the bytes of the pages are told as words of eight bytes, over and over until all are: how many are
 /// zeros, how many follow that are not, and these.
@@ -230,46 +237,61 @@ impl Delta {
     /// # Panics
     /// When `xor` is not as long as `changed` says.
     pub fn encode(&self) -> Vec<u8> {
-        let (version, body) = match self.xor.len() <= SPARSE_BYTES_MAX {
-            true => (SPARSE, self.body(put_sparse)),
-            false => (WHOLE, self.body(put_whole)),
-        };
-        // A context is a megabyte that a small delta would spend more time on than on itself.
-        thread_local! {
-            static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::new(
-                Compressor::new(COMPRESSION_LEVEL).expect("the level is one that there is"),
-            );
-        }
-        let packed = COMPRESSOR
-            .with_borrow_mut(|compressor| compressor.compress(&body.bytes))
-            .expect("the buffer is made for the worst case");
-        let mut bytes = Vec::with_capacity(HEADER_BYTES + packed.len() + DIGEST_BYTES);
-        bytes.extend_from_slice(&MAGIC);
-        bytes.extend_from_slice(&version.to_le_bytes());
-        bytes.extend_from_slice(&self.engine.0);
-        bytes.extend_from_slice(&self.parent.0);
-        bytes.extend_from_slice(&(body.whole_bytes as u64).to_le_bytes());
-        bytes.extend_from_slice(&(packed.len() as u64).to_le_bytes());
-        bytes.extend_from_slice(&packed);
-        let digest = Sha256::digest(&bytes);
-        bytes.extend_from_slice(&digest);
-        bytes
-    }
-
-    fn body(&self, put_pages: impl FnOnce(&[u8], &mut Vec<u8>)) -> Body {
         assert!(
             self.xor.len() as u64 == self.changed.count() * PAGE as u64,
             "{} bytes for {} pages",
             self.xor.len(),
             self.changed.count()
         );
+        if self.is_large() {
+            let parts: Vec<&[u8]> = self.xor.chunks(parts::PART_BYTES).collect();
+            let each = |(): &mut (), index: usize| Ok::<_, Infallible>(pack(parts[index]));
+            let Ok(frames) = cores::map(parts.len(), each);
+            return self.encode_parts(frames);
+        }
+        let mut body = self.tables();
+        let tables_bytes = body.len();
+        put_sparse(&self.xor, &mut body);
+        self.framed(SPARSE, tables_bytes, vec![pack(&body)])
+    }
+
+    /// Whether it is encoded in parts.
+    pub(crate) fn is_large(&self) -> bool {
+        self.changed.count() > (SPARSE_BYTES_MAX / PAGE) as u64
+    }
+
+    /// The bytes of one whose pages are not in `xor`, but [packed](pack) already.
+    pub(crate) fn encode_parts(&self, mut frames: Vec<Vec<u8>>) -> Vec<u8> {
+        let tables = self.tables();
+        frames.insert(0, pack(&tables));
+        self.framed(WHOLE, tables.len(), frames)
+    }
+
+    fn framed(&self, version: u32, tables_bytes: usize, frames: Vec<Vec<u8>>) -> Vec<u8> {
+        let body_bytes = tables_bytes as u64 + self.changed.count() * PAGE as u64;
+        let packed_bytes: usize = frames.iter().map(Vec::len).sum();
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + packed_bytes + DIGEST_BYTES);
+        bytes.extend_from_slice(&MAGIC);
+        bytes.extend_from_slice(&version.to_le_bytes());
+        bytes.extend_from_slice(&self.engine.0);
+        bytes.extend_from_slice(&self.parent.0);
+        bytes.extend_from_slice(&body_bytes.to_le_bytes());
+        bytes.extend_from_slice(&(packed_bytes as u64).to_le_bytes());
+        frames
+            .into_iter()
+            .for_each(|it| bytes.extend_from_slice(&it));
+        let digest = Sha256::digest(&bytes);
+        bytes.extend_from_slice(&digest);
+        bytes
+    }
+
+    /// What stands in the body before the pages.
+    fn tables(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.table.encode(&mut bytes);
         self.dropped.encode(&mut bytes);
         self.changed.encode(&mut bytes);
-        let whole_bytes = bytes.len() + self.xor.len();
-        put_pages(&self.xor, &mut bytes);
-        Body { bytes, whole_bytes }
+        bytes
     }
 
     /// How much memory it takes to read these bytes, as they say themselves; nothing where they are no delta.
@@ -384,15 +406,19 @@ impl Delta {
     }
 }
 
-/// What is compressed.
-struct Body {
-    bytes: Vec<u8>,
-    /// How long it is with the zeros of its pages.
-    whole_bytes: usize,
-}
-
-fn put_whole(pages: &[u8], bytes: &mut Vec<u8>) {
-    bytes.extend_from_slice(pages);
+/// One frame of zstd.
+pub(crate) fn pack(bytes: &[u8]) -> Vec<u8> {
+    // A context is a megabyte that a small delta would spend more time on than on itself.
+    thread_local! {
+        static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::new(
+            Compressor::new(COMPRESSION_LEVEL).expect("the level is one that there is"),
+        );
+    }
+    let mut frame = COMPRESSOR
+        .with_borrow_mut(|compressor| compressor.compress(bytes))
+        .expect("the buffer is made for the worst case");
+    frame.shrink_to_fit();
+    frame
 }
 
 /// Appends the bytes of pages without their zeros.

@@ -16,6 +16,9 @@ use crate::mapping_table::{Bounds, MappingTable};
 use crate::page_set::PageSet;
 
 mod of_process;
+mod restoring;
+
+pub use restoring::Restoring;
 
 /// How many pages of the old image are read at once.
 const READ_PAGES: u64 = 64;
@@ -147,6 +150,12 @@ impl<'a> Folding<'a> {
     /// # Errors
     /// When the delta does not follow on what there is, or the image can't be read. The folding is of no use then.
     pub fn add(&mut self, state: StateId, delta: Delta) -> Result<(), FoldError> {
+        self.follow(state, &delta)?;
+        Ok(self.change(delta).map_err(ImageError::from)?)
+    }
+
+    /// All of [`Self::add`] but the contents of the pages that change.
+    fn follow(&mut self, state: StateId, delta: &Delta) -> Result<(), FoldError> {
         let expected = self.base.header.engine();
         if delta.engine != expected {
             let found = delta.engine;
@@ -168,7 +177,7 @@ impl<'a> Folding<'a> {
         }
         // A page that comes back later starts from zeros again.
         self.kept = self.kept.difference(&delta.dropped);
-        Ok(self.change(delta).map_err(ImageError::from)?)
+        Ok(())
     }
 
     /// How much memory the changed pages take, in bytes.
@@ -238,7 +247,7 @@ impl<'a> Folding<'a> {
         let engine = self.base.header.engine();
         let header = ImageHeader::laid_out(engine, self.state, self.table, self.present)?;
         let changed = self.changed.keys().copied().collect();
-        let as_before = header.present().difference(&changed);
+        let as_before = self.kept.difference(&changed);
         let header = extents.lay_out(header, &as_before);
         let mut pending = Vec::new();
         let mut start = 0;

@@ -14,6 +14,7 @@
 //! | [`Shadow`] | a whole state in memory, to be held against a process |
 //! | [`capture`] | a process as an image, and what one changed since it was forked from another |
 //! | [`Folding`](fold::Folding) | an image and the deltas after it make the next image |
+//! | [`Restoring`](fold::Restoring) | the same from encoded deltas straight into a file, on all cores |
 //! | [`base`] | the image that all processes of an engine start from |
 //! | [`entry_plan`] | the steps by which a process becomes an image |
 //! | [`inspect`] | what an image holds, and how two differ |
@@ -25,6 +26,7 @@
 pub mod base;
 pub mod capture;
 mod codec;
+mod cores;
 mod delta;
 pub mod entry_plan;
 mod extents;

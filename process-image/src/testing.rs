@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::Cursor;
 use std::os::unix::fs::FileExt as _;
 
-use crate::fold::Folding;
+use crate::fold::{Folded, Folding};
 use crate::layout::{PAGE, REGION_START};
 use crate::{
     Bounds, Delta, EngineId, ImageHeader, ImageWriter, Mapping, MappingTable, PageSet, Protection,
@@ -43,6 +43,11 @@ pub fn whole_image(folding: Folding<'_>, before: &ImageHeader, image: &File) -> 
             crate::Extents::NONE,
         )
         .expect("room");
+    image_of(folded, before, image)
+}
+
+/// The same of what is written already.
+pub fn image_of(folded: Folded, before: &ImageHeader, image: &File) -> Vec<u8> {
     let header = folded.header;
     let (table, present) = (header.table().clone(), header.present().clone());
     let out = Cursor::new(Vec::new());

@@ -44,7 +44,13 @@ fn small() -> Delta {
 
 impl Delta {
     fn whole_body(&self) -> Vec<u8> {
-        self.body(put_whole).bytes
+        [self.tables(), self.xor.clone()].concat()
+    }
+
+    fn sparse_body(&self) -> Vec<u8> {
+        let mut body = self.tables();
+        put_sparse(&self.xor, &mut body);
+        body
     }
 }
 
@@ -76,10 +82,10 @@ fn golden_bytes_of_a_body() {
     assert_eq!(xor.iter().position(|byte| *byte == 0x2a), Some(5));
 
     // No zeros, one word, and zeros to the end of the page.
-    let sparse = small().body(put_sparse);
+    let sparse = small().sparse_body();
     let pages = "0001".to_owned() + "00000000002a0000" + "ff0300";
-    assert_eq!(hex(&sparse.bytes), TABLES.to_owned() + &pages);
-    assert_eq!(sparse.whole_bytes, body.len());
+    assert_eq!(hex(&sparse), TABLES.to_owned() + &pages);
+    assert_eq!(Delta::memory_bytes(&small().encode()), body.len() as u64);
 }
 
 /// What an earlier build wrote is read by this one.
@@ -187,7 +193,7 @@ fn a_forged_delta_stays_in_bounds() {
         }
     }
     // The same inside of the body, which compression would hide from the loop above.
-    let (whole, sparse) = (small().whole_body(), small().body(put_sparse).bytes);
+    let (whole, sparse) = (small().whole_body(), small().sparse_body());
     let tables_bytes = whole.len() - PAGE;
     for (version, body, upto) in [
         (WHOLE, &whole, tables_bytes),

@@ -1,7 +1,8 @@
 use std::io::Write as _;
 
 use super::*;
-use crate::testing::{ENGINE, Random, Whole, bounds, whole_image};
+use crate::delta::{DeltaLimits, pack, parts};
+use crate::testing::{ENGINE, Random, Whole, bounds, image_of, whole_image};
 
 fn file(bytes: &[u8]) -> File {
     let mut file = tempfile::tempfile().expect("a temporary file");
@@ -161,4 +162,68 @@ fn a_cut_image_is_an_error() {
     let bounds = bounds();
     let added = Folding::new(&header, &cut, &bounds).add(next.id, base.delta_to(&next));
     assert!(matches!(added, Err(FoldError::Image(ImageError::Io(_)))));
+}
+
+const LIMITS: DeltaLimits = DeltaLimits {
+    body_bytes_max: 1 << 20,
+    pages_max: 100,
+};
+
+/// As a large delta is encoded, but with few pages in each part.
+fn in_parts(delta: &Delta) -> Vec<u8> {
+    let bytes = delta.encode_parts(delta.xor.chunks(5 * PAGE).map(pack).collect());
+    assert!(parts::split(&bytes, &LIMITS, &bounds()).is_some());
+    // Who knows nothing of parts reads the same.
+    assert_eq!(
+        Delta::decode(&bytes, &LIMITS, &bounds()).as_ref(),
+        Ok(delta)
+    );
+    bytes
+}
+
+fn restored(base: &Whole, deltas: &[(StateId, Vec<u8>)]) -> Result<Vec<u8>, FoldError> {
+    let (header, bytes) = base.image();
+    let (image, bounds) = (file(&bytes), bounds());
+    let mut restoring = Restoring::new(Folding::new(&header, &image, &bounds));
+    for (state, bytes) in deltas {
+        restoring.add(*state, bytes, &LIMITS)?;
+    }
+    let folded = restoring.write(file(&[]), Extents::NONE)?;
+    Ok(image_of(folded, &header, &image))
+}
+
+#[test]
+fn deltas_in_parts_and_others_in_any_order_make_the_last_state() {
+    let mut random = Random(0x5eed_0031);
+    for _ in 0..200 {
+        let base = Whole::random(&mut random, 0);
+        let (mut last, mut deltas) = (base.clone(), Vec::new());
+        for id in 1..=random.below(8) as u8 {
+            let next = last.successor(&mut random, id);
+            let encode = [in_parts, Delta::encode][random.below(2) as usize];
+            deltas.push((next.id, encode(&last.delta_to(&next))));
+            last = next;
+        }
+        assert!(restored(&base, &deltas).expect("a good chain") == last.image().1);
+    }
+}
+
+#[test]
+fn a_delta_in_parts_is_refused_whichever_byte_is_wrong() {
+    let mut random = Random(9);
+    let base = Whole::random(&mut random, 0);
+    let next = base.successor(&mut random, 1);
+    let delta = base.delta_to(&next);
+    let good = in_parts(&delta);
+    for at in 0..good.len() {
+        let mut bad = good.clone();
+        bad[at] ^= 1 << random.below(8);
+        assert!(restored(&base, &[(next.id, bad)]).is_err(), "byte {at}");
+    }
+    // With a right checksum: a page too few, a byte too few, a page too many.
+    let more = [&delta.xor[..], &[1; PAGE]].concat();
+    for xor in [&delta.xor[PAGE..], &delta.xor[1..], &more] {
+        let bad = delta.encode_parts(xor.chunks(5 * PAGE).map(pack).collect());
+        assert!(restored(&base, &[(next.id, bad)]).is_err());
+    }
 }

@@ -18,8 +18,19 @@ impl ProcessMemory {
     /// # Errors
     /// When one can't be read, or past the deadline.
     pub fn read_own(&self, pages: &PageSet, deadline: Instant) -> Result<Vec<u8>, ScanError> {
+        self.read_own_into(Vec::new(), pages, deadline)
+    }
+
+    /// The same in a buffer that was used before: fresh memory costs more than to fill it.
+    pub(crate) fn read_own_into(
+        &self,
+        mut bytes: Vec<u8>,
+        pages: &PageSet,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, ScanError> {
         let mut left = pages.count() as usize;
-        let mut bytes = Vec::with_capacity(left * PAGE);
+        bytes.clear();
+        bytes.reserve_exact(left * PAGE);
         let mut rest = pages.ranges().iter().cloned();
         let mut cut = None;
         while left > 0 {

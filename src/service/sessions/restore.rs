@@ -10,8 +10,8 @@ use cluster::node::Writer;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitRecord, PutImage};
-use process_image::fold::{FoldError, Folded, Folding};
-use process_image::{Delta, DeltaLimits, Extents, ImageError};
+use process_image::fold::{FoldError, Folded, Folding, Restoring};
+use process_image::{Delta, DeltaLimits, Extents};
 use tokio::task::spawn_blocking;
 
 use super::room::Largest;
@@ -62,7 +62,7 @@ impl Inner {
             let (engine, scratch) = (workers.engine(), self.scratch.clone());
             let room = self.room.largest;
             let _place = self.room.take(memory_bytes(&links)).await;
-            let state = spawn_blocking(move || in_file(engine, links, room, &scratch)).await;
+            let state = spawn_blocking(move || in_file(engine, &links, room, &scratch)).await;
             Origin::Folded(Box::new(state.expect("folding does not panic")?))
         };
         let opened = Session::open(&workers, origin, self.limits).await;
@@ -185,8 +185,7 @@ impl Inner {
         let engine = self.workers(&engine).await?.engine();
         let room = self.room.largest;
         let _place = self.room.take(memory_bytes(&links)).await;
-        let squashed = move || folded(engine, links, room, |folding| folding.squash());
-        let encoded = spawn_blocking(move || squashed().map(|delta| delta.encode())).await;
+        let encoded = spawn_blocking(move || squashed(engine, links, room)).await;
         let image = encoded.expect("folding does not panic")?;
         let size = image.len() as u64;
         let _naming = self.blobs.naming();
@@ -223,66 +222,87 @@ fn memory_bytes(links: &[Link]) -> u64 {
     bytes.fold(0, u64::saturating_add)
 }
 
-/// What leads to a heap, put together, as long as the node has room for that; `end` makes something of it.
-fn folded<T>(
-    engine: &Engine,
-    links: Vec<Link>,
+/// Adds a delta to the most that those before it take, as long as the node has room for that.
+fn make_fit(
+    bytes_max: &mut u64,
+    link: &Link,
     room: Largest,
-    end: impl FnOnce(Folding<'_>) -> Result<T, ImageError>,
-) -> Result<T, Error> {
-    // A full disk says nothing of the commits.
-    let unavailable = |error: &dyn std::error::Error| Error::Unavailable {
-        reason: error_chain(error).into(),
-    };
+    counted: impl FnOnce() -> u64,
+) -> Result<(), Error> {
+    let delta_bytes = Delta::memory_bytes(&link.encoded);
+    *bytes_max = delta_bytes.saturating_add(*bytes_max);
+    if room.fits(*bytes_max).is_err() {
+        // Many deltas change the same pages. To count these takes a look at each, so it is done only here.
+        *bytes_max = delta_bytes.saturating_add(counted());
+    }
+    room.fits(*bytes_max)
+}
+
+/// What leads to a heap, as one delta from the base image.
+fn squashed(engine: &Engine, links: Vec<Link>, room: Largest) -> Result<Vec<u8>, Error> {
+    // Encoded anew it would be cut into other parts, and be kept as a second blob.
+    if let [only] = &links[..] {
+        return Ok(only.encoded.to_vec());
+    }
     let base = engine.base().of_engine(engine.id());
-    let file = engine.image_file().map_err(|error| unavailable(&error))?;
-    let mut folding = Folding::new(&base, &file, engine.bounds());
+    let image = engine.image_file().map_err(|error| unavailable(&error))?;
+    let mut folding = Folding::new(&base, &image, engine.bounds());
     let mut bytes_max = 0;
-    for Link { heap, encoded } in links {
-        let delta_bytes = Delta::memory_bytes(&encoded);
-        bytes_max = delta_bytes.saturating_add(bytes_max);
-        if room.fits(bytes_max).is_err() {
-            // Many deltas change the same pages. To count these takes a look at each, so it is done only here.
-            bytes_max = delta_bytes.saturating_add(folding.memory_bytes());
-            room.fits(bytes_max)?;
-        }
+    for link in links {
+        make_fit(&mut bytes_max, &link, room, || folding.memory_bytes())?;
+        let Link { heap, encoded } = link;
         let delta = Delta::decode(&encoded, &DELTA_LIMITS, engine.bounds());
         let delta = delta.map_err(|error| damaged(heap, &error))?;
         drop(encoded);
         let added = folding.add(HeapId::state(Some(heap)), delta);
-        added.map_err(|error| match error {
-            FoldError::Image(error) => unavailable(&error),
-            error => damaged(heap, &error),
-        })?;
+        added.map_err(|error| unfolded(heap, error))?;
     }
-    end(folding).map_err(|error| unavailable(&error))
+    Ok(folding.squash().map_err(|it| unavailable(&it))?.encode())
 }
 
 /// What leads to a heap, put together in a file that nobody else sees.
 fn in_file(
     engine: &Engine,
-    links: Vec<Link>,
+    links: &[Link],
     room: Largest,
     scratch: &Path,
 ) -> Result<Folded, Error> {
-    let unavailable = |place: &dyn std::fmt::Display, error| Error::Unavailable {
-        reason: format!("{place}: {error}").into(),
-    };
     let (file, extents) = if engine.maps_files() {
-        let file = Engine::heap_file();
-        (
-            file.map_err(|it| unavailable(&"a heap's file", it))?,
-            Extents::LARGE,
-        )
+        let file = Engine::heap_file().map_err(|error| unavailable(&error))?;
+        (file, Extents::LARGE)
     } else {
         // The process copies all of it: in memory it would be there twice.
-        let file = tempfile::tempfile_in(scratch);
-        (
-            file.map_err(|it| unavailable(&scratch.display(), it))?,
-            Extents::NONE,
-        )
+        let file = tempfile::tempfile_in(scratch).map_err(|error| Error::Unavailable {
+            reason: format!("{}: {error}", scratch.display()).into(),
+        })?;
+        (file, Extents::NONE)
     };
-    folded(engine, links, room, |folding| folding.write(file, extents))
+    let base = engine.base().of_engine(engine.id());
+    let image = engine.image_file().map_err(|error| unavailable(&error))?;
+    let mut restoring = Restoring::new(Folding::new(&base, &image, engine.bounds()));
+    let mut bytes_max = 0;
+    for link in links {
+        make_fit(&mut bytes_max, link, room, || restoring.memory_bytes())?;
+        let added = restoring.add(HeapId::state(Some(link.heap)), &link.encoded, &DELTA_LIMITS);
+        added.map_err(|error| unfolded(link.heap, error))?;
+    }
+    let heap = links.last().ok_or(Error::Record)?.heap;
+    restoring
+        .write(file, extents)
+        .map_err(|error| unfolded(heap, error))
+}
+
+fn unfolded(heap: HeapId, error: FoldError) -> Error {
+    match error {
+        // A full disk says nothing of the commits.
+        FoldError::Image(error) => unavailable(&error),
+        error => damaged(heap, &error),
+    }
+}
+
+fn unavailable(error: &dyn std::error::Error) -> Error {
+    let reason = error_chain(error).into();
+    Error::Unavailable { reason }
 }
 
 fn damaged(heap: HeapId, error: &dyn std::error::Error) -> Error {
@@ -293,9 +313,7 @@ fn damaged(heap: HeapId, error: &dyn std::error::Error) -> Error {
 fn unopened(heap: Option<HeapId>, error: &SessionError) -> Error {
     match (error, heap) {
         (SessionError::Image(_) | SessionError::Table(_), Some(heap)) => damaged(heap, error),
-        _ => Error::Unavailable {
-            reason: error_chain(error).into(),
-        },
+        _ => unavailable(error),
     }
 }
 

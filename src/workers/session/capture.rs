@@ -1,15 +1,22 @@
+use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use process_image::capture::{self, Child};
 use process_image::layout::PAGE;
-use process_image::{MappingError, MappingTable, Shadow, StateId, TableError};
+use process_image::{Delta, DeltaLimits, MappingError, MappingTable, Shadow, StateId, TableError};
 
 use super::refused::Refused;
 use super::{Living, Ready, StateLimits, Successor, family};
 use crate::workers::engine::Engine;
 use crate::workers::line::LineChild;
 use crate::workers::memory;
+
+/// For bytes that were made here, within the limits of a run.
+pub const ANY_DELTA: DeltaLimits = DeltaLimits {
+    body_bytes_max: u64::MAX,
+    pages_max: u64::MAX,
+};
 
 /// What the session becomes by the run of `ready`, whose answer has been read and which is
 /// [parked](super::seen::Seen::parked). It blocks.
@@ -40,12 +47,9 @@ pub fn successor(
         table: &table,
         scan: &scan,
     };
-    let own = after.own_pages(limits.pages_max, deadline);
-    let (delta, known) = own
-        .and_then(|own| capture::delta(engine.id(), before, after, own, deadline))
-        .map_err(Refused::scan)?;
-    let encoded = delta.encode();
-    let (bytes, bytes_max) = (encoded.len() as u64, limits.delta_bytes_max);
+    let encoded = capture::encoded(engine.id(), before, after, limits.pages_max, deadline);
+    let encoded = encoded.map_err(Refused::scan)?;
+    let (bytes, bytes_max) = (encoded.bytes.len() as u64, limits.delta_bytes_max);
     if bytes > bytes_max {
         return Err(Refused::DeltaBytes { bytes, bytes_max });
     }
@@ -61,11 +65,16 @@ pub fn successor(
     if family::kill_unheld(pid).unwrap_or(false) {
         return Err(Refused::Family);
     }
+    // It is the bytes that are kept, so they are what is compared.
+    let delta = shadow.map(|_| Delta::decode(&encoded.bytes, &ANY_DELTA, engine.bounds()));
+    let delta = delta
+        .transpose()
+        .map_err(|error| Refused::Scan(io::Error::other(error).into()))?;
     if let Some(shadow) = shadow {
         let deadline = deadline + Duration::from_secs(60);
         let different = shadow
             .differences(
-                Some(&delta),
+                delta.as_ref(),
                 &ready.memory,
                 Some(&parent.memory),
                 &table,
@@ -81,8 +90,8 @@ pub fn successor(
     }
     let present = parent
         .present
-        .difference(&delta.dropped)
-        .union(&delta.changed);
+        .difference(&encoded.dropped)
+        .union(&encoded.changed);
     let line = ready
         .child
         .try_map(LineChild::into_line)
@@ -94,13 +103,12 @@ pub fn successor(
             table,
             present,
             backing,
-            known,
-            changed: delta.changed.clone(),
+            known: encoded.known,
+            changed: encoded.changed,
             page_table_bytes: OnceLock::new(),
         }),
-        // As large as all that the run made its own.
-        delta: shadow.is_some().then_some(delta),
-        encoded,
+        delta,
+        encoded: encoded.bytes,
     })
 }
 

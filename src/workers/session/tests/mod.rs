@@ -202,6 +202,24 @@ async fn a_small_run_changes_little() {
     workers.shutdown().await;
 }
 
+/// Pages that are new, other, the same and zeros, in more than one part; and many that are all the same.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_run_is_kept_in_parts() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    keep(
+        &mut session,
+        "var b = new Uint8Array(24 << 20).fill(1, 0, 20 << 20); 0",
+    )
+    .await;
+    let code = "for (let i = 0; i < 1500; i++) b.fill(i % 3, i << 14, i + 1 << 14); 0";
+    keep(&mut session, code).await;
+    let (_, bytes) = keep(&mut session, code).await;
+    assert!(bytes < 100_000, "{bytes}");
+    session.close().await;
+    workers.shutdown().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_that_is_given_up_has_not_happened() {
     let workers = workers().await;

@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use process_image::fold::Folding;
+use process_image::fold::{Folding, Restoring};
 use process_image::{Delta, Extents, ImageError, StateId};
 use tokio_util::sync::CancellationToken;
 
 use super::programs::{OPENING, Program, Random};
 use super::{EVERYTHING, Lines, renew, request, said, workers};
+use crate::workers::session::capture::ANY_DELTA;
 use crate::workers::session::{Origin, Session, StateLimits};
 use crate::workers::{Engine, Reproducible, VirtualClock, Workers};
 
@@ -100,10 +101,22 @@ impl Moving {
     async fn go_to(&mut self, workers: &Workers, way: u64) {
         let file = Engine::heap_file().expect("a file");
         let origin = match way {
-            0 | 1 => {
+            0 => {
                 self.squash();
-                let extents = if way == 0 { Extents::NONE } else { EVERYTHING };
-                Origin::Folded(Box::new(self.fold(|folding| folding.write(file, extents))))
+                Origin::Folded(Box::new(self.fold(|it| it.write(file, Extents::NONE))))
+            }
+            1 => {
+                let encoded: Vec<_> = self.deltas.iter().map(|it| (it.0, it.1.encode())).collect();
+                let engine = self.session.engine();
+                let base = engine.base().of_engine(engine.id());
+                let image = engine.image_file().expect("the base image");
+                let mut restoring = Restoring::new(Folding::new(&base, &image, engine.bounds()));
+                for (state, bytes) in &encoded {
+                    restoring.add(*state, bytes, &ANY_DELTA).expect("a chain");
+                }
+                Origin::Folded(Box::new(
+                    restoring.write(file, EVERYTHING).expect("written"),
+                ))
             }
             2 => return renew(&mut self.session).await,
             _ => {

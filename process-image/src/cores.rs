@@ -1,0 +1,82 @@
+//! Work in parts, on all cores.
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::thread;
+
+/// More threads would only wait for memory, and for each other.
+const THREADS_MAX: usize = 8;
+
+/// The threads that may still be started, for all callers together.
+static HELPERS: LazyLock<AtomicUsize> = LazyLock::new(|| {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    AtomicUsize::new(cores.min(THREADS_MAX) - 1)
+});
+
+/// The right to one of them.
+struct Helper;
+
+impl Helper {
+    fn take() -> Option<Self> {
+        let taken = HELPERS.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(1));
+        taken.ok().map(|_| Self)
+    }
+}
+
+impl Drop for Helper {
+    fn drop(&mut self) {
+        HELPERS.fetch_add(1, Relaxed);
+    }
+}
+
+/// What `work` gives for each number below `count`, in their order; or the first error, after which nothing is begun.
+/// Each thread has an `S` for all of its parts. The caller works too, and alone where no thread is to be had.
+pub fn map<S: Default, T: Send, E: Send>(
+    count: usize,
+    work: impl Fn(&mut S, usize) -> Result<T, E> + Sync,
+) -> Result<Vec<T>, E> {
+    let next = AtomicUsize::new(0);
+    let share = || {
+        let (mut own, mut done) = (S::default(), Vec::new());
+        loop {
+            let index = next.fetch_add(1, Relaxed);
+            if index >= count {
+                return done;
+            }
+            let result = work(&mut own, index);
+            if result.is_err() {
+                next.store(count, Relaxed);
+            }
+            done.push((index, result));
+        }
+    };
+    let rights: Vec<Helper> = (1..count).map_while(|_| Helper::take()).collect();
+    let mut all = thread::scope(|scope| {
+        let start = |_| thread::Builder::new().spawn_scoped(scope, share).ok();
+        let helpers: Vec<_> = rights.iter().filter_map(start).collect();
+        let mut all = share();
+        for helper in helpers {
+            all.extend(helper.join().expect("the work does not panic"));
+        }
+        all
+    });
+    all.sort_unstable_by_key(|(index, _)| *index);
+    all.into_iter().map(|(_, result)| result).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn results_keep_their_order_and_the_first_error_counts() {
+        let below = |end| {
+            map(
+                5000,
+                |(): &mut (), it| if it < end { Ok(it) } else { Err(it) },
+            )
+        };
+        assert_eq!(below(5000), Ok((0..5000).collect()));
+        assert_eq!(below(77), Err(77));
+    }
+}

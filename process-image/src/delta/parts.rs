@@ -1,0 +1,106 @@
+//! A large delta, read frame by frame.
+
+use sha2::{Digest, Sha256};
+use zstd::bulk::Decompressor;
+use zstd::zstd_safe::{find_frame_compressed_size, get_frame_content_size};
+
+use super::{
+    DIGEST_BYTES, Delta, DeltaError, DeltaLimits, MAGIC, TABLES_BYTES_MAX, TableChange, WHOLE,
+};
+use crate::codec::Reader;
+use crate::ids::{EngineId, StateId};
+use crate::layout::PAGE;
+use crate::mapping_table::Bounds;
+use crate::page_set::PageSet;
+
+/// The most bytes of pages in one frame: eight times as far as zstd looks back, so little is lost by the cuts.
+pub const PART_BYTES: usize = 4 << 20;
+
+/// Pages of a delta that are packed together.
+pub struct Part<'a> {
+    pub pages: PageSet,
+    frame: &'a [u8],
+}
+
+impl Part<'_> {
+    /// Puts their bytes in the place of what `bytes` has.
+    pub fn unpack(
+        &self,
+        zstd: &mut Decompressor<'_>,
+        bytes: &mut Vec<u8>,
+    ) -> Result<(), DeltaError> {
+        let expected = self.pages.count() as usize * PAGE;
+        bytes.clear();
+        bytes.reserve(expected);
+        match zstd.decompress_to_buffer(self.frame, bytes) {
+            Ok(found) if found == expected => Ok(()),
+            _ => Err(DeltaError::Compression),
+        }
+    }
+}
+
+/// A delta with an empty `xor`, and the parts that have its pages; they are not to be trusted before [`check`].
+/// Nothing for all other bytes: [`Delta::decode`] reads them, or tells what is wrong.
+pub fn split<'a>(
+    bytes: &'a [u8],
+    limits: &DeltaLimits,
+    bounds: &Bounds,
+) -> Option<(Delta, Vec<Part<'a>>)> {
+    let mut reader = Reader::new(bytes);
+    if reader.array() != Ok(MAGIC) || reader.array() != Ok(WHOLE.to_le_bytes()) {
+        return None;
+    }
+    let (engine, parent) = (
+        EngineId(reader.array().ok()?),
+        StateId(reader.array().ok()?),
+    );
+    let body_bytes = u64::from_le_bytes(reader.array().ok()?);
+    let packed_bytes = u64::from_le_bytes(reader.array().ok()?);
+    let mut packed = reader.take(packed_bytes.try_into().ok()?).ok()?;
+    if reader.left() != DIGEST_BYTES || body_bytes > limits.body_bytes_max {
+        return None;
+    }
+    let (frame, tables_bytes) = next_frame(&mut packed, TABLES_BYTES_MAX)?;
+    let tables = zstd::bulk::decompress(frame, tables_bytes).ok()?;
+    let mut reader = Reader::new(&tables);
+    let table = TableChange::decode(&mut reader, bounds.mappings_max).ok()?;
+    let dropped = PageSet::decode(&mut reader, u64::MAX).ok()?;
+    let changed = PageSet::decode(&mut reader, limits.pages_max).ok()?;
+    reader.end().ok()?;
+    let (mut parts, mut rest) = (Vec::new(), changed.pages());
+    while !packed.is_empty() {
+        let (frame, bytes) = next_frame(&mut packed, PART_BYTES)?;
+        let pages: PageSet = rest.by_ref().take(bytes / PAGE).collect();
+        if pages.is_empty() || pages.count() as usize * PAGE != bytes {
+            return None;
+        }
+        parts.push(Part { pages, frame });
+    }
+    if rest.count() > 0 || tables.len() as u64 + changed.count() * PAGE as u64 != body_bytes {
+        return None;
+    }
+    let delta = Delta {
+        engine,
+        parent,
+        table,
+        dropped,
+        changed,
+        xor: Vec::new(),
+    };
+    Some((delta, parts))
+}
+
+/// Compares the bytes of a delta with their checksum.
+pub fn check(bytes: &[u8]) -> Result<(), DeltaError> {
+    match bytes.split_last_chunk::<DIGEST_BYTES>() {
+        Some((summed, digest)) if Sha256::digest(summed).as_slice() == digest => Ok(()),
+        _ => Err(DeltaError::Checksum),
+    }
+}
+
+/// Takes a frame off the front, with the length that it says it unpacks to.
+fn next_frame<'a>(packed: &mut &'a [u8], bytes_max: usize) -> Option<(&'a [u8], usize)> {
+    let bytes = usize::try_from(get_frame_content_size(packed).ok()??).ok()?;
+    let frame = packed.split_off(..find_frame_compressed_size(packed).ok()?)?;
+    (bytes <= bytes_max).then_some((frame, bytes))
+}

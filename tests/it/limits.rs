@@ -42,6 +42,20 @@ async fn heap() {
     assert_ended(&server.exec(body).await, "out_of_memory", "heap_limit");
 }
 
+/// However seldom garbage is collected, it is before it fills a small limit.
+#[tokio::test(flavor = "multi_thread")]
+async fn old_garbage_fills_no_limit() {
+    let server = TestServer::start(&[]);
+    let code = "const tree = n => n ? {l: tree(n - 1), r: tree(n - 1)} : null; \
+                for (let i = 0; i < 30; i++) tree(16); 0";
+    for mb in [24, 48] {
+        let got = server
+            .exec(json!({"code": code, "heap_mb": mb, "memory_mb": mb}))
+            .await;
+        assert_eq!(got["status"], "completed", "{mb} MiB: {got}");
+    }
+}
+
 /// All ArrayBuffers count together, and those that are collected count no more.
 #[tokio::test(flavor = "multi_thread")]
 async fn array_buffers() {
@@ -59,6 +73,15 @@ async fn array_buffers() {
         "out_of_memory",
         "array_buffer_limit",
     );
+    // However often one is refused, it is not the heap that is full; and its limit holds afterwards.
+    let again =
+        "let n = 0; for (let i = 0; i < 3; i++) try { new ArrayBuffer(9 << 20) } catch { n++ }; n";
+    assert_eq!(server.exec(body(again)).await["result"], 3);
+    let code = format!("{again}; {}", hold_mib(20));
+    let got = server
+        .exec(json!({"code": code, "array_buffer_mb": 8, "heap_mb": 16}))
+        .await;
+    assert_ended(&got, "out_of_memory", "heap_limit");
     let dropped = "let n = 0; for (let i = 0; i < 100; i++) n += new Uint8Array(5 << 20).length; n";
     assert_eq!(server.exec(body(dropped)).await["result"], 100 * (5 << 20));
 }

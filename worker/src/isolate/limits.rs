@@ -10,9 +10,13 @@ use super::State;
 use crate::address_space::layout::{STACK_BYTES, STACK_START};
 use crate::channel;
 
-/// The heap that an isolate is made with; a run's own limit replaces it. V8 sizes its young
-/// generation by this number.
-const HEAP_BYTES_INITIAL: usize = 64 << 20;
+/// The heap that an isolate is made with; a run's own limit replaces it. It is more than runs ask for: V8 takes a
+/// smaller limit at once, but a larger one only when it has reached this one, by ever more collections.
+/// From 2 GiB on V8 would map its builtins from the program's file.
+const HEAP_BYTES_INITIAL: usize = 2000 << 20;
+
+/// The young generation is that of a heap of this size: all that a run leaves in it is part of its delta.
+const YOUNG_AS_FOR_BYTES: usize = 64 << 20;
 
 /// The native stack that is left below the limit of JavaScript's: for V8's runtime functions,
 /// parsers and our own callbacks.
@@ -78,7 +82,8 @@ pub fn create_params() -> v8::CreateParams {
     // SAFETY: both are statics.
     let allocator = unsafe { v8::new_rust_allocator(&raw const ARRAY_BUFFERS, &VTABLE) };
     v8::CreateParams::default()
-        .heap_limits(0, HEAP_BYTES_INITIAL)
+        .heap_limits(0, YOUNG_AS_FOR_BYTES)
+        .set_max_old_generation_size_in_bytes(HEAP_BYTES_INITIAL)
         .array_buffer_allocator(allocator.make_shared())
         // A worker has one thread: to wait for another would be to wait for ever.
         .allow_atomics_wait(false)
@@ -87,7 +92,7 @@ pub fn create_params() -> v8::CreateParams {
 /// The bounds of a run that was given none, in a trial.
 pub fn defaults() -> Limits {
     Limits {
-        heap_bytes: HEAP_BYTES_INITIAL as u64,
+        heap_bytes: 256 << 20,
         array_buffer_bytes: 64 << 20,
         stack_bytes: 1 << 20,
         result_bytes: 1 << 20,
@@ -167,6 +172,10 @@ unsafe extern "C" fn on_near_heap_limit(
     let max = HEAP_BYTES_MAX.load(Ordering::Relaxed);
     if current < max {
         return max;
+    }
+    // V8 also calls before its last attempt at an ArrayBuffer. If the heap is full too, it ends in `on_oom`.
+    if array_buffer_refused() {
+        return current;
     }
     end(
         FatalKind::HeapLimit,

@@ -32,9 +32,10 @@ use crate::prelude::{self, Prelude};
 /// writable, since the table of mappings knows nothing of the program's variables. No collection of garbage is spread
 /// over several runs: while one is under way, each run would pay for it. And V8 takes a heap for full when collections
 /// leave much of it and take most of the time; in a session they do, since its clock stands still between runs.
+/// A heap may double between two collections, within its limit: by itself V8 allows a heap as small as ours a third.
 const FLAGS: &str = "--single-threaded --hash-seed=20261 --random-seed=20261 \
     --stack-size=900 --no-freeze-flags-after-init --no-incremental-marking \
-    --no-detect-ineffective-gcs-near-heap-limit";
+    --no-detect-ineffective-gcs-near-heap-limit --heap-growing-percent=100";
 
 /// All of V8's flags, with those that a node asks for.
 pub fn flags(more: &str) -> String {

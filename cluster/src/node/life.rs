@@ -13,6 +13,7 @@ use super::lookout::lookout_loop;
 use super::phase::Failure;
 use super::propose::{Writer, now_ms};
 use super::snapshots::snapshot_loop;
+use super::succession::succession_loop;
 use super::task_loop::task_loop;
 use crate::leader::{IdleSessions, Retention};
 use crate::membership::second_step_loop;
@@ -55,6 +56,7 @@ pub(super) fn begin(core: &Arc<Core>) {
         core.spawn("idle", idle_loop(Arc::clone(core), idle));
     }
     core.spawn("lookout", lookout_loop(Arc::clone(core)));
+    core.spawn("succession", succession_loop(Arc::clone(core)));
     core.spawn("promotion", promotion_loop(Arc::clone(core)));
     core.spawn("second step", second_step_loop(Arc::clone(core)));
     core.spawn("snapshots", snapshot_loop(Arc::clone(core)));

@@ -24,6 +24,7 @@ mod read;
 mod reserve;
 mod snapshots;
 mod status;
+mod succession;
 mod task_loop;
 mod terms;
 mod work;

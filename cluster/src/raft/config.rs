@@ -41,7 +41,7 @@ pub struct RaftTimings {
 }
 
 impl Default for RaftTimings {
-    /// A dead leader is replaced after 0.9 to 1.2 s: the lease and then the wait.
+    /// A silent leader is replaced after 0.9 to 1.2 s: the lease and then the wait.
     fn default() -> Self {
         Self {
             heartbeat_ms: 100,

@@ -91,6 +91,7 @@ impl Executions {
         let give_up = Instant::now() + ROUTING_MAX;
         let mut take_over = false;
         let mut relieved = false;
+        let mut is_first = true;
         loop {
             let owner = sessions.owner(&target, &request.principal, take_over);
             take_over = false;
@@ -134,7 +135,10 @@ impl Executions {
                 _ => return Err(error),
             }
             tracing::debug!(%error, "a session is looked for again");
-            tokio::time::sleep(PAUSE).await;
+            // There is nothing to wait for before the first claim.
+            if !(std::mem::take(&mut is_first) && take_over) {
+                tokio::time::sleep(PAUSE).await;
+            }
         }
     }
 }

@@ -78,8 +78,9 @@ standards: ## The web platform tests, beside Node: all, or AREAS='fetch URL'; PR
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	tests/standards/run --program "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" $(AREAS)
 
-bench: ## Tables of how fast runs are, beside other servers
+bench: ## Tables of how fast runs are, beside other servers and beside BASELINE=program
 	bench/run
+	bench/heaps
 
 container: ## Put the program into the image and the packages, and try them
 	cargo build --locked --bin mcp-v8 --example s3_server

@@ -64,14 +64,19 @@ pub fn make<W: Write + Seek>(
 ) -> Result<(ZygoteReady, W), BaseError> {
     let bytes = fs::read(program)?;
     let variables = program::variables(&bytes).ok_or(BaseError::Program)?;
-    let start = Start {
-        node_pid: std::process::id(),
-        more_v8_flags: more_v8_flags.to_owned(),
-        ..Start::default()
+    let start = || {
+        let start = Start {
+            node_pid: std::process::id(),
+            more_v8_flags: more_v8_flags.to_owned(),
+            ..Start::default()
+        };
+        let (first, ready) = WorkerProcess::start(program, start)?;
+        let mut process = first.fork_line(&PageSet::new())?;
+        process.rest()?;
+        io::Result::Ok((first, process, ready))
     };
-    let (first, ready) = WorkerProcess::start(program, start)?;
-    let mut process = first.fork_line(&PageSet::new())?;
-    process.rest()?;
+    let (_first, process, ready) = start()?;
+    let (_second, twin, _) = start()?;
     let memory = ProcessMemory::open(process.pid())?;
     let table = memory.table(&bounds(variables))?;
     let deadline = Instant::now() + CAPTURE_TIMEOUT;
@@ -86,8 +91,12 @@ pub fn make<W: Write + Seek>(
     let program_id = EngineId(Sha256::digest(&bytes).into());
     let whole = Cursor::new(Vec::new());
     let (header, whole) = capture::image(program_id, BASE_STATE, child, deadline, whole)?;
-    let foreign = foreign_memory(process.pid())?;
-    let out = without_pointers_to(&foreign, &header, &whole.into_inner(), out)?;
+    let foreign = Foreign {
+        here: foreign_memory(process.pid())?,
+        in_twin: foreign_memory(twin.pid())?,
+    };
+    let twin = ProcessMemory::open(twin.pid())?;
+    let out = without_pointers_to(&foreign, &twin, &header, &whole.into_inner(), out)?;
     Ok((ready, out))
 }
 
@@ -112,10 +121,31 @@ fn foreign_memory(pid: u32) -> io::Result<Vec<Range<u64>>> {
     Ok(ranges.collect())
 }
 
+/// The [`foreign_memory`] of two starts of a worker.
+struct Foreign {
+    here: Vec<Range<u64>>,
+    in_twin: Vec<Range<u64>>,
+}
+
+impl Foreign {
+    /// Whether a word points there. Its value alone does not tell: `brk` lies at a random place among the numbers that
+    /// V8 has in its own objects. A pointer moves with what it points to, and a number stays.
+    fn is_pointed_to(&self, value: u64, of_twin: impl FnOnce() -> Option<u64>) -> bool {
+        let around =
+            |ranges: &[Range<u64>], value| ranges.iter().find(|it| it.contains(&value)).cloned();
+        around(&self.here, value).is_some_and(|here| {
+            of_twin().is_some_and(|other| {
+                around(&self.in_twin, other).is_some_and(|there| other != value || there == here)
+            })
+        })
+    }
+}
+
 /// The same image without what points into `foreign`: libc keeps such pointers, in lists that a process
 /// which enters the image must not follow.
 fn without_pointers_to<W: Write + Seek>(
-    foreign: &[Range<u64>],
+    foreign: &Foreign,
+    twin: &ProcessMemory,
     header: &ImageHeader,
     whole: &[u8],
     out: W,
@@ -126,9 +156,14 @@ fn without_pointers_to<W: Write + Seek>(
         let at = header.offset_of(page).expect("a page of the image") as usize;
         let mut bytes = [0; PAGE];
         bytes.copy_from_slice(&whole[at..at + PAGE]);
-        for word in bytes.as_chunks_mut::<8>().0 {
-            let value = u64::from_le_bytes(*word);
-            if foreign.iter().any(|range| range.contains(&value)) {
+        let addresses = (page * PAGE as u64..).step_by(8);
+        for (address, word) in addresses.zip(bytes.as_chunks_mut::<8>().0) {
+            let of_twin = || {
+                let mut word = [0; 8];
+                twin.read_at(&mut word, address).ok()?;
+                Some(u64::from_le_bytes(word))
+            };
+            if foreign.is_pointed_to(u64::from_le_bytes(*word), of_twin) {
                 *word = [0; 8];
             }
         }
@@ -164,5 +199,29 @@ pub fn bounds(variables: Range<u64>) -> Bounds {
         segments: vec![variables],
         code: ARENA_START as u64..REGION_END,
         mappings_max: TABLE_ENTRIES_MAX + UNLISTED_MAPPINGS,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_that_looks_like_an_address_is_none() {
+        let foreign = Foreign {
+            here: vec![0x0840_0000..0x0842_2000, 0x7ffe_f800_0000..0x7fff_0800_0000],
+            in_twin: vec![0x2000_0000..0x2002_2000, 0x7ffe_f900_0000..0x7fff_0900_0000],
+        };
+        assert!(foreign.is_pointed_to(0x0840_0380, || Some(0x2000_0380)));
+        // The bits of a hidden class, and the small integer 32767.
+        for number in [0x0840_0bff, 0x7fff_0000_0000] {
+            assert!(!foreign.is_pointed_to(number, || Some(number)));
+            assert!(!foreign.is_pointed_to(number, || Some(7)));
+        }
+        let not_random = Foreign {
+            in_twin: foreign.here.clone(),
+            ..foreign
+        };
+        assert!(not_random.is_pointed_to(0x0840_0380, || Some(0x0840_0380)));
     }
 }

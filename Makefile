@@ -1,5 +1,5 @@
 # `make verify` changes no file of the source, `make fix` does.
-.PHONY: help build dist test verify fix docs release-check soak standards tasks twins rules session-twins power-loss faults session-faults failover bench container
+.PHONY: help build dist test verify fix docs release-check soak standards tasks programs twins rules session-twins power-loss faults session-faults failover bench container
 
 help: ## What can be made
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
@@ -39,6 +39,7 @@ soak: ## What .ci/run does in small, for a night: ten minutes of mixed runs, 50 
 	$(MAKE) faults
 	$(MAKE) session-faults
 	$(MAKE) tasks
+	$(MAKE) programs
 	$(MAKE) session-twins
 	$(MAKE) twins
 
@@ -60,6 +61,10 @@ session-twins: ## 10,000 random programs in sessions that are moved between thre
 power-loss: ## 2,000 losses of power; POWER_LOSS_SEED=N for others
 	POWER_LOSS_CRASHES=$${POWER_LOSS_CRASHES:-2000} POWER_LOSS_SEED=$${POWER_LOSS_SEED:-1000} \
 		cargo test --locked --package mcp-v8 --package cluster --test it -- power_loss:: --nocapture
+
+programs: ## Random programs that wait and call, under 2,000 kills of workers, nodes and leaders; PROGRAM_SEED=N for others
+	PROGRAM_KILLS=$${PROGRAM_KILLS:-2000} PROGRAM_SEED=$${PROGRAM_SEED:-1000} \
+		cargo test --locked --package mcp-v8 --package cluster --test it -- tasks::programs::twins --nocapture
 
 tasks: ## 100 rounds of 24 tasks on three nodes that are killed, frozen and cut off; TASKS_SEED=N for others
 	TASKS_ROUNDS=$${TASKS_ROUNDS:-100} TASKS_SEED=$${TASKS_SEED:-1000} \

@@ -17,7 +17,7 @@ const FILES: [&str; 10] = [
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto");
+    let root = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../proto");
     println!("cargo:rerun-if-changed={}", root.display());
     let files = FILES.map(|name| format!("mcp_v8/v1/{name}.proto"));
     let descriptors = protox::compile(files, [&root])?;
@@ -32,6 +32,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".mcp_v8.v1.SaveBackupReply.data")
         .bytes(".mcp_v8.v1.BackupRecord.state")
         .bytes(".mcp_v8.v1.BackupRecord.data")
+        // Most tasks have none.
+        .boxed(".mcp_v8.v1.TaskRecord.program")
+        .boxed(".mcp_v8.v1.CommitHeap.step")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -23,6 +23,7 @@ pub mod code_summary;
 pub mod config;
 #[cfg(test)]
 mod documentation;
+pub mod duration;
 pub mod error_chain;
 pub mod error_code;
 pub mod grpc;

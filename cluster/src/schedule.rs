@@ -22,6 +22,14 @@ const JUMP_MAX_S: i32 = 3 * 3600;
 /// The times of an expression are a whole second apart at the least, in milliseconds.
 const SECOND_MS: u64 = 1000;
 
+/// A time in milliseconds since 1970, as RFC 3339 writes it.
+pub fn time_text(ms: u64) -> String {
+    let time = i64::try_from(ms)
+        .ok()
+        .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    time.unwrap_or(jiff::Timestamp::MAX).to_string()
+}
+
 /// A time in RFC 3339, in milliseconds since 1970.
 pub fn time_ms(text: &str) -> Option<u64> {
     let time: Timestamp = text.parse().ok()?;

@@ -145,7 +145,7 @@ pub fn take_key(headers: &HeaderMap, key: &mut Option<String>) -> Result<(), Pro
 }
 
 /// The header's key; the draft of its standard has it in quotes, most clients don't.
-fn header_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+pub fn header_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     let Some(value) = headers.get("idempotency-key") else {
         return Ok(None);
     };

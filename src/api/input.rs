@@ -57,6 +57,16 @@ impl<T: DeserializeOwned> FromRequest<Services> for JsonBody<T> {
     }
 }
 
+/// JSON of any kind; no body is `null`.
+pub fn value(body: &[u8]) -> Result<serde_json::Value, Problem> {
+    let text = text::decode(body)
+        .map_err(|error| Problem::new(ErrorCode::InvalidJson, format!("the body: {error}")))?;
+    if text.trim_ascii().is_empty() {
+        return Ok(serde_json::Value::Null);
+    }
+    serde_json::from_str(&text).map_err(|error| wrong_json(&error, None))
+}
+
 /// JSON as one of our bodies; what is wrong is told with its place.
 pub fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     let text = text::decode(body)

@@ -23,6 +23,7 @@ mod packages;
 mod parts;
 mod prefer;
 mod problem;
+mod programs;
 mod sessions;
 mod tags;
 mod tasks;

@@ -17,8 +17,8 @@ use crate::caller::{Caller, Role};
 use crate::service::Services;
 use crate::service::sessions::{Error, Point, Sessions};
 use crate::wire::{
-    CommitListBody, CreateSessionBody, HandOverBody, LEFT_HEAP, ReflogBody, RenameSessionBody,
-    ResetSessionBody, SessionBody, SessionDiffBody, SessionListBody,
+    CommitListBody, CreateSessionBody, ForkedFrom, HandOverBody, LEFT_HEAP, ReflogBody,
+    RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody, SessionListBody,
 };
 
 problems! {
@@ -119,7 +119,22 @@ pub async fn create(
     let point = wanted.point()?;
     let sessions = sessions(&state)?;
     let made = match (&wanted.from, point) {
-        (Some(from), point) => {
+        (Some(ForkedFrom::Step { task, step }), None) => {
+            let id = super::tasks::task_id(task)?;
+            Ok(Box::pin(
+                state
+                    .tasks
+                    .fork(&caller, (&id, *step), wanted.name, wanted.allow_net),
+            )
+            .await?)
+        }
+        (Some(ForkedFrom::Step { .. }), Some(_)) => {
+            return Err(Problem::invalid(
+                "from",
+                "a step needs neither `heap` nor `commit`",
+            ));
+        }
+        (Some(ForkedFrom::Session(from)), point) => {
             let point = point.unwrap_or(Point::Head);
             let from = Some((&from[..], point));
             sessions

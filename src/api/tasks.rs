@@ -16,7 +16,7 @@ use super::{Problem, exec};
 use crate::caller::{Caller, Role};
 use crate::error_code::ErrorCode;
 use crate::service::Services;
-use crate::service::tasks::{MalformedTaskId, TaskFilter, TaskId, TaskStatus};
+use crate::service::tasks::{Created, MalformedTaskId, TaskFilter, TaskId, TaskStatus};
 use crate::wire::{HandOverBody, NewTaskBody, OutputBody, TaskBody, TaskListBody};
 
 problems! {
@@ -37,6 +37,7 @@ pub fn routes() -> OpenApiRouter<Services> {
         .routes(routes!(log))
         .routes(routes!(cancel))
         .routes(routes!(chown))
+        .merge(super::programs::routes())
 }
 
 const LIST_LIMIT: usize = 100;
@@ -62,7 +63,7 @@ pub struct ListQuery {
 }
 
 /// The id in a path.
-fn task_id(text: &str) -> Result<TaskId, Problem> {
+pub(super) fn task_id(text: &str) -> Result<TaskId, Problem> {
     text.parse().map_err(|error: MalformedTaskId| {
         let detail = format!("{text:?} names no task: {error}");
         Problem::new(ErrorCode::TaskNotFound, detail)
@@ -82,8 +83,7 @@ fn labels(text: &str) -> Result<BTreeMap<String, String>, Problem> {
 ///
 /// Code that runs whatever becomes of nodes: when the reply comes, a majority of them has it. A node with
 /// room runs it, at once or at its time; when that node dies, another one does. Its result is recorded once.
-/// What the code does outside of its session (there is little: the sandbox has no network) may happen more
-/// than once.
+/// One that waits for long, or calls something that may change things, takes a step there, and goes on from the last.
 #[utoipa::path(
     post,
     path = "/api/tasks",
@@ -111,6 +111,11 @@ pub async fn create(
         .tasks
         .create(&caller, wanted.into_task(&caller)?)
         .await?;
+    Ok(made(created))
+}
+
+/// The reply to who has made a task.
+pub(super) fn made(created: Created) -> Response {
     let location = format!("/api/tasks/{}", created.task.id);
     let location = HeaderValue::try_from(location).expect("a task id is ASCII");
     let status = match created.replayed {
@@ -118,7 +123,7 @@ pub async fn create(
         false => StatusCode::CREATED,
     };
     let body = Json(TaskBody::from(created.task));
-    Ok((status, [(header::LOCATION, location)], body).into_response())
+    (status, [(header::LOCATION, location)], body).into_response()
 }
 
 /// List tasks.
@@ -182,7 +187,7 @@ pub async fn get(
 
 /// Read a task's console output.
 ///
-/// Of the attempt that runs, or of the last one while the node that ran it keeps it. The whole output of an
+/// Of all its steps and of the attempt that runs, or of the last one while the node that ran it keeps it. The whole output of an
 /// attempt that has ended is in the task's report too.
 #[utoipa::path(
     get,
@@ -200,33 +205,51 @@ pub async fn log(
 ) -> Result<Json<OutputBody>, Problem> {
     let id = task_id(&id)?;
     let part = input::query::<PageQuery>(&uri)?.part()?;
-    let execution = state.tasks.execution(&caller, &id).await?;
-    let execution = execution.ok_or_else(|| {
+    let log = state.tasks.log(&caller, &id, part).await?;
+    let log = log.ok_or_else(|| {
         Problem::new(ErrorCode::ExecutionNotFound, "no node has begun with it")
             .hint("GET /api/tasks/{id} tells where it stands")
     })?;
-    let (page, status) = state.executions.output(&caller, &execution, part).await?;
-    Ok(Json(OutputBody::new(&execution, page, status)))
+    Ok(Json(OutputBody {
+        provisional_bytes: Some(log.provisional_bytes),
+        ..OutputBody::new(&log.execution, log.page, log.status)
+    }))
+}
+
+/// How a task is cancelled.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct CancelQuery {
+    /// It ends at once, without cleaning up.
+    #[serde(default)]
+    force: bool,
 }
 
 /// Cancel a task.
 ///
 /// It does not run any more, and nothing is kept of what it runs at that moment. One with `cron` makes no
 /// more tasks; those that it has made stay.
+///
+/// Of one that has taken a step, what it waits for is rejected with an `AbortError`, and it may clean up.
 #[utoipa::path(
     post,
     path = "/api/tasks/{id}/cancel",
     operation_id = "cancelTask",
     tag = "tasks",
-    params(("id" = String, Path, description = "Its id")),
+    params(("id" = String, Path, description = "Its id"), CancelQuery),
     responses((status = 200, description = "The task", body = TaskBody), WriteProblems)
 )]
 pub async fn cancel(
     State(state): State<Services>,
     caller: Caller,
     Path(id): Path<String>,
+    uri: Uri,
 ) -> Result<Json<TaskBody>, Problem> {
-    let task = state.tasks.cancel(&caller, &task_id(&id)?).await?;
+    let query: CancelQuery = input::query(&uri)?;
+    let task = state
+        .tasks
+        .cancel(&caller, &task_id(&id)?, query.force)
+        .await?;
     Ok(Json(task.into()))
 }
 

@@ -359,6 +359,11 @@ pub enum SessionCommand {
         #[command(flatten)]
         point: PointArgs,
     },
+    /// Go on with the program that stands still in one that `task fork` has made, and print the id of its task
+    Resume {
+        #[arg(value_name = "SESSION")]
+        session: String,
+    },
     /// Go back to an earlier state
     Reset {
         #[arg(value_name = "SESSION")]

@@ -106,6 +106,7 @@ async fn local(
         files: (!files.given.is_empty()).then(|| Arc::new(files)),
         idempotency_key: None,
         only_found: false,
+        program: None,
         principal: Principal::default(),
         owner: Owner::default(),
         task: None,

@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::Exit;
 use super::admin::{AdminError, Connection, ConnectionArgs, Form, columns, ended, print};
 use crate::caller::Role;
+use crate::duration::parse as time;
 use crate::service::access::Key;
 use crate::wire::rfc3339;
 
@@ -60,24 +61,6 @@ pub enum KeyCommand {
         #[arg(value_name = "NAME")]
         name: String,
     },
-}
-
-/// A number with a unit.
-fn time(text: &str) -> Result<Duration, String> {
-    let units = [
-        ("s", 1),
-        ("m", 60),
-        ("h", 3600),
-        ("d", 86_400),
-        ("w", 604_800),
-    ];
-    let parsed = units.iter().find_map(|(unit, secs)| {
-        let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
-        number.checked_mul(*secs).filter(|secs| *secs > 0)
-    });
-    parsed
-        .map(Duration::from_secs)
-        .ok_or_else(|| "a time is a number with s, m, h, d or w, such as 90d".to_owned())
 }
 
 #[derive(Serialize)]

@@ -171,6 +171,13 @@ async fn repeat(
 
 /// Whether all of these runs may be repeated.
 fn check(session: &str, commits: &[CommitBody]) -> anyhow::Result<()> {
+    if let Some(commit) = commits.iter().find(|commit| commit.step_of.is_some()) {
+        bail!(
+            "run {} of {session:?} is a step of a task, which can't be repeated. The session stays in its engine. To go on \
+             in the new one, begin a new session and give it the data as `input`",
+            commit.number
+        );
+    }
     let would_call = |commit: &&CommitBody| {
         (commit.called_out || !commit.calls.is_empty()) && !commit.replies_kept
     };

@@ -22,6 +22,7 @@ mod session;
 mod source;
 mod tag;
 mod task;
+mod task_text;
 
 use std::future::Future;
 use std::process::ExitCode;

@@ -41,6 +41,9 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
         SessionCommand::Show { session } => {
             asked.show(Method::GET, &path(&session, ""), None).await
         }
+        SessionCommand::Resume { session } => {
+            super::task::make(&asked.server, &path(&session, "/resume"), Bytes::new()).await
+        }
         SessionCommand::Reflog { session, limit } => asked.reflog(&session, limit).await,
         SessionCommand::Diff { session, from, to } => asked.diff(&session, from, &to).await,
         SessionCommand::Log {
@@ -53,7 +56,9 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
             name,
             point: PointArgs { commit, heap },
         } => {
-            let from = heap.is_none().then_some(session);
+            let from = heap
+                .is_none()
+                .then_some(crate::wire::ForkedFrom::Session(session));
             let body = CreateSessionBody {
                 name,
                 from,

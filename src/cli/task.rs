@@ -14,8 +14,12 @@ use super::http_client;
 use super::server::Server;
 use super::session::{escaped, parse};
 use super::source::{self, Source};
+use super::task_text::{write_line, write_steps, write_whole};
 use crate::service::tasks::TaskStatus;
-use crate::wire::{HandOverBody, NewTaskBody, TaskBody, TaskListBody, summary};
+use crate::wire::{
+    CreateSessionBody, ForkedFrom, HandOverBody, NewTaskBody, Overlap, SessionBody, TaskBody,
+    TaskListBody,
+};
 
 /// A page of a list.
 const PAGE: usize = 1000;
@@ -70,6 +74,37 @@ pub enum TaskCommand {
     Cancel {
         #[arg(value_name = "TASK")]
         task: String,
+        /// At once: it does not clean up
+        #[arg(long)]
+        force: bool,
+    },
+    /// Send what its `signal(NAME)` resolves with
+    Signal {
+        #[arg(value_name = "TASK")]
+        task: String,
+        #[arg(value_name = "NAME")]
+        name: String,
+        /// As JSON or in a file [default: null]
+        #[arg(value_name = "JSON|@FILE", allow_negative_numbers = true)]
+        value: Option<String>,
+        /// For this question alone, as `task show` tells it
+        #[arg(long, value_name = "ID")]
+        question: Option<String>,
+    },
+    /// The states that it has committed, the last 100
+    Steps {
+        #[arg(value_name = "TASK")]
+        task: String,
+        /// Those before this one
+        #[arg(long, value_name = "STEP")]
+        before: Option<u64>,
+    },
+    /// Make a session in which it stands still as it stood at a step; `session resume` goes on from there
+    Fork {
+        #[arg(value_name = "TASK@STEP", value_parser = step)]
+        from: (String, u64),
+        #[arg(value_name = "SESSION")]
+        name: String,
     },
     /// Give one to another owner, for admins: a person, team:NAME, or admin
     Chown {
@@ -89,8 +124,19 @@ pub enum TaskCommand {
 #[derive(Debug, Args)]
 pub struct CreateArgs {
     /// The code, a file with it, or `-` for the standard input
-    #[arg(value_name = "CODE")]
-    code: String,
+    #[arg(value_name = "CODE", required_unless_present = "from")]
+    code: Option<String>,
+    /// In place of code: go on from a step of another task
+    #[arg(long, value_name = "TASK@STEP", value_parser = step, conflicts_with_all = [
+        "code", "input", "session", "run_at", "delay_ms", "cron", "retries", "labels", "idempotency_key", "deadline", "TimeoutArgs",
+    ])]
+    from: Option<(String, u64)>,
+    /// It fails when it has not ended so long after its time, such as 30d
+    #[arg(long, value_name = "TIME")]
+    deadline: Option<String>,
+    /// What a time of --cron does while the last task has not ended [default: allow]
+    #[arg(long, value_enum, requires = "cron")]
+    overlap: Option<Overlap>,
     /// The global `input`, as JSON or in a file
     #[arg(long, value_name = "JSON|@FILE")]
     input: Option<String>,
@@ -127,6 +173,26 @@ fn label(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
+fn step(text: &str) -> Result<(String, u64), &'static str> {
+    let parsed = text
+        .split_once('@')
+        .and_then(|(task, step)| Some((task.to_owned(), step.parse().ok()?)));
+    parsed.ok_or("a step is TASK@NUMBER, as `task steps` counts them")
+}
+
+/// Makes a task by a request, and prints its id.
+pub(super) async fn make(server: &Server, path: &str, json: Bytes) -> anyhow::Result<Exit> {
+    let reply = http_client::call(&server.url, path, Some(json)).await?;
+    if !reply.status.is_success() {
+        return refused(&reply);
+    }
+    let task = parse::<TaskBody>(&reply)?;
+    for warning in &task.warnings {
+        eprintln!("mcp-v8: {warning}");
+    }
+    server.print(&task, |task, out| writeln!(out, "{}", task.task_id))
+}
+
 /// Does what the command line says.
 pub async fn task(args: TaskArgs) -> anyhow::Result<Exit> {
     let TaskArgs { server, command } = args;
@@ -142,8 +208,56 @@ pub async fn task(args: TaskArgs) -> anyhow::Result<Exit> {
         TaskCommand::Show { task } => asked.show(Method::GET, &path(&task, ""), None).await,
         TaskCommand::Wait { task } => asked.wait(&task).await,
         TaskCommand::Log { task } => asked.log(&task).await,
-        TaskCommand::Cancel { task } => {
-            let path = path(&task, "/cancel");
+        TaskCommand::Signal {
+            task,
+            name,
+            value,
+            question,
+        } => {
+            let value = match source::json("the signal", value) {
+                Ok(value) => value.map(|it| Bytes::from(it.get().to_owned())),
+                Err(error) => return Ok(wrong(&error)),
+            };
+            let question = question
+                .map(|id| format!("?question={}", escaped(&id)))
+                .unwrap_or_default();
+            let path = path(&task, &format!("/signals/{}{question}", escaped(&name)));
+            asked.show(Method::POST, &path, value).await
+        }
+        TaskCommand::Steps { task, before } => {
+            let path = path(
+                &task,
+                &format!("/steps?before={}", before.unwrap_or(u64::MAX)),
+            );
+            let reply = http_client::call(&asked.server.url, &path, None).await?;
+            match reply.status.is_success() {
+                true => asked.server.print(&parse(&reply)?, write_steps),
+                false => refused(&reply),
+            }
+        }
+        TaskCommand::Fork {
+            from: (task, step),
+            name,
+        } => {
+            let from = Some(ForkedFrom::Step { task, step });
+            let json = serde_json::to_vec(&CreateSessionBody {
+                name,
+                from,
+                ..CreateSessionBody::default()
+            })?;
+            let reply =
+                http_client::call(&asked.server.url, "/api/sessions", Some(json.into())).await?;
+            match reply.status.is_success() {
+                true => asked
+                    .server
+                    .print(&parse::<SessionBody>(&reply)?, |it, out| {
+                        writeln!(out, "{}", it.name)
+                    }),
+                false => refused(&reply),
+            }
+        }
+        TaskCommand::Cancel { task, force } => {
+            let path = path(&task, &format!("/cancel?force={force}"));
             asked.show(Method::POST, &path, None).await
         }
         TaskCommand::Chown { task, owner } => {
@@ -173,11 +287,19 @@ struct Tasks {
 
 impl Tasks {
     async fn create(&self, args: CreateArgs) -> anyhow::Result<Exit> {
+        if let Some((task, step)) = &args.from {
+            return make(
+                &self.server,
+                &path(task, &format!("/steps/{step}/resume")),
+                Bytes::new(),
+            )
+            .await;
+        }
         let input = match source::json("--input", args.input) {
             Ok(input) => input,
             Err(error) => return Ok(wrong(&error)),
         };
-        let source = match Source::read(&args.code, LanguageArg::Auto) {
+        let source = match Source::read(&args.code.unwrap_or_default(), LanguageArg::Auto) {
             Ok(source) => source,
             Err(error) => return Ok(wrong(&error)),
         };
@@ -189,6 +311,8 @@ impl Tasks {
             run_at: args.run_at,
             delay_ms: args.delay_ms,
             cron: args.cron,
+            deadline: args.deadline,
+            overlap: args.overlap,
             time_zone: args.time_zone,
             retries: args.retries,
             labels: args.labels.into_iter().collect::<BTreeMap<_, _>>(),
@@ -196,18 +320,12 @@ impl Tasks {
             timeout_ms: args.timeout.ms(),
             ..NewTaskBody::default()
         };
-        let json = Bytes::from(serde_json::to_vec(&body)?);
-        let body = Some(("application/json", json));
-        let reply = http_client::send(&self.server.url, Method::POST, "/api/tasks", body).await?;
-        if !reply.status.is_success() {
-            return refused(&reply);
-        }
-        let task = parse::<TaskBody>(&reply)?;
-        for warning in &task.warnings {
-            eprintln!("mcp-v8: {warning}");
-        }
-        self.server
-            .print(&task, |task, out| writeln!(out, "{}", task.task_id))
+        make(
+            &self.server,
+            "/api/tasks",
+            serde_json::to_vec(&body)?.into(),
+        )
+        .await
     }
 
     async fn list(
@@ -281,7 +399,12 @@ impl Tasks {
         }
         let known: TaskBody = parse(&reply)?;
         let output = match &known.report {
-            Some(report) if known.status.is_final() => report.output.clone(),
+            Some(report)
+                if known.status.is_final()
+                    && !(report.output.is_empty() && known.steps.is_some()) =>
+            {
+                report.output.clone()
+            }
             _ => {
                 let path = path(task, "/log?byte_limit=1048576");
                 let reply = http_client::call(&self.server.url, &path, None).await?;
@@ -304,92 +427,4 @@ impl Tasks {
         }
         self.server.print(&parse::<TaskBody>(&reply)?, write_whole)
     }
-}
-
-fn write_line(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()> {
-    let session = task.session.as_deref().unwrap_or("-");
-    let status = task.status.as_str();
-    let code = match &task.summary[..] {
-        // A server of the version before tells none.
-        "" => summary(task.code.as_deref().unwrap_or("(long)")),
-        told => told.to_owned(),
-    };
-    let (id, at) = (&task.task_id, &task.created_at);
-    writeln!(
-        out,
-        "{id}  {status:<9}  {at}  {}  {}",
-        one_line(session),
-        one_line(&code)
-    )
-}
-
-/// Without what would begin another line or move a cursor.
-fn one_line(text: &str) -> String {
-    text.chars()
-        .map(|char| if char.is_control() { ' ' } else { char })
-        .collect()
-}
-
-fn write_whole(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()> {
-    let optional = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-    writeln!(out, "task      {}", task.task_id)?;
-    writeln!(out, "status    {}", task.status.as_str())?;
-    if let Some(cron) = &task.cron {
-        let zone = task.time_zone.as_deref().unwrap_or("UTC");
-        let next = match task.status {
-            TaskStatus::Scheduled => format!(", next {}", task.run_at),
-            _ => String::new(),
-        };
-        writeln!(out, "times     {cron} ({zone}){next}")?;
-        for run in &task.runs {
-            let error = run.error.as_deref();
-            let error = error.map_or(String::new(), |error| format!("  {}", one_line(error)));
-            let status = run.status.as_str();
-            writeln!(
-                out,
-                "run       {}  {status:<9}  {}{error}",
-                run.run_at, run.task_id
-            )?;
-        }
-    }
-    let tried = format!("{} attempts, {} errors", task.attempts, task.failures);
-    writeln!(out, "tried     {tried}, {} retries at most", task.retries)?;
-    writeln!(out, "node      {}", optional(&task.node))?;
-    if let Some(owner) = &task.belongs_to {
-        writeln!(out, "owner     {}", one_line(owner))?;
-    }
-    writeln!(out, "session   {}", optional(&task.session))?;
-    writeln!(out, "made      {}", task.created_at)?;
-    writeln!(out, "begun     {}", optional(&task.started_at))?;
-    writeln!(out, "ended     {}", optional(&task.finished_at))?;
-    for warning in &task.warnings {
-        writeln!(out, "warning   {warning}")?;
-    }
-    for (name, value) in &task.labels {
-        writeln!(out, "label     {name}={value}")?;
-    }
-    for attempt in &task.failed_attempts {
-        let (number, at) = (attempt.attempt, &attempt.finished_at);
-        writeln!(
-            out,
-            "attempt   {number} ended {at}: {}",
-            one_line(&attempt.message)
-        )?;
-    }
-    if let Some(report) = &task.report {
-        if let Some(error) = &report.error {
-            writeln!(
-                out,
-                "error     {}: {} ({})",
-                error.name, error.message, error.code
-            )?;
-        }
-        if let Some(result) = &report.result_text {
-            writeln!(out, "result    {result}")?;
-        }
-        if !report.output.is_empty() {
-            writeln!(out, "printed   {} bytes", report.output_bytes)?;
-        }
-    }
-    Ok(())
 }

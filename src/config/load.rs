@@ -159,6 +159,7 @@ fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
         code_bytes_max: Range("code-bytes-max", 1, FRAME_PART_MAX, "bytes")
             .check(settings.code_bytes_max.unwrap_or(builtin.code_bytes_max))?,
         limits,
+        programs: super::ProgramsConfig::new(settings)?,
         executions_max,
         execution_ttl_secs: Range("execution-ttl-secs", 1, 30 * DAY, "seconds").check(
             settings

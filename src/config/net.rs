@@ -53,6 +53,8 @@ pub struct NetRule {
     pub paths: Vec<String>,
     /// The names among the hosts may have addresses that are not public.
     pub private: bool,
+    /// What it says of requests that may change something.
+    pub effects: super::Effects,
 }
 
 impl NetRule {
@@ -64,6 +66,7 @@ impl NetRule {
             methods: Vec::new(),
             paths: Vec::new(),
             private: false,
+            effects: super::Effects::default(),
         }
     }
 }

@@ -7,7 +7,9 @@ use serde::Deserialize;
 
 use super::hosts::{HostEntry, Hosts};
 use super::net_error::NetError;
-use super::{NetRule, Place, SecretConfig, SecretSource, SecretText};
+use super::{
+    Effects, Idempotency, NetRule, OnUnknown, Place, SecretConfig, SecretSource, SecretText,
+};
 
 const NAME_BYTES_MAX: usize = 64;
 
@@ -20,6 +22,9 @@ pub struct NetTable {
     methods: Vec<String>,
     paths: Vec<String>,
     private: bool,
+    safe: bool,
+    idempotency: Option<Idempotency>,
+    unknown: Option<OnUnknown>,
 }
 
 /// `[secrets.NAME]`: a secret.
@@ -86,6 +91,11 @@ impl NetTable {
             methods: self.methods.iter().map(|it| it.to_uppercase()).collect(),
             paths: self.paths.clone(),
             private: self.private,
+            effects: Effects {
+                safe: self.safe,
+                idempotency: self.idempotency.clone(),
+                unknown: self.unknown,
+            },
         })
     }
 

@@ -1,4 +1,4 @@
-use super::{Bound, PerLimit, WorkspaceConfig};
+use super::{Bound, PerLimit, ProgramsConfig, WorkspaceConfig};
 
 /// Executions: how many at once, how large each, and how long they are kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,6 +11,8 @@ pub struct RunConfig {
     pub queue_max: usize,
     /// Executions that may wait for an answer from outside while others have their places.
     pub runs_waiting_max: usize,
+    /// Those of them that are tasks, and take steps.
+    pub programs: ProgramsConfig,
     /// The largest source text, in bytes.
     pub code_bytes_max: u64,
     /// How long and how large each may be.
@@ -36,6 +38,7 @@ impl Default for RunConfig {
             runs_ready: 4,
             queue_max: 256,
             runs_waiting_max: 1000,
+            programs: ProgramsConfig::default(),
             code_bytes_max: 1 << 20,
             limits: PerLimit::BUILTIN,
             executions_max: 10_000,

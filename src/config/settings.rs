@@ -529,6 +529,18 @@ settings! {
     /// So many tasks are kept that have ended, the newest [default: 1000000]
     #[arg(long, value_name = "N", help_heading = "Tasks")]
     tasks_kept_max: u64,
+    /// For a wait of so long a task leaves its process, and costs disk alone, in milliseconds [default: 1000]
+    #[arg(long, value_name = "MS", help_heading = "Tasks")]
+    task_park_ms: u64,
+    /// How long a cancelled task may clean up, in seconds [default: 60]
+    #[arg(long, value_name = "SECONDS", help_heading = "Tasks")]
+    task_cancel_secs: u64,
+    /// Largest body of a task's request that changes something, in MiB [default: 8]
+    #[arg(long, value_name = "MIB", help_heading = "Tasks")]
+    task_request_mb: u64,
+    /// A reply to a task is read whole, and survives the loss of its node, up to here, in MiB [default: 8]
+    #[arg(long, value_name = "MIB", help_heading = "Tasks")]
+    task_reply_mb: u64,
 
     /// File of an engine to run code in, as `mcp-v8 engine --save` writes it [default: the one of this program]
     ///

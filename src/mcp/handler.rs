@@ -321,7 +321,13 @@ impl ServerHandler for McpHandler {
         caller
             .require(Role::User)
             .map_err(|error| error_data(&error))?;
-        tasks::update(self.tasks(), &caller, &request.task_id).await
+        tasks::update(
+            self.tasks(),
+            &caller,
+            &request.task_id,
+            &request.input_responses,
+        )
+        .await
     }
 
     async fn cancel_task(

@@ -8,6 +8,7 @@ mod console;
 mod error;
 mod guide;
 mod handler;
+mod questions;
 mod relay;
 mod resources;
 mod schemas;

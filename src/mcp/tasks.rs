@@ -9,20 +9,21 @@ use std::time::Duration;
 use rmcp::{
     ErrorData,
     model::{
-        CallToolResponse, CreateTaskResult, DetailedTask, GetTaskResult, JsonObject,
-        Task as McpTask, TaskPayload, TaskStatus as McpStatus,
+        CallToolResponse, CreateTaskResult, DetailedTask, GetTaskResult, InputResponses,
+        JsonObject, Task as McpTask, TaskPayload, TaskStatus as McpStatus,
     },
 };
 use serde_json::Value;
 
 use super::{
     error::{ToolError, error_data},
+    questions,
     tools::task_reply,
 };
 use crate::{
     caller::Caller,
     error_code::ErrorCode,
-    service::tasks::{Error, NewTask, Task, TaskId, TaskStatus, Tasks},
+    service::tasks::{Error, NewTask, Signal, Task, TaskId, TaskStatus, Tasks},
     wire::rfc3339,
 };
 
@@ -64,14 +65,35 @@ pub(super) fn detailed(tasks: &Tasks, task: &Task) -> DetailedTask {
     DetailedTask::new(head(tasks, task), payload(task))
 }
 
-/// Takes what a client answers to a task's questions: code in a sandbox has none.
-pub(super) async fn update(tasks: &Tasks, caller: &Caller, id: &str) -> Result<(), ErrorData> {
-    get(tasks, caller, id).await.map(|_| ())
+/// Takes what a client answers to a task's questions. As the extension has it, those that are not open are passed over.
+pub(super) async fn update(
+    tasks: &Tasks,
+    caller: &Caller,
+    id: &str,
+    responses: &InputResponses,
+) -> Result<(), ErrorData> {
+    let task = tasks.get(caller, &task_id(id)?, Duration::ZERO).await;
+    let task = task.map_err(|error| error_data(&error))?;
+    for (question, ask) in task.progress.questions().collect::<Vec<_>>() {
+        let response = responses.get(&question.to_string());
+        let Some(value) = response.and_then(|it| questions::answer(ask, it)) else {
+            continue;
+        };
+        let signal = Signal {
+            name: ask.name.clone(),
+            question: Some(question),
+            value,
+            key: None,
+        };
+        let sent = Box::pin(tasks.signal(caller, &task.id, signal)).await;
+        sent.map_err(|error| error_data(&error))?;
+    }
+    Ok(())
 }
 
 /// Stops a task; one that has ended stays as it is.
 pub(super) async fn cancel(tasks: &Tasks, caller: &Caller, id: &str) -> Result<(), ErrorData> {
-    match tasks.cancel(caller, &task_id(id)?).await {
+    match tasks.cancel(caller, &task_id(id)?, false).await {
         Ok(_) | Err(Error::WrongState { .. }) => Ok(()),
         Err(error) => Err(error_data(&error)),
     }
@@ -86,6 +108,7 @@ fn task_id(text: &str) -> Result<TaskId, ErrorData> {
 
 fn head(tasks: &Tasks, task: &Task) -> McpTask {
     let status = match task.status {
+        _ if task.progress.questions().next().is_some() => McpStatus::InputRequired,
         TaskStatus::Scheduled | TaskStatus::Queued | TaskStatus::Running => McpStatus::Working,
         TaskStatus::Cancelled => McpStatus::Cancelled,
         TaskStatus::Succeeded => McpStatus::Completed,
@@ -93,8 +116,18 @@ fn head(tasks: &Tasks, task: &Task) -> McpTask {
         TaskStatus::Failed | TaskStatus::Dead => McpStatus::Failed,
     };
     let (created, changed) = (rfc3339(task.created_ms), rfc3339(task.changed_ms));
+    // It counts from when the task was made, and a program may wait for longer than an ended one is kept.
+    let age_ms = task
+        .progress
+        .until_ms
+        .unwrap_or(task.changed_ms)
+        .saturating_sub(task.created_ms);
     let head = McpTask::new(task.id.as_str(), status, created, changed)
-        .with_ttl_ms(tasks.kept_ms())
+        .with_ttl_ms(
+            tasks
+                .kept_ms()
+                .saturating_add(age_ms * task.progress.steps.min(1)),
+        )
         .with_poll_interval_ms(POLL_MS);
     match status {
         McpStatus::Failed => head.with_status_message(failure(task).1),
@@ -110,7 +143,13 @@ fn has_run(task: &Task) -> bool {
 }
 
 fn payload(task: &Task) -> TaskPayload {
+    let asked = task
+        .progress
+        .questions()
+        .map(|(id, ask)| (id.to_string(), questions::request(ask)));
+    let input_requests: std::collections::BTreeMap<_, _> = asked.collect();
     match task.status {
+        _ if !input_requests.is_empty() => TaskPayload::InputRequired { input_requests },
         TaskStatus::Scheduled | TaskStatus::Queued | TaskStatus::Running => TaskPayload::Working,
         TaskStatus::Cancelled => TaskPayload::Cancelled,
         TaskStatus::Succeeded => completed(task),

@@ -8,11 +8,11 @@ use worker_protocol::{Call, Operation, Piece};
 
 use super::exchange::{Exchange, FromCode, Meter, ToRun};
 use super::over::Over;
-use super::{Failure, FailureCode, Gate, Step, Visit};
+use super::{Failure, FailureCode, Gate, Step, Trail, Visit};
 use crate::workers::{Asked, Calls, Nonsense, ToCode};
 
 /// What a call asks for, without what goes with it, has at most so many bytes.
-const REQUEST_BYTES_MAX: usize = 4 << 20;
+pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// What goes with a call at once has at most so many bytes; the rest is asked for.
 const BODY_BYTES_MAX: usize = 1 << 20;
 /// Code may ask for so many pieces before it has got the first.
@@ -63,6 +63,25 @@ impl RunCalls {
         if call.request.len() > REQUEST_BYTES_MAX || body_bytes > BODY_BYTES_MAX {
             return Err(Nonsense("sends more than it may at once"));
         }
+        self.start(call);
+        Ok(())
+    }
+
+    /// Others whose bytes count together with these.
+    pub(super) fn beside(&self, trail: Arc<Trail>, to_code: ToCode) -> Self {
+        let visit = Visit {
+            trail,
+            ..self.visit.clone()
+        };
+        Self {
+            sent: Arc::clone(&self.sent),
+            received: Arc::clone(&self.received),
+            ..Self::new(self.gate.clone(), visit, to_code)
+        }
+    }
+
+    /// Makes a call that makes sense.
+    pub(super) fn start(&mut self, call: Call) {
         // Those that are over have let go of their ends.
         self.open.retain(|_, open| !open.wants.is_closed());
         while self.tasks.try_join_next().is_some() {}
@@ -86,7 +105,7 @@ impl RunCalls {
             Err(failure) => {
                 step.ended();
                 to_run.fail(failure);
-                return Ok(());
+                return;
             }
         };
         let (pieces, from_code) = match call.sends_pieces {
@@ -131,7 +150,6 @@ impl RunCalls {
             task,
         };
         self.open.insert(call.id, open);
-        Ok(())
     }
 }
 
@@ -147,7 +165,7 @@ async fn answer(
     match operation {
         Operation::Fetch => gate.net().fetch(visit, request, exchange, step).await,
         Operation::WebSocket => gate.net().web_socket(visit, request, exchange, step).await,
-        Operation::Unknown => {
+        Operation::Signal | Operation::Unknown => {
             let message = "this node does not know what the code asks it for: it is older than the \
                            session's engine; update it";
             let failure = Failure::new(FailureCode::UnknownOperation, message);

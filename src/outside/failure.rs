@@ -34,6 +34,8 @@ pub enum FailureCode {
     InvalidRequest,
     /// The cluster could not be told of a call that may not be made twice, so it was not made.
     ClusterUnavailable,
+    /// A task has sent it, its answer is lost, and it is not sent again.
+    OutcomeUnknown,
     /// The run is repeated, and made no such call when it ran first.
     NotRecorded,
     /// The node does not know what was asked for: it is older than the engine.
@@ -59,6 +61,7 @@ impl FailureCode {
             Self::HeadersLimit => "headers_limit",
             Self::InvalidRequest => "invalid_request",
             Self::ClusterUnavailable => "cluster_unavailable",
+            Self::OutcomeUnknown => "outcome_unknown",
             Self::NotRecorded => "not_recorded",
             Self::UnknownOperation => "unknown_operation",
         }

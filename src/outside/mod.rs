@@ -4,6 +4,7 @@
 //! once, before any of them.
 //!
 //! * `gate`: the node's one way out; `calls`: the open calls of one run; `exchange`: what goes back and forth in one of them.
+//! * `single`: calls one by one, for a task that commits before it calls.
 //! * `heard`: what a run was told, kept with it, and told again when it is repeated.
 //! * `trail`: what is told of a run's calls when it is over; `figures`: what is told of all; `over`: each of them at its end.
 //! * `failure`: why a call has no answer, as the code is told.
@@ -21,13 +22,16 @@ pub mod net;
 mod over;
 pub mod policy;
 pub mod secrets;
+mod single;
 mod trail;
 
+pub use calls::REQUEST_BYTES_MAX;
 pub use exchange::{Ended, Exchange, FromCode, PIECE_BYTES_MAX, ToRun};
 pub use failure::{Failure, FailureCode};
 pub use figures::Figures;
 pub use gate::{Gate, GateError};
 pub use heard::{Heard, Kept, Unreadable};
+pub use single::{Dialer, Effect, Head, SingleCall};
 pub use trail::{CallRecord, Step, Trail};
 
 use std::sync::Arc;

@@ -7,6 +7,7 @@ mod file;
 mod hand_over;
 mod list;
 mod output;
+mod program;
 mod reflog;
 mod request;
 mod session;
@@ -19,6 +20,7 @@ pub use file::{DirectoryBody, EntryBody, EntryKindName, FILE_KIND};
 pub use hand_over::HandOverBody;
 pub use list::{CancelBody, ExecutionListBody, ExecutionSummary};
 pub use output::OutputBody;
+pub use program::{AskBody, ForkedFrom, Overlap, StepBody, StepListBody, WaitingBody};
 pub use reflog::{LEFT_HEAP, LeftByName, LeftHeapBody, ReflogBody};
 pub use request::{DATA_IN_PARTS, ExecutionRequestBody, Invalid, LanguageName, target};
 pub use session::{

@@ -49,6 +49,9 @@ pub struct OutputBody {
     pub dropped_bytes: u64,
     /// There is more now.
     pub has_more: bool,
+    /// Of a task: so many bytes at the end of the whole output are in no step yet, and go if its node is lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provisional_bytes: Option<u64>,
 }
 
 impl OutputBody {
@@ -68,6 +71,7 @@ impl OutputBody {
             total_bytes: page.total_bytes,
             dropped_bytes: page.dropped_bytes,
             has_more: page.has_more,
+            provisional_bytes: None,
         }
     }
 }

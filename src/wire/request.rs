@@ -132,6 +132,9 @@ pub enum Invalid {
         /// The field.
         field: &'static str,
     },
+    /// A length of time that is none.
+    #[error("`deadline`: {0}")]
+    Deadline(#[from] crate::duration::MalformedDuration),
     /// An owner that is none.
     #[error("`owner`: {0}")]
     Owner(#[from] MalformedOwner),
@@ -155,6 +158,7 @@ impl CallerError for Invalid {
             | Self::Needs { field, .. }
             | Self::Time { field } => field,
             Self::Heap(_) => "heap",
+            Self::Deadline(_) => "deadline",
             Self::Owner(_) => "owner",
             Self::AllowNet(_) => "allow_net",
         })
@@ -229,6 +233,7 @@ impl ExecutionRequestBody {
             told: None,
             idempotency_key: self.idempotency_key,
             only_found: false,
+            program: None,
             principal: caller.principal.clone(),
             owner: caller.owner.clone(),
             task: None,

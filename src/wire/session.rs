@@ -123,6 +123,9 @@ pub struct CommitBody {
     /// Files or packages came to it from outside: given the heap as `replies_of`, another run gets the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub files_kept: bool,
+    /// The task of which it is a step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_of: Option<String>,
     /// The size of what the run changed, in bytes as they are kept.
     pub delta_bytes: u64,
     /// When it was kept (RFC 3339, UTC).
@@ -147,9 +150,9 @@ pub struct CommitListBody {
 pub struct CreateSessionBody {
     /// Its name: 1 to 256 bytes without control characters.
     pub name: String,
-    /// Begin where this session stands; without it and without `heap`, with nothing.
+    /// Begin where this session stands, or at a step of a task; without it and without `heap`, with nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub from: Option<String>,
+    pub from: Option<super::ForkedFrom>,
     /// Begin with this heap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heap: Option<String>,
@@ -373,6 +376,7 @@ impl TryFrom<Commit> for CommitBody {
             calls: reply.calls,
             replies_kept: reply.given.heard.is_some(),
             files_kept: reply.given.brought.is_some(),
+            step_of: reply.step.as_ref().map(|step| step.task.clone()),
             input: reply.given.input,
             limits: reply.given.limits,
             delta_bytes: commit.delta_bytes,

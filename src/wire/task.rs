@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::{ErrorBody, ExecutionRequestBody, Invalid, LanguageName, rfc3339};
+use super::{
+    ErrorBody, ExecutionRequestBody, Invalid, LanguageName, Overlap, WaitingBody, rfc3339,
+};
 use crate::caller::Caller;
 use crate::config::{LimitOverrides, with_limits};
 use crate::outside::CallRecord;
@@ -73,6 +75,13 @@ with_limits! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(minimum = 1)]
         pub late_ms_max: Option<u64>,
+        /// `skip`: a time of `cron` makes no task while the one before has not ended.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub overlap: Option<Overlap>,
+        /// It fails when it has not ended so long after its time, such as `90s` or `30d`. `timeout_ms` is for each stretch
+        /// between two steps.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub deadline: Option<String>,
         /// How often it is tried again when the code ends with an error: 0 when not given, 100 at most. An
         /// attempt that is lost with its node is none of them.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -102,6 +111,11 @@ impl NewTaskBody {
     /// Fields that don't go together, or a time that is none.
     pub fn into_task(self, caller: &Caller) -> Result<NewTask, Invalid> {
         let when = self.when()?;
+        let deadline = self
+            .deadline
+            .as_deref()
+            .map(crate::duration::parse)
+            .transpose()?;
         let limits = LimitOverrides::from(&self);
         let request = ExecutionRequestBody {
             code: self.code,
@@ -120,6 +134,8 @@ impl NewTaskBody {
             backoff_ms: self.backoff_ms.unwrap_or(BACKOFF_MS),
             backoff_ms_max: self.backoff_ms_max.unwrap_or(BACKOFF_MS_MAX),
             labels: self.labels,
+            deadline_ms: deadline.map_or(0, |it| it.as_millis() as u64),
+            skips_overlap: self.overlap == Some(Overlap::Skip),
         })
     }
 
@@ -137,6 +153,7 @@ impl NewTaskBody {
             let stray = [
                 ("time_zone", self.time_zone.is_some()),
                 ("late_ms_max", self.late_ms_max.is_some()),
+                ("overlap", self.overlap.is_some()),
             ];
             if let Some((field, _)) = stray.into_iter().find(|(_, given)| *given) {
                 return Err(Invalid::Needs {
@@ -234,7 +251,29 @@ pub struct TaskBody {
     /// The heap that its run made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heap: Option<String>,
-    /// How the last attempt ended; missing in a list.
+    /// How many steps it has taken; missing before the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steps: Option<u64>,
+    /// What it waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<WaitingBody>,
+    /// How many signals it has got and not asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signals_kept: Option<usize>,
+    /// When it ends, whatever it waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub deadline: Option<String>,
+    /// It is cancelled, and cleans up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cancelling: bool,
+    /// It has ended, and nobody knows whether these calls were done.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_calls: Vec<String>,
+    /// Its session stood elsewhere when it ended, and stays there; `heap` is what it has made.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub session_moved_on: bool,
+    /// How the last attempt ended, or the result of one that still waits for something; missing in a list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<ReportBody>,
     /// The last ten attempts that did not succeed, the oldest first.
@@ -311,6 +350,9 @@ pub struct ReportBody {
     /// What it has called outside of its sandbox, as of an execution.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<CallRecord>,
+    /// What the caller should know though it succeeded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A page of tasks, the newest first.
@@ -361,7 +403,19 @@ impl From<Task> for ScheduledRunBody {
 impl From<Task> for TaskBody {
     fn from(task: Task) -> Self {
         let is_lost = !task.is_kept && !task.status.is_final();
+        let (progress, has_ended) = (task.progress, task.status.is_final());
         Self {
+            steps: Some(progress.steps).filter(|it| *it > 0),
+            waiting: WaitingBody::of(&progress).filter(|_| !has_ended),
+            signals_kept: Some(progress.signals_kept).filter(|it| *it > 0),
+            deadline: progress.ends_ms.map(rfc3339),
+            cancelling: progress.is_cancelling,
+            session_moved_on: progress.session_moved_on,
+            unknown_calls: if has_ended {
+                progress.under_way
+            } else {
+                Vec::new()
+            },
             belongs_to: task.belongs_to.told(),
             summary: task.summary,
             failed_attempts: task.failed_attempts.into_iter().map(Into::into).collect(),
@@ -399,6 +453,7 @@ impl From<StoredReply> for ReportBody {
             output: reply.output,
             output_bytes: reply.output_bytes,
             calls: reply.calls,
+            warnings: reply.warnings,
         }
     }
 }

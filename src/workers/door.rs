@@ -127,6 +127,10 @@ async fn answer(
             Some(frame) = answers.recv() => (frame, Bytes::new()),
             Some(question) = questions.recv() => {
                 let Answered { reply, bytes } = outside.answer(question).await;
+                // A program that pauses has then heard all that was said to it.
+                while let Ok(frame) = answers.try_recv() {
+                    let _ = sender.send(&ToWorker { frame: Some(frame) }).await;
+                }
                 let bytes_following = u32::try_from(bytes.len()).expect("answers are bounded");
                 (to_worker::Frame::Told(Told { reply, bytes_following }), bytes)
             }

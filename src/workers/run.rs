@@ -20,6 +20,10 @@ pub const MEMORY_PERIOD: Duration = Duration::from_millis(10);
 const LOOKS_PER_TELL: u32 = 10;
 
 /// How a run ended, as far as its channel tells.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "the large one is what nearly every run ends with"
+)]
 pub enum Heard {
     /// It is known.
     Outcome(Outcome),
@@ -71,8 +75,14 @@ pub fn frame(request: RunRequest) -> ToWorker {
             keep_garbage: request.ask != Ask::Run,
             secret_names: request.secret_names,
             files: request.files,
+            program: request.program,
         })),
     }
+}
+
+/// Whether the process that has said this to a frame is of any use.
+pub fn is_kept(frame: &ToWorker, done: &worker_protocol::Done) -> bool {
+    !matches!(&frame.frame, Some(to_worker::Frame::Run(run)) if !run.keeps(done))
 }
 
 /// After the run, the process leaves its garbage as it is.

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 pub use crate::config::SandboxMode;
 pub use worker_protocol::{Ask, Done, Language, VirtualClock};
-use worker_protocol::{FileTerms, LayerReport};
+use worker_protocol::{FileTerms, LayerReport, ProgramTerms};
 
 /// Code for one process.
 #[derive(Clone, Debug)]
@@ -23,6 +23,8 @@ pub struct RunRequest {
     pub secret_names: Vec<String>,
     /// What is done for its files; without it they are its memory and nothing else.
     pub files: Option<FileTerms>,
+    /// It may pause.
+    pub program: Option<Box<ProgramTerms>>,
 }
 
 /// What a run has of the machine: with the same of it, the same code does the same.

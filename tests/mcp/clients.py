@@ -43,6 +43,7 @@ TOOLS = [
     "task_get",
     "task_list",
     "task_cancel",
+    "task_signal",
     "tag_put",
     "tag_get",
     "tag_list",

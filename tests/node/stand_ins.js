@@ -76,7 +76,7 @@ const host = {
   fetchPages: () => {},
   dropBytes: () => {},
   // No node answers, so files are memory alone.
-  shared: new Int32Array(10),
+  shared: new Int32Array(12),
   v8Version: process.versions.v8,
 };
 

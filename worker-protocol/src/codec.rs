@@ -78,6 +78,7 @@ mod tests {
                 keep_garbage: false,
                 secret_names: Vec::new(),
                 files: None,
+                program: None,
             })),
         }
     }

@@ -88,6 +88,7 @@ fn answer(isolate: &mut Isolate<'_, '_, '_>, role: Role) -> from_worker::Frame {
         }) => {
             let done = isolate.run(&run, run.language());
             match role {
+                Role::Line if !run.keeps(&done) => {}
                 // A collection could not be kept: the next one comes when there is more.
                 Role::Line if run.keep_garbage => isolate.garbage_is_collected(),
                 Role::Line => isolate.collect_garbage_if_due(),

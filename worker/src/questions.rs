@@ -39,9 +39,9 @@ pub fn next_word() -> Option<to_worker::Frame> {
     put_off.or_else(|| or_end(channel::read_frame()).frame)
 }
 
-/// The calls have ended with their run.
-pub fn forget_words() {
-    PUT_OFF.take();
+/// All that was put off: no later run of this process is to find it.
+pub fn take_words() -> VecDeque<to_worker::Frame> {
+    PUT_OFF.take()
 }
 
 fn or_end<T>(read: Result<T, ReadError>) -> T {

@@ -107,6 +107,7 @@ impl Assignments {
                 }
             }
         }
+        due.wake(state, now_ms, &mut takers).await?;
         let next = state.next_tasks(now_ms, HANDED_MAX);
         if let Some(next_ms) = next.next_ms {
             due.note(next_ms);
@@ -118,7 +119,10 @@ impl Assignments {
             let Some(task) = state.task(&next.id).await? else {
                 continue;
             };
-            let mut place = match task.session.is_empty() && task.parent_heap.is_empty() {
+            let mut place = match task.session.is_empty()
+                && task.parent_heap.is_empty()
+                && task.program.is_none()
+            {
                 true => Where::Anywhere,
                 false => Where::Kept,
             };
@@ -163,6 +167,33 @@ impl Assignments {
             }),
             ..FinishTask::default()
         }));
+    }
+
+    /// Programs that have waited long enough come before tasks that have not begun.
+    async fn wake(
+        &mut self,
+        state: &StateReader,
+        now_ms: u64,
+        takers: &mut [Taker],
+    ) -> Result<(), StoreError> {
+        let room = takers
+            .iter()
+            .map(|it| it.slots.saturating_sub(it.tasks) as usize);
+        for waiting in state
+            .programs_to_wake(now_ms, room.sum::<usize>().min(HANDED_MAX))
+            .await?
+        {
+            if waiting.run_at_ms > now_ms {
+                self.note(waiting.run_at_ms);
+                break;
+            }
+            let task = TaskRecord {
+                id: waiting.id,
+                ..TaskRecord::default()
+            };
+            self.assign(&task, Where::Kept, takers);
+        }
+        Ok(())
     }
 
     /// Those that make others at times.
@@ -235,6 +266,7 @@ fn fire(task: &TaskRecord, now_ms: u64) -> Kind {
         // It was checked when it was made: only another version's rules can say so.
         return Kind::CancelTask(CancelTask {
             id: task.id.clone(),
+            ..CancelTask::default()
         });
     };
     let last = schedule.as_ref().ok().and_then(|it| it.last_ms(now_ms));

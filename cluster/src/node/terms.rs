@@ -76,5 +76,7 @@ fn is_promise(kind: &Kind) -> bool {
             | Kind::DeleteTask(_)
             | Kind::FinishTask(_)
             | Kind::TaskCallsOut(_)
+            | Kind::TaskStep(_)
+            | Kind::TellTask(_)
     )
 }

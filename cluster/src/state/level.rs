@@ -25,9 +25,16 @@ pub const OWNERS: u32 = 6;
 /// From this level on a commit names blobs with the contents of files.
 pub const PACKS: u32 = 7;
 
+/// From this level on a task takes steps, waits without a node, and gets signals.
+pub const PROGRAMS: u32 = 7;
+
 /// The level of a command; 0 is the first. One for an owner other than `admin` is of [`OWNERS`].
 pub(crate) fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::TaskStep(_) | Kind::TellTask(_) => PROGRAMS,
+        Kind::CommitHeap(command) if command.step.is_some() => PROGRAMS,
+        Kind::CreateTask(command) if command.deadline_ms > 0 || command.skips_overlap => PROGRAMS,
+        Kind::CancelTask(command) if command.grace_ms > 0 || !command.report.is_empty() => PROGRAMS,
         Kind::CommitHeap(command) if !command.packs.is_empty() => PACKS,
         Kind::PutKey(_) | Kind::DeleteKey(_) | Kind::HandOver(_) => OWNERS,
         Kind::TaskCallsOut(_) => CALLS_OUT,

@@ -84,7 +84,11 @@ impl WaitingTasks {
     /// Those of a state. It reads all that have not ended.
     pub fn of(store: &Store) -> Result<Self, StoreError> {
         let mut ids = Vec::new();
-        let (from, to) = (Table::LiveTasks.key(&[]), Table::LiveTasks.end());
+        // Programs that wait come last, and cost no memory.
+        let (from, to) = (
+            Table::LiveTasks.key(&[]),
+            Table::LiveTasks.key(&[&[TaskState::Waiting as u8]]),
+        );
         store.scan(&from, &to, |key, _| {
             ids.extend(table::live_task_id(&key).map(table::task));
             true
@@ -185,7 +189,8 @@ impl Tasks {
             _ => return,
         };
         let id: Arc<str> = Arc::from(&record.id[..]);
-        let session = (!record.session.is_empty()).then(|| {
+        // A program has left its session.
+        let session = (!record.session.is_empty() && record.program.is_none()).then(|| {
             let known = self.lines.get_key_value(&record.session[..]);
             known.map_or_else(
                 || Arc::from(&record.session[..]),

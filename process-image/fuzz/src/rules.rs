@@ -94,7 +94,7 @@ pub fn steps(header: &ImageHeader, steps: &[Step], bounds: &Bounds) {
         assert!(is_owned(&bytes, bounds), "{step:x?} is not the worker's");
         match step.kind {
             StepKind::Map | StepKind::Protect => check_protection(step.value, &bytes, bounds),
-            StepKind::Read => {
+            StepKind::Read | StepKind::MapFile => {
                 let end = step.value.checked_add(step.bytes).expect("an offset");
                 assert!(step.value >= PAGE_BYTES && step.value.is_multiple_of(PAGE_BYTES));
                 assert!(end <= header.file_bytes(), "{step:x?} is past the file");
@@ -120,7 +120,7 @@ pub fn plan_of_a_program(header: &ImageHeader, plan: &[Step], bounds: &Bounds) {
                 let mut same = made.iter_mut().filter(|(range, _)| *range == bytes);
                 same.next().expect("a mapping").1 = step.value;
             }
-            StepKind::Read => {
+            StepKind::Read | StepKind::MapFile => {
                 read += step.bytes / PAGE_BYTES;
                 for address in bytes.step_by(PAGE) {
                     let mut holders = made.iter().filter(|(range, _)| range.contains(&address));

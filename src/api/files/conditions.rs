@@ -104,11 +104,8 @@ mod tests {
 
     #[test]
     fn a_reader_gets_what_he_does_not_have() {
-        let file = File {
-            bytes: "text".into(),
-            modified_ms: 1_000_500,
-        };
-        let tag = ContentTag::of(b"text");
+        let modified_ms = 1_000_500;
+        let tag = ContentTag::from("982d9e3e".to_owned());
         let (same, weak) = (format!("\"x\", \"{tag}\""), format!("W/\"{tag}\""));
         let since = |secs| httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs(secs));
         for (lines, wanted) in [
@@ -125,9 +122,9 @@ mod tests {
             ),
             (vec![("if-modified-since", &since(999)[..])], Wants::File),
         ] {
-            let found = wants(&said(&lines), &file, &tag).expect("well formed");
+            let found = wants(&said(&lines), modified_ms, &tag).expect("well formed");
             assert_eq!(found, wanted, "{lines:?}");
         }
-        assert!(wants(&said(&[("if-match", "x")]), &file, &tag).is_err());
+        assert!(wants(&said(&[("if-match", "x")]), modified_ms, &tag).is_err());
     }
 }

@@ -382,7 +382,7 @@ pub enum EnginesCommand {
     Retire {
         #[arg(value_name = "ENGINE")]
         engine: String,
-        /// Also when sessions live in it, which can't be used then
+        /// Also when sessions live in it, which can't be used then, or tasks wait in it, which fail
         #[arg(long)]
         force: bool,
     },

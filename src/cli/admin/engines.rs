@@ -28,6 +28,9 @@ struct Engine {
     /// The cluster has its bytes.
     kept: bool,
     sessions: u64,
+    /// Tasks that go on in it, and some of them.
+    programs: u64,
+    program_ids: Vec<String>,
     nodes: Vec<String>,
 }
 
@@ -41,6 +44,8 @@ impl From<AdminEngine> for Engine {
             state: engine.state,
             kept: engine.kept,
             sessions: engine.sessions,
+            programs: engine.programs,
+            program_ids: engine.program_ids,
             nodes: engine.nodes,
         }
     }
@@ -83,12 +88,15 @@ pub async fn list(connection: &Connection, form: Form) -> Result<Exit, AdminErro
                     engine.state.clone(),
                     if engine.kept { "yes" } else { "not yet" }.to_owned(),
                     engine.sessions.to_string(),
+                    engine.programs.to_string(),
                     engine.nodes.join(" "),
                 ]
             })
             .collect();
         columns(
-            &["ENGINE", "V8", "STATE", "KEPT", "SESSIONS", "NODES"],
+            &[
+                "ENGINE", "V8", "STATE", "KEPT", "SESSIONS", "TASKS", "NODES",
+            ],
             &rows,
         )
     })?;
@@ -146,7 +154,7 @@ pub async fn set(
     Ok(Exit::Completed)
 }
 
-/// Retires one that no session lives in.
+/// Retires one that no session lives in, and no task waits in.
 pub async fn retire(
     connection: &Connection,
     form: Form,
@@ -155,6 +163,14 @@ pub async fn retire(
 ) -> Result<Exit, AdminError> {
     let engines = engines(connection).await?;
     let used = engines.iter().filter(|it| it.id.starts_with(engine));
+    if let Some(used) = used.clone().find(|it| it.programs > 0 && !force) {
+        let (programs, some) = (used.programs, used.program_ids.join(", "));
+        return Err(AdminError::Refused {
+            message: format!(
+                "{programs} tasks wait in engine {engine} and would fail ({some}): let them end, or say --force"
+            ),
+        });
+    }
     let sessions: u64 = used.map(|it| it.sessions).sum();
     if sessions > 0 && !force {
         return Err(AdminError::Refused {

@@ -125,6 +125,7 @@ fn request(code: &str) -> RunRequest {
         reproducible: None,
         ask: Ask::Run,
         secret_names: Vec::new(),
+        program: None,
         files: None,
     }
 }

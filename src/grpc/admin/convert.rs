@@ -17,6 +17,7 @@ use crate::hex;
 use crate::service::access::{KeyHash, KeyInfo, NewKey};
 use crate::service::blobs::{Reclaimed, Round, Standing};
 use crate::service::engines::EngineInfo;
+use crate::service::tasks::TaskId;
 
 /// Without what the node itself adds.
 pub fn node_status(status: &NodeStatus) -> NodeStatusReply {
@@ -110,7 +111,11 @@ pub fn maintenance(error: &MaintenanceError) -> Status {
 }
 
 /// An engine as operators see it.
-pub fn engine(info: EngineInfo) -> AdminEngine {
+pub fn engine(info: EngineInfo, programs: &BTreeMap<String, Vec<TaskId>>) -> AdminEngine {
+    const NAMED_MAX: usize = 10;
+    let programs = programs
+        .get(&hex::encode(&info.record.id))
+        .map_or(&[][..], Vec::as_slice);
     let state = match info.record.state() {
         EngineState::Allowed | EngineState::Unspecified => "allowed",
         EngineState::Forbidden => "forbidden",
@@ -125,6 +130,12 @@ pub fn engine(info: EngineInfo) -> AdminEngine {
         cpu_baseline: info.record.cpu_baseline,
         sessions: info.sessions,
         nodes: info.nodes,
+        programs: programs.len() as u64,
+        program_ids: programs
+            .iter()
+            .take(NAMED_MAX)
+            .map(ToString::to_string)
+            .collect(),
     }
 }
 

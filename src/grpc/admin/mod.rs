@@ -265,7 +265,12 @@ impl Admin for AdminService {
     async fn list_engines(&self, _: Request<ListEnginesRequest>) -> Reply<ListEnginesReply> {
         let listed = self.services.engines.list().await;
         let listed = listed.map_err(|error| engine_failed(&error))?;
-        let engines = listed.into_iter().map(convert::engine).collect();
+        let programs = self.services.tasks.by_engine().await;
+        let programs = programs.map_err(|error| Status::unavailable(error.to_string()))?;
+        let engines = listed
+            .into_iter()
+            .map(|info| convert::engine(info, &programs))
+            .collect();
         Ok(Response::new(ListEnginesReply { engines }))
     }
 
@@ -289,6 +294,10 @@ impl Admin for AdminService {
         let state = convert::engine_state(&request.state)?;
         let set = self.services.engines.set_state(&request.id, state).await;
         let id = set.map_err(|error| engine_failed(&error))?;
+        if state == cluster::proto::EngineState::Retired {
+            let ended = self.services.tasks.end_in_engine(&id).await;
+            ended.map_err(|error| Status::unavailable(error.to_string()))?;
+        }
         Ok(Response::new(SetEngineReply { id }))
     }
 

@@ -130,6 +130,7 @@ pub(super) fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, Too
         files: None,
         idempotency_key,
         only_found: false,
+        program: None,
         principal: arguments.caller.principal.clone(),
         owner: arguments.caller.owner.clone(),
         task: None,

@@ -240,7 +240,7 @@ async fn fork(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolR
     let session = arguments.required_text("session")?;
     let wanted = CreateSessionBody {
         name: arguments.required_text("name")?,
-        from: Some(session.clone()),
+        from: None,
         heap: arguments.text("heap")?,
         commit: arguments.number("commit")?,
         allow_net: arguments.texts("allow_net")?,

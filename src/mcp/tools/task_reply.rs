@@ -93,6 +93,12 @@ fn told(task: &TaskBody, whole: impl Fn() -> String) -> String {
             .push_str(" Ask for its end with task_get and wait_ms, or stop it with task_cancel."),
         (None, _) => {}
     }
+    for line in task.waiting.iter().flat_map(|it| it.lines()) {
+        text.push_str(&format!("\nIt waits {line}"));
+    }
+    for call in &task.unknown_calls {
+        text.push_str(&format!("\nNobody knows whether this was done: {call}"));
+    }
     for warning in &task.warnings {
         text.push_str(&format!("\nWarning: {warning}."));
     }
@@ -146,6 +152,7 @@ mod tests {
             failed_attempts: Vec::new(),
             runs: Vec::new(),
             is_kept: true,
+            progress: crate::service::tasks::Progress::default(),
             session: None,
             belongs_to: crate::caller::Owner::default(),
             run_at_ms: 1,

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     config::RunConfig,
-    service::tasks::{TaskFilter, TaskStatus, Tasks},
+    service::tasks::{Signal, TaskFilter, TaskStatus, Tasks},
     wire::{NewTaskBody, TaskBody, TaskListBody},
 };
 
@@ -45,7 +45,8 @@ pub(super) fn definitions(config: &RunConfig, has_sessions: bool) -> Vec<Definit
             "Make a task",
             format!(
                 "Has code run in the background: at once, later (`delay_ms`, `run_at`) or again and again (`cron`), \
-                 {DURABLE}. Returns a task_id for task_get. Code, limits and the other arguments are those of run_js."
+                 {DURABLE}. Returns a task_id for task_get. Code, limits and the other arguments are those of run_js. \
+                 The code may wait for days: `await sleep(\"3d\")`, `await signal(name, {{question, schema, timeout}})`."
             ),
             input(properties(config, has_sessions), &["code"]),
             adds(),
@@ -82,6 +83,16 @@ pub(super) fn definitions(config: &RunConfig, has_sessions: bool) -> Vec<Definit
             input(json!({ "task_id": id() }), &["task_id"]),
             takes_away(),
         ),
+        tool::<TaskBody>(
+            "task_signal",
+            "Send a signal to a task",
+            "The task's `await signal(name)` resolves with `value`. `question` is the id that task_get tells.",
+            input(
+                json!({ "task_id": id(), "name": id(), "value": {}, "question": id() }),
+                &["task_id", "name"],
+            ),
+            adds(),
+        ),
     ]
 }
 
@@ -93,6 +104,7 @@ fn properties(config: &RunConfig, has_sessions: bool) -> Value {
     let mut properties = same_properties(config, has_sessions);
     let own = json!({
         "delay_ms": { "type": "integer" },
+        "deadline": { "type": "string", "description": "For all of it, such as 30d" },
         "run_at": { "type": "string", "description": "Such as 2026-01-02T03:04:05Z" },
         "cron": {
             "type": "string",
@@ -123,6 +135,7 @@ pub(super) async fn call(
         "task_create" => create(tasks, arguments).await,
         "task_get" => get(tasks, arguments).await,
         "task_list" => list(tasks, arguments).await,
+        "task_signal" => Box::pin(signal(tasks, arguments)).await,
         _ => cancel(tasks, arguments).await,
     }
 }
@@ -133,6 +146,7 @@ async fn create(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResul
         run_at: arguments.text("run_at")?,
         delay_ms: arguments.number("delay_ms")?,
         cron: arguments.text("cron")?,
+        deadline: arguments.text("deadline")?,
         time_zone: arguments.text("time_zone")?,
         retries: arguments
             .number("retries")?
@@ -197,8 +211,22 @@ async fn list(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResult,
 async fn cancel(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResult, ToolError> {
     let id = arguments.required("task_id")?;
     arguments.finish()?;
-    let task = tasks.cancel(&arguments.caller, &id).await?;
+    let task = tasks.cancel(&arguments.caller, &id, false).await?;
     Ok(task_reply::of_task(task))
+}
+
+async fn signal(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResult, ToolError> {
+    let id = arguments.required("task_id")?;
+    let signal = Signal {
+        name: arguments.required_text("name")?,
+        question: arguments.parsed("question")?,
+        value: Some(arguments.any("value").unwrap_or_default()),
+        key: None,
+    };
+    arguments.finish()?;
+    Ok(task_reply::of_task(
+        tasks.signal(&arguments.caller, &id, signal).await?,
+    ))
 }
 
 fn labels(arguments: &mut Arguments) -> Result<BTreeMap<String, String>, ToolError> {

@@ -66,6 +66,10 @@ impl Net {
             visit
                 .policy
                 .permit(&outgoing.to, outgoing.method.as_str(), outgoing.url.path())?;
+        let effects =
+            visit
+                .policy
+                .effects(&outgoing.to, outgoing.method.as_str(), outgoing.url.path());
         step.under(&permit.rule);
         let put_back = self.0.secrets.put_back(&outgoing.to);
         let (upload, feed) = self.fill(&mut outgoing, &permit, from_code)?;
@@ -86,7 +90,9 @@ impl Net {
                 Some(connection) => connection,
                 None => self.connect(&key).await?,
             };
-            visit.leaves(outgoing.method.as_str(), step).await?;
+            if effects.is_some() {
+                visit.leaves(outgoing.method.as_str(), step).await?;
+            }
             let sent = self.send(&key, connection, is_old, request, &target);
             let (answer, mut connection) = sent.await?;
             step.answered(answer.status().as_u16());

@@ -38,6 +38,7 @@ use connect::Connector;
 pub use get::Got;
 use pool::Pool;
 pub use proxy::Proxies;
+pub(super) use request::Outgoing;
 use sockets::{OfSystem, Sockets};
 pub use tls::NetError;
 use tls::Tls;

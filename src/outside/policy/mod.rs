@@ -19,7 +19,7 @@ pub use self::permit::Permit;
 use self::rules::Rules;
 use super::Failure;
 pub use crate::config::HostError as PolicyError;
-use crate::config::{HostEntry, NetConfig, NetRule};
+use crate::config::{Effects, HostEntry, NetConfig, NetRule};
 use crate::hex;
 
 /// The hosts that a session or a request may list.
@@ -90,6 +90,12 @@ impl Policy {
             to: to.clone(),
             reaches,
         })
+    }
+
+    /// What the operator says of a request that may change something; none for one that does not.
+    pub fn effects(&self, to: &Destination, method: &str, path: &str) -> Option<Effects> {
+        let effects = (!super::trail::is_safe(method)).then(|| self.node.effects(to, method, path));
+        effects.filter(|effects| !effects.safe)
     }
 
     /// A short hash of what the node's rules mean, and of its secrets' names and hosts: the same on all nodes where these

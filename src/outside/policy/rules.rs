@@ -8,7 +8,7 @@ use super::address::{meanings, special};
 use super::path::PathPrefix;
 use super::permit::Reach;
 use super::{Destination, denied};
-use crate::config::{HostEntry, Hosts, NetRule};
+use crate::config::{Effects, HostEntry, Hosts, NetRule};
 use crate::outside::Failure;
 
 /// Rules of which each allows something, in the order in which they are looked at.
@@ -22,6 +22,7 @@ struct Rule {
     methods: Vec<String>,
     paths: Vec<PathPrefix>,
     private: bool,
+    effects: Effects,
 }
 
 impl Rules {
@@ -33,6 +34,7 @@ impl Rules {
             methods: rule.methods.clone(),
             paths: rule.paths.iter().map(|it| PathPrefix::new(it)).collect(),
             private: rule.private,
+            effects: rule.effects.clone(),
         });
         Self(rules.collect())
     }
@@ -64,6 +66,22 @@ impl Rules {
             Some(name) => Ok((Arc::clone(name), reach)),
             None => Err(self.refuse(to, method)),
         }
+    }
+
+    /// What the rules that mean a request say of it; where they differ, the first.
+    pub fn effects(&self, to: &Destination, method: &str, path: &str) -> Effects {
+        let means = |entry: &HostEntry| {
+            has_port(entry, to.port) && Reach::default().add(to, &entry.hosts, false)
+        };
+        let rules = self
+            .0
+            .iter()
+            .filter(|rule| rule.has(method, path) && rule.hosts.iter().any(means));
+        rules.fold(Effects::default(), |said, Rule { effects, .. }| Effects {
+            safe: said.safe || effects.safe,
+            idempotency: said.idempotency.or_else(|| effects.idempotency.clone()),
+            unknown: said.unknown.or(effects.unknown),
+        })
     }
 
     /// Tells which part of the request no rule has.
@@ -182,7 +200,10 @@ pub fn meaning(rules: &[NetRule]) -> BTreeSet<String> {
         for entry in &rule.hosts {
             // Addresses that are named are allowed whatever they are.
             let private = rule.private && !matches!(entry.hosts, Hosts::Network(_));
-            lines.insert(format!("{entry} {methods:?} {paths:?} {private}"));
+            lines.insert(format!(
+                "{entry} {methods:?} {paths:?} {private} {:?}",
+                rule.effects
+            ));
         }
     }
     lines

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use super::parts::Parts;
 use super::{Engines, Error};
-use crate::workers::{Engine, EngineError};
+use crate::workers::{Engine, EngineError, EngineId};
 
 /// Not at once: the session that made it known comes first.
 const DELAY: Duration = Duration::from_secs(5);
@@ -19,6 +19,31 @@ const RETRY: Duration = Duration::from_secs(60);
 const PRIORITY: i32 = 10;
 
 impl Engines {
+    /// Waits until the cluster has the bytes of an engine that runs here; another one than the own has come from there.
+    ///
+    /// # Errors
+    /// They can't be kept.
+    pub async fn require_kept(&self, id: EngineId) -> Result<(), Error> {
+        if id != self.own().id() || self.0.kept.initialized() {
+            return Ok(());
+        }
+        Box::pin(self.keep_own(0)).await
+    }
+
+    async fn keep_own(&self, priority: i32) -> Result<(), Error> {
+        let engine = self.own();
+        let kept = self.0.kept.get_or_try_init(|| async {
+            let record = self.0.cluster.state().engine(&engine.id().0).await?;
+            if record.is_none_or(|it| it.worker_blob.is_empty()) {
+                self.keep(engine.id(), packed(engine, priority).await?)
+                    .await?;
+                tracing::info!(engine = %engine.id(), "the engine's bytes are kept");
+            }
+            Ok(())
+        });
+        kept.await.copied()
+    }
+
     /// Goes on with what an earlier life of this node began: sessions may live in its engine, and nobody else has that.
     pub fn resume(&self) {
         let stop = self.0.stop.clone();
@@ -84,21 +109,18 @@ async fn keep(engines: &Engines) -> Result<(), Error> {
     if first.is_some_and(|node| Some(node.id) != engines.0.cluster.node()) {
         tokio::time::sleep(RETRY).await;
     }
-    let parts = packed(engine).await?;
-    engines.keep(engine.id(), parts).await?;
-    tracing::info!(engine = %engine.id(), "the engine's bytes are kept");
-    Ok(())
+    engines.keep_own(PRIORITY).await
 }
 
-/// The parts of an engine. To compress them takes most of a second, and nobody waits for it: the thread gives way to
+/// The parts of an engine. To compress them takes most of a second, and where nobody waits the thread gives way to
 /// runs, so it is none of the runtime's, which would be slow for ever.
-async fn packed(engine: &'static Engine) -> Result<Parts, Error> {
+async fn packed(engine: &'static Engine, priority: i32) -> Result<Parts, Error> {
     let (done, parts) = oneshot::channel();
     thread::Builder::new()
         .name("engine-pack".to_owned())
         .spawn(move || {
             // Of this thread alone. Where that is not allowed, runs are a little slower meanwhile.
-            let _ = rustix::process::setpriority_process(None, PRIORITY);
+            let _ = rustix::process::setpriority_process(None, priority);
             drop(done.send(Parts::of(engine)));
         })
         .map_err(EngineError::Memory)?;

@@ -48,6 +48,8 @@ struct Inner {
     seen: Mutex<HashMap<EngineId, Instant>>,
     /// The cluster knows this node's own.
     registered: OnceCell<()>,
+    /// It has its bytes too.
+    kept: OnceCell<()>,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -75,6 +77,7 @@ impl Engines {
             others: Mutex::default(),
             seen: Mutex::default(),
             registered: OnceCell::new(),
+            kept: OnceCell::new(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
         }))

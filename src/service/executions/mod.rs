@@ -55,6 +55,14 @@ impl Executions {
         &self.client_calls
     }
 
+    /// The sessions.
+    ///
+    /// # Errors
+    /// This node has none.
+    pub fn sessions(&self) -> Result<&Sessions, sessions::Error> {
+        self.sessions.as_ref().ok_or(sessions::Error::Off)
+    }
+
     /// Whether code can run in sessions here.
     pub fn has_sessions(&self) -> bool {
         self.sessions.is_some()

@@ -34,6 +34,11 @@ impl Executions {
             Box::pin(self.repeat(&mut request, heap)).await?;
         }
         match request.target.clone() {
+            None if request.program.is_some() => {
+                let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
+                let turn = sessions.own_world(request.program.as_ref().and_then(|it| it.step));
+                Box::pin(self.runs.run(request, Some(turn), wait)).await
+            }
             None => self.runs.run(request, None, wait).await,
             Some(target) => Box::pin(self.route(request, target, wait)).await,
         }

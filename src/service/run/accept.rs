@@ -86,6 +86,7 @@ impl Runs {
         let inner = &self.inner;
         let limits = self.limits(&request)?;
         let less = turn.as_ref().map_or(&[][..], Turn::allow_net).iter();
+        let less = less.chain(request.program.iter().flat_map(|it| &it.allow_net));
         let less = less.chain(&request.allow_net).map(Vec::as_slice);
         let policy = inner.gate.policy(less)?;
         let told = request.told.as_deref().map(Kept::decode).transpose()?;
@@ -175,6 +176,7 @@ impl Runs {
             reproducible: None,
             ask: Ask::Run,
             secret_names: inner.gate.secret_names(),
+            program: None,
             files: None,
         };
         let drive: Drive = match way {
@@ -188,7 +190,7 @@ impl Runs {
                     task: request.task,
                     only_found: request.only_found,
                 };
-                Box::pin(in_turn(guard, turn, run, given, limits).instrument(span))
+                Box::pin(in_turn(guard, turn, run, given, limits, request.program).instrument(span))
             }
         };
         Ok((record, Some(drive)))

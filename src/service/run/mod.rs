@@ -20,6 +20,7 @@ mod limits;
 mod outcome;
 mod output;
 mod parse;
+pub mod program;
 mod record;
 mod registry;
 mod reply;

@@ -56,6 +56,7 @@ impl Runs {
             reproducible: None,
             ask: Ask::Run,
             secret_names: Vec::new(),
+            program: None,
             files: None,
         };
         let ran = inner

@@ -221,6 +221,11 @@ impl Record {
         }
     }
 
+    /// It ends a program, of which all output is told with it.
+    pub fn print_instead(&self, output: Output) {
+        self.state().output = output;
+    }
+
     /// It has used so much processor time so far.
     pub fn used(&self, cpu: Duration) {
         if let Some(running) = self.running.get() {

@@ -49,6 +49,9 @@ pub struct StoredReply {
     /// Files and pictures.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivered: Option<Arc<Delivered>>,
+    /// It is a stretch of a program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<Arc<super::program::Step>>,
     /// What the run was given, for who runs it again; a run of no session has it elsewhere.
     #[serde(default, skip_serializing_if = "Given::is_nothing")]
     pub given: Given,
@@ -126,6 +129,7 @@ impl StoredReply {
             called_out: false,
             calls: Vec::new(),
             delivered: None,
+            step: None,
             given: Given::default(),
         }
     }

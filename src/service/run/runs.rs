@@ -139,6 +139,11 @@ impl Runs {
         &self.inner.workspaces
     }
 
+    /// What the operator has said of them.
+    pub fn config(&self) -> &RunConfig {
+        &self.inner.config
+    }
+
     /// The largest limits that a run may have.
     pub fn largest_limits(&self) -> RunLimits {
         Limits::largest(&self.inner.config).run

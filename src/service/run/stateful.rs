@@ -4,6 +4,7 @@ use cluster::node::ProposeError;
 
 use super::drive::EndsAnyway;
 use super::limits::Limits;
+use super::program::{self, Begins};
 use super::record::End;
 use super::{Error, Given, StoredReply, outcome};
 use crate::service::sessions::{self, Before, Kept, Ran, Reply, StatefulRun, Turn};
@@ -16,6 +17,7 @@ pub(super) async fn in_turn(
     run: StatefulRun,
     given: Given,
     limits: Limits,
+    program: Option<Box<Begins>>,
 ) {
     let EndsAnyway { inner, record, .. } = &guard;
     let in_line = run.task.as_ref().map(|_| inner.admission.in_line());
@@ -38,7 +40,10 @@ pub(super) async fn in_turn(
         return;
     }
     record.seat.take(place);
-    let end = run_and_keep(&guard, turn, run, given, &limits).await;
+    let end = match program {
+        None => Box::pin(run_and_keep(&guard, turn, run, given, &limits)).await,
+        Some(begins) => program::drive(&guard, turn, run, given, limits, *begins).await,
+    };
     inner.finish(
         record,
         end.unwrap_or_else(|error| {
@@ -111,6 +116,7 @@ async fn run_and_keep(
         bytes: kept.encode(),
         end_of_task: kept.end_of_task(),
         packs,
+        step: None,
     };
     let mut unknown = || {
         let error = sessions::Error::Propose(ProposeError::Unknown);

@@ -50,6 +50,9 @@ pub struct ExecutionRequest {
     /// To whom belongs what it makes.
     #[serde(default, skip_serializing_if = "Owner::is_admin")]
     pub owner: Owner,
+    /// It may take steps, as its task's program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<Box<super::program::Begins>>,
     /// The task that it is for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<TaskFence>,

@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use process_image::StateId;
@@ -56,6 +57,36 @@ impl Attempt {
         reply: Reply,
         unknown: &mut (dyn FnMut() + Send),
     ) -> Result<Kept, Error> {
+        let (kept, turn, state) = self.keep(reply, unknown).await?;
+        turn.leave(state);
+        Ok(kept)
+    }
+
+    /// Keeps a program that has paused, as the step that its reply has, and gives the turn for its next stretch. This
+    /// node's own state knows of the step by then.
+    ///
+    /// # Errors
+    /// As [`Error`] tells.
+    pub async fn step(self, reply: Reply) -> Result<Turn, Error> {
+        let inner = Arc::clone(&self.turn.sessions.inner);
+        // Whatever becomes of this node, another one has to be able to go on.
+        let engine = self.live.session.engine().id();
+        let kept = inner.engines.require_kept(engine).await;
+        kept.map_err(|error| Error::engine(engine, error))?;
+        let parent = self.state.heap;
+        let (_, turn, state) = self.keep(reply, &mut || {}).await?;
+        let turn = turn.branch_off(state, parent);
+        inner
+            .applied(inner.committed.load(Ordering::Relaxed))
+            .await?;
+        Ok(turn)
+    }
+
+    async fn keep(
+        self,
+        mut reply: Reply,
+        unknown: &mut (dyn FnMut() + Send),
+    ) -> Result<(Kept, Turn, SlotState), Error> {
         let Self {
             mut turn,
             mut state,
@@ -70,9 +101,15 @@ impl Attempt {
         let attempt = ran.attach(&mut live.session);
         let delta = attempt.encoded().expect("it can be kept");
         let bytes = delta.len() as u64;
+        let (mut session, mut task) = (turn.session(&state), run.task.as_ref());
+        if let Some(step) = &mut reply.step {
+            // It moves no session, and ends no task.
+            step.session_id = session.take().map_or_else(Vec::new, |(id, _)| id.to_vec());
+            task = None;
+        }
         let wanted = Wanted {
             engine,
-            session: turn.session(&state),
+            session,
             parent: state.heap,
             delta,
             reply,
@@ -81,7 +118,7 @@ impl Attempt {
             principal: &run.principal,
             owner: &run.owner,
             key: run.key.as_ref(),
-            task: run.task.as_ref(),
+            task,
         };
         let begun = Instant::now();
         let span = tracing::debug_span!("commit", delta_bytes = bytes);
@@ -109,7 +146,6 @@ impl Attempt {
             }
         };
         state.live = Some(live);
-        turn.leave(state);
-        Ok(kept)
+        Ok((kept, turn, state))
     }
 }

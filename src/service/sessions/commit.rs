@@ -147,7 +147,8 @@ impl Inner {
             true => (wanted.delta.to_vec(), Vec::new()),
             false => (Vec::new(), put(wanted.delta.to_vec()).await?),
         };
-        let (code, reply) = (wanted.code, wanted.reply);
+        let (code, mut reply) = (wanted.code, wanted.reply);
+        let step = reply.step.take();
         let packs = reply.packs.iter().map(|id| id.0.to_vec()).collect();
         let fits = reply.bytes.len() <= REPLY_BYTES_MAX && code.len() <= CODE_BYTES_MAX;
         // Where the reply stands in the command, it is the task's report too.
@@ -195,6 +196,7 @@ impl Inner {
             record_blob,
             finish_task,
             packs,
+            step,
         };
         Ok((Kind::CommitHeap(command), heap))
     }

@@ -99,6 +99,7 @@ impl Inner {
             reproducible: None,
             ask: Ask::Globals,
             secret_names: Vec::new(),
+            program: None,
             files: None,
         };
         let (engine, outcome) = self.look_into(None, Some(heap), request).await?;

@@ -400,7 +400,7 @@ impl Sessions {
         })
     }
 
-    pub(super) async fn commit_at(&self, heap: HeapId) -> Result<CommitRecord, Error> {
+    pub(in crate::service) async fn commit_at(&self, heap: HeapId) -> Result<CommitRecord, Error> {
         let commit = self.inner.cluster.state().commit(&heap.0).await?;
         commit.ok_or(Error::HeapNotFound { heap })
     }

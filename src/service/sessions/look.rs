@@ -74,6 +74,7 @@ impl Sessions {
             reproducible: None,
             ask: Ask::Run,
             secret_names: Vec::new(),
+            program: None,
             files,
         };
         let engine = Some(&record.engine_id[..]);

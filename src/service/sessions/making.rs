@@ -74,7 +74,7 @@ impl Sessions {
         caller: &Caller,
         name: String,
         heap: HeapId,
-        allow_net: Option<Vec<String>>,
+        allow_net: impl IntoIterator<Item = Vec<String>>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
         let deadline = caller.deadline();
@@ -84,8 +84,8 @@ impl Sessions {
             heap: Some(heap),
             engine_id: self.commit_at(heap).await?.engine_id,
             allow_net: allow_net
-                .map(|hosts| HostList { hosts })
                 .into_iter()
+                .map(|hosts| HostList { hosts })
                 .collect(),
         };
         self.create_at(caller, &name, begins, deadline).await

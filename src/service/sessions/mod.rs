@@ -142,6 +142,11 @@ impl Sessions {
         Ok(Self { inner })
     }
 
+    /// Where their bytes are.
+    pub fn blobs(&self) -> &Blobs {
+        &self.inner.blobs
+    }
+
     /// What becomes of runs, for a registry of figures.
     pub fn figures(&self) -> &Figures {
         &self.inner.figures

@@ -133,7 +133,11 @@ impl Search<'_> {
                 .last()
                 .map(|last| (last.created_ms, last.id.clone()));
             for task in page.rows {
-                if self.is_behind(task.heap_id).await? || self.is_behind(task.parent_heap).await? {
+                let step = task.program.map(|it| it.heap_id).unwrap_or_default();
+                if self.is_behind(step).await?
+                    || self.is_behind(task.heap_id).await?
+                    || self.is_behind(task.parent_heap).await?
+                {
                     return Ok(true);
                 }
             }

@@ -277,6 +277,7 @@ impl Sessions {
             reply: Reply {
                 bytes: commit.reply,
                 end_of_task: FinishTask::default(),
+                step: None,
                 packs: commit
                     .packs
                     .iter()

@@ -17,6 +17,7 @@ use crate::workers::session::{Refused, SessionError};
 use crate::workers::{Ended, Outside, RunRequest};
 
 /// Code for a state.
+#[derive(Clone)]
 pub struct StatefulRun {
     /// What runs.
     pub request: RunRequest,
@@ -46,6 +47,8 @@ enum Kind {
         allow_net: Vec<Vec<String>>,
     },
     Heap(HeapId),
+    /// A world that one program has to itself.
+    Own(Box<SlotState>),
 }
 
 /// What idempotency keys belong to. A session has an id of its own: another one may have its name later.
@@ -81,6 +84,23 @@ pub struct Before {
 }
 
 impl Sessions {
+    /// The turn of a program in a world of its own: at its last step, or at nothing.
+    pub fn own_world(&self, heap: Option<HeapId>) -> Turn {
+        let engine = match heap {
+            None => self.inner.engines.own().id().0.to_vec(),
+            Some(_) => Vec::new(),
+        };
+        let state = SlotState {
+            heap,
+            engine,
+            ..SlotState::default()
+        };
+        Turn {
+            sessions: self.clone(),
+            kind: Kind::Own(Box::new(state)),
+        }
+    }
+
     /// Queues up. The order of the calls is the order of the runs. The run of a task waits whatever the queue's bound:
     /// there is one of them at a time.
     ///
@@ -113,6 +133,7 @@ impl Turn {
         match &self.kind {
             Kind::Session { id, .. } => Scope::Session(*id),
             Kind::Heap(heap) => Scope::Heap(*heap),
+            Kind::Own(state) => Scope::Heap(HeapId(HeapId::state(state.heap).0)),
         }
     }
 
@@ -120,7 +141,7 @@ impl Turn {
     pub fn allow_net(&self) -> &[Vec<String>] {
         match &self.kind {
             Kind::Session { allow_net, .. } => allow_net,
-            Kind::Heap(_) => &[],
+            Kind::Heap(_) | Kind::Own(_) => &[],
         }
     }
 
@@ -224,6 +245,7 @@ impl Turn {
                 let state = std::mem::take(slot.state().await);
                 self.sessions.inner.settle(id, state).await
             }
+            Kind::Own(state) => Ok(std::mem::take(&mut **state)),
             Kind::Heap(heap) => Ok(SlotState {
                 heap: Some(*heap),
                 ..SlotState::default()
@@ -235,7 +257,7 @@ impl Turn {
     async fn process(&mut self, state: &mut SlotState) -> Result<Live, Error> {
         let inner = &self.sessions.inner;
         let live = match &self.kind {
-            Kind::Session { .. } => state.live.take(),
+            Kind::Session { .. } | Kind::Own(_) => state.live.take(),
             Kind::Heap(heap) => inner.warm.take_branch(heap),
         };
         // A heap knows its engine. Without a heap the state has the same name in every engine.
@@ -260,14 +282,14 @@ impl Turn {
     pub(super) fn session(&self, state: &SlotState) -> Option<(SessionId, u64)> {
         match &self.kind {
             Kind::Session { id, .. } => Some((*id, state.fence)),
-            Kind::Heap(_) => None,
+            Kind::Heap(_) | Kind::Own(_) => None,
         }
     }
 
     pub(super) fn position(&self, heap: Option<HeapId>, parent: Option<HeapId>) -> Position {
         let session = match &self.kind {
             Kind::Session { name, .. } => Some(name.clone()),
-            Kind::Heap(_) => None,
+            Kind::Heap(_) | Kind::Own(_) => None,
         };
         Position {
             session,
@@ -290,6 +312,42 @@ impl Turn {
         })
     }
 
+    /// Whether other runs wait for it.
+    pub fn is_of_session(&self) -> bool {
+        matches!(self.kind, Kind::Session { .. })
+    }
+
+    /// What it is a turn among.
+    pub fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
+    /// Ends the process of a program that has nothing to do.
+    pub fn close(mut self) {
+        if let Kind::Own(state) = &mut self.kind {
+            let state = std::mem::take(&mut **state);
+            self.leave(state);
+        }
+    }
+
+    /// A program takes the process along that has come to a step; a session stays at the `parent` of that.
+    pub(super) fn branch_off(self, mut state: SlotState, parent: Option<HeapId>) -> Self {
+        let (heap, live) = (
+            std::mem::replace(&mut state.heap, parent),
+            state.live.take(),
+        );
+        let sessions = self.sessions.clone();
+        self.leave(state);
+        Self {
+            sessions,
+            kind: Kind::Own(Box::new(SlotState {
+                heap,
+                live,
+                ..SlotState::default()
+            })),
+        }
+    }
+
     /// Leaves the state, with its process, to the next run.
     pub(super) fn leave(self, state: SlotState) {
         let inner = &self.sessions.inner;
@@ -303,6 +361,12 @@ impl Turn {
                     ..
                 },
             ) => inner.warm.put_branch(heap, live),
+            (
+                _,
+                SlotState {
+                    live: Some(live), ..
+                },
+            ) => drop(inner.tasks.spawn(live.into_session().close())),
             _ => {}
         }
         inner.make_room(0);

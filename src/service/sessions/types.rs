@@ -153,6 +153,8 @@ pub struct Reply {
     pub end_of_task: FinishTask,
     /// The blobs with contents of files that came with the run. They are durable.
     pub packs: Vec<crate::storage::BlobId>,
+    /// Its task has not ended, and waits for this.
+    pub step: Option<Box<cluster::proto::TaskStep>>,
 }
 
 /// Where a state stands after a run.

@@ -14,10 +14,9 @@ use super::{
     record,
 };
 use crate::caller::Caller;
+use crate::service::run::program::LOSSES_MAX;
 use crate::service::sessions::{self, HeapId, Target};
 
-/// So often a task may be lost with its node before it is given up.
-const LOSSES_MAX: u32 = 16;
 /// The longest idempotency key, in bytes.
 const KEY_BYTES_MAX: usize = 255;
 
@@ -147,6 +146,9 @@ impl Tasks {
             When::At(time_ms) => time_ms.saturating_sub(now_ms()),
             When::After(ms) => *ms,
         };
+        if new.deadline_ms > WAIT_MS_MAX {
+            return field("deadline", "a deadline is ten years away at most");
+        }
         if wait_ms > WAIT_MS_MAX {
             return field("run_at", "a task waits for at most ten years");
         }
@@ -163,6 +165,10 @@ fn digest(new: &NewTask) -> [u8; 32] {
         (new.backoff_ms, new.backoff_ms_max),
         &new.labels,
     );
-    let json = serde_json::to_vec(&asked).expect("plain data has a JSON form");
+    let mut json = serde_json::to_vec(&asked).expect("plain data has a JSON form");
+    // Only where they are given: digests of other requests stay what they were.
+    if new.deadline_ms > 0 || new.skips_overlap {
+        json.extend(format!("{} {}", new.deadline_ms, new.skips_overlap).bytes());
+    }
     Sha256::digest(json).into()
 }

@@ -25,6 +25,25 @@ pub enum Error {
         /// What can't be done.
         wanted: &'static str,
     },
+    /// An answer has come too late.
+    #[error("the question {name:?} is not open: {how}")]
+    QuestionOver {
+        /// The signal's name.
+        name: String,
+        /// Why not.
+        how: &'static str,
+    },
+    /// It keeps no more signals.
+    #[error("the task has 100 signals that it has not asked for, and keeps no more")]
+    SignalsFull,
+    /// There is nothing to resume.
+    #[error(
+        "no program stands still in session {session:?}: make one of a task's step, as `mcp-v8 task fork` does"
+    )]
+    NoProgram {
+        /// Its name.
+        session: String,
+    },
     /// So many have not ended.
     #[error("{live} tasks have not ended; there may be {live_max}")]
     Full {
@@ -64,7 +83,7 @@ pub enum Error {
         max: usize,
     },
     /// The idempotency key belongs to another request.
-    #[error("the idempotency key was used before with another task")]
+    #[error("the idempotency key was used before with another request")]
     KeyReused,
     /// What is to run is nothing that this node runs.
     #[error(transparent)]
@@ -108,7 +127,10 @@ impl CallerError for Error {
     fn code(&self) -> ErrorCode {
         match self {
             Self::NotFound { .. } => ErrorCode::TaskNotFound,
-            Self::WrongState { .. } => ErrorCode::TaskState,
+            Self::WrongState { .. } | Self::QuestionOver { .. } | Self::NoProgram { .. } => {
+                ErrorCode::TaskState
+            }
+            Self::SignalsFull => ErrorCode::QueueFull,
             Self::Full { .. } | Self::TooFast { .. } => ErrorCode::TooManyTasks,
             Self::Field { .. } | Self::Schedule(_) | Self::Labels | Self::Limit { .. } => {
                 ErrorCode::InvalidRequest

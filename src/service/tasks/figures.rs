@@ -66,6 +66,7 @@ impl Figures {
             ("scheduled", counts.scheduled),
             ("queued", counts.queued),
             ("running", counts.running),
+            ("waiting", counts.waiting),
             ("ended", counts.ended),
         ] {
             let count = i64::try_from(count).unwrap_or(i64::MAX);

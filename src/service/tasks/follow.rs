@@ -4,11 +4,18 @@ use std::time::Duration;
 use cluster::proto::TaskRecord;
 use tokio::sync::watch;
 
-use super::{Error, Task, TaskId, TaskStatus, Tasks, record};
+use super::{Error, Progress, QuestionId, Task, TaskId, TaskStatus, Tasks, record};
 use crate::caller::{Caller, Owner};
 
 /// The pause between two looks, however fast the other tasks of the cluster come and go.
 const PAUSE: Duration = Duration::from_millis(100);
+
+/// Where a task stands, and what it asks.
+type Standing = (TaskStatus, Vec<QuestionId>);
+
+fn standing(status: TaskStatus, progress: &Progress) -> Standing {
+    (status, progress.questions().map(|(id, _)| id).collect())
+}
 
 /// Some tasks, and how each of them was told last.
 ///
@@ -17,7 +24,7 @@ pub struct Follow {
     tasks: Tasks,
     changed: watch::Receiver<u64>,
     /// Those that have not ended, as far as is told.
-    open: Vec<(TaskId, Option<TaskStatus>)>,
+    open: Vec<(TaskId, Option<Standing>)>,
     /// The next of them to look at.
     next: usize,
 }
@@ -35,7 +42,7 @@ impl Follow {
     pub async fn next(&mut self) -> Result<Option<Task>, Error> {
         loop {
             while let Some((id, told)) = self.open.get(self.next) {
-                let Some(status) = self.tasks.status(id).await? else {
+                let Some(status) = self.tasks.standing(id).await? else {
                     self.open.swap_remove(self.next);
                     continue;
                 };
@@ -51,7 +58,7 @@ impl Follow {
                 if task.status.is_final() {
                     self.open.swap_remove(self.next);
                 } else {
-                    self.open[self.next].1 = Some(task.status);
+                    self.open[self.next].1 = Some(standing(task.status, &task.progress));
                     self.next += 1;
                 }
                 return Ok(Some(task));
@@ -101,8 +108,14 @@ impl Tasks {
     }
 
     /// Where a task stands, if there is one.
-    async fn status(&self, id: &TaskId) -> Result<Option<TaskStatus>, Error> {
-        let record = self.inner.cluster.state().task(id.as_str()).await?;
-        record.as_ref().map(record::status).transpose()
+    pub(super) async fn standing(&self, id: &TaskId) -> Result<Option<Standing>, Error> {
+        let Some(record) = self.inner.cluster.state().task(id.as_str()).await? else {
+            return Ok(None);
+        };
+        let status = record::status(&record)?;
+        Ok(Some(standing(
+            status,
+            &Progress::of(&record, status.is_final()),
+        )))
     }
 }

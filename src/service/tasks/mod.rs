@@ -2,17 +2,22 @@
 //!
 //! A task is in the cluster's log before its maker is answered. The leader gives it to a node with a fence;
 //! `runner` runs what this node was given and hands in the end, which counts only with the fence in force.
-//! In a session the run's effect and the task's end are one command. So a result is recorded once; what the
-//! code does outside of its world, it may do more than once.
+//! In a session the run's effect and the task's end are one command. So a result is recorded once. One that waits, or
+//! calls outside, takes steps and goes on from the last: [`super::run::program`].
 
 mod create;
+mod end;
 mod error;
 mod figures;
 mod follow;
 mod pace;
+mod progress;
 mod record;
 mod runner;
 mod schedules;
+mod signals;
+mod steps;
+mod stop;
 mod types;
 
 use std::sync::Arc;
@@ -23,7 +28,7 @@ use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{CancelTask, DeleteTask, HandOver, Reason, Refused, TaskRecord};
+use cluster::proto::{DeleteTask, HandOver, Reason, Refused, TaskRecord};
 use cluster::state::PAGE_ROWS_MAX;
 
 pub use self::create::Created;
@@ -31,8 +36,11 @@ pub use self::error::Error;
 pub use self::figures::Figures;
 pub use self::follow::Follow;
 use self::pace::Pace;
+pub use self::progress::{MalformedQuestionId, Progress, QuestionId};
 use self::record::LongRequest;
 pub use self::runner::Runner;
+pub use self::signals::Signal;
+pub use self::steps::TaskLog;
 pub use self::types::{
     FailedAttempt, MalformedTaskCursor, MalformedTaskId, NewTask, Task, TaskCursor, TaskFilter,
     TaskId, TaskPage, TaskStatus, When,
@@ -102,13 +110,13 @@ impl Tasks {
         let mut changed = self.inner.cluster.state().watch_tasks();
         loop {
             changed.borrow_and_update();
-            let task = self.known(id).await?;
-            if task.status.is_final() {
-                return Ok(task);
-            }
-            let changed = tokio::time::timeout_at(until.into(), changed.changed()).await;
-            if !matches!(changed, Ok(Ok(()))) {
-                return Ok(task);
+            let is_open = self
+                .standing(id)
+                .await?
+                .is_some_and(|(status, _)| !status.is_final());
+            let changed = tokio::time::timeout_at(until.into(), changed.changed());
+            if !is_open || Instant::now() >= until || !matches!(changed.await, Ok(Ok(()))) {
+                return self.known(id).await;
             }
         }
     }
@@ -138,6 +146,7 @@ impl Tasks {
             true => Vec::new(),
             false => self.inner.made_by(&record).await?,
         };
+        let step = steps::last_step(&record);
         let mut task = self.render(record)?;
         task.code = Some(code);
         task.runs = runs;
@@ -147,6 +156,17 @@ impl Tasks {
             None if task.status == TaskStatus::Dead => Some(task.given_up()),
             None => None,
         };
+        // A program may have its result, and still wait for a timer or a call.
+        if let Some(step) = step.filter(|_| !task.status.is_final())
+            && let Ok(sessions) = self.inner.executions.sessions()
+        {
+            let taken = Box::pin(super::run::program::taken_at(sessions, step))
+                .await
+                .ok();
+            task.report = taken
+                .map(|it| it.reply)
+                .filter(|it| it.result_text.is_some());
+        }
         Ok(task)
     }
 
@@ -202,17 +222,6 @@ impl Tasks {
                 return Ok(TaskPage { tasks, next: None });
             }
         }
-    }
-
-    /// Stops one for good: it does not run any more, and what it runs now is not kept.
-    ///
-    /// # Errors
-    /// As [`Error`] tells.
-    pub async fn cancel(&self, caller: &Caller, id: &TaskId) -> Result<Task, Error> {
-        let kind = Kind::CancelTask(CancelTask { id: id.to_string() });
-        let wanted = "only one that is not over can be cancelled";
-        self.change(caller, id, kind, wanted).await?;
-        self.known(id).await
     }
 
     /// Gives one that does not run now to another owner; its session is from then on the one that he calls so.

@@ -8,10 +8,11 @@ use cluster::state::{CODE_BYTES_MAX, TASK_INPUT_BYTES_MAX, TASK_REQUEST_BYTES_MA
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::{Error, FailedAttempt, NewTask, Task, TaskId, TaskStatus};
+use super::{Error, FailedAttempt, NewTask, Progress, Task, TaskId, TaskStatus};
 use crate::caller::{Owner, Principal};
 use crate::code_summary::summary;
 use crate::raw_json;
+use crate::service::run::program::Begins;
 use crate::service::run::{ExecutionId, ExecutionRequest, Language, LimitOverrides};
 use crate::service::sessions::{HeapId, Target, TaskFence};
 
@@ -30,6 +31,9 @@ pub(super) struct TaskOptions {
     /// That of code which is in a blob.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     summary: String,
+    /// It goes on from another task's step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    resumes: Option<Box<Begins>>,
 }
 
 /// Code and input in a blob of their own, where they are too long for the record.
@@ -57,6 +61,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         language: request.language.into(),
         limits: request.limits,
         allow_net: request.allow_net,
+        resumes: request.program,
         summary: match fits {
             true => String::new(),
             false => summary(&request.code),
@@ -90,6 +95,8 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         failures_max: new.retries.saturating_add(1),
         backoff_ms: new.backoff_ms,
         backoff_ms_max: new.backoff_ms_max,
+        deadline_ms: new.deadline_ms,
+        skips_overlap: new.skips_overlap,
         ..CreateTask::default()
     };
     (command, long)
@@ -138,6 +145,7 @@ pub(super) fn request(
         files: None,
         idempotency_key: None,
         only_found: false,
+        program: options.resumes,
         principal: Principal::of_record(&record.principal),
         owner: Owner::of_record(&record.owner),
         task: Some(TaskFence {
@@ -147,13 +155,65 @@ pub(super) fn request(
     })
 }
 
+/// The same as a program, where it has taken a step, or `may_begin` as one and has a use for that.
+pub(super) fn as_program(
+    record: &TaskRecord,
+    mut request: ExecutionRequest,
+    may_begin: bool,
+) -> Result<ExecutionRequest, Error> {
+    // Code without any of these runs in a process that can't be captured, which is quicker. Should it wait or call all the
+    // same, it does so as a run that is no task.
+    const WORDS: [&str; 12] = [
+        "await",
+        "then",
+        "sleep",
+        "signal",
+        "scheduler",
+        "setTimeout",
+        "fetch",
+        "WebSocket",
+        "import",
+        "require",
+        "eval",
+        "Function",
+    ];
+    let is_end_kept = request.target.is_some();
+    if let Some(step) = super::steps::last_step(record) {
+        request.target = None;
+        request.program = Some(Box::new(Begins {
+            step: Some(step),
+            is_end_kept,
+            allow_net: allow_net(record)?,
+        }));
+    } else if may_begin && (is_end_kept || WORDS.iter().any(|word| request.code.contains(word))) {
+        request.program.get_or_insert_default().is_end_kept = is_end_kept;
+    }
+    Ok(request)
+}
+
+/// What a task that has taken a step may reach at the most, in each of these lists.
+pub(super) fn allow_net(record: &TaskRecord) -> Result<Vec<Vec<String>>, Error> {
+    let options = options(record)?;
+    let of_session = record
+        .program
+        .iter()
+        .flat_map(|it| &it.allow_net)
+        .map(|it| it.hosts.clone());
+    let inherited = options.resumes.into_iter().flat_map(|it| it.allow_net);
+    Ok(of_session
+        .chain(inherited)
+        .chain(options.allow_net)
+        .collect())
+}
+
 /// Where a record says that a task stands.
 pub(super) fn status(record: &TaskRecord) -> Result<TaskStatus, Error> {
     Ok(match record.state() {
         TaskState::Unspecified => return Err(Error::Record),
         TaskState::Scheduled => TaskStatus::Scheduled,
         TaskState::Queued => TaskStatus::Queued,
-        TaskState::Running => TaskStatus::Running,
+        // Callers of the first release take any other status for an end.
+        TaskState::Running | TaskState::Waiting => TaskStatus::Running,
         TaskState::Succeeded => TaskStatus::Succeeded,
         TaskState::Failed => TaskStatus::Failed,
         TaskState::Cancelled => TaskStatus::Cancelled,
@@ -164,6 +224,7 @@ pub(super) fn status(record: &TaskRecord) -> Result<TaskStatus, Error> {
 /// What callers are told of a task, without its report.
 pub(super) fn task(record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task, Error> {
     let status = status(&record)?;
+    let progress = Progress::of(&record, status.is_final());
     let given = |text: String| (!text.is_empty()).then_some(text);
     let fence = TaskFence {
         id: record.id.clone(),
@@ -190,11 +251,15 @@ pub(super) fn task(record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task, Err
         failed_attempts: failed_attempts.collect(),
         runs: Vec::new(),
         is_kept: true,
+        progress,
         status,
         session: given(Name::of_record(&record.session).plain().to_owned()),
         belongs_to: Owner::of_record(&record.owner),
         code: given(record.code),
-        run_at_ms: record.run_at_ms,
+        // That of a program is when it is woken, which may be never.
+        run_at_ms: record
+            .program
+            .map_or(record.run_at_ms, |_| record.started_ms),
         time_zone: given(record.time_zone).filter(|_| !record.cron.is_empty()),
         cron: given(record.cron),
         parent: given(record.parent).map(|parent| TaskId::of_record(&parent)),
@@ -225,6 +290,8 @@ mod tests {
     fn new(code: String, input: Option<&str>, target: Option<Target>) -> NewTask {
         let input = input.map(|json| Arc::from(RawValue::from_string(json.to_owned()).unwrap()));
         NewTask {
+            deadline_ms: 0,
+            skips_overlap: false,
             request: ExecutionRequest {
                 code,
                 language: Language::TypeScript,
@@ -240,6 +307,7 @@ mod tests {
                 files: None,
                 idempotency_key: None,
                 only_found: false,
+                program: None,
                 principal: Principal::default(),
                 owner: Owner::default(),
                 task: None,

@@ -7,20 +7,18 @@ use std::time::{Duration, Instant};
 use cluster::leader::Load;
 use cluster::node::{ProposeError, Writer};
 use cluster::proto::command::Kind;
-use cluster::proto::{FinishTask, TaskFailure, TaskRecord, TaskState};
-use cluster::state::{REPLY_BYTES_MAX, TELLS_ATTEMPTS};
+use cluster::proto::{FinishTask, TaskRecord, TaskState};
+use cluster::state::{PROGRAMS, REPLY_BYTES_MAX, TELLS_ATTEMPTS};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::end::{end_of, is_unbegun, lost, not_run, overdue, stopped};
 use super::figures::End;
 use super::{Error, Inner, Tasks, record};
 use crate::caller::{Caller, Owner, Principal};
 use crate::error_code::{CallerError as _, ErrorCode};
-use crate::service::run::{
-    Execution, ExecutionId, ExecutionRequest, NOT_REPEATED, Status, StoredReply, in_short,
-    is_hopeless,
-};
+use crate::service::run::{Execution, ExecutionId, ExecutionRequest, Status, in_short};
 
 /// So often the runner looks at the least: whether the lease holds is told by no change of a task.
 const PERIOD: Duration = Duration::from_millis(250);
@@ -34,10 +32,6 @@ const PAUSE: Duration = Duration::from_millis(200);
 const FULL_PAUSE: Duration = Duration::from_millis(250);
 /// A task that could not begin stays here for so long before it may go elsewhere: each way takes two entries of the log.
 const UNBEGUN_PAUSE: Duration = Duration::from_secs(1);
-/// The pause before the next attempt, in milliseconds: doubled with each that was lost, so often at most. The leader
-/// hears meanwhile that a node takes no more.
-const LOST_PAUSE_MS: u64 = 1000;
-const LOST_DOUBLINGS_MAX: u32 = 6;
 /// A run that was told to stop has this long to do so.
 const CANCEL_MAX: Duration = Duration::from_secs(5);
 
@@ -158,6 +152,25 @@ impl Inner {
         }
     }
 
+    /// A task as this node knows it by now: a program takes steps while it runs.
+    async fn latest(&self, task: &TaskRecord) -> Option<TaskRecord> {
+        self.cluster.state().task(&task.id).await.ok()?
+    }
+
+    /// Waits until a task has to end, whatever it does. To cancel a program sets that time.
+    async fn overdue(&self, task: &TaskRecord) -> FinishTask {
+        loop {
+            tokio::time::sleep(PERIOD).await;
+            if let Some(now) = self
+                .latest(task)
+                .await
+                .filter(|it| it.fence == task.fence && is_overdue(it))
+            {
+                return overdue(&now);
+            }
+        }
+    }
+
     /// Whether a commit has ended the task with the run: what it reports is kept then.
     async fn has_committed(&self, task: &TaskRecord) -> bool {
         if task.session.is_empty() && task.parent_heap.is_empty() {
@@ -172,19 +185,32 @@ fn is_given(task: &TaskRecord, fence: u64) -> bool {
     task.state() == TaskState::Running && task.fence == fence
 }
 
+fn is_overdue(task: &TaskRecord) -> bool {
+    (1..=super::now_ms().max(task.changed_ms)).contains(&task.ends_ms)
+}
+
 async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: CancellationToken) {
     let ended = attempt(&inner, &caller, &task, &stop).await;
+    let has_committed = ended.is_ok() && inner.has_committed(&task).await;
+    let program = inner.latest(&task).await.and_then(|it| it.program);
+    if program
+        .as_ref()
+        .is_some_and(|it| it.parked_fence >= task.fence)
+    {
+        return;
+    }
+    let task = TaskRecord { program, ..task };
     let _naming = inner.blobs.naming();
     let end = match ended {
-        Ok(execution) => {
-            if inner.has_committed(&task).await {
+        Ok((execution, is_program)) => {
+            if has_committed {
                 return inner.figures.ended(match execution.reply.status {
                     Status::Completed => End::Succeeded,
                     _ => End::Failed,
                 });
             }
             let called_out = execution.reply.called_out;
-            let kept = keep_report(&inner, end_of(&task, &execution)).await;
+            let kept = keep_report(&inner, end_of(&task, &execution, is_program)).await;
             kept.unwrap_or_else(|error| {
                 let failure = in_short(error.code(), &error.to_string());
                 lost(&task, failure, called_out)
@@ -206,7 +232,7 @@ async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: Canc
     hand_in(&inner, &task, end).await;
 }
 
-/// Runs it.
+/// Runs it, and tells whether as a program.
 ///
 /// # Errors
 /// The end of a task that could not run, or not to its end.
@@ -215,15 +241,22 @@ async fn attempt(
     caller: &Caller,
     task: &TaskRecord,
     stop: &CancellationToken,
-) -> Result<Box<Execution>, Box<FinishTask>> {
+) -> Result<(Box<Execution>, bool), Box<FinishTask>> {
+    if is_overdue(task) {
+        return Err(Box::new(overdue(task)));
+    }
     let lost = |failure, called_out| Box::new(lost(task, failure, called_out));
     let long = match task.request_blob.is_empty() {
         true => Ok(None),
         false => inner.long_request(task).await.map(Some),
     };
     let request = long.and_then(|long| record::request(task, long));
+    let may_take_steps =
+        inner.executions.has_sessions() && inner.cluster.state().all_know(PROGRAMS);
+    let request = request.and_then(|request| record::as_program(task, request, may_take_steps));
     let request =
         request.map_err(|error| lost(in_short(error.code(), &error.to_string()), false))?;
+    let is_program = request.program.is_some();
     let taken = tokio::select! {
         () = stop.cancelled() => return Err(lost(stopped(false), false)),
         taken = take_in(inner, request) => taken,
@@ -239,13 +272,17 @@ async fn attempt(
                 });
                 return Err(lost(stopped(begun), called_out));
             }
+            end = inner.overdue(task) => {
+                cancel(inner, caller, &id).await;
+                return Err(Box::new(end));
+            }
             execution = inner.executions.get(caller, &id, WAIT) => execution,
         };
         // It may have run: who has it can't be asked any more.
         let execution =
             execution.map_err(|error| lost(in_short(error.code(), &error.to_string()), false))?;
         if execution.reply.status.is_final() {
-            return Ok(Box::new(execution));
+            return Ok((Box::new(execution), is_program));
         }
     }
 }
@@ -270,27 +307,6 @@ async fn cancel(inner: &Inner, caller: &Caller, id: &ExecutionId) {
     }
 }
 
-/// What an execution's end is for its task.
-fn end_of(task: &TaskRecord, execution: &Execution) -> FinishTask {
-    let reply = &execution.reply;
-    // Nothing ran, or nobody knows: that is no fault of the code.
-    if let Some(error) = &reply.error
-        && (passes(error.code) || is_of_the_node(error.code))
-    {
-        let failure = TaskFailure {
-            unbegun: execution.started_at_ms.is_none() && passes(error.code),
-            ..in_short(error.code, &error.message)
-        };
-        return lost(task, failure, reply.called_out);
-    }
-    FinishTask {
-        id: task.id.clone(),
-        fence: task.fence,
-        report: reply.encode(),
-        ..reply.end_of_task()
-    }
-}
-
 /// Puts a report that is too long for the command where it is kept.
 async fn keep_report(inner: &Inner, mut end: FinishTask) -> Result<FinishTask, Error> {
     if end.report.len() > REPLY_BYTES_MAX {
@@ -299,84 +315,6 @@ async fn keep_report(inner: &Inner, mut end: FinishTask) -> Result<FinishTask, E
         end.report_blob = inner.blobs.put(report, deadline).await?.0.to_vec();
     }
     Ok(end)
-}
-
-/// A crowd, a node that ends, a full disk: what was refused for it may begin later, or elsewhere.
-fn passes(code: ErrorCode) -> bool {
-    code.retryable() || code == ErrorCode::DiskFull
-}
-
-fn is_of_the_node(code: ErrorCode) -> bool {
-    matches!(
-        code,
-        ErrorCode::Cancelled
-            | ErrorCode::NodeStopped
-            | ErrorCode::OutcomeUnknown
-            | ErrorCode::ExecutionLost
-            | ErrorCode::Internal
-            | ErrorCode::SystemMemory
-            | ErrorCode::HeapTooLarge
-    )
-}
-
-fn given(task: &TaskRecord) -> FinishTask {
-    FinishTask {
-        id: task.id.clone(),
-        fence: task.fence,
-        ..FinishTask::default()
-    }
-}
-
-/// Another attempt may follow: the sooner, the fewer were lost. None follows one that has called outside.
-fn lost(task: &TaskRecord, failure: TaskFailure, called_out: bool) -> FinishTask {
-    if called_out {
-        let mut message = failure.message.clone();
-        if !message.ends_with(NOT_REPEATED) {
-            message = format!("{message}; {NOT_REPEATED}");
-        }
-        return FinishTask {
-            last: true,
-            report: StoredReply::not_run(ErrorCode::OutcomeUnknown, message).encode(),
-            failure: Some(failure),
-            ..given(task)
-        };
-    }
-    let losses = task.attempts.saturating_sub(task.failures + 1);
-    let pause_ms = LOST_PAUSE_MS << losses.min(LOST_DOUBLINGS_MAX);
-    FinishTask {
-        lost: true,
-        retry_at_ms: super::now_ms() + pause_ms,
-        failure: Some(failure),
-        ..given(task)
-    }
-}
-
-/// This node ends, or may not go on with it.
-fn stopped(begun: bool) -> TaskFailure {
-    TaskFailure {
-        unbegun: !begun,
-        ..in_short(ErrorCode::Cancelled, "its node stopped, or was cut off")
-    }
-}
-
-fn is_unbegun(end: &FinishTask) -> bool {
-    end.failure.as_ref().is_some_and(|failure| failure.unbegun)
-}
-
-/// Nothing of it ran.
-fn not_run(task: &TaskRecord, error: &Error) -> FinishTask {
-    let code = error.code();
-    let failure = in_short(code, &error.to_string());
-    if !is_hopeless(code) {
-        let unbegun = passes(code);
-        return lost(task, TaskFailure { unbegun, ..failure }, false);
-    }
-    FinishTask {
-        last: true,
-        report: StoredReply::not_run(code, error.to_string()).encode(),
-        failure: Some(failure),
-        ..given(task)
-    }
 }
 
 /// Hands the end in until it is known that the cluster has it, or does not want it any more.
@@ -414,42 +352,5 @@ async fn hand_in(inner: &Inner, task: &TaskRecord, end: FinishTask) {
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::service::run::{Asked, ExecutionError};
-
-    #[test]
-    fn a_lost_attempt_is_repeated_unless_it_has_called_outside() {
-        let task = TaskRecord {
-            attempts: 1,
-            ..TaskRecord::default()
-        };
-        let stopped = ExecutionError::new(ErrorCode::NodeStopped, "NodeStopped", "gone".into());
-        let mut execution = Execution {
-            id: ExecutionId::new(1, 1),
-            asked: Asked::default(),
-            created_at_ms: 1,
-            started_at_ms: Some(2),
-            finished_at_ms: Some(3),
-            duration_ms: None,
-            position: None,
-            reply: StoredReply {
-                error: Some(stopped),
-                ..StoredReply::new(Status::Cancelled)
-            },
-        };
-        let end = end_of(&task, &execution);
-        assert!(end.lost && !end.last && end.retry_at_ms > 0);
-        execution.reply.called_out = true;
-        let end = end_of(&task, &execution);
-        assert!(end.last && !end.lost);
-        let report = StoredReply::decode(&end.report).expect("it was just written");
-        let error = report.error.expect("it failed");
-        assert_eq!(error.code, ErrorCode::OutcomeUnknown);
-        assert_eq!(error.message, format!("gone; {NOT_REPEATED}"));
     }
 }

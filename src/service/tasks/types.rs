@@ -25,6 +25,10 @@ pub struct NewTask {
     pub backoff_ms_max: u64,
     /// By which it can be found.
     pub labels: BTreeMap<String, String>,
+    /// It ends so long after its time, in milliseconds, whatever it waits for; 0 = never.
+    pub deadline_ms: u64,
+    /// One of its times makes no task while the last has not ended.
+    pub skips_overlap: bool,
 }
 
 impl NewTask {
@@ -37,6 +41,8 @@ impl NewTask {
             backoff_ms: 0,
             backoff_ms_max: 0,
             labels: BTreeMap::new(),
+            deadline_ms: 0,
+            skips_overlap: false,
         }
     }
 }
@@ -69,7 +75,7 @@ pub enum TaskStatus {
     Scheduled,
     /// It waits for its time, or for a node with room.
     Queued,
-    /// A node has it: it runs, or waits there for its turn.
+    /// It has begun: it runs, waits on a node for its turn, or waits at an `await`.
     Running,
     /// Its code ran to its end.
     Succeeded,
@@ -165,6 +171,8 @@ pub struct Task {
     pub runs: Vec<Task>,
     /// The node that was asked keeps it on a disk.
     pub is_kept: bool,
+    /// How far it has come as a program.
+    pub progress: super::Progress,
 }
 
 /// An attempt that did not succeed.

@@ -151,7 +151,7 @@ impl Workspace {
             Topic::StorePack => self.blocking(move |this| this.store_pack(&question)).await,
             Topic::Mount => self.in_mount(question, visit).await,
             Topic::Package => self.install(&question, visit.is_none()).await,
-            Topic::Unknown => Err(Failure::io(
+            Topic::Pause | Topic::Unknown => Err(Failure::io(
                 "this node does not know what the code asks it for: it is older than the session's engine; update it",
             )),
         };

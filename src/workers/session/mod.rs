@@ -266,8 +266,10 @@ impl Session {
             duration: started.elapsed(),
             cpu,
         };
-        let successor = match ended.outcome {
-            Outcome::Done(_) => self.capture(ready, limits.memory_bytes_max).await,
+        let successor = match &ended.outcome {
+            Outcome::Done(done) if run::is_kept(frame, done) => {
+                self.capture(ready, limits.memory_bytes_max).await
+            }
             _ => {
                 drop(ready);
                 Err(Refused::NotDone)

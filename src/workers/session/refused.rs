@@ -5,7 +5,7 @@ use crate::error_code::ErrorCode;
 /// Why a run is not kept. The session stands where it stood.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
-    /// It did not come to its end: it was killed, or it died.
+    /// It did not come to its end: it was killed, or it died. Or nobody wants what it has changed.
     #[error("the run did not come to its end")]
     NotDone,
     /// What it changed is too much.

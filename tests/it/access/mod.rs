@@ -8,7 +8,7 @@ mod keys;
 mod names;
 mod person;
 mod quotas;
-mod released;
+pub mod released;
 mod routes;
 mod table;
 mod tokens;

@@ -17,7 +17,7 @@ with tarfile.open(sys.argv[1]) as tar:
 ";
 
 /// Where the files of releases are, beside the sources; who tests a fresh checkout need not have them.
-fn stored() -> Option<PathBuf> {
+pub fn stored() -> Option<PathBuf> {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/formats/1");
     if stored.exists() {
         return Some(stored);

@@ -91,6 +91,18 @@ fn table() -> Vec<Row> {
         plain("GET /api/tasks/{id}", ItsReaders, Task),
         plain("DELETE /api/tasks/{id}", ItsUsers, Task),
         plain("GET /api/tasks/{id}/log", ItsReaders, Task),
+        plain("GET /api/tasks/{id}/steps", ItsReaders, Thing::Program),
+        plain(
+            "POST /api/tasks/{id}/signals/{name}",
+            ItsUsers,
+            Thing::Program,
+        ),
+        plain(
+            "POST /api/tasks/{id}/steps/{step}/resume",
+            ItsUsers,
+            Thing::Program,
+        ),
+        plain("POST /api/sessions/{name}/resume", ItsUsers, Thing::Step),
         plain("POST /api/tasks/{id}/cancel", ItsUsers, LaterTask),
         ("POST /api/tasks/{id}/chown", Admins, LaterTask, to()),
     ]
@@ -123,7 +135,7 @@ async fn each_route_is_for_whom_the_table_says() {
     for (number, (route, is_for, thing, body)) in table.into_iter().enumerate() {
         let name = cast.make(thing, &format!("thing-{number}")).await;
         let what = route.replace("{name}", &name).replace("{id}", &name);
-        let what = what.replace("{path}", "file");
+        let what = what.replace("{path}", "file").replace("{step}", "1");
         let mut for_all = None;
         for who in Who::ALL {
             let Some(expected) = is_for.expects(who) else {

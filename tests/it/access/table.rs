@@ -145,6 +145,21 @@ impl Cast {
                 assert_eq!(ended["status"], "succeeded", "{ended}");
                 return id;
             }
+            Thing::Program | Thing::Step => {
+                let id = task(json!({"code": "await signal('never')"})).await;
+                let path = format!("/api/tasks/{id}");
+                crate::support::wait_until("a step", async || owner.get(&path).await["steps"] == 1)
+                    .await;
+                if thing == Thing::Program {
+                    return id;
+                }
+                owner
+                    .does(
+                        "POST /api/sessions",
+                        json!({"name": name, "from": {"task": id, "step": 1}}),
+                    )
+                    .await;
+            }
             Thing::LaterTask => return task(json!({"code": "1", "delay_ms": 3_600_000})).await,
         }
         name.to_owned()
@@ -166,6 +181,10 @@ pub enum Thing {
     Task,
     /// A task that has not begun.
     LaterTask,
+    /// A task that has taken a step.
+    Program,
+    /// A session that was forked from one.
+    Step,
 }
 
 /// Wants the table to have all that there is, and nothing else.

@@ -49,6 +49,12 @@ fn table() -> Vec<Row> {
         ("task_create", Users, Nothing, code()),
         ("task_get", ItsReaders, Task, task()),
         ("task_list", Readers, Nothing, json!({})),
+        (
+            "task_signal",
+            ItsUsers,
+            Thing::Program,
+            json!({"task_id": "IT", "name": "go"}),
+        ),
         ("task_cancel", ItsUsers, LaterTask, task()),
         ("tag_put", Users, Nothing, json!({"name": "IT", "value": 2})),
         ("tag_get", ItsReaders, Tag, name()),

@@ -152,7 +152,7 @@ async fn refused_requests_are_problems() {
         (&problem["code"], &problem["status"]),
         (&json!("body_too_large"), &json!(413))
     );
-    let problem = send("multipart/form-data; boundary=x", "1").await;
+    let problem = send("multipart/mixed; boundary=x", "1").await;
     assert_eq!(
         (&problem["code"], &problem["status"]),
         (&json!("unsupported_media_type"), &json!(415))

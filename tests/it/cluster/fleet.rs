@@ -36,6 +36,7 @@ pub fn free_port() -> u16 {
 /// One node, which may be down.
 pub struct Member {
     pub name: String,
+    pub program: PathBuf,
     pub directory: PathBuf,
     pub http: u16,
     /// Where it listens for other nodes.
@@ -189,6 +190,7 @@ impl Fleet {
                 .root
                 .path()
                 .join(format!("{name}-{}", self.members.len())),
+            program: env!("CARGO_BIN_EXE_mcp-v8").into(),
             http: free_port(),
             cluster,
             advertised: cluster,
@@ -201,7 +203,7 @@ impl Fleet {
 
     fn command(&self, index: usize) -> Command {
         let member = &self.members[index];
-        let mut command = Command::new(env!("CARGO_BIN_EXE_mcp-v8"));
+        let mut command = Command::new(&member.program);
         command
             .env_clear()
             .envs(self.environment.clone())

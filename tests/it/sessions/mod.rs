@@ -5,7 +5,7 @@ mod cluster;
 mod damage;
 mod diff;
 mod durable;
-mod engines;
+pub mod engines;
 mod file_archives;
 mod file_copies;
 mod file_mounts;
@@ -21,10 +21,10 @@ mod mapped;
 mod mcp;
 mod names;
 #[path = "../../../src/workers/session/tests/programs.rs"]
-mod programs;
+pub mod programs;
 mod sqlite;
 mod transfer;
-mod twins;
+pub mod twins;
 mod world;
 
 pub use cluster::until_answered;

@@ -29,14 +29,22 @@ const AT_ONCE: usize = 4;
 const KILL_EVERY: u64 = 25;
 
 /// Twins have no clock and no randomness in common, and collect garbage when they like.
-fn is_comparable(code: &str) -> bool {
+pub fn is_comparable(code: &str) -> bool {
     let differs = ["Date.now", "performance.now", "crypto.", "deref", "S.dead"];
     !differs.iter().any(|word| code.contains(word))
 }
 
-fn number(name: &str, default: u64) -> u64 {
+pub fn number(name: &str, default: u64) -> u64 {
     let given = std::env::var(name).ok();
     given.map_or(default, |text| text.parse().expect("a number"))
+}
+
+/// The first code of both twins.
+pub fn opening(seed: u64) -> String {
+    format!(
+        "var drawn = {}; Math.random = () => (drawn = (drawn * 48271) % 2147483647) / 2147483647;\n{OPENING}",
+        seed % 1_000_000 + 1
+    )
 }
 
 /// What a caller is told, without what is another thing each time.
@@ -56,15 +64,11 @@ fn told(reply: &Value) -> Value {
 async fn program(seed: u64, stays: &Node, fleet: &Fleet, runs: &AtomicUsize) -> (u64, String) {
     let mut random = Random(seed);
     let kinds = Program::new(&mut random);
-    let opening = format!(
-        "var drawn = {}; Math.random = () => (drawn = (drawn * 48271) % 2147483647) / 2147483647;\n{OPENING}",
-        seed % 1_000_000 + 1
-    );
     let stayed_in = format!("twin-{seed}");
     let mut moved_in = stayed_in.clone();
     for number in 1..=RUNS {
         let code = match number {
-            1 => opening.clone(),
+            1 => opening(seed),
             _ => loop {
                 let code = kinds.code(&mut random);
                 if is_comparable(&code) {

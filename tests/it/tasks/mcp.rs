@@ -273,3 +273,58 @@ async fn agents_without_the_extension_have_tools() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_answers_the_questions_of_a_task() {
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &[]);
+    fleet.start_all().await;
+    let url = fleet.members[0].url("");
+    let code = "const ask = question => signal('ok', { question, schema: { type: 'boolean' } }).catch(it => it.name);
+        [await ask('A?'), await ask('B?'), await signal('plain')]";
+    let given = tool(&url, "run_js", json!({"code": code, "wait_ms": 0}), true).await;
+    let id = given["taskId"].as_str().expect("an id");
+    let when = async |status: &str| {
+        let mut last = Value::Null;
+        wait_until(status, PATIENCE, async || {
+            last = task(&url, "tasks/get", id).await;
+            last["status"] == status
+        })
+        .await;
+        last
+    };
+    for (question, response) in [
+        (
+            "A?",
+            json!({"action": "accept", "content": {"value": true}}),
+        ),
+        ("B?", json!({"action": "decline"})),
+    ] {
+        let asking = when("input_required").await;
+        let (key, request) = asking["inputRequests"]
+            .as_object()
+            .and_then(|it| it.iter().next())
+            .expect("a request");
+        assert_eq!(request["params"]["message"], question, "{asking}");
+        let updated = ask(
+            &url,
+            "tasks/update",
+            id,
+            json!({"taskId": id, "inputResponses": {key: response}}),
+            true,
+        )
+        .await;
+        assert!(updated.get("code").is_none(), "{updated}");
+    }
+    tool(
+        &url,
+        "task_signal",
+        json!({"task_id": id, "name": "plain", "value": 3}),
+        false,
+    )
+    .await;
+    assert_eq!(
+        when("completed").await["result"]["structuredContent"]["result"],
+        json!([true, "NotAllowedError", 3])
+    );
+}

@@ -4,6 +4,7 @@ mod api;
 mod cluster;
 mod command_line;
 mod mcp;
+mod programs;
 mod times;
 
 use reqwest::{Client, StatusCode};

@@ -14,6 +14,8 @@ pub enum Operation {
     Fetch = 1,
     /// A WebSocket.
     WebSocket = 2,
+    /// A signal that a program waits for.
+    Signal = 3,
 }
 
 /// Code asks for something.

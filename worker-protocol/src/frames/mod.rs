@@ -3,6 +3,7 @@
 mod call;
 mod console;
 mod probe;
+mod program;
 mod question;
 mod run;
 mod start;
@@ -10,6 +11,7 @@ mod start;
 pub use call::*;
 pub use console::*;
 pub use probe::*;
+pub use program::*;
 pub use question::*;
 pub use run::*;
 pub use start::*;
@@ -18,7 +20,7 @@ pub use start::*;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ToWorker {
     /// The frame; `None` is one that this build does not know.
-    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub frame: Option<to_worker::Frame>,
 }
 
@@ -51,6 +53,12 @@ pub mod to_worker {
         /// The answer to the question that the code waits for.
         #[prost(message, tag = "8")]
         Told(super::Told),
+        /// A program is to pause.
+        #[prost(message, tag = "9")]
+        Pause(super::Pause),
+        /// A program is cancelled.
+        #[prost(message, tag = "10")]
+        Cancel(super::Cancel),
     }
 }
 

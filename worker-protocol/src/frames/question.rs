@@ -15,6 +15,8 @@ pub enum Topic {
     Mount = 3,
     /// A package of a registry.
     Package = 4,
+    /// A program is about to pause: behind the answer the node says nothing to this process.
+    Pause = 5,
 }
 
 /// Code asks, and stands still.

@@ -55,6 +55,16 @@ pub struct Run {
     /// What the node does for files; an older one does nothing.
     #[prost(message, optional, tag = "11")]
     pub files: Option<super::FileTerms>,
+    /// It may pause.
+    #[prost(message, optional, boxed, tag = "12")]
+    pub program: Option<Box<super::ProgramTerms>>,
+}
+
+impl Run {
+    /// Whether the process of a line is of use when it has said this.
+    pub fn keeps(&self, done: &Done) -> bool {
+        done.paused.is_some() || self.program.as_ref().is_none_or(|it| it.is_end_kept)
+    }
 }
 
 /// Clocks that go on by one step with each reading, so that two runs of the same code read the same.
@@ -119,6 +129,9 @@ pub struct Done {
     /// Files and pictures; most runs have none.
     #[prost(message, optional, boxed, tag = "9")]
     pub handed: Option<Box<super::Handed>>,
+    /// It is a program that has not ended.
+    #[prost(message, optional, boxed, tag = "10")]
+    pub paused: Option<Box<super::Paused>>,
 }
 
 /// A name of a world, and what stands behind it.

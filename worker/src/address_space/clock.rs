@@ -99,6 +99,12 @@ pub fn resume(virtual_clock: Option<worker_protocol::VirtualClock>) {
     MONOTONIC_OFFSET_NS.store(paused - monotonic_ns(), Ordering::Relaxed);
 }
 
+/// Monotonic time is no earlier than this from here on: that of a program goes on while it waits.
+pub fn advance_to(nanoseconds: i64) {
+    let behind = nanoseconds.saturating_sub(monotonic_ns()).max(0);
+    MONOTONIC_OFFSET_NS.fetch_add(behind, Ordering::Relaxed);
+}
+
 /// As in POSIX; the zone is not looked at.
 ///
 /// # Safety

@@ -1,12 +1,12 @@
 //! What a run waits for when its code has been evaluated.
 
-use worker_protocol::{ErrorKind, GoesOn, Run, Waits, fd, from_worker, to_worker};
+use worker_protocol::{ErrorKind, GoesOn, Paused, Run, Waits, fd, from_worker, to_worker};
 
 use super::errors::{Failure, Thrown};
 use super::platform;
 use super::run::{Evaluator, Settled};
 use crate::address_space::clock;
-use crate::prelude::EndedCalls;
+use crate::prelude::{EndedCalls, Prelude, ProgramEvent};
 use crate::{channel, questions};
 
 /// How often waiters of `Atomics.waitAsync` are looked at: V8 keeps their deadlines to itself.
@@ -22,6 +22,14 @@ const WAIT_NS_MAX: i64 = 1_000_000_000;
 /// then, which costs more than a place is worth for a shorter time.
 const REST_AFTER_NS: i64 = 20_000_000;
 
+/// Why a run waits no longer.
+pub(super) enum Drained<'s> {
+    /// It has ended with this result.
+    Ended(v8::Local<'s, v8::Value>),
+    /// It is a program, and pauses; with what its code has come to, which may be a promise.
+    Pauses(Paused, Option<v8::Local<'s, v8::Value>>),
+}
+
 impl<'s> Evaluator<'_, 's, '_> {
     /// Runs microtasks, platform tasks and timers until nothing is left that the run waits for.
     pub(super) fn drain(
@@ -29,7 +37,7 @@ impl<'s> Evaluator<'_, 's, '_> {
         mut settled: Option<Settled<'s>>,
         run: &Run,
         warnings: &mut Vec<String>,
-    ) -> Result<v8::Local<'s, v8::Value>, Failure<'s>> {
+    ) -> Result<Drained<'s>, Failure<'s>> {
         let mut result = None;
         let mut intervals_end_ns = None;
         loop {
@@ -51,26 +59,28 @@ impl<'s> Evaluator<'_, 's, '_> {
             let is_pending = self.follow_promise(&mut result)?;
             let left = self.prelude.pending(self.scope);
             let mut wait_ns_max = WAIT_NS_MAX;
+            let mut is_ending = false;
             if let Some(value) = result.filter(|_| !is_pending)
                 && !left.waiters
                 && !left.timeouts
                 && !left.calls
             {
                 if !left.intervals {
-                    return Ok(value);
+                    return Ok(Drained::Ended(value));
                 }
+                is_ending = true;
                 let end_ns = *intervals_end_ns.get_or_insert_with(|| self.intervals_end_ns(run));
                 wait_ns_max = wait_ns_max.min(end_ns - clock::monotonic_ns());
                 if wait_ns_max <= 0 {
                     self.end_intervals(warnings);
-                    return Ok(value);
+                    return Ok(Drained::Ended(value));
                 }
             }
             let next_ms = match left.timers {
                 true => self.prelude.next_timer_ms(self.scope),
                 false => -1.0,
             };
-            let hears = left.calls || left.listeners;
+            let hears = left.calls || left.listeners || left.signals;
             let wait_ns = match (next_ms >= 0.0, left.waiters) {
                 (true, true) => WAITER_POLL_NS.min((next_ms * 1e6) as i64),
                 (true, false) => (next_ms * 1e6) as i64,
@@ -78,12 +88,22 @@ impl<'s> Evaluator<'_, 's, '_> {
                 (false, false) if hears => WAIT_NS_MAX,
                 (false, false) => return Err(never_settles()),
             };
+            if !is_ending && let Some(mut paused) = self.pauses(run, &left, next_ms) {
+                paused.has_result = result.is_some() && !is_pending;
+                return Ok(Drained::Pauses(paused, result));
+            }
+            if let Some(limits) = run.program.as_ref().and(run.limits.as_ref()) {
+                // A program looks in time whether its stretch is nearly over.
+                wait_ns_max = wait_ns_max.min(limits.timeout_ms as i64 * 250_000);
+            }
             if wait_ns > 0 {
                 self.state.console.borrow_mut().flush();
             }
             if hears || wait_ns > 0 {
                 self.hear(wait_ns.min(wait_ns_max), hears);
             }
+            // What was heard comes before timers that are due by now.
+            self.checkpoint();
             self.prelude.run_timers(self.scope);
         }
     }
@@ -160,7 +180,16 @@ impl<'s> Evaluator<'_, 's, '_> {
     }
 
     fn take_word(&mut self) {
-        match questions::next_word() {
+        self.take(questions::next_word());
+    }
+
+    /// Does what the node says.
+    pub(super) fn take(&mut self, word: Option<to_worker::Frame>) {
+        match word {
+            Some(to_worker::Frame::Pause(_)) => self.is_pause_wanted = true,
+            Some(to_worker::Frame::Cancel(_)) => {
+                Prelude::tell_program(self.scope, ProgramEvent::IsCancelled)
+            }
             Some(to_worker::Frame::Answer(answer)) => self.prelude.answered(self.scope, answer),
             Some(to_worker::Frame::Piece(piece)) => self.prelude.piece_came(self.scope, piece),
             Some(to_worker::Frame::Want(want)) => self.prelude.piece_wanted(self.scope, want),

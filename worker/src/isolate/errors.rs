@@ -137,7 +137,7 @@ pub fn place_of(
 }
 
 /// Rewrites `main.js:LINE:COLUMN` to the places of the TypeScript source.
-fn with_source_positions(stack: &str, stripped: &Stripped) -> String {
+pub(super) fn with_source_positions(stack: &str, stripped: &Stripped) -> String {
     with_places(stack, SCRIPT_NAME, "main.ts", |line, column| {
         stripped.source_position(line, column)
     })

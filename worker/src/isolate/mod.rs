@@ -9,6 +9,7 @@ mod imports;
 mod limits;
 mod names;
 mod platform;
+mod program;
 mod rejections;
 mod repl;
 mod run;

@@ -2,7 +2,8 @@
 
 use worker_protocol::{Ask, Done, ErrorKind, Language, Run};
 
-use super::errors::{Failure, Thrown};
+use super::drain::Drained;
+use super::errors::{Failure, Thrown, with_source_positions};
 use super::repl::Evaluation;
 use super::{Isolate, State, limits};
 use crate::address_space::clock;
@@ -20,6 +21,8 @@ pub(super) struct Evaluator<'r, 's, 'i> {
     pub rest: Option<String>,
     /// When the run began, in nanoseconds of monotonic time.
     pub begun_ns: i64,
+    /// The node holds a call back until the program has paused.
+    pub is_pause_wanted: bool,
 }
 
 /// What an evaluation came to.
@@ -35,9 +38,7 @@ impl Isolate<'_, '_, '_> {
         if let Some(bounds) = &run.limits {
             limits::apply(self.scope, bounds);
         }
-        let hides_input = self
-            .prelude
-            .start_run(self.scope, &run.seed, run.input_json.as_deref());
+        let hides_input = self.prelude.start_run(self.scope, run);
         self.prelude.set_secret_names(self.scope, &run.secret_names);
         let done = self.evaluator(|evaluator| {
             if run.ask() == Ask::Globals {
@@ -61,6 +62,7 @@ impl Isolate<'_, '_, '_> {
             evaluation: None,
             rest: None,
             begun_ns: clock::monotonic_ns(),
+            is_pause_wanted: false,
         })
     }
 }
@@ -73,10 +75,30 @@ impl<'s> Evaluator<'_, 's, '_> {
             return done;
         }
         let mut stripped = None;
-        let outcome = self
-            .start(&run.code, language, &mut stripped)
-            .and_then(|settled| self.drain(settled, run, &mut done.warnings));
+        let settled = match run.program.as_deref() {
+            Some(terms) if terms.resumes => self.resume(terms, &mut stripped),
+            _ => self.start(&run.code, language, &mut stripped),
+        };
+        let outcome = match settled.and_then(|settled| self.drain(settled, run, &mut done.warnings))
+        {
+            Ok(Drained::Ended(value)) => Ok(value),
+            Ok(Drained::Pauses(mut paused, result)) => {
+                let settled = result.filter(|_| paused.has_result);
+                paused.has_result =
+                    settled.is_some_and(|it| self.render(it, run, &mut done).is_ok());
+                paused.is_idle &= self.pause(result, stripped);
+                done.paused = Some(Box::new(paused));
+                self.prelude.end_files(self.scope, files, &mut done);
+                return done;
+            }
+            Err(failure) => Err(failure),
+        };
         self.end_calls(&mut done.warnings);
+        if let Some(stripped) = &stripped {
+            done.warnings
+                .iter_mut()
+                .for_each(|it| *it = with_source_positions(it, stripped));
+        }
         let exit = self.state.exit.take();
         let outcome = outcome.or_else(|failure| match (&failure, exit) {
             (Failure::Thrown(thrown), Some(exit)) if exit == thrown.value => {

@@ -2,6 +2,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use super::console::ConsoleBuffer;
+use super::program::PausedProgram;
 
 /// What V8's callbacks and the run share. There is one isolate in a worker, on one thread.
 #[derive(Default)]
@@ -20,6 +21,8 @@ pub struct State {
     pub muted: Cell<bool>,
     /// When the first run of this world began, in nanoseconds of monotonic time.
     pub started_ns: Cell<i64>,
+    /// The program that has paused in this world.
+    pub program: RefCell<Option<Box<PausedProgram>>>,
     /// Keeps the platform alive, and lets its tasks be pumped.
     pub platform: RefCell<Option<v8::SharedRef<v8::Platform>>>,
 }

@@ -19,8 +19,13 @@ impl Isolate<'_, '_, '_> {
     /// compiled.
     pub fn warm_up(&mut self) {
         self.state.muted.set(true);
-        self.prelude
-            .start_run(self.scope, &[0; 32], Some("{\"warm\":[1,2,3]}"));
+        self.prelude.start_run(
+            self.scope,
+            &Run {
+                input_json: Some("{\"warm\":[1,2,3]}".to_owned()),
+                ..Run::default()
+            },
+        );
         self.prelude.warm_up(self.scope);
         for _ in 0..WARM_ROUNDS {
             self.evaluate_typical();
@@ -30,7 +35,7 @@ impl Isolate<'_, '_, '_> {
         self.garbage_is_collected();
         program_pages::forget_used_constants();
         self.evaluate_typical();
-        self.prelude.start_run(self.scope, &[0; 32], None);
+        self.prelude.start_run(self.scope, &Run::default());
         self.state.muted.set(false);
         self.constants_used = program_pages::used_constants();
         program_pages::share_with_forks(&self.constants_used);

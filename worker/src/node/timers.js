@@ -13,7 +13,7 @@ const { nowMs } = host;
 const DELAY_MS_MAX = 2 ** 31 - 1;
 const toDelayMs = (delay) => {
   const ms = Math.trunc(Number(delay));
-  return ms >= 1 && ms <= DELAY_MS_MAX ? ms : 1;
+  return ms >= 1 && (ms <= DELAY_MS_MAX || host.shared[internal.PROGRAM] !== 0) ? ms : 1;
 };
 
 class Timeout {

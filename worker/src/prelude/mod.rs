@@ -9,6 +9,7 @@ mod host;
 mod imports;
 mod modules;
 mod plain;
+mod program;
 mod shared;
 mod workspace;
 
@@ -16,6 +17,7 @@ use calls::Ears;
 pub use calls::EndedCalls;
 use files::FILES;
 pub use host::{fill_import_meta, on_import};
+pub use program::ProgramEvent;
 use shared::Shared;
 
 /// Whether a script of this name is the prelude's, or a module in a file, and not the code that was sent.
@@ -63,6 +65,14 @@ pub struct Pending {
     pub calls: bool,
     /// The node may still say something, though no run waits for that.
     pub listeners: bool,
+    /// A signal is waited for.
+    pub signals: bool,
+    /// A `sleep` is.
+    pub sleeps: bool,
+    /// A signal is waited for of which no step knows.
+    pub asks: bool,
+    /// A call of the network is open.
+    pub connections: bool,
 }
 
 /// A value as JSON and as text.
@@ -186,13 +196,9 @@ impl Prelude {
 
     /// Begins a run: forgets the last one's timers and input, seeds `Math.random`, sets `input`. Tells whether the session
     /// has something by that name that keeps its value.
-    pub fn start_run(
-        &self,
-        scope: &mut v8::PinScope<'_, '_>,
-        seed: &[u8],
-        input: Option<&str>,
-    ) -> bool {
-        self.shared.begin_run(seed);
+    pub fn start_run(&self, scope: &mut v8::PinScope<'_, '_>, run: &worker_protocol::Run) -> bool {
+        self.shared.begin_run(run);
+        let input = run.input_json.as_deref();
         if input.is_none() && !self.shared.is_left() {
             return false;
         }
@@ -305,6 +311,10 @@ impl Prelude {
             intervals: bits & 8 != 0,
             calls: bits & 16 != 0,
             listeners: bits & 32 != 0,
+            signals: bits & 64 != 0,
+            sleeps: bits & 128 != 0,
+            asks: bits & 256 != 0,
+            connections: bits & 512 != 0,
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 
-use worker_protocol::FileTerms;
+use worker_protocol::{FileTerms, Run};
 
 /// The state of `Math.random` comes first.
 const SEED_WORDS: usize = 4;
@@ -19,7 +19,11 @@ const WORKSPACE_MB: usize = RUN + 1;
 const PACKING: usize = WORKSPACE_MB + 1;
 /// Not 0 when files have to be put in order at the end of the run.
 const UNTIDY: usize = PACKING + 1;
-const WORDS: usize = UNTIDY + 1;
+/// Not 0 in a program: its `request_bytes_max`.
+const PROGRAM: usize = UNTIDY + 1;
+/// How long the run may take.
+const TIMEOUT_MS: usize = PROGRAM + 1;
+const WORDS: usize = TIMEOUT_MS + 1;
 
 const WORD: usize = size_of::<i32>();
 
@@ -34,12 +38,18 @@ impl Shared {
         (Self(buffer.get_backing_store()), words)
     }
 
-    /// Begins a run, and `Math.random` anew.
-    pub fn begin_run(&self, seed: &[u8]) {
-        let run = self.word(RUN);
-        let run = i32::from_ne_bytes(std::array::from_fn(|at| run[at].get()));
-        self.set(RUN, run.wrapping_add(1));
-        let mut words = seed_words(seed);
+    /// Begins a run, and `Math.random` anew. All stretches of a program are one run.
+    pub fn begin_run(&self, run: &Run) {
+        let program = run.program.as_deref();
+        if !program.is_some_and(|it| it.resumes) {
+            let number = self.word(RUN);
+            let number = i32::from_ne_bytes(std::array::from_fn(|at| number[at].get()));
+            self.set(RUN, number.wrapping_add(1));
+        }
+        self.set(PROGRAM, program.map_or(0, |it| it.request_bytes_max as i32));
+        let timeout_ms = run.limits.as_ref().map_or(0, |it| it.timeout_ms);
+        self.set(TIMEOUT_MS, i32::try_from(timeout_ms).unwrap_or(i32::MAX));
+        let mut words = seed_words(&run.seed);
         // All zeros is the one state that never changes.
         words[3] |= i32::from(words == [0; SEED_WORDS]);
         for (index, word) in words.into_iter().enumerate() {

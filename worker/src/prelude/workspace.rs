@@ -37,7 +37,7 @@ impl Prelude {
         }
         if self.shared.is_untidy() {
             said(scope, "tidyFiles", "");
-            questions::forget_words();
+            questions::take_words();
         }
     }
 

@@ -18,7 +18,7 @@
 //! | | else | a record |
 
 use super::{Context, Outcome, Stop, Transaction, View, blobs, done, garbage, idempotency, limits};
-use super::{owners, refuse, refuse_as, require, tasks};
+use super::{owners, programs, refuse, refuse_as, require, tasks};
 use crate::proto::{self, CommitRecord, ImageRecord, Reason, SessionRecord};
 use crate::state::table;
 
@@ -81,7 +81,7 @@ pub(super) fn commit<V: View>(
 fn branch<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,
-    command: proto::CommitHeap,
+    mut command: proto::CommitHeap,
 ) -> Result<Outcome, Stop> {
     let scope = if command.parent.is_empty() {
         &command.engine_id
@@ -106,7 +106,21 @@ fn branch<V: View>(
     let heap_id = command.heap_id.clone();
     garbage::hold(rows, &command.parent)?;
     let finish = finish_of(&command);
+    let step = command.step.take().map(|step| {
+        let (parent, engine_id) = (command.parent.clone(), command.engine_id.clone());
+        (
+            *step,
+            programs::Made {
+                heap_id: heap_id.clone(),
+                parent,
+                engine_id,
+            },
+        )
+    });
     record(rows, context, command, None, 0)?;
+    if let Some((step, made)) = step {
+        programs::step(rows, context, step, Some(made))?;
+    }
     finish_task(rows, context, finish, &heap_id)?;
     Ok(committed(heap_id, Vec::new(), false))
 }
@@ -237,6 +251,7 @@ fn is_valid(command: &proto::CommitHeap) -> bool {
         && command.delta.len() <= limits::DELTA_BYTES_MAX
         && limits::optional_blob_hash(&command.delta_blob)
         && limits::optional_blob_hash(&command.record_blob)
+        && (command.step.is_none() || command.session_id.is_empty())
         && command.packs.len() <= PACKS_MAX
         && command.packs.iter().all(|pack| limits::blob_hash(pack))
         && command.reply.len() <= limits::REPLY_BYTES_MAX

@@ -15,9 +15,11 @@ mod garbage;
 mod idempotency;
 mod keys;
 mod left_heaps;
+mod letters;
 mod limits;
 mod nodes;
 mod owners;
+mod programs;
 mod quorum;
 mod schedules;
 mod sessions;
@@ -244,6 +246,8 @@ fn dispatch<V: View>(
         Kind::CreateTask(command) => tasks::create(rows, context, command),
         Kind::AssignTask(command) => tasks::assign(rows, context, &command),
         Kind::FinishTask(command) => tasks::finish(rows, context, command, &[]),
+        Kind::TaskStep(command) => programs::step(rows, context, command, None),
+        Kind::TellTask(command) => letters::tell(rows, context, command),
         Kind::TaskCallsOut(command) => tasks::calls_out(rows, context, &command),
         Kind::CancelTask(command) => tasks::cancel(rows, context, &command),
         Kind::DeleteTask(command) => tasks::delete(rows, context, &command),

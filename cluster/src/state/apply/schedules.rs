@@ -3,11 +3,12 @@
 //! | command | state | effect |
 //! |---|---|---|
 //! | FireTask | scheduled, and waits for this time | a queued task like it, unless the time is to pass; it waits for the next |
+//! | | the same, it skips, and its last task has not ended | the time passes |
 //! | | it waits for another time, or has ended | WRONG_STATE, `actual` = the time that it waits for |
 //! | | a task of the new id | EXISTS |
 //! | ExpireTasks | | of those that ended before the time, and of those over the number to keep, the oldest go: at most 256 |
 
-use super::task_rows::{counts, insert, remove, update};
+use super::task_rows::{counts, insert, is_live, remove, update};
 use super::tasks::require_task;
 use super::{Context, Outcome, Stop, Transaction, View, blobs, done, limits, refuse_as, require};
 use crate::proto::{self, Reason, TaskRecord, TaskState};
@@ -27,14 +28,24 @@ pub(super) fn fire<V: View>(
         return refuse_as(Reason::WrongState, before.run_at_ms);
     }
     require(command.next_ms > command.due_ms, Reason::Invalid)?;
+    let overlaps = before.skips_overlap
+        && rows
+            .record::<TaskRecord>(&table::task(&before.last_made))?
+            .is_some_and(|last| is_live(last.state()));
+    let passes = overlaps || command.task_id.is_empty();
+    let last_made = match before.skips_overlap && !passes {
+        true => command.task_id.clone(),
+        false => before.last_made.clone(),
+    };
     let next = TaskRecord {
+        last_made,
         run_at_ms: command.next_ms,
         changed_ms: context.time_ms,
         fence: context.index,
         ..before.clone()
     };
     update(rows, context, &before, &next)?;
-    if command.task_id.is_empty() {
+    if passes {
         return Ok(done());
     }
     require(limits::text_id(&command.task_id), Reason::Invalid)?;

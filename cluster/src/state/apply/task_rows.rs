@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::StoreError;
-use super::{Context, Stop, Transaction, View, blobs, garbage, owners};
+use super::{Context, Stop, Transaction, View, blobs, garbage, letters, owners, programs};
 use crate::proto::{TaskCounts, TaskRecord, TaskState};
 use crate::state::table;
 
@@ -11,7 +11,7 @@ use crate::state::table;
 pub(super) fn is_live(state: TaskState) -> bool {
     matches!(
         state,
-        TaskState::Scheduled | TaskState::Queued | TaskState::Running
+        TaskState::Scheduled | TaskState::Queued | TaskState::Running | TaskState::Waiting
     )
 }
 
@@ -25,6 +25,7 @@ fn count(counts: &mut TaskCounts, state: TaskState) -> &mut u64 {
         TaskState::Scheduled => &mut counts.scheduled,
         TaskState::Queued => &mut counts.queued,
         TaskState::Running => &mut counts.running,
+        TaskState::Waiting => &mut counts.waiting,
         _ => &mut counts.ended,
     }
 }
@@ -61,6 +62,9 @@ pub(super) fn insert<V: View>(
     context: &Context<'_>,
     mut record: TaskRecord,
 ) -> Result<(), Stop> {
+    if record.deadline_ms > 0 && record.state() == TaskState::Queued {
+        record.ends_ms = record.run_at_ms.saturating_add(record.deadline_ms);
+    }
     record.stored_bytes = stored_bytes(rows, &record)?;
     owners::give(rows, context, &record.owner, owners::of_task(&record))?;
     if !record.owner.is_empty() {
@@ -157,5 +161,7 @@ pub(super) fn remove<V: View>(
     rows.delete(&table::task(&record.id))?;
     blobs::unrefer(rows, context, &record.request_blob)?;
     blobs::unrefer(rows, context, &record.report_blob)?;
+    letters::forget(rows, context, &record.signals)?;
+    programs::forget(rows, context, record.program.as_deref())?;
     Ok(garbage::release(rows, &record.heap_id, context.time_ms)?)
 }

@@ -8,6 +8,7 @@
 //! | | no commit of the heap that it runs in | NOT_FOUND |
 //! | | else | queued; with times, scheduled |
 //! | AssignTask | queued, or running at a node whose life is over; attempts are left | running; the fence is the log index |
+//! | | waiting | the same, and it is no attempt |
 //! | | no attempts left, or another state | WRONG_STATE |
 //! | | the life of the node is over | STALE_INCARNATION |
 //! | FinishTask | running, its fence | succeeded; or as below |
@@ -17,6 +18,7 @@
 //! | TaskCallsOut | running, its fence | it has no other attempt |
 //! | | another fence / another state | FENCED / WRONG_STATE |
 //! | CancelTask | not ended | cancelled; the fence is the log index |
+//! | | a program, and there is a grace | it is told, and whatever end it hands in is a cancellation |
 //! | | cancelled / ended | nothing / WRONG_STATE |
 //! | DeleteTask | ended / not | it goes / WRONG_STATE |
 //!
@@ -31,9 +33,9 @@
 
 use super::task_rows::{counts, insert, is_live, remove, update};
 use super::{Context, Outcome, Stop, Transaction, View, attempts, blobs, done, garbage};
-use super::{idempotency, limits};
+use super::{idempotency, letters, limits, programs};
 use super::{nodes, refuse, refuse_as, require};
-use crate::proto::{self, Reason, TaskRecord, TaskState};
+use crate::proto::{self, LetterKind, Reason, TaskRecord, TaskState};
 use crate::state::table;
 
 /// The scope of the keys of tasks.
@@ -144,6 +146,8 @@ pub(super) fn create<V: View>(
         time_zone: command.time_zone,
         late_ms_max: command.late_ms_max,
         parent_heap: command.parent_heap,
+        deadline_ms: command.deadline_ms,
+        skips_overlap: command.skips_overlap,
         owner: context.owner.to_owned(),
         ..TaskRecord::default()
     };
@@ -159,6 +163,20 @@ pub(super) fn assign<V: View>(
 ) -> Result<Outcome, Stop> {
     let before = require_task(rows, &command.id)?;
     nodes::require_life(rows, command.node, command.incarnation)?;
+    if before.state() == TaskState::Waiting {
+        let record = TaskRecord {
+            state: TaskState::Running.into(),
+            owner_node: command.node,
+            owner_incarnation: command.incarnation,
+            fence: context.index,
+            changed_ms: context.time_ms,
+            ..before.clone()
+        };
+        update(rows, context, &before, &record)?;
+        return Ok(Outcome::TaskAssigned(proto::TaskAssigned {
+            fence: record.fence,
+        }));
+    }
     let free = match before.state() {
         TaskState::Queued => true,
         TaskState::Running => !nodes::lives(rows, before.owner_node, before.owner_incarnation)?,
@@ -240,7 +258,7 @@ pub(super) fn finish<V: View>(
     garbage::hold(rows, heap_id)?;
     let report_bytes = command.report.len();
     let failed_attempts = attempts::told(&before, command.failure, context.time_ms, report_bytes);
-    let record = TaskRecord {
+    let mut record = TaskRecord {
         state: state.into(),
         failed_attempts,
         report: command.report,
@@ -251,6 +269,12 @@ pub(super) fn finish<V: View>(
         changed_ms: context.time_ms,
         ..before.clone()
     };
+    if !heap_id.is_empty() && state != TaskState::Cancelled {
+        programs::bring_home(rows, context, &mut record)?;
+    }
+    if failed && state == TaskState::Queued {
+        programs::forget(rows, context, record.program.take().as_deref())?;
+    }
     update(rows, context, &before, &record)?;
     Ok(done())
 }
@@ -283,6 +307,15 @@ fn give_back<V: View>(
     command: &proto::FinishTask,
     before: &TaskRecord,
 ) -> Result<Outcome, Stop> {
+    if before.program.is_some() {
+        let mut record = before.clone();
+        record.set_state(TaskState::Waiting);
+        record.run_at_ms = command.retry_at_ms;
+        if let Some((program, failure)) = record.program.as_mut().zip(command.failure.as_ref()) {
+            program.hindrance.clone_from(&failure.message);
+        }
+        return programs::write(rows, context, before, record);
+    }
     let attempts = before.attempts.saturating_sub(1);
     let record = TaskRecord {
         state: TaskState::Queued.into(),
@@ -298,7 +331,9 @@ fn give_back<V: View>(
 
 /// What a task is after an attempt.
 fn ended(task: &TaskRecord, command: &proto::FinishTask, failures: u32) -> TaskState {
-    if command.succeeded {
+    if !command.lost && task.program.as_ref().is_some_and(|it| it.cancelling) {
+        TaskState::Cancelled
+    } else if command.succeeded {
         TaskState::Succeeded
     } else if command.last
         || (task.failures_max > 0 && failures >= task.failures_max)
@@ -322,12 +357,32 @@ pub(super) fn cancel<V: View>(
         return Ok(done());
     }
     require(is_live(before.state()), Reason::WrongState)?;
-    let record = TaskRecord {
-        state: TaskState::Cancelled.into(),
-        fence: context.index,
+    require(
+        command.report.len() <= limits::REPORT_BYTES_MAX,
+        Reason::Invalid,
+    )?;
+    let mut record = TaskRecord {
         changed_ms: context.time_ms,
         ..before.clone()
     };
+    match record.program.as_mut().filter(|_| command.grace_ms > 0) {
+        Some(program) if program.cancelling => return Ok(done()),
+        Some(program) => {
+            program.cancelling = true;
+            letters::close(program, LetterKind::Unspecified, |_| true);
+            record.ends_ms = context.time_ms.saturating_add(command.grace_ms);
+            programs::wake(&mut record, context.time_ms);
+        }
+        None if command.report.is_empty() => {
+            record.set_state(TaskState::Cancelled);
+            record.fence = context.index;
+        }
+        None => {
+            record.set_state(TaskState::Failed);
+            record.fence = context.index;
+            record.report.clone_from(&command.report);
+        }
+    }
     update(rows, context, &before, &record)?;
     Ok(done())
 }

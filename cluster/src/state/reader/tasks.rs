@@ -104,6 +104,26 @@ impl StateReader {
         .await
     }
 
+    /// So many programs whose time has come, the oldest first, and the next one whose time has not.
+    pub(crate) async fn programs_to_wake(
+        &self,
+        now_ms: u64,
+        limit: usize,
+    ) -> Result<Vec<LiveTask>, StoreError> {
+        // Mostly few are due.
+        const FEW: usize = 4;
+        if self.task_counts().await?.waiting == 0 {
+            return Ok(Vec::new());
+        }
+        let few = self.live_tasks(TaskState::Waiting, FEW).await?;
+        match few.get(FEW - 1) {
+            Some(last) if last.run_at_ms <= now_ms && limit > FEW => {
+                self.live_tasks(TaskState::Waiting, limit).await
+            }
+            _ => Ok(few),
+        }
+    }
+
     /// Takes note of the tasks whose time has come.
     pub(crate) fn advance_tasks(&self, now_ms: u64) {
         self.0.waiting.advance(now_ms);

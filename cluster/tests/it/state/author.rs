@@ -8,8 +8,8 @@ use cluster::proto::{self, EngineState, Origin};
 use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
 use super::commands::{
-    assign, branch, claim, commit, create, create_scheduled, create_session, failure, finish, fire,
-    hash, id, register, up,
+    assign, branch, cancel, claim, commit, commit_step, create, create_scheduled, create_session,
+    failure, finish, fire, hash, id, register, step, tell, up,
 };
 use crate::draws::Draws;
 
@@ -18,6 +18,7 @@ const CLAIMED: u64 = 13;
 const ASSIGNED: u64 = 17;
 const ASSIGNED_AGAIN: u64 = 40;
 const TO_BE_RETRIED: u64 = 48;
+const PROGRAM_ASSIGNED: u64 = 59;
 /// A task that belongs to somebody.
 const EVES: &str = "task-of-eve";
 /// Which proposals may still be sent again.
@@ -63,6 +64,9 @@ impl Author {
             _ => "",
         };
         let level = match &kind {
+            Kind::TaskStep(_) | Kind::TellTask(_) => 7,
+            Kind::CommitHeap(commit) if commit.step.is_some() => 7,
+            Kind::CancelTask(cancel) if cancel.grace_ms > 0 => 7,
             _ if !owner.is_empty() => 6,
             Kind::PutKey(_) => 6,
             Kind::MoveSession(proto::MoveSession { keeps_left, .. })
@@ -174,6 +178,7 @@ pub fn prelude() -> Vec<Kind> {
         Kind::CreateTask(create(1)),
         Kind::CancelTask(proto::CancelTask {
             id: "task-1".to_owned(),
+            ..Default::default()
         }),
         Kind::DeleteTask(proto::DeleteTask {
             id: "task-1".to_owned(),
@@ -323,6 +328,13 @@ pub fn prelude() -> Vec<Kind> {
             id: EVES.to_owned(),
             ..create(5)
         }),
+        Kind::CreateTask(create(6)),
+        Kind::AssignTask(assign(6, 2, 1)),
+        commit_step(step(6, PROGRAM_ASSIGNED, None), 20, 0),
+        tell(6, PROGRAM_ASSIGNED, proto::LetterKind::Reply, 2),
+        tell(6, 0, proto::LetterKind::Signal, 0),
+        Kind::TaskStep(step(6, PROGRAM_ASSIGNED, None)),
+        cancel(6, 60_000),
     ]
 }
 
@@ -383,6 +395,7 @@ fn draw(draws: &mut Draws) -> Kind {
         14 => Kind::FinishTask(finish(few, draws.below(100))),
         15 => Kind::CancelTask(proto::CancelTask {
             id: format!("task-{few}"),
+            ..Default::default()
         }),
         16 => Kind::DeleteTask(proto::DeleteTask {
             id: format!("task-{few}"),
@@ -421,6 +434,12 @@ fn draw(draws: &mut Draws) -> Kind {
             keep_max: draws.below(3),
             limit: 2,
         }),
+        28 => {
+            let step = step(6, PROGRAM_ASSIGNED, draws.once_in(4).then_some(few));
+            commit_step(step, 21 + few % 2, 20 + few % 2)
+        }
+        29 => tell(1 + few, 0, proto::LetterKind::Signal, draws.below(2) as u32),
+        30 => cancel(1 + few, draws.below(2)),
         26 => Kind::FinishTask(proto::FinishTask {
             succeeded: draws.once_in(2),
             last: draws.once_in(2),

@@ -60,6 +60,7 @@ pub fn commit(fence: u64, heap: u64, parent: u64) -> proto::CommitHeap {
         record_blob: Vec::new(),
         finish_task: None,
         packs: Vec::new(),
+        step: None,
     }
 }
 
@@ -152,4 +153,63 @@ pub fn failure(unbegun: bool) -> proto::TaskFailure {
         message: "no room".to_owned(),
         unbegun,
     }
+}
+
+/// Call 1 is a question, and call 2 is under way.
+pub fn step(task: u64, fence: u64, wake_ms: Option<u64>) -> proto::TaskStep {
+    let ask = proto::TaskAsk {
+        call: 1,
+        name: "go".to_owned(),
+        question: "Go?".to_owned(),
+        schema: "{}".to_owned(),
+        until_ms: 9,
+        index: 0,
+    };
+    proto::TaskStep {
+        id: format!("task-{task}"),
+        fence,
+        asks: vec![ask],
+        unread: vec![1, 2],
+        under_way: vec![proto::TaskCall {
+            call: 2,
+            what: "POST".to_owned(),
+        }],
+        wake_ms,
+        losses_max: 16,
+        calls_out: true,
+        ..proto::TaskStep::default()
+    }
+}
+
+pub fn commit_step(step: proto::TaskStep, heap: u64, parent: u64) -> Kind {
+    Kind::CommitHeap(proto::CommitHeap {
+        engine_id: id(1),
+        packs: vec![hash(0)],
+        step: Some(Box::new(step)),
+        ..branch(heap, parent)
+    })
+}
+
+pub fn tell(task: u64, fence: u64, kind: proto::LetterKind, call: u32) -> Kind {
+    let letter = proto::TaskLetter {
+        call,
+        kind: kind.into(),
+        name: "other".to_owned(),
+        value: b"1".to_vec(),
+        ..proto::TaskLetter::default()
+    };
+    Kind::TellTask(proto::TellTask {
+        id: format!("task-{task}"),
+        fence,
+        letter: Some(letter),
+        ..proto::TellTask::default()
+    })
+}
+
+pub fn cancel(task: u64, grace_ms: u64) -> Kind {
+    Kind::CancelTask(proto::CancelTask {
+        id: format!("task-{task}"),
+        grace_ms,
+        report: Vec::new(),
+    })
 }

@@ -34,6 +34,16 @@ async fn every_entry_and_what_it_makes_of_the_state_stay_as_they_are() {
         stage.apply(vec![entry]).await;
         writeln!(text, "{index} {} {}", hex(&bytes), stage.hash()).unwrap();
     }
+    let task = stage.reader.task("task-6").await.unwrap().unwrap();
+    let program = task.program.expect("its step was accepted");
+    assert_eq!(
+        (
+            program.letters.len(),
+            task.signals.len(),
+            program.cancelling
+        ),
+        (1, 1, true)
+    );
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/log.txt");
     if std::env::var_os("GOLDEN_WRITE").is_some() {
         std::fs::write(&path, &text).unwrap();

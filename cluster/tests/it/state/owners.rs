@@ -146,6 +146,7 @@ fn draw(draws: &mut Draws, owner: &str) -> Kind {
         }),
         8 => Kind::CancelTask(proto::CancelTask {
             id: format!("task-{few}"),
+            ..Default::default()
         }),
         9 => Kind::DeleteTask(proto::DeleteTask {
             id: format!("task-{few}"),

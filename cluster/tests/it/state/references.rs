@@ -34,11 +34,17 @@ async fn counted(reader: &StateReader) -> BTreeMap<Vec<u8>, u64> {
     named.extend(tags.rows.into_iter().map(|tag| tag.heap_id));
     let tasks = reader.tasks(None, ROWS_MAX).await.expect("the disk works");
     for task in tasks.rows {
-        let live = [TaskState::Scheduled, TaskState::Queued, TaskState::Running];
+        let live = [
+            TaskState::Scheduled,
+            TaskState::Queued,
+            TaskState::Running,
+            TaskState::Waiting,
+        ];
         if live.contains(&task.state()) {
             named.push(task.parent_heap);
         }
         named.push(task.heap_id);
+        named.extend(task.program.map(|it| it.heap_id));
     }
     let mut counts = BTreeMap::new();
     for heap in named {

@@ -339,7 +339,10 @@ async fn a_due_time_makes_one_task() {
     // A time that passes makes none.
     tasks.apply(fire(2000, 3000, "")).await;
     assert_eq!(tasks.get("s").await.unwrap().run_at_ms, 3000);
-    let cancel = proto::CancelTask { id: "s".to_owned() };
+    let cancel = proto::CancelTask {
+        id: "s".to_owned(),
+        ..Default::default()
+    };
     tasks.apply(Kind::CancelTask(cancel)).await;
     tasks.apply(fire(3000, 4000, "s.3000")).await;
     assert_eq!(tasks.counts().await, [0, 1, 0, 1]);

@@ -69,6 +69,7 @@ pub fn request(code: &str) -> RunRequest {
         reproducible: None,
         ask: Ask::Run,
         secret_names: Vec::new(),
+        program: None,
         files: None,
     }
 }

@@ -278,6 +278,13 @@ internal.WORKSPACE_MB = 7;
 internal.PACKING = 8;
 internal.UNTIDY = 9;
 
+// In a program, the longest body that goes with its call, else 0; and how long the run may take.
+internal.PROGRAM = 10;
+internal.TIMEOUT_MS = 11;
+
+// Functions that put aside what a run has open, since it pauses. Each gives the function that brings it back.
+internal.pauseHooks = p.list();
+
 // Functions that know how a class of the prelude is shown: `(object) => shownAs(...) or undefined`.
 // The files that follow add theirs.
 internal.inspectHooks = p.list();

@@ -4,17 +4,18 @@
 
 const {
   JSONParse, JSONStringify, Map, MapPrototypeClear, MapPrototypeDelete, MapPrototypeGet, MapPrototypeGetSize,
-  MapPrototypeSet, MapPrototypeValues, MapIteratorPrototypeNext, TypeError, define, list,
+  MapPrototypeSet, MapPrototypeValues, MapIteratorPrototypeNext, ObjectHasOwn, TypeError, define, list,
 } = internal.primordials;
 const { closeCall, sendPiece, shared, wantPiece } = host;
 let { callNode } = host;
-const { LEFT } = internal;
+const { LEFT, pauseHooks } = internal;
 
 /**
  * What the node tells of a call, and when.
  * @typedef {object} Listener
  * @property {string} what how a warning names it: "response body", "WebSocket"
  * @property {boolean} isBackground once it is answered, no run waits for it
+ * @property {boolean} [isSignal] no run waits for it at all, and it needs no connection
  * @property {(reply: any) => void} answered its answer. `reply.error` is why there is none; the call is over then
  * @property {(piece: Uint8Array | string | undefined, end: any) => void} came a piece that was wanted, or that came with
  *   the answer. The last one has an `end`, with an `error` when it broke off; the call is over then
@@ -27,12 +28,13 @@ const { LEFT } = internal;
  * @property {number} id
  * @property {Listener} listener
  * @property {boolean} isAnswered
+ * @property {boolean} isSignal
  * @property {boolean} isWanting
  * @property {boolean} isAhead nobody waits for the piece that it wants
  */
 
 /** @type {Map<number, Call>} */
-const open = new Map();
+let open = new Map();
 let lastId = 0;
 let isOver = false;
 // Calls that were begun after the end of their run.
@@ -43,10 +45,12 @@ const LATE_CALLS_TOLD_MAX = 100;
 // What a run may wait for: calls that keep it alive, and those from which something may come while it lives.
 let awaited = 0;
 let heard = 0;
+let signals = 0;
 
 const count = (call, by) => {
   if (call.isAnswered && !call.isWanting) return;
-  if (call.isAnswered && (call.isAhead || call.listener.isBackground)) heard += by;
+  if (call.isSignal) signals += by;
+  else if (call.isAnswered && (call.isAhead || call.listener.isBackground)) heard += by;
   else awaited += by;
 };
 
@@ -70,7 +74,9 @@ const forget = (call) => {
  * @returns {Call}
  */
 internal.openCall = (operation, request, body, listener) => {
-  const call = { id: ++lastId, listener, isAnswered: false, isWanting: false, isAhead: false };
+  const json = JSONStringify(request);
+  const isSignal = ObjectHasOwn(listener, "isSignal");
+  const call = { id: ++lastId, listener, isSignal, isAnswered: false, isWanting: false, isAhead: false };
   if (isOver) {
     if (++lateCalls > LATE_CALLS_TOLD_MAX) return call;
     throw runIsOver();
@@ -78,7 +84,7 @@ internal.openCall = (operation, request, body, listener) => {
   shared[LEFT] = 1;
   MapPrototypeSet(open, call.id, call);
   count(call, 1);
-  callNode(call.id, operation, JSONStringify(request), body);
+  callNode(call.id, operation, json, body);
   return call;
 };
 
@@ -152,12 +158,24 @@ internal.pieceWanted = (id) => {
   if (call !== undefined) call.listener.wanted();
 };
 
-// For `pending`: 16 for calls that keep the run alive, 32 for those that may still say something.
-internal.pendingCalls = () => (awaited > 0 ? 16 : 0) | (heard > 0 ? 32 : 0);
+// For `pending`: 16 for calls that keep the run alive, 32 for those that may still say something, 64 for signals, 512 for
+// whatever else is open.
+internal.pendingCalls = () =>
+  (awaited > 0 ? 16 : 0) | (heard > 0 ? 32 : 0) | (signals > 0 ? 64 : 0) | (MapPrototypeGetSize(open) > signals ? 512 : 0);
 
-// Ends what is open, since its run is over: `[what, how many, and so on]`, and whoever waits for it is told.
-internal.endCalls = () => {
-  isOver = true;
+pauseHooks[pauseHooks.length] = () => {
+  const aside = { open, awaited, heard, signals };
+  open = new Map();
+  awaited = heard = signals = 0;
+  return () => void ({ open, awaited, heard, signals } = aside);
+};
+
+/**
+ * Ends what is open: `[what, how many, and so on]`, and whoever waits for it is told.
+ * @param {Error} [cancelled] why, where the run goes on; else it is over
+ */
+internal.endCalls = (cancelled) => {
+  isOver = cancelled === undefined;
   const ended = list();
   if (MapPrototypeGetSize(open) === 0) return ended;
   const calls = list();
@@ -166,8 +184,8 @@ internal.endCalls = () => {
     calls[calls.length] = step.value;
   }
   MapPrototypeClear(open);
-  awaited = heard = 0;
-  const reason = runIsOver();
+  awaited = heard = signals = 0;
+  const reason = cancelled ?? runIsOver();
   for (let i = 0; i < calls.length; i++) {
     const { listener } = calls[i];
     let at = 0;
@@ -177,7 +195,9 @@ internal.endCalls = () => {
       ended[at + 1] = 0;
     }
     ended[at + 1]++;
-    listener.ended(reason);
+    if (!isOver) closeCall(calls[i].id);
+    // Who has lost a race with a signal has not failed.
+    if (!isOver || !calls[i].isSignal) listener.ended(reason);
   }
   return ended;
 };

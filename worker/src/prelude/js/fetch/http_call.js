@@ -90,7 +90,8 @@ class HttpCall extends Incoming {
       if (body !== null) {
         const { bytes } = body;
         if (bytes === undefined) this.#outgoing = new OutgoingStream(body.toStream(), (reason) => this.#fail(reason));
-        else if (lengthOf(bytes) > WHOLE_BYTES_MAX) this.#outgoing = new Outgoing(bytes);
+        // That of a program is a part of its step.
+        else if (lengthOf(bytes) > (host.shared[internal.PROGRAM] || WHOLE_BYTES_MAX)) this.#outgoing = new Outgoing(bytes);
         sent = this.#outgoing === undefined ? bytes : true;
       }
       this.call = openCall(FETCH, questionOf(request, hop), sent, this);

@@ -2,7 +2,7 @@
 // queued. Rust knows of them through the functions for timers, which this adds to.
 
 const { list } = internal.primordials;
-const { LEFT, clearTimers, nextTimerMs, pending, runTimers } = internal;
+const { LEFT, clearTimers, nextTimerMs, pauseHooks, pending, runTimers } = internal;
 const { checkpoint, shared, stopping } = host;
 
 // One-shot timers and timers of any kind, as `pending` tells them.
@@ -48,9 +48,9 @@ const runTasks = () => {
   }
 };
 
-internal.runTimers = () => {
+internal.runTimers = (lateMs) => {
   runTasks();
-  runTimers();
+  runTimers(lateMs);
 };
 internal.nextTimerMs = () => (queue.length > 0 ? 0 : nextTimerMs());
 internal.pending = () => pending() | (queue.length > 0 ? LIKE_A_TIMER : 0);
@@ -59,4 +59,12 @@ internal.clearTimers = () => {
   clearTimers();
   for (let i = 0; i < queue.length; i++) queue[i].isQueued = false;
   queue = list();
+};
+pauseHooks[pauseHooks.length] = () => {
+  const aside = queue;
+  queue = list();
+  for (let i = 0; i < aside.length; i++) aside[i].isQueued = false;
+  return () => {
+    for (let i = 0; i < aside.length; i++) internal.queueTask(aside[i]);
+  };
 };

@@ -62,3 +62,10 @@ internal.startRun = (hasInput, inputJson) => {
 internal.setHiddenInput = () => setVariable(given.value);
 
 setProperty(undefined);
+
+// The input of a program stays, also for who looks into it while it pauses.
+internal.pauseHooks[internal.pauseHooks.length] = () => {
+  const aside = given;
+  given = null;
+  return () => void (given = aside);
+};

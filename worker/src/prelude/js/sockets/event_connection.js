@@ -42,8 +42,8 @@ const forgetWaiting = (connection) => {
   for (let i = 0; i < waiting.length; i++) if (waiting[i] !== connection) others[others.length] = waiting[i];
   waiting = others;
 };
-internal.endCalls = () => {
-  const ended = endCalls();
+internal.endCalls = (cancelled) => {
+  const ended = endCalls(cancelled);
   const left = waiting;
   waiting = list();
   if (left.length === 0) return ended;

@@ -6,9 +6,12 @@ const {
   ReflectApply, TypeError, defineGlobal, globalThis, list,
 } = internal.primordials;
 const { asyncContext, checkpoint, nowMs, setAsyncContext, shared, stopping } = host;
-const { LEFT } = internal;
+const { LEFT, PROGRAM, pauseHooks } = internal;
 
 const DELAY_MS_MAX = 2 ** 31 - 1;
+// A program can wait for so long: ten years.
+const WAIT_MS_MAX = 3653 * 86_400_000;
+internal.WAIT_MS_MAX = WAIT_MS_MAX;
 const INTERVAL_MS_MIN = 1;
 
 const ONE_SHOT = 0;
@@ -90,6 +93,7 @@ const remove = (id) => {
 const toDelayMs = (delay) => {
   const ms = MathTrunc(+delay);
   if (!(ms > 0)) return 0;
+  if (shared[PROGRAM] !== 0) return ms > WAIT_MS_MAX ? WAIT_MS_MAX : ms;
   return ms > DELAY_MS_MAX ? 1 : ms;
 };
 
@@ -127,9 +131,9 @@ const call = (timer) => {
   setAsyncContext(undefined);
 };
 
-// Calls what is due now, in order; timers that these calls set wait for the next time.
-internal.runTimers = () => {
-  const now = nowMs();
+// Calls what is due, or was so long ago, in order; timers that these calls set wait for the next time.
+internal.runTimers = (lateMs = 0) => {
+  const now = nowMs() - lateMs;
   const newestId = lastId;
   while (heap.length > 0) {
     const timer = heap[0];
@@ -188,10 +192,23 @@ const retain = (keep) => {
 };
 
 internal.clearIntervals = () => retain((timer) => timer.kind !== INTERVAL);
-internal.clearTimers = () => {
+const clear = () => {
   heap = list();
   MapPrototypeClear(byId);
   live[ONE_SHOT] = live[INTERVAL] = live[BACKGROUND] = 0;
+};
+internal.clearTimers = clear;
+internal.removeTimer = remove;
+pauseHooks[pauseHooks.length] = () => {
+  const aside = heap;
+  clear();
+  return () => {
+    heap = aside;
+    for (let i = 0; i < heap.length; i++) {
+      MapPrototypeSet(byId, heap[i].id, heap[i]);
+      live[heap[i].kind]++;
+    }
+  };
 };
 internal.addBackgroundTimer = (callback, delayMs) => add(callback, nothing, delayMs, BACKGROUND);
 internal.timerIds = { __proto__: null, get: () => lastId, restore: (id) => void (lastId = id) };

@@ -1,0 +1,201 @@
+//! Programs: tasks that have taken a step, and go on from there.
+//!
+//! | command | state | effect |
+//! |---|---|---|
+//! | CommitHeap with a step, TaskStep | the task does not run with that fence | TASK_FENCED |
+//! | | the program, or before its first step its session, does not stand at the parent | CONFLICT |
+//! | | the engine is retired | WRONG_STATE |
+//! | | else | it stands at the heap; letters that it has read go; signals that came early become letters |
+//! | the same with `wake_ms` | | and it waits without a node: until then, or not at all where there is news |
+//! | FinishTask with a heap | the session stands where the program began / elsewhere | it moves there / stays |
+//!
+//! A task keeps its last step, and so all of them, for as long as it is kept or until it begins anew.
+
+use prost::Message as _;
+
+use super::task_rows::update;
+use super::{
+    Context, Outcome, Stop, StoreError, Transaction, View, done, engines, garbage, letters,
+};
+use super::{refuse, require};
+use crate::proto::{
+    self, EngineState, LetterKind, Reason, SessionRecord, TaskProgram, TaskRecord, TaskState,
+};
+use crate::state::table;
+
+/// A task's row stays below what a snapshot takes.
+const RECORD_BYTES_MAX: usize = 900 << 10;
+
+/// The commit of a step.
+pub(super) struct Made {
+    pub heap_id: Vec<u8>,
+    pub parent: Vec<u8>,
+    pub engine_id: Vec<u8>,
+}
+
+pub(super) fn step<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    step: proto::TaskStep,
+    made: Option<Made>,
+) -> Result<Outcome, Stop> {
+    let before = require_running(rows, &step.id, step.fence)?;
+    let mut task = before.clone();
+    let mut program = match (task.program.take(), &made) {
+        (Some(program), _) => program,
+        (None, Some(made)) => Box::new(begin(rows, step.session_id, made)?),
+        (None, None) => return refuse(Reason::WrongState),
+    };
+    if let Some(made) = made {
+        require(
+            program.steps == 0 || program.heap_id == made.parent,
+            Reason::Conflict,
+        )?;
+        garbage::hold(rows, &made.heap_id)?;
+        garbage::release(rows, &program.heap_id, context.time_ms)?;
+        program.heap_id = made.heap_id;
+        program.steps = program.steps.saturating_add(1);
+        program.attempts = task.attempts;
+        let retries = task.failures_max.saturating_sub(task.failures);
+        task.attempts_max = task
+            .attempts
+            .saturating_add(step.losses_max)
+            .saturating_add(retries);
+    }
+    let read: Vec<_> = program
+        .letters
+        .extract_if(.., |it| !step.unread.contains(&it.call))
+        .collect();
+    letters::forget(rows, context, &read)?;
+    letters::ask(&mut program, &mut task.signals, step.asks, context);
+    task.called_out |= step.calls_out;
+    let is_answered = |call| {
+        program
+            .letters
+            .iter()
+            .any(|it| it.call == call && it.kind() == LetterKind::Reply)
+    };
+    let under_way = step
+        .under_way
+        .into_iter()
+        .filter(|it| !is_answered(it.call));
+    program.under_way = under_way.collect();
+    program.hindrance.clear();
+    if let Some(wake_ms) = step.wake_ms {
+        program.parked_fence = task.fence;
+        task.set_state(TaskState::Waiting);
+        task.run_at_ms = match task.ends_ms {
+            _ if program.news != step.news_seen => context.time_ms,
+            0 => wake_ms,
+            ends_ms => wake_ms.min(ends_ms),
+        };
+    }
+    task.program = Some(program);
+    write(rows, context, &before, task)
+}
+
+/// A task that runs with this fence.
+pub(super) fn require_running<V: View>(
+    rows: &mut Transaction<V>,
+    id: &str,
+    fence: u64,
+) -> Result<TaskRecord, Stop> {
+    match rows.record::<TaskRecord>(&table::task(id))? {
+        Some(task) if task.state() == TaskState::Running && task.fence == fence => Ok(task),
+        _ => refuse(Reason::TaskFenced),
+    }
+}
+
+/// Writes a task that may have grown.
+pub(super) fn write<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    before: &TaskRecord,
+    mut task: TaskRecord,
+) -> Result<Outcome, Stop> {
+    task.changed_ms = context.time_ms;
+    require(task.encoded_len() <= RECORD_BYTES_MAX, Reason::Full)?;
+    update(rows, context, before, &task)?;
+    Ok(done())
+}
+
+/// Somebody has told a program something: if it waits, it does so no longer.
+pub(super) fn wake(task: &mut TaskRecord, time_ms: u64) {
+    if let Some(program) = &mut task.program {
+        program.news = program.news.wrapping_add(1);
+    }
+    if task.state() == TaskState::Waiting {
+        task.run_at_ms = task.run_at_ms.min(time_ms);
+    }
+}
+
+fn begin<V: View>(
+    rows: &mut Transaction<V>,
+    session_id: Vec<u8>,
+    made: &Made,
+) -> Result<TaskProgram, Stop> {
+    let engine = engines::get(rows, &made.engine_id)?;
+    require(
+        engine.is_some_and(|it| it.state() != EngineState::Retired),
+        Reason::WrongState,
+    )?;
+    let session = match session_id.is_empty() {
+        true => SessionRecord::default(),
+        false => match rows.record::<SessionRecord>(&table::session(&session_id))? {
+            Some(session) if session.heap_id == made.parent => session,
+            _ => return refuse(Reason::Conflict),
+        },
+    };
+    Ok(TaskProgram {
+        engine_id: made.engine_id.clone(),
+        session_id,
+        session_heap: session.heap_id,
+        allow_net: session.allow_net,
+        ..TaskProgram::default()
+    })
+}
+
+/// A program has ended with a heap: its session moves there, unless it has moved or gone meanwhile.
+pub(super) fn bring_home<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    task: &mut TaskRecord,
+) -> Result<(), Stop> {
+    let Some(program) = task.program.as_mut().filter(|it| !it.session_id.is_empty()) else {
+        return Ok(());
+    };
+    let key = table::session(&program.session_id);
+    let session = rows.record::<SessionRecord>(&key)?.filter(|session| {
+        session.heap_id == program.session_heap
+            && session.engine_id == program.engine_id
+            && crate::names::Name::of_record(&session.name).owner() == task.owner
+    });
+    let Some(mut session) = session else {
+        program.session_moved_on = true;
+        return Ok(());
+    };
+    garbage::hold(rows, &task.heap_id)?;
+    garbage::release(rows, &session.heap_id, context.time_ms)?;
+    session.heap_id.clone_from(&task.heap_id);
+    session.commits = session
+        .commits
+        .saturating_add(program.steps)
+        .saturating_add(1);
+    // As another claim, and no reset: a run that is under way there begins anew, after the program.
+    session.fence = context.index;
+    session.claimed_ms = session.claimed_ms.saturating_add(1);
+    Ok(rows.put(key, &session)?)
+}
+
+/// Lets go of all that a program holds.
+pub(super) fn forget<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    program: Option<&TaskProgram>,
+) -> Result<(), StoreError> {
+    let Some(program) = program else {
+        return Ok(());
+    };
+    letters::forget(rows, context, &program.letters)?;
+    garbage::release(rows, &program.heap_id, context.time_ms)
+}

@@ -1,0 +1,155 @@
+//! Tasks and their steps, for a person.
+
+use std::io;
+
+use crate::service::tasks::TaskStatus;
+use crate::wire::{StepListBody, TaskBody, summary};
+
+pub fn write_line(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()> {
+    let session = task.session.as_deref().unwrap_or("-");
+    let status = task.status.as_str();
+    let code = match &task.summary[..] {
+        // A server of the version before tells none.
+        "" => summary(task.code.as_deref().unwrap_or("(long)")),
+        told => told.to_owned(),
+    };
+    let (id, at) = (&task.task_id, &task.created_at);
+    writeln!(
+        out,
+        "{id}  {status:<9}  {at}  {}  {}",
+        one_line(session),
+        one_line(&code)
+    )
+}
+
+/// Without what would begin another line or move a cursor.
+fn one_line(text: &str) -> String {
+    text.chars()
+        .map(|char| if char.is_control() { ' ' } else { char })
+        .collect()
+}
+
+pub fn write_whole(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()> {
+    let optional = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
+    writeln!(out, "task      {}", task.task_id)?;
+    writeln!(out, "status    {}", task.status.as_str())?;
+    if let Some(cron) = &task.cron {
+        let zone = task.time_zone.as_deref().unwrap_or("UTC");
+        let next = match task.status {
+            TaskStatus::Scheduled => format!(", next {}", task.run_at),
+            _ => String::new(),
+        };
+        writeln!(out, "times     {cron} ({zone}){next}")?;
+        for run in &task.runs {
+            let error = run.error.as_deref();
+            let error = error.map_or(String::new(), |error| format!("  {}", one_line(error)));
+            let status = run.status.as_str();
+            writeln!(
+                out,
+                "run       {}  {status:<9}  {}{error}",
+                run.run_at, run.task_id
+            )?;
+        }
+    }
+    let tried = format!("{} attempts, {} errors", task.attempts, task.failures);
+    writeln!(out, "tried     {tried}, {} retries at most", task.retries)?;
+    writeln!(out, "node      {}", optional(&task.node))?;
+    if let Some(owner) = &task.belongs_to {
+        writeln!(out, "owner     {}", one_line(owner))?;
+    }
+    writeln!(out, "session   {}", optional(&task.session))?;
+    writeln!(out, "made      {}", task.created_at)?;
+    writeln!(out, "begun     {}", optional(&task.started_at))?;
+    writeln!(out, "ended     {}", optional(&task.finished_at))?;
+    if let Some(steps) = task.steps {
+        writeln!(out, "steps     {steps}")?;
+    }
+    for line in task.waiting.iter().flat_map(|it| it.lines()) {
+        writeln!(out, "waits     {}", one_line(&line))?;
+    }
+    if let Some(count) = task.signals_kept {
+        writeln!(
+            out,
+            "signals   {count} kept that it has not asked for; they answer no question"
+        )?;
+    }
+    for call in &task.unknown_calls {
+        writeln!(out, "unknown   whether this was done: {}", one_line(call))?;
+    }
+    if task.cancelling {
+        writeln!(
+            out,
+            "cancelled it may clean up until {}; --force ends it",
+            optional(&task.deadline)
+        )?;
+    }
+    if task.session_moved_on {
+        writeln!(
+            out,
+            "heap      {}; the session has moved on",
+            optional(&task.heap)
+        )?;
+    }
+    for warning in task
+        .warnings
+        .iter()
+        .chain(task.report.iter().flat_map(|it| &it.warnings))
+    {
+        writeln!(out, "warning   {warning}")?;
+    }
+    for (name, value) in &task.labels {
+        writeln!(out, "label     {name}={value}")?;
+    }
+    for attempt in &task.failed_attempts {
+        let (number, at) = (attempt.attempt, &attempt.finished_at);
+        writeln!(
+            out,
+            "attempt   {number} ended {at}: {}",
+            one_line(&attempt.message)
+        )?;
+    }
+    if let Some(report) = &task.report {
+        if let Some(error) = &report.error {
+            writeln!(
+                out,
+                "error     {}: {} ({})",
+                error.name, error.message, error.code
+            )?;
+        }
+        if let Some(result) = &report.result_text {
+            writeln!(out, "result    {result}")?;
+        }
+        if !report.output.is_empty() {
+            writeln!(out, "printed   {} bytes", report.output_bytes)?;
+        }
+    }
+    Ok(())
+}
+
+pub fn write_steps(page: &StepListBody, out: &mut dyn io::Write) -> io::Result<()> {
+    if let Some(first) = page.next_before {
+        writeln!(out, "(--before {first} shows earlier ones)")?;
+    }
+    for step in &page.steps {
+        let waits = one_line(&step.waits_for.join(", "));
+        writeln!(
+            out,
+            "{:<4} {}  {:.12}  waits for {waits}",
+            step.step, step.committed_at, step.heap
+        )?;
+        for call in &step.calls {
+            let end = call.error.clone().or(call.status.map(|it| it.to_string()));
+            writeln!(
+                out,
+                "     called   {} {}: {}",
+                call.method,
+                call.host,
+                end.unwrap_or_default()
+            )?;
+        }
+        for line in step.output.lines() {
+            writeln!(out, "     printed  {}", one_line(line))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,56 @@
+use super::range::Range;
+use super::{Error, Settings};
+
+/// Tasks that wait and call outside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProgramsConfig {
+    /// For a wait of so long a program leaves its node.
+    pub park_ms: u64,
+    /// So long a cancelled one may clean up.
+    pub cancel_ms: u64,
+    /// The body of a request that is kept with a step.
+    pub request_bytes_max: usize,
+    /// The body of a reply that is read to its end before the program sees it.
+    pub reply_bytes_max: usize,
+}
+
+impl Default for ProgramsConfig {
+    fn default() -> Self {
+        Self {
+            park_ms: 1000,
+            cancel_ms: 60_000,
+            request_bytes_max: 8 << 20,
+            reply_bytes_max: 8 << 20,
+        }
+    }
+}
+
+impl ProgramsConfig {
+    pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
+        let builtin = Self::default();
+        let bytes = |flag, mb: Option<u64>, builtin| match mb {
+            Some(mb) => Range(flag, 1, 32, "MiB")
+                .check(mb)
+                .map(|mb| (mb as usize) << 20),
+            None => Ok(builtin),
+        };
+        let cancel_secs = settings
+            .task_cancel_secs
+            .unwrap_or(builtin.cancel_ms / 1000);
+        Ok(Self {
+            park_ms: Range("task-park-ms", 1, 3_600_000, "milliseconds")
+                .check(settings.task_park_ms.unwrap_or(builtin.park_ms))?,
+            cancel_ms: Range("task-cancel-secs", 0, 86_400, "seconds").check(cancel_secs)? * 1000,
+            request_bytes_max: bytes(
+                "task-request-mb",
+                settings.task_request_mb,
+                builtin.request_bytes_max,
+            )?,
+            reply_bytes_max: bytes(
+                "task-reply-mb",
+                settings.task_reply_mb,
+                builtin.reply_bytes_max,
+            )?,
+        })
+    }
+}

@@ -1,0 +1,169 @@
+//! Calls one by one, for who decides when each is made and when code hears of it: the program of a task.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+use tokio::sync::mpsc;
+use url::Position;
+use worker_protocol::to_worker::Frame;
+use worker_protocol::{Answer, Call, Operation, Piece, Want};
+
+use super::calls::RunCalls;
+use super::net::Outgoing;
+use super::policy::Policy;
+use super::{Gate, Trail, Visit};
+use crate::config::Effects;
+use crate::workers::{Asked, Calls as _};
+
+/// Makes calls whose bytes count together.
+pub struct Dialer {
+    calls: RunCalls,
+    policy: Arc<Policy>,
+    /// So many may be open at once.
+    pub open_max: usize,
+}
+
+/// A request that may change something.
+pub struct Effect {
+    /// Method and address, without the query.
+    pub what: String,
+    /// By its method a host may get it twice (RFC 9110, 9.2.2).
+    pub is_idempotent: bool,
+    /// The rules let it leave.
+    pub is_allowed: bool,
+    /// What they say of it.
+    pub rule: Effects,
+}
+
+/// One call. Dropping it ends it.
+pub struct SingleCall {
+    call: Call,
+    calls: RunCalls,
+    frames: mpsc::UnboundedReceiver<Frame>,
+}
+
+/// What is looked at of the head of a reply.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Head {
+    /// None where the call has failed.
+    pub status: Option<u16>,
+    headers: Vec<(String, String)>,
+    has_body: bool,
+}
+
+impl Head {
+    /// That of an answer to `fetch`.
+    pub fn of(answer: &Answer) -> Self {
+        serde_json::from_str(&answer.reply).unwrap_or_default()
+    }
+
+    fn has_events(&self) -> bool {
+        let mut headers = self.headers.iter();
+        headers
+            .any(|(name, value)| name == "content-type" && value.starts_with("text/event-stream"))
+    }
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a call says only what it is asked for"
+)]
+impl Dialer {
+    /// In the name of a run.
+    pub fn new(gate: Gate, visit: Visit) -> Self {
+        Self {
+            policy: Arc::clone(&visit.policy),
+            open_max: gate.limits().run_calls_max,
+            calls: RunCalls::new(gate, visit, mpsc::unbounded_channel().0),
+        }
+    }
+
+    /// What a request of `fetch` may change; none for one that is safe, or not well formed.
+    pub fn effect(&self, request: &str) -> Option<Effect> {
+        let Outgoing {
+            method,
+            url,
+            to,
+            host,
+            ..
+        } = Outgoing::read(request).ok()?;
+        let rule = self.policy.effects(&to, method.as_str(), url.path())?;
+        let what = format!(
+            "{method} {}://{host}{}",
+            url.scheme(),
+            &url[Position::BeforePath..Position::AfterPath]
+        );
+        Some(Effect {
+            what: what.chars().take(256).collect(),
+            is_idempotent: method.is_idempotent(),
+            is_allowed: self.policy.permit(&to, method.as_str(), url.path()).is_ok(),
+            rule,
+        })
+    }
+
+    /// A call that is made when its answer is asked for; `trail` tells of it.
+    pub fn dial(&self, call: Call, trail: Arc<Trail>) -> SingleCall {
+        let (to_code, frames) = mpsc::unbounded_channel();
+        let calls = self.calls.beside(trail, to_code);
+        SingleCall {
+            call,
+            calls,
+            frames,
+        }
+    }
+}
+
+impl SingleCall {
+    /// Makes the call. Its answer has all of the body, unless that is longer than `bytes_max` or has events: then the
+    /// piece has no end. The body of the request comes by `wants` and `from_code`.
+    pub async fn answer(
+        &mut self,
+        bytes_max: usize,
+        from_code: &mut mpsc::Receiver<Asked>,
+        wants: impl Fn(Frame),
+    ) -> Answer {
+        let (id, operation) = (self.call.id, self.call.operation());
+        self.calls.start(std::mem::take(&mut self.call));
+        let mut answer = loop {
+            match self.next(from_code).await {
+                Frame::Answer(answer) => break answer,
+                other => wants(other),
+            }
+        };
+        if operation != Operation::Fetch {
+            return answer;
+        }
+        let head = Head::of(&answer);
+        let body = answer.piece.get_or_insert(Piece {
+            id,
+            ..Piece::default()
+        });
+        if !head.has_body {
+            body.end = Some("{}".to_owned());
+        }
+        while body.end.is_none() && body.bytes.len() <= bytes_max && !head.has_events() {
+            let _ = self.calls.take(Asked::Want(Want { id }));
+            let piece = loop {
+                match self.next(from_code).await {
+                    Frame::Piece(piece) => break piece,
+                    other => wants(other),
+                }
+            };
+            body.bytes.extend(piece.bytes);
+            body.end = piece.end;
+        }
+        answer
+    }
+
+    /// What the call says next; meanwhile it hears the code.
+    pub async fn next(&mut self, from_code: &mut mpsc::Receiver<Asked>) -> Frame {
+        loop {
+            tokio::select! {
+                frame = self.frames.recv() => return frame.expect("its calls have a sender"),
+                // What makes no sense is not done.
+                Some(asked) = from_code.recv() => { let _ = self.calls.take(asked); }
+            }
+        }
+    }
+}

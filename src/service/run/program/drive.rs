@@ -1,0 +1,469 @@
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use cluster::node::ProposeError;
+use cluster::proto::{LetterKind, TaskLetter, TaskRecord};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use prost::Message as _;
+use serde_json::{Value, json};
+use worker_protocol::to_worker::Frame;
+use worker_protocol::{Answer, Paused, ProgramTerms};
+
+use super::ask;
+use super::board::Board;
+use super::history::{taken_at, told_until};
+use super::post::Post;
+use super::recover::Recovery;
+use super::step::{Begins, OpenCall, Stage, Step, whole};
+use super::stretch::Stretch;
+use crate::outside::{Dialer, Visit};
+use crate::service::run::drive::EndsAnyway;
+use crate::service::run::limits::Limits;
+use crate::service::run::output::Output;
+use crate::service::run::record::{End, WayOut, now_ms};
+use crate::service::run::{self, Given, Status, StoredReply, outcome};
+use crate::service::sessions::{
+    Attempt, Error, HeapId, Kept, Ran, Reply, Sessions, StatefulRun, Turn,
+};
+use crate::service::workspace::Workspace;
+use crate::workers::Outcome;
+
+/// So often a program that runs looks for letters.
+const LOOK_PERIOD: Duration = Duration::from_millis(25);
+
+/// A program on this node, from its beginning or a step until it ends or leaves.
+struct Program<'a> {
+    guard: &'a EndsAnyway,
+    sessions: Sessions,
+    post: Post,
+    board: Board,
+    visit: Visit,
+    run: StatefulRun,
+    given: Given,
+    limits: Limits,
+    terms: ProgramTerms,
+    /// How many steps its task has taken, and the last that has printed or called something.
+    steps: u64,
+    told_before: Option<HeapId>,
+    news_seen: AtomicU64,
+    cpu: Duration,
+}
+
+/// Runs a program that has its turn and a place. Boxed: its future is large, and most executions are no programs.
+pub(in crate::service::run) fn drive(
+    guard: &EndsAnyway,
+    turn: Turn,
+    run: StatefulRun,
+    given: Given,
+    limits: Limits,
+    begins: Begins,
+) -> BoxFuture<'_, Result<End, Error>> {
+    Box::pin(async move {
+        let EndsAnyway { inner, record, .. } = guard;
+        let (Some(cluster), Some(task), Some(WayOut::Open(gate, visit))) =
+            (&inner.cluster, &run.task, record.way_out.get())
+        else {
+            return Err(Error::Record);
+        };
+        let (sessions, config) = (turn.sessions().clone(), inner.config.programs);
+        let post = Post {
+            cluster: cluster.clone(),
+            blobs: sessions.blobs().clone(),
+            task: task.clone(),
+        };
+        let terms = ProgramTerms {
+            park_ms: config.park_ms,
+            request_bytes_max: config.request_bytes_max as u32,
+            has_turn: turn.is_of_session() && begins.step.is_none(),
+            is_end_kept: begins.is_end_kept,
+            ..ProgramTerms::default()
+        };
+        // What it is told is of use to a migration only where it ends in its session's turn.
+        let visit = Visit {
+            before_calls: None,
+            heard: visit.heard.clone().filter(|_| terms.has_turn),
+            ..visit.clone()
+        };
+        let mut program = Program {
+            board: Board::new(
+                post.clone(),
+                Dialer::new(gate.clone(), visit.clone()),
+                config,
+            ),
+            guard,
+            sessions,
+            post,
+            visit,
+            run,
+            given,
+            limits,
+            terms,
+            steps: 0,
+            told_before: None,
+            news_seen: AtomicU64::new(0),
+            cpu: Duration::ZERO,
+        };
+        if let Some(step) = begins.step {
+            match record
+                .cancel
+                .run_until_cancelled(program.take_over(step).boxed())
+                .await
+                .transpose()?
+            {
+                Some(true) => {}
+                Some(false) => return Ok(left()),
+                None => return Ok(outcome::cancelled().into()),
+            }
+        }
+        let mut turn = turn;
+        loop {
+            match program.stretch(turn).boxed().await? {
+                ControlFlow::Continue(next) => turn = next,
+                ControlFlow::Break(end) => return Ok(end),
+            }
+        }
+    })
+}
+
+/// The end of an execution whose program waits without a node.
+fn left() -> End {
+    let warnings = vec!["its task waits, and goes on in another execution".to_owned()];
+    StoredReply {
+        warnings,
+        ..StoredReply::new(Status::Completed)
+    }
+    .into()
+}
+
+impl Program<'_> {
+    /// Prepares to go on from a step. False when the program has to wait on.
+    async fn take_over(&mut self, heap: HeapId) -> Result<bool, Error> {
+        self.guard.record.seat.leave();
+        let taken = taken_at(&self.sessions, heap).await?;
+        let step = taken.reply.step.as_deref().ok_or(Error::Record)?;
+        self.resumes();
+        self.board.table().load(step);
+        if step.task == self.post.task.id {
+            (self.steps, self.told_before) = (step.number, taken.last_told());
+            let task = self.post.record().await?;
+            self.terms.woken_ms = task.run_at_ms.min(task.changed_ms);
+            let recovery = Recovery {
+                board: &self.board,
+                post: &self.post,
+                program: task.program.as_deref().ok_or(Error::Record)?,
+                reply_bytes_max: self.guard.inner.config.programs.reply_bytes_max,
+                timeout: self.limits.run.timeout,
+            };
+            if !recovery.settle().await? {
+                return Ok(false);
+            }
+            self.read_letters().await?;
+        }
+        self.board.table().go_on();
+        Ok(true)
+    }
+
+    /// The next stretch evaluates nothing, and the bytes of its calls count anew.
+    fn resumes(&mut self) {
+        (self.terms.resumes, self.terms.has_turn) = (true, false);
+        self.run.request.code = format!("// task {} goes on", self.post.task.id);
+        (
+            self.run.request.input_json,
+            self.given.input,
+            self.visit.heard,
+        ) = (None, None, None);
+        self.board.table().dialer = Dialer::new(self.guard.inner.gate.clone(), self.visit.clone());
+    }
+
+    async fn stretch(&mut self, turn: Turn) -> Result<ControlFlow<End, Turn>, Error> {
+        let EndsAnyway { inner, record, .. } = self.guard;
+        if self.terms.resumes {
+            let place = match inner.admission.admit(&record.owner, true) {
+                Ok(admitted) => self.guard.place(admitted).await,
+                Err(error) => return Ok(ControlFlow::Break(error.into())),
+            };
+            record.seat.take(place.ok_or(Error::TaskOver)?);
+        }
+        let stretch = Stretch {
+            record,
+            board: &self.board,
+            workspace: Workspace::new(inner.workspaces.clone(), None),
+            visit: Visit {
+                trail: Arc::default(),
+                before_calls: inner.before_calls(Some(&self.post.task)),
+                ..self.visit.clone()
+            },
+            output: Mutex::new(Output::new(self.limits.output_bytes_max)),
+            cpu_before: self.cpu,
+            has_called: AtomicBool::new(false),
+        };
+        let mut run = self.run.clone();
+        run.request.files = Some(stretch.workspace.terms(true).await);
+        let mail = self.board.table().take_mail();
+        run.request.program = Some(Box::new(ProgramTerms {
+            mail,
+            ..self.terms.clone()
+        }));
+        let ran = tokio::select! {
+            ran = turn.run(run, &stretch, record.cancel.clone()).boxed() => ran,
+            error = self.watch().boxed() => Err(error),
+        };
+        record.seat.leave();
+        self.board.table().connect(None);
+        let (ended, attempt) = match ran? {
+            Ran::Ended(attempt) => (attempt.ended().clone(), Ok(attempt)),
+            Ran::Refused { end, .. } => (end.0, Err(end.1)),
+            Ran::Before(_) => return Err(Error::Record),
+        };
+        self.cpu += ended.cpu;
+        record.used(self.cpu);
+        let paused = match (&ended.outcome, &attempt) {
+            (Outcome::Done(done), Ok(_)) => done.paused.as_deref().copied(),
+            _ => None,
+        };
+        let mut reply = match &attempt {
+            Err(refused) if refused.code().is_some() => outcome::not_kept(refused, false),
+            _ => self
+                .guard
+                .reply(ended.outcome, &self.limits)
+                .await
+                .map_err(|_| Error::Record)?,
+        };
+        let Stretch {
+            workspace,
+            visit,
+            output,
+            ..
+        } = stretch;
+        set_output(
+            &mut reply,
+            &output.into_inner().unwrap_or_else(PoisonError::into_inner),
+        );
+        reply.calls = [
+            visit.trail.told(),
+            self.board.table().take_records(paused.is_none()),
+        ]
+        .concat();
+        reply.called_out = visit.trail.called_out();
+        match (attempt, paused) {
+            (Ok(attempt), Some(paused)) => {
+                self.step(*attempt, reply, paused, &workspace).boxed().await
+            }
+            (attempt, _) => {
+                let end = self.end(attempt.ok(), reply, &workspace).boxed().await?;
+                Ok(ControlFlow::Break(End {
+                    duration: Some(ended.duration),
+                    ..end
+                }))
+            }
+        }
+    }
+
+    /// Commits a step, and then lets leave what has waited for it.
+    async fn step(
+        &mut self,
+        attempt: Attempt,
+        mut reply: StoredReply,
+        paused: Paused,
+        workspace: &Arc<Workspace>,
+    ) -> Result<ControlFlow<End, Turn>, Error> {
+        let EndsAnyway { inner, record, .. } = self.guard;
+        let (packs, _naming) = workspace.keep().await?;
+        let (released, saved, waits) = {
+            let mut table = self.board.table();
+            // A node that is about to end begins nothing whose reply it might not hear.
+            let moves = inner.draining() && table.may_move();
+            let released = if moves { Vec::new() } else { table.release() };
+            let mut waits = table.waits(self.news_seen.load(Ordering::Relaxed));
+            let time_outs = waits.asks.iter().map(|it| it.until_ms).filter(|ms| *ms > 0);
+            waits.wake_ms = match paused.is_idle && table.is_idle() {
+                true => Some(time_outs.chain(paused.timer_ms).min().unwrap_or(u64::MAX)),
+                false => moves.then(now_ms),
+            };
+            waits.calls_out = !released.is_empty();
+            (released, table.saved(), waits)
+        };
+        self.steps += 1;
+        if !paused.has_result {
+            reply.result_text = None;
+        }
+        (reply.status, reply.given) = (Status::Running, self.given.clone());
+        reply.step = Some(Arc::new(Step {
+            number: self.steps,
+            timer_ms: paused.timer_ms,
+            printed_bytes: record.output_bytes_total(),
+            told_before: self.told_before,
+            ..saved
+        }));
+        let leaves = waits.wake_ms.is_some();
+        let kept = Reply {
+            bytes: reply.encode(),
+            end_of_task: Default::default(),
+            packs,
+            step: Some(Box::new(waits)),
+        };
+        let turn = attempt.step(kept).boxed().await?;
+        if leaves {
+            turn.close();
+            return Ok(ControlFlow::Break(left()));
+        }
+        // The commit may have taken so long that another node has the task.
+        let task = self.post.record().await?;
+        if record.cancel.is_cancelled() || !self.post.cluster.holds_lease() {
+            return Ok(ControlFlow::Break(outcome::cancelled().into()));
+        }
+        self.resumes();
+        self.board.table().send(&released);
+        if !reply.output.is_empty() || !reply.calls.is_empty() {
+            self.told_before = task
+                .program
+                .as_ref()
+                .and_then(|it| HeapId::from_bytes(&it.heap_id));
+        }
+        self.hear(&task).await?;
+        Ok(ControlFlow::Continue(turn))
+    }
+
+    /// What the task is told of the whole program; where its heap is wanted, the two are committed together.
+    async fn end(
+        &self,
+        attempt: Option<Box<Attempt>>,
+        mut reply: StoredReply,
+        workspace: &Arc<Workspace>,
+    ) -> Result<End, Error> {
+        let EndsAnyway { inner, record, .. } = self.guard;
+        if self.told_before.is_some() {
+            let last = (
+                std::mem::take(&mut reply.output),
+                std::mem::take(&mut reply.calls),
+            );
+            let (output, calls) = told_until(
+                &self.sessions,
+                self.told_before,
+                last,
+                self.limits.output_bytes_max,
+            )
+            .await?;
+            set_output(&mut reply, &output);
+            reply.calls = calls;
+            record.print_instead(output);
+        }
+        let Some(attempt) = attempt else {
+            return Ok(reply.into());
+        };
+        let (packs, _naming) = workspace.keep().await?;
+        let last = Step {
+            task: self.post.task.id.clone(),
+            is_last: true,
+            ..Step::default()
+        };
+        let kept = StoredReply {
+            given: Given {
+                heard: self.visit.heard.as_ref().and_then(|it| it.encode()),
+                brought: workspace.brought(),
+                ..self.given.clone()
+            },
+            step: self.terms.resumes.then(|| Arc::new(last)),
+            ..reply.clone()
+        };
+        let kept = Reply {
+            bytes: kept.encode(),
+            end_of_task: kept.end_of_task(),
+            packs,
+            step: None,
+        };
+        let mut unknown = || {
+            inner.finish(
+                record,
+                run::Error::from(Error::Propose(ProposeError::Unknown)),
+            )
+        };
+        match attempt.commit(kept, &mut unknown).boxed().await? {
+            Kept::Now(position) => Ok(End {
+                position: Some(position),
+                ..outcome::with_state(reply, true).into()
+            }),
+            Kept::Before(_) => Err(Error::Record),
+        }
+    }
+
+    /// Hands letters to a stretch that runs, until its task is another node's.
+    async fn watch(&self) -> Error {
+        // Before its first step nothing can come.
+        if self.steps == 0 {
+            return std::future::pending().await;
+        }
+        loop {
+            tokio::time::sleep(LOOK_PERIOD).await;
+            if let Err(error) = self.read_letters().await {
+                return error;
+            }
+        }
+    }
+
+    async fn read_letters(&self) -> Result<(), Error> {
+        self.hear(
+            &self
+                .post
+                .record_at(now_ms().max(self.terms.woken_ms))
+                .await?,
+        )
+        .await
+    }
+
+    /// Tells the board what is new in the task's record.
+    async fn hear(&self, task: &TaskRecord) -> Result<(), Error> {
+        let program = task.program.as_deref().ok_or(Error::Record)?;
+        // Time-outs are committed when a node looks, which may be long after their time.
+        let mut letters: Vec<_> = program.letters.iter().collect();
+        letters.sort_by_key(|letter| letter.time_ms);
+        for letter in letters {
+            let Some(call) = self.board.table().untold(letter.call) else {
+                continue;
+            };
+            let said = self.post.open(letter).await?;
+            let answer = match (letter.kind(), &call.stage) {
+                (LetterKind::Reply, _) => Answer::decode(said).map_err(|_| Error::Record)?,
+                (_, Stage::Signal) => signalled(&call, letter, &said),
+                _ => continue,
+            };
+            self.board
+                .table()
+                .tell_letter(call.id, letter.time_ms, Frame::Answer(answer));
+        }
+        if program.cancelling {
+            self.board.table().cancel();
+        }
+        self.news_seen.store(program.news, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+fn set_output(reply: &mut StoredReply, output: &Output) {
+    (reply.output, reply.output_bytes) = (output.render(), output.bytes_total());
+    reply.output_truncated = Some(output.bytes_dropped() > 0);
+}
+
+/// What `signal()` comes to. One that came before it was asked for has met no schema yet.
+fn signalled(call: &OpenCall, letter: &TaskLetter, said: &[u8]) -> Answer {
+    let asked = ask::read(call.id, &call.request).unwrap_or_default();
+    let name = asked.name;
+    let reply = match (letter.kind(), serde_json::from_slice::<Value>(said)) {
+        (LetterKind::TimedOut, _) => {
+            json!({"error": {"name": "TimeoutError", "message": format!("No signal {name:?} has come in time")}})
+        }
+        (_, Err(_)) => {
+            json!({"error": {"name": "NotAllowedError", "message": format!("The question {name:?} was declined")}})
+        }
+        (_, Ok(value)) => match ask::misfit(&asked.schema, &value) {
+            Some(why) => {
+                json!({"error": {"message": format!("The signal {name:?} does not fit its schema: {why}")}})
+            }
+            None => json!({ "value": value }),
+        },
+    };
+    whole(call.id, &reply, Vec::new())
+}

@@ -1,0 +1,99 @@
+//! The steps of a task are the commits that lead to its last one.
+
+use worker_protocol::{ConsoleLevel, ConsoleLine};
+
+use super::board::TOLD_MAX;
+use crate::outside::CallRecord;
+use crate::service::run::output::Output;
+use crate::service::run::{OutputPage, OutputQuery, StoredReply};
+use crate::service::sessions::{Error, HeapId, Sessions};
+
+/// Output and calls are put together of the last so many steps that have any, and of so many bytes.
+const STEPS_MAX: usize = 10_000;
+const BYTES_MAX: usize = 16 << 20;
+
+/// A commit, which may be a step.
+#[derive(Clone, Debug)]
+pub struct Taken {
+    /// What it has made.
+    pub heap: HeapId,
+    /// What it began with.
+    pub parent: Option<HeapId>,
+    /// When, in milliseconds since 1970.
+    pub committed_ms: u64,
+    /// What its stretch has printed and called.
+    pub reply: StoredReply,
+}
+
+impl Taken {
+    /// This step or the last before it that has printed or called something.
+    pub(super) fn last_told(&self) -> Option<HeapId> {
+        match self.reply.output.is_empty() && self.reply.calls.is_empty() {
+            true => self.reply.step.as_ref()?.told_before,
+            false => Some(self.heap),
+        }
+    }
+}
+
+/// The commit of a heap.
+///
+/// # Errors
+/// There is none, or it can't be read.
+pub async fn taken_at(sessions: &Sessions, heap: HeapId) -> Result<Taken, Error> {
+    let commit = sessions.commit_at(heap).await?;
+    let reply = match commit.record_blob.is_empty() {
+        true => commit.reply,
+        false => Box::pin(sessions.reply_of(heap)).await?,
+    };
+    Ok(Taken {
+        heap,
+        parent: HeapId::from_bytes(&commit.parent),
+        committed_ms: commit.committed_ms,
+        reply: StoredReply::decode(&reply).map_err(|_| Error::Record)?,
+    })
+}
+
+/// What was printed and called up to a step, and `after` it.
+pub(super) async fn told_until(
+    sessions: &Sessions,
+    mut next: Option<HeapId>,
+    after: (String, Vec<CallRecord>),
+    output_bytes_max: u64,
+) -> Result<(Output, Vec<CallRecord>), Error> {
+    let (mut texts, mut calls, mut bytes) = (vec![after.0], after.1, 0);
+    while let Some(heap) = next {
+        if texts.len() > STEPS_MAX || bytes > BYTES_MAX {
+            texts.push("[earlier output is in the steps of the task]".to_owned());
+            break;
+        }
+        let reply = taken_at(sessions, heap).await?.reply;
+        bytes += reply.output.len();
+        texts.push(reply.output);
+        calls.splice(..0, reply.calls);
+        calls.truncate(TOLD_MAX);
+        next = reply.step.and_then(|step| step.told_before);
+    }
+    let mut output = Output::new(output_bytes_max);
+    for text in texts.iter().rev().filter(|text| !text.is_empty()) {
+        let text = text.strip_suffix('\n').unwrap_or(text).to_owned();
+        output.push(&ConsoleLine {
+            level: ConsoleLevel::Log.into(),
+            text,
+        });
+    }
+    Ok((output, calls))
+}
+
+/// A page of what was printed up to a step, and `after` it.
+///
+/// # Errors
+/// A step can't be read.
+pub async fn log_of(
+    sessions: &Sessions,
+    step: Option<HeapId>,
+    after: String,
+    query: OutputQuery,
+) -> Result<OutputPage, Error> {
+    let (output, _) = told_until(sessions, step, (after, Vec::new()), u64::MAX).await?;
+    Ok(output.page(query))
+}

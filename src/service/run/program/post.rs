@@ -1,0 +1,174 @@
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use cluster::node::{Cluster, Writer};
+use cluster::proto::command::Kind;
+use cluster::proto::reply::Outcome;
+use cluster::proto::{LetterKind, Reason, TaskLetter, TaskRecord, TaskState, TaskStep, TellTask};
+use cluster::state::REPLY_BYTES_MAX;
+use prost::Message as _;
+use worker_protocol::Answer;
+
+use super::step::lost;
+use crate::service::blobs::{self, Blobs};
+use crate::service::sessions::{Error, TaskFence};
+use crate::storage::BlobId;
+
+/// One attempt to write, and the pause before the next.
+const ATTEMPT: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(100);
+/// A task's record may have some hundred letters with so many bytes in each.
+const INLINE_BYTES_MAX: usize = 2048;
+
+/// Between a program and its task's record. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct Post {
+    pub cluster: Cluster,
+    pub blobs: Blobs,
+    pub task: TaskFence,
+}
+
+/// A letter that has these bytes, in itself or in a blob. Who sends it has a [`blobs::Naming`].
+///
+/// # Errors
+/// They are not durable.
+pub async fn letter_with(blobs: &Blobs, value: Vec<u8>) -> Result<TaskLetter, blobs::Error> {
+    if value.len() <= INLINE_BYTES_MAX {
+        return Ok(TaskLetter {
+            value,
+            ..TaskLetter::default()
+        });
+    }
+    let blob = Box::pin(blobs.put(value, Instant::now() + ATTEMPT * 3)).await?;
+    Ok(TaskLetter {
+        blob: blob.0.to_vec(),
+        ..TaskLetter::default()
+    })
+}
+
+impl Post {
+    /// The task as this node knows it, while it is this execution's.
+    pub async fn record(&self) -> Result<TaskRecord, Error> {
+        let record = self.cluster.state().task(&self.task.id).await?;
+        let is_ours =
+            |it: &TaskRecord| it.state() == TaskState::Running && it.fence == self.task.fence;
+        record.filter(is_ours).ok_or(Error::TaskOver)
+    }
+
+    /// What a letter says.
+    pub async fn open(&self, letter: &TaskLetter) -> Result<Bytes, Error> {
+        let Ok(blob) = BlobId::try_from(&letter.blob[..]) else {
+            return Ok(letter.value.clone().into());
+        };
+        let read = Box::pin(self.blobs.get(blob)).await;
+        read.map_err(|error| Error::Unavailable {
+            reason: error.to_string().into(),
+        })
+    }
+
+    /// Commits the reply to a call, for as long as that takes: to give up would lose what the host has said. Of one that
+    /// has no end yet another node would tell the beginning. One that `is_alone` has more room in the record.
+    pub async fn reply(
+        &self,
+        mut answer: Answer,
+        time_ms: u64,
+        is_alone: bool,
+    ) -> Result<(), Error> {
+        if let Some(piece) = &mut answer.piece {
+            piece.end.get_or_insert_with(|| lost().to_string());
+        }
+        let (value, _naming) = (answer.encode_to_vec(), self.blobs.naming());
+        let letter = loop {
+            if is_alone && value.len() <= REPLY_BYTES_MAX {
+                break TaskLetter {
+                    value,
+                    ..TaskLetter::default()
+                };
+            }
+            match letter_with(&self.blobs, value.clone()).await {
+                Ok(letter) => break letter,
+                Err(error) => tracing::warn!(%error, "a reply to a task is not kept yet"),
+            }
+            tokio::time::sleep(PAUSE * 10).await;
+        };
+        self.tell(TaskLetter {
+            call: answer.id,
+            kind: LetterKind::Reply.into(),
+            time_ms,
+            ..letter
+        })
+        .await
+    }
+
+    /// The task, after the time-outs are committed that have come by a time.
+    pub async fn record_at(&self, now_ms: u64) -> Result<TaskRecord, Error> {
+        loop {
+            let record = self.record().await?;
+            let asks = record.program.iter().flat_map(|it| &it.asks);
+            let Some(ask) = asks
+                .filter(|it| (1..=now_ms).contains(&it.until_ms))
+                .min_by_key(|it| it.until_ms)
+            else {
+                return Ok(record);
+            };
+            let kind = LetterKind::TimedOut.into();
+            self.tell(TaskLetter {
+                call: ask.call,
+                kind,
+                time_ms: ask.until_ms,
+                ..TaskLetter::default()
+            })
+            .await?;
+        }
+    }
+
+    /// The program stands where it stood, and waits for this.
+    pub async fn stand(&self, step: TaskStep) -> Result<(), Error> {
+        self.write(Kind::TaskStep(step)).await
+    }
+
+    async fn tell(&self, letter: TaskLetter) -> Result<(), Error> {
+        let TaskFence { id, fence } = self.task.clone();
+        self.write(Kind::TellTask(TellTask {
+            id,
+            fence,
+            letter: Some(letter),
+            ..TellTask::default()
+        }))
+        .await
+    }
+
+    /// None of these commands does harm twice. It ends with the execution, which ends with the node's lease.
+    async fn write(&self, kind: Kind) -> Result<(), Error> {
+        loop {
+            let deadline = Instant::now() + ATTEMPT;
+            match Box::pin(
+                self.cluster
+                    .propose(kind.clone(), Writer::default(), deadline),
+            )
+            .await
+            {
+                Ok(committed) => match committed.reply.outcome {
+                    Some(Outcome::Refused(refused)) if refused.reason() == Reason::TaskFenced => {
+                        return Err(Error::TaskOver);
+                    }
+                    Some(Outcome::Refused(refused)) => {
+                        return Err(Error::Refused {
+                            reason: refused.reason,
+                        });
+                    }
+                    _ if self
+                        .cluster
+                        .state()
+                        .wait_applied(committed.index, deadline)
+                        .await =>
+                    {
+                        return Ok(());
+                    }
+                    _ => {}
+                },
+                Err(_) => tokio::time::sleep(PAUSE).await,
+            }
+        }
+    }
+}

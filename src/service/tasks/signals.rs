@@ -1,0 +1,177 @@
+//! Signals: what people and webhooks tell a task.
+
+use cluster::proto::command::Kind;
+use cluster::proto::{LetterKind, Reason, TaskLetter, TaskProgram, TaskState, TellTask};
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+
+use super::{Error, QuestionId, Task, TaskId, Tasks, now_ms};
+use crate::caller::Caller;
+use crate::service::run::program::{letter_with, misfit};
+
+/// The largest signal, as JSON.
+const BYTES_MAX: usize = 64 << 10;
+/// So often it is looked anew what a signal is for, when the program has moved on meanwhile.
+const LOOKS_MAX: usize = 32;
+
+/// Something for a task.
+#[derive(Clone, Debug)]
+pub struct Signal {
+    /// What the code waits for.
+    pub name: String,
+    /// It is for this question alone; else for the one that is open under its name.
+    pub question: Option<QuestionId>,
+    /// What `signal()` resolves with; none declines a question.
+    pub value: Option<Value>,
+    /// Makes a retry safe.
+    pub key: Option<String>,
+}
+
+impl Tasks {
+    /// Sends a signal. When this returns, a majority of the nodes has it.
+    ///
+    /// # Errors
+    /// As [`Error`] tells.
+    pub async fn signal(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+        signal: Signal,
+    ) -> Result<Task, Error> {
+        let bytes = signal.checked()?;
+        let digest = Sha256::new()
+            .chain_update(&signal.name)
+            .chain_update([0])
+            .chain_update(&bytes)
+            .finalize();
+        let mut record = self.require_seen(caller, id).await?;
+        if record.state() == TaskState::Scheduled {
+            let wanted = "it runs nothing itself: signals go to the tasks that it makes";
+            return Err(Error::WrongState {
+                ended: false,
+                wanted,
+            });
+        }
+        let _naming = self.inner.blobs.naming();
+        let letter = letter_with(&self.inner.blobs, bytes).await?;
+        let mut question = signal.question;
+        for _ in 0..LOOKS_MAX {
+            let program = record.program.take().unwrap_or_default();
+            let mut asks = program.asks.iter().filter(|it| it.name == signal.name);
+            let ask = asks.find(|ask| match question {
+                Some(question) => question == QuestionId::of(ask),
+                None => ask.until_ms == 0 || ask.until_ms > now_ms(),
+            });
+            if let Some((ask, value)) = ask.cloned().zip(signal.value.clone())
+                && let Ok(Some(why)) =
+                    tokio::task::spawn_blocking(move || misfit(&ask.schema, &value)).await
+            {
+                let reason = format!("the signal does not fit its schema: {why}");
+                return Err(Error::Field {
+                    field: "value",
+                    reason,
+                });
+            }
+            // An answer stays with the question that was open when it came.
+            question = question.or(ask.filter(|it| !it.question.is_empty()).map(QuestionId::of));
+            let meant = question.or(ask.map(QuestionId::of)).unwrap_or_default();
+            let tell = Kind::TellTask(TellTask {
+                id: id.to_string(),
+                fence: 0,
+                letter: Some(TaskLetter {
+                    call: meant.call,
+                    kind: LetterKind::Signal.into(),
+                    name: signal.name.clone(),
+                    time_ms: now_ms(),
+                    ..letter.clone()
+                }),
+                ask_index: meant.index,
+                idempotency_key: signal.key.clone().unwrap_or_default(),
+                request_digest: digest.to_vec(),
+            });
+            match self
+                .change(caller, id, tell, "only one that is not over gets signals")
+                .await
+            {
+                Ok(()) => return self.known(id).await,
+                Err(Error::Refused { reason }) if reason == i32::from(Reason::Conflict) => {}
+                Err(Error::Full { .. }) => return Err(Error::SignalsFull),
+                Err(error) => return Err(error),
+            }
+            record = self.require_seen(caller, id).await?;
+            let program = record.program.as_deref().unwrap_or(&program);
+            if let Some(how) = how_over(program, &signal.name, question) {
+                return Err(Error::QuestionOver {
+                    name: signal.name,
+                    how,
+                });
+            }
+        }
+        Err(cluster::node::ReadError::Lagging.into())
+    }
+}
+
+impl Signal {
+    /// What its letter has.
+    fn checked(&self) -> Result<Vec<u8>, Error> {
+        let bytes = self
+            .value
+            .as_ref()
+            .map(Value::to_string)
+            .unwrap_or_default();
+        let is_name = cluster::state::is_name;
+        let (field, reason) = if !is_name(&self.name) {
+            (
+                "name",
+                "a name has 1 to 256 bytes without control characters".to_owned(),
+            )
+        } else if !self.key.as_deref().is_none_or(is_name) {
+            (
+                "idempotency_key",
+                "a key has 1 to 256 bytes without control characters".to_owned(),
+            )
+        } else if bytes.len() > BYTES_MAX {
+            (
+                "value",
+                format!(
+                    "the signal has {} bytes, and may have {BYTES_MAX}",
+                    bytes.len()
+                ),
+            )
+        } else {
+            return Ok(bytes.into());
+        };
+        Err(Error::Field { field, reason })
+    }
+}
+
+/// Why an answer was refused; none where it may be sent again.
+fn how_over(
+    program: &TaskProgram,
+    name: &str,
+    question: Option<QuestionId>,
+) -> Option<&'static str> {
+    const LATE: &str = "its time has run out";
+    let is_meant = |other: &str, index, call| {
+        other == name && question.is_none_or(|it| it == QuestionId { index, call })
+    };
+    let mut closed = program.closed.iter().rev();
+    if let Some(ask) = program
+        .asks
+        .iter()
+        .find(|it| is_meant(&it.name, it.index, it.call))
+        && (question.is_some() || !ask.question.is_empty())
+        && (1..=now_ms()).contains(&ask.until_ms)
+    {
+        return Some(LATE);
+    }
+    match closed
+        .find(|it| is_meant(&it.name, it.index, it.call))
+        .map(|it| it.by())
+    {
+        Some(LetterKind::Signal) => Some("it is answered"),
+        Some(LetterKind::TimedOut) => Some(LATE),
+        Some(_) => Some("it is cancelled"),
+        None => question.map(|_| "the task has none by this id"),
+    }
+}

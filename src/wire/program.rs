@@ -1,0 +1,181 @@
+//! What is told of a task that takes steps.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use super::rfc3339;
+use crate::outside::CallRecord;
+use crate::service::run::program::Taken;
+use crate::service::tasks::{Progress, QuestionId};
+
+/// What a task waits for, as of its last step.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct WaitingBody {
+    /// It has no process, and no node.
+    pub parked: bool,
+    /// When it goes on by itself (RFC 3339, UTC).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub until: Option<String>,
+    /// The signals.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub signals: Vec<AskBody>,
+    /// Calls that may change something and have no reply yet: method and address.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<String>,
+    /// Why it could not go on when its time had come.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hindrance: Option<String>,
+}
+
+/// A signal that a task waits for.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct AskBody {
+    /// Given as `question`, an answer is for this one alone.
+    pub id: String,
+    /// Its name.
+    pub name: String,
+    /// What a person is asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub question: Option<String>,
+    /// The JSON Schema that it has to fit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<Value>,
+    /// When the task waits no longer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub until: Option<String>,
+}
+
+impl WaitingBody {
+    /// That of a task which has not ended, if it waits.
+    pub(super) fn of(progress: &Progress) -> Option<Self> {
+        let signals = progress.asks.iter().map(|ask| AskBody {
+            id: QuestionId::of(ask).to_string(),
+            name: ask.name.clone(),
+            question: Some(ask.question.clone()).filter(|it| !it.is_empty()),
+            schema: serde_json::from_str(&ask.schema).ok(),
+            until: (ask.until_ms > 0).then(|| rfc3339(ask.until_ms)),
+        });
+        let waits =
+            progress.is_parked || !progress.asks.is_empty() || !progress.under_way.is_empty();
+        waits.then(|| Self {
+            parked: progress.is_parked,
+            until: progress.until_ms.map(rfc3339),
+            signals: signals.collect(),
+            calls: progress.under_way.clone(),
+            hindrance: progress.hindrance.clone(),
+        })
+    }
+
+    /// For a person or a model: what follows "waits", line by line.
+    pub fn lines(&self) -> Vec<String> {
+        let signals = self.signals.iter().map(|ask| {
+            let question = ask
+                .question
+                .as_ref()
+                .map(|text| format!(", question {}: {text}", ask.id));
+            let schema = ask
+                .schema
+                .as_ref()
+                .filter(|_| ask.name != crate::service::run::program::OUTCOME);
+            let schema = schema.map(|schema| format!(" {schema}"));
+            format!(
+                "for signal {}{}{}",
+                ask.name,
+                question.unwrap_or_default(),
+                schema.unwrap_or_default()
+            )
+        });
+        let calls = self
+            .calls
+            .iter()
+            .map(|call| format!("for the reply to {call}"));
+        let until = self.until.iter().map(|time| format!("until {time}"));
+        let hindrance = self.hindrance.iter().map(|why| format!("since {why}"));
+        signals.chain(calls).chain(until).chain(hindrance).collect()
+    }
+}
+
+/// Steps of a task, the oldest first.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct StepListBody {
+    /// The steps.
+    pub steps: Vec<StepBody>,
+    /// Given as `before`, it gets those before these; missing where there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_before: Option<u64>,
+}
+
+/// A state that a task can go on from.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct StepBody {
+    /// Its number, from 1.
+    pub step: u64,
+    /// When it was committed (RFC 3339, UTC).
+    #[schema(format = DateTime)]
+    pub committed_at: String,
+    /// The program as it stood.
+    pub heap: String,
+    /// What was printed since the step before.
+    pub output: String,
+    /// The calls that have ended since then.
+    pub calls: Vec<CallRecord>,
+    /// What it waited for: signals, calls that may change something, its next timer.
+    pub waits_for: Vec<String>,
+}
+
+impl From<Vec<Taken>> for StepListBody {
+    fn from(taken: Vec<Taken>) -> Self {
+        let steps = taken.into_iter().map(|taken| {
+            let step = taken.reply.step.unwrap_or_default();
+            let mut waits_for = step.waits_for();
+            waits_for.extend(step.timer_ms.map(rfc3339));
+            StepBody {
+                step: step.number,
+                committed_at: rfc3339(taken.committed_ms),
+                heap: taken.heap.to_string(),
+                output: taken.reply.output,
+                calls: taken.reply.calls,
+                waits_for,
+            }
+        });
+        let steps: Vec<_> = steps.collect();
+        Self {
+            next_before: steps.first().map(|it| it.step).filter(|first| *first > 1),
+            steps,
+        }
+    }
+}
+
+/// What a session is forked from: the name of another, or `{"task": …, "step": …}`.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+#[serde(
+    untagged,
+    expecting = "it is the name of a session, or an object with `task` and `step`"
+)]
+pub enum ForkedFrom {
+    /// A session.
+    Session(String),
+    /// A program, which stands still there.
+    Step {
+        /// The task's id.
+        task: String,
+        /// The number of one of its steps.
+        step: u64,
+    },
+}
+
+/// What a time of `cron` does while the task of the time before has not ended.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema, clap::ValueEnum,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum Overlap {
+    /// It makes another.
+    Allow,
+    /// It passes.
+    Skip,
+}

@@ -1,0 +1,80 @@
+//! Nodes die while programs wait, and while hosts work for them.
+
+use serde_json::json;
+
+use super::Scene;
+use crate::cluster::fleet::Fleet;
+use crate::support::wait_until;
+
+const REFUND: &str = "
+    const order = await (await fetch(input + '/plain/order')).json();
+    await sleep('3s');
+    const yes = await signal('approval', { question: `Refund ${order.total}?`, schema: { type: 'boolean' }, timeout: '7d' });
+    if (yes) await fetch(input + '/keyed/lost-refund', { method: 'POST', body: order.total });
+    for (const item of order.items) await fetch(`${input}/plain/${item}`, { method: 'POST' });
+    'refunded'";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refund_is_made_once_though_all_nodes_die_twice() {
+    let mut scene = Scene::start(Fleet::of_three_planned()).await;
+    let id = scene.begin(REFUND).await;
+    scene.parked(&id).await;
+    scene.crash().await;
+    assert_eq!(scene.asks(&id, "approval").await["question"], "Refund 42?");
+    scene.signal(&id, "approval", json!(true)).await;
+    wait_until("the refund", async || scene.bank.times("lost-refund") == 1).await;
+    scene.crash().await;
+    assert_eq!(scene.result(&id).await, "refunded");
+    assert_eq!(
+        json!(scene.bank.done()),
+        json!({"a": 1, "b": 1, "lost-refund": 1})
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_done_twice_unless_somebody_says_so() {
+    let mut scene = Scene::of_one().await;
+    let found = json!({"status": 200, "body": "found"});
+    // The method, the host's kind, what a person answers, what the program gets, and how often the host has done it.
+    let cases = [
+        ("POST", "keyed", None, "lost0", 1),
+        ("PUT", "plain", None, "lost1", 2),
+        ("POST", "again", None, "lost2", 2),
+        ("POST", "plain", Some(json!("again")), "lost3", 2),
+        ("POST", "reject", None, "outcome_unknown", 1),
+        ("POST", "plain", Some(json!("failed")), "outcome_unknown", 1),
+        ("POST", "forgets", Some(found.clone()), "found", 1),
+        ("POST", "expired", Some(found), "found", 1),
+    ];
+    let mut ids = Vec::new();
+    for (at, (method, kind, ..)) in cases.iter().enumerate() {
+        let code = format!(
+            "await fetch(input + '/{kind}/lost{at}', {{ method: '{method}' }}).then(it => it.text(), it => it.cause.code)"
+        );
+        ids.push(scene.begin(&code).await);
+    }
+    wait_until("all to be sent", async || {
+        scene.bank.done().len() == cases.len()
+    })
+    .await;
+    scene.crash().await;
+    for (at, (_, kind, answer, result, times)) in cases.into_iter().enumerate() {
+        let (id, name) = (&ids[at], format!("lost{at}"));
+        if let Some(answer) = answer {
+            let question = scene.asks(id, "outcome").await["question"].to_string();
+            assert!(question.contains(&name), "{question}");
+            assert_eq!(
+                question.contains("status 401"),
+                kind == "expired",
+                "{question}"
+            );
+            assert_eq!(
+                scene.try_signal(id, "outcome", json!("perhaps")).await.0,
+                400
+            );
+            scene.signal(id, "outcome", answer).await;
+        }
+        assert_eq!(scene.result(id).await, result, "{name}");
+        assert_eq!(scene.bank.times(&name), times, "{name}");
+    }
+}

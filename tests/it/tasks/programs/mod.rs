@@ -1,0 +1,173 @@
+//! Tasks that wait and call outside: as users meet them (`waits`, `steps`), when answers are lost (`losses`), and while
+//! all around them dies or changes (`twins`, `upgrades`).
+
+mod bank;
+mod losses;
+mod steps;
+mod twins;
+mod upgrades;
+mod waits;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use self::bank::Bank;
+use crate::cluster::fleet::{Fleet, PATIENCE};
+use crate::server::{children, wait_until};
+use crate::support::{program, run};
+
+/// Nodes, and the host that they may call. Code has its address as `input`.
+struct Scene {
+    fleet: Fleet,
+    bank: Bank,
+}
+
+impl Scene {
+    async fn of_one() -> Self {
+        let mut fleet = Fleet::new();
+        fleet.add("n1", &[]);
+        Self::start(fleet).await
+    }
+
+    async fn start(mut fleet: Fleet) -> Self {
+        let bank = Bank::open().await;
+        for member in &mut fleet.members {
+            let path = member.directory.with_extension("toml");
+            std::fs::write(&path, format!("task-park-ms = 100\n{}", bank.rules()))
+                .expect("it can be written");
+            member.flags.push(format!("--config={}", path.display()));
+        }
+        fleet.start_all().await;
+        Self { fleet, bank }
+    }
+
+    async fn crash(&mut self) {
+        (0..self.fleet.members.len()).for_each(|it| self.fleet.kill(it));
+        self.fleet.start_all().await;
+    }
+
+    /// Asks again while the cluster looks for a leader.
+    async fn ask(&self, method: Method, path: &str, body: Option<Value>) -> (u16, Value) {
+        let mut answer = (0, Value::Null);
+        wait_until(path, PATIENCE, async || {
+            let mut request = self
+                .fleet
+                .client
+                .request(method.clone(), self.fleet.members[0].url(path));
+            if let Some(body) = &body {
+                request = request.json(body);
+            }
+            let reply = request.send().await.expect("the node answers");
+            answer = (reply.status().as_u16(), reply.json().await.expect("JSON"));
+            answer.0 != 503
+        })
+        .await;
+        answer
+    }
+
+    async fn post(&self, path: &str, body: Value) -> (u16, Value) {
+        self.ask(Method::POST, path, Some(body)).await
+    }
+
+    async fn get(&self, path: &str) -> Value {
+        let (status, body) = self.ask(Method::GET, path, None).await;
+        assert_eq!(status, 200, "{path}: {body}");
+        body
+    }
+
+    async fn create(&self, mut body: Value) -> String {
+        body["input"] = json!(self.bank.url());
+        let (status, task) = self.post("/api/tasks", body).await;
+        assert_eq!(status, 201, "{task}");
+        task["task_id"].as_str().expect("an id").to_owned()
+    }
+
+    async fn begin(&self, code: &str) -> String {
+        self.create(json!({ "code": code })).await
+    }
+
+    async fn exec(&self, session: &str, code: &str) -> Value {
+        let (_, ran) = self
+            .post("/api/exec", json!({"session": session, "code": code}))
+            .await;
+        assert_eq!(ran["status"], "completed", "{ran}");
+        ran["result"].clone()
+    }
+
+    /// The task, once something holds of it.
+    async fn when(&self, id: &str, holds: impl Fn(&Value) -> bool) -> Value {
+        let mut last = Value::Null;
+        wait_until("a task to get further", PATIENCE, async || {
+            let mut task = self.get(&format!("/api/tasks/{id}")).await;
+            task["code"].take();
+            if task != last {
+                println!("{task}");
+            }
+            last = task;
+            assert!(
+                holds(&last) || last["finished_at"].is_null(),
+                "it has ended: {last}"
+            );
+            holds(&last)
+        })
+        .await;
+        last
+    }
+
+    async fn parked(&self, id: &str) -> Value {
+        self.when(id, |it| it["waiting"]["parked"] == true).await
+    }
+
+    /// The first signal that it waits for, once that has this name.
+    async fn asks(&self, id: &str, name: &str) -> Value {
+        let task = self
+            .when(id, |it| it["waiting"]["signals"][0]["name"] == name)
+            .await;
+        task["waiting"]["signals"][0].clone()
+    }
+
+    async fn ended(&self, id: &str) -> Value {
+        self.when(id, |it| it["finished_at"].is_string()).await
+    }
+
+    async fn result(&self, id: &str) -> Value {
+        let task = self.ended(id).await;
+        assert_eq!(task["status"], "succeeded", "{task}");
+        task["report"]["result"].clone()
+    }
+
+    async fn try_signal(&self, id: &str, name: &str, value: Value) -> (u16, Value) {
+        self.post(&format!("/api/tasks/{id}/signals/{name}"), value)
+            .await
+    }
+
+    async fn signal(&self, id: &str, name: &str, value: Value) {
+        let (status, body) = self.try_signal(id, name, value).await;
+        assert_eq!(status, 200, "{body}");
+    }
+
+    /// What a command prints.
+    async fn command(&self, arguments: &[&str]) -> String {
+        let ended = run(program()
+            .args(arguments)
+            .args(["--url", &self.fleet.members[0].url("")]))
+        .await;
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        ended.out.trim().to_owned()
+    }
+
+    /// The living processes below a node.
+    fn processes(&self, index: usize) -> Vec<i32> {
+        let (mut found, mut at) = (vec![self.fleet.members[index].pid() as i32], 0);
+        while let Some(parent) = found.get(at) {
+            found.extend(
+                children(*parent)
+                    .iter()
+                    .filter(|it| it.state != 'Z')
+                    .map(|it| it.pid),
+            );
+            at += 1;
+        }
+        found.split_off(1)
+    }
+}

@@ -1,0 +1,84 @@
+//! The steps of a program, and how one goes on from them.
+
+use serde_json::{Value, json};
+
+use super::Scene;
+
+#[tokio::test]
+async fn a_step_is_forked_changed_and_gone_on_from() {
+    let scene = Scene::of_one().await;
+    let id = scene.begin("let total = 42; console.log('before'); require('fs').writeFileSync('large', 'x'.repeat(1e6));
+        await sleep(300); console.log('between');
+        const paid = await fetch(`${input}/keyed/pay${total}`, { method: 'POST' }); console.log('after');
+        [await paid.text(), require('fs').readFileSync('large').length]").await;
+    assert_eq!(scene.result(&id).await, json!(["pay42", 1_000_000]));
+    assert_eq!(
+        scene.ended(&id).await["report"]["output"],
+        "before\nbetween\nafter\n"
+    );
+    let steps = scene.get(&format!("/api/tasks/{id}/steps")).await;
+    assert_eq!(
+        [&steps["steps"][0]["output"], &steps["steps"][1]["output"]],
+        ["before\n", "between\n"]
+    );
+    assert!(
+        scene
+            .command(&["task", "steps", &id])
+            .await
+            .contains("/keyed/pay42")
+    );
+
+    let fork = |step: u64| {
+        scene.post(
+            "/api/sessions",
+            json!({"name": "look", "from": {"task": id, "step": step}}),
+        )
+    };
+    assert_eq!(fork(9).await.0, 400);
+    assert_eq!(fork(1).await.0, 201);
+    // Its timer is long due, and it stands still.
+    assert_eq!(scene.exec("look", "await sleep(20); total").await, 42);
+    scene.exec("look", "total = 7").await;
+    let resumed = scene.command(&["session", "resume", "look"]).await;
+    assert_eq!(scene.result(&resumed).await, json!(["pay7", 1_000_000]));
+    assert_eq!(
+        scene.post("/api/sessions/look/resume", Value::Null).await.0,
+        409
+    );
+
+    // The call of a step is another task's own, with a key of its own.
+    assert_eq!(scene.bank.times("pay42"), 1);
+    let (_, again) = scene
+        .post(&format!("/api/tasks/{id}/steps/2/resume"), Value::Null)
+        .await;
+    scene
+        .result(again["task_id"].as_str().expect("an id"))
+        .await;
+    assert_eq!(scene.bank.times("pay42"), 2);
+}
+
+#[tokio::test]
+async fn a_task_begins_anew_only_while_nothing_but_safe_calls_has_left() {
+    let scene = Scene::of_one().await;
+    for (kind, times) in [("safe", 3), ("plain", 1)] {
+        let code = format!(
+            "await fetch(input + '/{kind}/{kind}', {{ method: 'POST' }}); await sleep(150); throw 1"
+        );
+        let id = scene
+            .create(json!({"code": code, "retries": 2, "backoff_ms": 1}))
+            .await;
+        assert_eq!(scene.ended(&id).await["status"], "failed");
+        assert_eq!(scene.bank.times(kind), times);
+    }
+}
+
+#[tokio::test]
+async fn bodies_are_kept_whole_however_they_are_sent_and_read() {
+    let scene = Scene::of_one().await;
+    let id = scene.begin("const send = body => fetch(input + '/plain/x', { method: 'POST', body, duplex: 'half' });
+        const large = 'y'.repeat(1e6);
+        const replies = await Promise.all([send(large), send(new Blob([large]).stream()), fetch(input + '/plain/order')]);
+        await sleep(300);
+        await Promise.all(replies.map(async it => (await it.text()).length))").await;
+    assert_eq!(scene.result(&id).await, json!([1_000_001, 1_000_001, 34]));
+}

@@ -1,0 +1,129 @@
+//! Random programs, each twice: one is left in peace, and around the other workers, nodes and leaders are killed. Both
+//! say the same, and the host has done nothing twice.
+//!
+//! `PROGRAM_KILLS=N` for another number of kills, `PROGRAM_SEED=N` for other programs.
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use super::Scene;
+use crate::cluster::fleet::Fleet;
+use crate::sessions::programs::{Program, Random};
+use crate::sessions::twins::{is_comparable, number, opening};
+use crate::support::wait_until;
+
+const AT_ONCE: u64 = 12;
+const PIECES: u64 = 10;
+/// One of so many kills is that of a node; every other one of these is the leader.
+const NODE_EVERY: u64 = 25;
+
+/// Its code, and how many signals it waits for.
+fn program(seed: u64) -> (String, usize) {
+    let mut random = Random(seed);
+    let kinds = Program::new(&mut random);
+    let mut code = format!("{}\n{}", opening(seed), include_str!("twins.js"));
+    for _ in 0..PIECES {
+        let piece = std::iter::repeat_with(|| kinds.code(&mut random)).find(|it| {
+            is_comparable(it)
+                && !it.contains("setTimeout")
+                && !it.contains("setInterval")
+                && !it.contains("reject")
+        });
+        code += &format!(
+            "try {{ console.log(await (0, eval)({})) }} catch (error) {{ console.log(String(error)) }}\nconsole.log(await waits[{}]());\n",
+            json!(piece),
+            random.below(9)
+        );
+    }
+    let signals = code.matches("waits[6]").count();
+    (code + "deeds", signals)
+}
+
+async fn begin(scene: &Scene, seed: u64, twin: &str) -> String {
+    let (code, signals) = program(seed);
+    let code = format!("var TWIN = '{twin}{seed}';\n{code}");
+    let id = scene.create(json!({"code": code, "language": "javascript", "timeout_ms": 60_000, "heap_mb": 256, "array_buffer_mb": 256, "memory_mb": 512})).await;
+    for number in 0..signals {
+        scene.signal(&id, "next", json!(number)).await;
+    }
+    id
+}
+
+/// The steps of these tasks together; none when all have ended.
+async fn progress(scene: &Scene, ids: &[String]) -> Option<u64> {
+    let (mut steps, mut goes_on) = (0, false);
+    for id in ids {
+        let task = scene.get(&format!("/api/tasks/{id}")).await;
+        steps += task["steps"].as_u64().unwrap_or(0);
+        goes_on |= task["finished_at"].is_null();
+    }
+    goes_on.then_some(steps)
+}
+
+/// False where it has hit nothing.
+async fn kill(scene: &mut Scene, dice: &mut Random, number: u64) -> bool {
+    let mut node = dice.below(3) as usize;
+    if number % NODE_EVERY == NODE_EVERY / 2 {
+        if (number / NODE_EVERY).is_multiple_of(2) {
+            node = scene.fleet.leader().await;
+        }
+        scene.fleet.kill(node);
+        scene.fleet.start(node).await;
+        return true;
+    }
+    // The oldest is the zygote, which is renewed after a pause.
+    let mut processes = scene.processes(node);
+    processes.sort_unstable();
+    let victim = processes.get(1 + dice.below(processes.len().max(1) as u64) as usize);
+    victim
+        .and_then(|it| Pid::from_raw(*it))
+        .is_some_and(|it| kill_process(it, Signal::KILL).is_ok())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_program_says_the_same_whatever_is_killed() {
+    let mut scene = Scene::start(Fleet::of_three_planned()).await;
+    let (mut first, mut kills) = (number("PROGRAM_SEED", 1), 0);
+    while kills < number("PROGRAM_KILLS", 100) {
+        println!("PROGRAM_SEED={first}, after {kills} kills");
+        let (seeds, mut dice) = (first..first + AT_ONCE, Random(first));
+        let calm = seeds
+            .clone()
+            .map(async |seed| scene.ended(&begin(&scene, seed, "calm").await).await);
+        let calm = futures::future::join_all(calm).await;
+        let hunted =
+            futures::future::join_all(seeds.clone().map(|seed| begin(&scene, seed, "hunted")))
+                .await;
+        while let Some(steps) = progress(&scene, &hunted).await {
+            for _ in 0..3 {
+                kills += u64::from(kill(&mut scene, &mut dice, kills).await);
+            }
+            wait_until("a step", async || {
+                progress(&scene, &hunted).await != Some(steps)
+            })
+            .await;
+        }
+        for ((seed, calm), id) in seeds.zip(calm).zip(hunted) {
+            assert_eq!(
+                scene.result(&id).await,
+                calm["report"]["result"],
+                "seed {seed}"
+            );
+            assert_eq!(
+                scene.ended(&id).await["report"]["output"],
+                calm["report"]["output"],
+                "seed {seed}"
+            );
+        }
+        first += AT_ONCE;
+    }
+    let done = scene.bank.done();
+    for (name, times) in &done {
+        assert_eq!(*times, 1, "{name}");
+        assert!(
+            !name.starts_with("keyed") || done.contains_key(&name.replace("calm", "hunted")),
+            "{name}"
+        );
+    }
+    println!("{kills} kills, {} deeds", done.len());
+}

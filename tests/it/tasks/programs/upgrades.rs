@@ -1,0 +1,107 @@
+//! Node after node becomes another version while tasks wait.
+
+use std::process::Command;
+
+use futures::StreamExt as _;
+use serde_json::{Value, json};
+
+use super::{Bank, Scene};
+use crate::access::released::stored;
+use crate::cluster::fleet::Fleet;
+use crate::sessions::engines::other_engine;
+use crate::support::wait_until;
+
+const WAITING: usize = 100;
+const UNPACK: &str = "import lzma, os, sys; open(sys.argv[2], 'wb').write(lzma.open(sys.argv[1]).read()); os.chmod(sys.argv[2], 0o755)";
+
+async fn many(scene: &Scene, body: impl Fn(usize) -> Value) -> Vec<String> {
+    futures::stream::iter(0..WAITING)
+        .map(|at| scene.create(body(at)))
+        .buffered(8)
+        .collect()
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasks_of_the_first_release_end_and_programs_begin_with_its_last_node_gone() {
+    let Some(stored) = stored() else { return };
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let released = directory.path().join("mcp-v8");
+    let unpacked = Command::new("python3")
+        .args(["-c", UNPACK])
+        .arg(stored.join("mcp-v8.xz"))
+        .arg(&released)
+        .status();
+    assert!(unpacked.expect("python3 runs").success());
+    let mut fleet = Fleet::of_three_planned();
+    let current = fleet.members[0].program.clone();
+    fleet
+        .members
+        .iter_mut()
+        .for_each(|it| it.program.clone_from(&released));
+    fleet.start_all().await;
+    let mut scene = Scene {
+        fleet,
+        bank: Bank::open().await,
+    };
+    let timer = |at| json!({"code": format!("await new Promise(done => setTimeout(done, 1100, {at}))"), "delay_ms": at * 100});
+    let mut ids = many(&scene, timer).await;
+    for index in 0..3 {
+        scene.fleet.stop(index).await;
+        scene.fleet.members[index].program.clone_from(&current);
+        scene.fleet.start(index).await;
+        ids.push(
+            scene
+                .create(json!({"code": timer(ids.len())["code"]}))
+                .await,
+        );
+    }
+    for (at, id) in ids.iter().enumerate() {
+        assert_eq!(scene.result(id).await, at);
+    }
+    wait_until("tasks to take steps", async || {
+        scene.ended(&scene.begin("await sleep(1100)").await).await["steps"] == 1
+    })
+    .await;
+    scene.fleet.same_state().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn programs_go_on_in_their_engine_which_is_not_retired_under_them() {
+    let mut scene = Scene::start(Fleet::of_three_planned()).await;
+    let ids = many(
+        &scene,
+        |at| json!({"code": format!("const n = {at}; n + await signal('go')")}),
+    )
+    .await;
+    for id in &ids {
+        scene.parked(id).await;
+    }
+    let mut engine = Value::Null;
+    wait_until("the engine to be kept", async || {
+        let listed = scene.fleet.administer(&["-o", "json", "engines"]).await;
+        engine = serde_json::from_str::<Value>(&listed).expect("JSON")["engines"][0].take();
+        engine["kept"] == true
+    })
+    .await;
+    assert_eq!(engine["programs"], WAITING, "{engine}");
+    let flag = format!("--engine-file={}", other_engine().await.display());
+    for index in 0..3 {
+        scene.fleet.stop(index).await;
+        scene.fleet.members[index].flags.push(flag.clone());
+        scene.fleet.start(index).await;
+    }
+    let retire = ["engines", "retire", engine["id"].as_str().expect("an id")];
+    let refused = scene.fleet.admin(&retire).await;
+    assert!(
+        refused.code == Some(1) && refused.err.contains("100"),
+        "{refused:?}"
+    );
+    for id in &ids {
+        scene.signal(id, "go", json!(1)).await;
+    }
+    for (at, id) in ids.iter().enumerate() {
+        assert_eq!(scene.result(id).await, at + 1);
+    }
+    scene.fleet.administer(&retire).await;
+}

@@ -1,0 +1,197 @@
+//! Sleeps and signals, and what ends them.
+
+use serde_json::{Value, json};
+
+use super::Scene;
+use crate::support::wait_until;
+
+#[tokio::test]
+async fn sleeping_programs_have_no_processes_and_a_wake_is_no_attempt() {
+    let scene = Scene::of_one().await;
+    let id = scene.begin("const t = Date.now(); await sleep('300ms'); await scheduler.wait(200); await sleep(new Date(Date.now() + 200)); Date.now() - t").await;
+    assert!(scene.result(&id).await.as_u64() >= Some(699));
+    assert_eq!(scene.ended(&id).await["attempts"], 1);
+    let before = scene.processes(0).len();
+    for code in [
+        "await sleep('3d')",
+        "await new Promise(done => setTimeout(done, 2 ** 32))",
+        "await require('timers/promises').setTimeout(2 ** 32)",
+    ]
+    .repeat(3)
+    {
+        let task = scene.parked(&scene.begin(code).await).await;
+        assert!(task["waiting"]["until"].is_string(), "{task}");
+    }
+    wait_until("their processes to end", async || {
+        scene.processes(0).len() <= before
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_answer_fits_its_schema_and_is_for_one_question() {
+    let scene = Scene::of_one().await;
+    let id = scene.begin("const ask = question => signal('ok', { question, schema: { type: 'boolean' } }); [await ask('A?'), await ask('B?')]").await;
+    let first = scene.asks(&id, "ok").await;
+    let for_first = format!("ok?question={}", first["id"].as_str().expect("an id"));
+    let (status, problem) = scene.try_signal(&id, "ok", json!("yes")).await;
+    assert!(
+        status == 400 && problem.to_string().contains("boolean"),
+        "{problem}"
+    );
+    scene.signal(&id, &for_first, json!(true)).await;
+    scene
+        .when(&id, |it| it["waiting"]["signals"][0]["question"] == "B?")
+        .await;
+    assert_eq!(scene.try_signal(&id, &for_first, json!(true)).await.0, 409);
+    assert!(scene.command(&["task", "show", &id]).await.contains("B?"));
+    scene.command(&["task", "signal", &id, "ok", "false"]).await;
+    assert_eq!(scene.result(&id).await, json!([true, false]));
+    assert_eq!(scene.try_signal(&id, "ok", json!(true)).await.0, 409);
+}
+
+#[tokio::test]
+async fn signals_come_in_their_order_however_early_or_large() {
+    let scene = Scene::of_one().await;
+    let id = scene.begin("await signal('go'); (await Promise.all([signal('n'), signal('n'), signal('n')])).map(it => it.length)").await;
+    scene.signal(&id, "n", json!("x")).await;
+    scene.signal(&id, "n", json!("x".repeat(50_000))).await;
+    assert_eq!(
+        scene
+            .try_signal(&id, "n", json!("x".repeat(70_000)))
+            .await
+            .0
+            / 100,
+        4
+    );
+    scene.signal(&id, "go", Value::Null).await;
+    scene.asks(&id, "n").await;
+    scene.signal(&id, "n", json!("xyz")).await;
+    assert_eq!(scene.result(&id).await, json!([1, 50_000, 3]));
+}
+
+#[tokio::test]
+async fn what_has_come_first_wins_a_race_and_the_rest_ends_with_the_program() {
+    let scene = Scene::of_one().await;
+    let id = scene
+        .begin(
+            "[await signal('a', { timeout: 200 }).catch(it => it.name),
+        await Promise.race([signal('b'), sleep(200).then(() => 'time')]),
+        await sleep('1d', { signal: AbortSignal.timeout(200) }).catch(it => it.name),
+        await Promise.race([signal('c'), sleep('1d')])]",
+        )
+        .await;
+    scene.signal(&id, "c", json!(7)).await;
+    assert_eq!(
+        scene.result(&id).await,
+        json!(["TimeoutError", "time", "TimeoutError", 7])
+    );
+}
+
+#[tokio::test]
+async fn mistakes_are_told_at_once() {
+    let scene = Scene::of_one().await;
+    for (code, told) in [
+        ("await sleep('3 fortnights')", "ms, s, m, h, d"),
+        (
+            "await sleep(150); await new Promise(() => {})",
+            "never_settles",
+        ),
+        ("await signal('a', { schema: { type: 'bool' } })", "schema"),
+        ("await sleep(150);\nnull.x", "\"line\":2"),
+    ] {
+        let task = scene.ended(&scene.begin(code).await).await;
+        assert!(
+            task["report"]["error"].to_string().contains(told),
+            "{code}: {task}"
+        );
+    }
+    for code in ["await sleep('3d')", "await signal('a')"] {
+        let (_, ran) = scene.post("/api/exec", json!({ "code": code })).await;
+        assert!(ran["error"].to_string().contains("make it a task"), "{ran}");
+    }
+    // Code that was written before these globals has its own.
+    assert_eq!(
+        scene
+            .exec(
+                "s",
+                "const sleep = 1; let signal = 2; function scheduler() {} sleep + signal"
+            )
+            .await,
+        3
+    );
+}
+
+#[tokio::test]
+async fn a_cancelled_program_cleans_up_unless_it_is_forced() {
+    let scene = Scene::of_one().await;
+    for (name, flags, times) in [("gently", &[][..], 1), ("forced", &["--force"], 0)] {
+        let id = scene.begin(&format!("try {{ await sleep('1d') }} finally {{ await fetch(input + '/plain/{name}', {{ method: 'POST' }}) }}")).await;
+        scene.parked(&id).await;
+        scene
+            .command(&[&["task", "cancel", &id], flags].concat())
+            .await;
+        assert_eq!(scene.ended(&id).await["status"], "cancelled");
+        assert_eq!(scene.bank.times(name), times);
+    }
+}
+
+#[tokio::test]
+async fn a_deadline_ends_a_program_that_waits() {
+    let scene = Scene::of_one().await;
+    let id = scene
+        .command(&[
+            "task",
+            "create",
+            "await signal('never')",
+            "--deadline",
+            "1s",
+        ])
+        .await;
+    assert_eq!(scene.ended(&id).await["report"]["error"]["code"], "timeout");
+}
+
+#[tokio::test]
+async fn a_time_is_skipped_while_the_task_of_the_one_before_waits() {
+    let scene = Scene::of_one().await;
+    let every_second = |overlap| {
+        scene.create(
+            json!({"code": "await signal('go')", "cron": "* * * * * *", "overlap": overlap}),
+        )
+    };
+    let (skips, allows) = (every_second("skip").await, every_second("allow").await);
+    let made = |task: &Value| task["runs"].as_array().map_or(0, Vec::len);
+    scene.when(&allows, |it| made(it) >= 3).await;
+    let task = scene.get(&format!("/api/tasks/{skips}")).await;
+    assert_eq!(made(&task), 1, "{task}");
+    scene
+        .signal(
+            task["runs"][0]["task_id"].as_str().expect("an id"),
+            "go",
+            Value::Null,
+        )
+        .await;
+    scene.when(&skips, |it| made(it) == 2).await;
+}
+
+#[tokio::test]
+async fn a_session_gets_the_world_of_its_task_unless_it_has_moved_on() {
+    let scene = Scene::of_one().await;
+    for (session, meanwhile, after) in [("left", None, 11), ("used", Some("n += 100"), 101)] {
+        scene.exec(session, "var n = 1").await;
+        let id = scene
+            .create(json!({"session": session, "code": "n += await signal('more')"}))
+            .await;
+        scene.parked(&id).await;
+        if let Some(code) = meanwhile {
+            assert_eq!(scene.exec(session, code).await, 101);
+        }
+        scene.signal(&id, "more", json!(10)).await;
+        assert_eq!(scene.result(&id).await, 11);
+        assert_eq!(
+            scene.ended(&id).await["session_moved_on"] == true,
+            meanwhile.is_some()
+        );
+        assert_eq!(scene.exec(session, "n").await, after);
+    }
+}

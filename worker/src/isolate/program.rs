@@ -1,0 +1,128 @@
+//! How a program pauses, and goes on.
+
+use std::collections::VecDeque;
+
+use worker_protocol::{
+    Close, ErrorKind, Paused, ProgramTerms, Question, Run, Topic, from_worker, to_worker,
+};
+
+use super::errors::Failure;
+use super::repl::Evaluation;
+use super::run::{Evaluator, Settled};
+use crate::address_space::clock;
+use crate::prelude::{Pending, Prelude, ProgramEvent};
+use crate::typescript::Stripped;
+use crate::{channel, questions};
+
+const MILLISECOND_NS: i64 = 1_000_000;
+
+/// What a run has outside of JavaScript, while it pauses.
+pub struct PausedProgram {
+    evaluation: Option<v8::Global<v8::Promise>>,
+    result: Option<v8::Global<v8::Value>>,
+    rest: Option<String>,
+    stripped: Option<Stripped>,
+    /// What the node had said, and the program not looked at.
+    words: VecDeque<to_worker::Frame>,
+    /// Both clocks at the pause.
+    monotonic_ns: i64,
+    realtime_ns: i64,
+}
+
+impl<'s> Evaluator<'_, 's, '_> {
+    /// Whether the run pauses here, with its next timer in so long (negative for none).
+    pub(super) fn pauses(&self, run: &Run, left: &Pending, next_ms: f64) -> Option<Paused> {
+        let terms = run.program.as_deref()?;
+        let only_waits = !left.calls && !left.waiters && next_ms != 0.0;
+        let is_long = next_ms < 0.0 || next_ms >= terms.park_ms as f64;
+        let is_idle = only_waits && is_long && !left.connections;
+        // Short waits add up, and a stretch has its time. A task with timers alone ends by that time, as any run.
+        let timeout_ms = run.limits.as_ref().map_or(0, |it| it.timeout_ms) as i64;
+        let is_late = (clock::monotonic_ns() - self.begun_ns) / MILLISECOND_NS > timeout_ms / 2;
+        let is_durable = left.sleeps || left.signals || terms.resumes;
+        let pauses = match terms.has_turn {
+            _ if self.is_pause_wanted || left.asks => true,
+            true => only_waits && left.sleeps,
+            false => is_idle || (only_waits && is_durable && is_late),
+        };
+        let now_ms = clock::realtime_ns() as f64 / MILLISECOND_NS as f64;
+        pauses.then(|| Paused {
+            is_idle,
+            timer_ms: (next_ms >= 0.0).then(|| (now_ms + next_ms).ceil() as u64),
+            has_result: false,
+        })
+    }
+
+    /// Puts the program aside. Whether it has heard all that its node has said.
+    pub(super) fn pause(
+        &mut self,
+        result: Option<v8::Local<'s, v8::Value>>,
+        stripped: Option<Stripped>,
+    ) -> bool {
+        questions::ask(Question {
+            topic: Topic::Pause.into(),
+            ..Question::default()
+        });
+        let mut words = questions::take_words();
+        words.retain(|word| !matches!(word, to_worker::Frame::Pause(_)));
+        let has_heard_all = words.is_empty();
+        Prelude::tell_program(self.scope, ProgramEvent::Pauses);
+        let evaluation = match self.evaluation.take() {
+            Some(Evaluation::Begun(promise)) => Some(v8::Global::new(self.scope, promise)),
+            _ => None,
+        };
+        self.state.program.replace(Some(Box::new(PausedProgram {
+            evaluation,
+            result: result.map(|result| v8::Global::new(self.scope, result)),
+            rest: self.rest.take(),
+            stripped,
+            words,
+            monotonic_ns: clock::monotonic_ns(),
+            realtime_ns: clock::realtime_ns(),
+        })));
+        has_heard_all
+    }
+
+    /// Goes on with what has paused, and tells its result if that was there.
+    pub(super) fn resume(
+        &mut self,
+        terms: &ProgramTerms,
+        stripped: &mut Option<Stripped>,
+    ) -> Result<Option<Settled<'s>>, Failure<'s>> {
+        let Some(paused) = self.state.program.take() else {
+            let message = "no program has paused in this heap".to_owned();
+            return Err(Failure::ours(ErrorKind::Thrown, "Error", message));
+        };
+        let nanoseconds = |ms: u64| {
+            i64::try_from(ms)
+                .unwrap_or(0)
+                .saturating_mul(MILLISECOND_NS)
+        };
+        let now_ns = clock::realtime_ns().max(nanoseconds(terms.woken_ms));
+        clock::advance_to(
+            paused
+                .monotonic_ns
+                .saturating_add(now_ns - paused.realtime_ns),
+        );
+        self.begun_ns = clock::monotonic_ns();
+        let evaluation = paused.evaluation.map(|it| v8::Local::new(self.scope, it));
+        self.evaluation = evaluation.map(Evaluation::Begun);
+        (self.rest, *stripped) = (paused.rest, paused.stripped);
+        Prelude::tell_program(self.scope, ProgramEvent::Resumes);
+        // The node speaks to who has spoken of calls; none has this number.
+        channel::send(from_worker::Frame::Close(Close { id: 0 }));
+        let words = paused.words.into_iter().map(|word| (0, Some(word)));
+        let mail = terms
+            .mail
+            .iter()
+            .map(|it| (nanoseconds(it.time_ms), it.word.frame.clone()));
+        for (time_ns, word) in words.chain(mail) {
+            let late_ns = now_ns - time_ns + clock::monotonic_ns() - self.begun_ns;
+            let late_ms = late_ns.max(0) as f64 / MILLISECOND_NS as f64;
+            Prelude::tell_program(self.scope, ProgramEvent::CatchesUp(late_ms));
+            self.take(word);
+            self.checkpoint();
+        }
+        Ok(paused.result.map(|it| Ok(v8::Local::new(self.scope, it))))
+    }
+}

@@ -29,6 +29,17 @@ impl Scene {
         Self::start(fleet).await
     }
 
+    /// Three that, as in production, don't look over all of a program's memory after each step.
+    async fn for_many() -> Self {
+        let mut fleet = Fleet::of_three_planned();
+        for member in &mut fleet.members {
+            member
+                .environment
+                .push(("MCP_V8_VERIFY_STATES", "false".to_owned()));
+        }
+        Self::start(fleet).await
+    }
+
     async fn start(mut fleet: Fleet) -> Self {
         let bank = Bank::open().await;
         for member in &mut fleet.members {

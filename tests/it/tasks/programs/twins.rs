@@ -3,17 +3,19 @@
 //!
 //! `PROGRAM_KILLS=N` for another number of kills, `PROGRAM_SEED=N` for other programs.
 
+use futures::future::join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use super::Scene;
-use crate::cluster::fleet::Fleet;
 use crate::sessions::programs::{Program, Random};
 use crate::sessions::twins::{is_comparable, number, opening};
 use crate::support::wait_until;
 
 const AT_ONCE: u64 = 12;
 const PIECES: u64 = 10;
+/// So many kills are tried whenever some program has taken a step.
+const BURST: u64 = 12;
 /// One of so many kills is that of a node; every other one of these is the leader.
 const NODE_EVERY: u64 = 25;
 
@@ -49,15 +51,12 @@ async fn begin(scene: &Scene, seed: u64, twin: &str) -> String {
     id
 }
 
-/// The steps of these tasks together; none when all have ended.
-async fn progress(scene: &Scene, ids: &[String]) -> Option<u64> {
-    let (mut steps, mut goes_on) = (0, false);
-    for id in ids {
-        let task = scene.get(&format!("/api/tasks/{id}")).await;
-        steps += task["steps"].as_u64().unwrap_or(0);
-        goes_on |= task["finished_at"].is_null();
-    }
-    goes_on.then_some(steps)
+/// The steps of the newest tasks together; none when all of them have ended.
+async fn progress(scene: &Scene) -> Option<u64> {
+    let list = scene.get(&format!("/api/tasks?limit={AT_ONCE}")).await;
+    let tasks = list["tasks"].as_array().expect("a list");
+    let goes_on = tasks.iter().any(|it| it["finished_at"].is_null());
+    goes_on.then(|| tasks.iter().filter_map(|it| it["steps"].as_u64()).sum())
 }
 
 /// False where it has hit nothing.
@@ -82,26 +81,23 @@ async fn kill(scene: &mut Scene, dice: &mut Random, number: u64) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_program_says_the_same_whatever_is_killed() {
-    let mut scene = Scene::start(Fleet::of_three_planned()).await;
+    let mut scene = Scene::for_many().await;
     let (mut first, mut kills) = (number("PROGRAM_SEED", 1), 0);
-    while kills < number("PROGRAM_KILLS", 100) {
+    let wanted = number("PROGRAM_KILLS", 100);
+    while kills < wanted {
         println!("PROGRAM_SEED={first}, after {kills} kills");
         let (seeds, mut dice) = (first..first + AT_ONCE, Random(first));
-        let calm = seeds
-            .clone()
-            .map(async |seed| scene.ended(&begin(&scene, seed, "calm").await).await);
-        let calm = futures::future::join_all(calm).await;
-        let hunted =
-            futures::future::join_all(seeds.clone().map(|seed| begin(&scene, seed, "hunted")))
-                .await;
-        while let Some(steps) = progress(&scene, &hunted).await {
-            for _ in 0..3 {
+        let begin_all = |twin| join_all(seeds.clone().map(|seed| begin(&scene, seed, twin)));
+        let mut calm = Vec::new();
+        for id in begin_all("calm").await {
+            calm.push(scene.ended(&id).await);
+        }
+        let hunted = begin_all("hunted").await;
+        while let Some(steps) = progress(&scene).await {
+            for _ in 0..BURST.min(wanted - kills) {
                 kills += u64::from(kill(&mut scene, &mut dice, kills).await);
             }
-            wait_until("a step", async || {
-                progress(&scene, &hunted).await != Some(steps)
-            })
-            .await;
+            wait_until("a step", async || progress(&scene).await != Some(steps)).await;
         }
         for ((seed, calm), id) in seeds.zip(calm).zip(hunted) {
             assert_eq!(

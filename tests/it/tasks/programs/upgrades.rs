@@ -68,7 +68,7 @@ async fn tasks_of_the_first_release_end_and_programs_begin_with_its_last_node_go
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn programs_go_on_in_their_engine_which_is_not_retired_under_them() {
-    let mut scene = Scene::start(Fleet::of_three_planned()).await;
+    let mut scene = Scene::for_many().await;
     let ids = many(
         &scene,
         |at| json!({"code": format!("const n = {at}; n + await signal('go')")}),

@@ -4,6 +4,7 @@ use cluster::proto::{FinishTask, TaskFailure, TaskRecord};
 
 use super::Error;
 use crate::error_code::{CallerError as _, ErrorCode};
+use crate::service::run::program::Begins;
 use crate::service::run::{
     Execution, ExecutionError, NOT_REPEATED, Status, StoredReply, in_short, is_hopeless,
 };
@@ -16,7 +17,11 @@ const LOST_DOUBLINGS_MAX: u32 = 6;
 const HINDERED_PAUSE_MS: u64 = 5000;
 
 /// What an execution's end is for its task.
-pub(super) fn end_of(task: &TaskRecord, execution: &Execution, is_program: bool) -> FinishTask {
+pub(super) fn end_of(
+    task: &TaskRecord,
+    execution: &Execution,
+    program: Option<&Begins>,
+) -> FinishTask {
     let reply = &execution.reply;
     if let Some(error) = &reply.error
         && task.program.is_some()
@@ -28,11 +33,7 @@ pub(super) fn end_of(task: &TaskRecord, execution: &Execution, is_program: bool)
     if let Some(error) = &reply.error
         && (passes(error.code)
             || is_of_the_node(error.code)
-            || (is_program
-                && matches!(
-                    error.code,
-                    ErrorCode::WorkerCrashed | ErrorCode::CaptureFailed
-                )))
+            || program.is_some_and(|it| goes_on_after(it, error.code)))
     {
         let failure = TaskFailure {
             unbegun: execution.started_at_ms.is_none() && passes(error.code),
@@ -46,6 +47,28 @@ pub(super) fn end_of(task: &TaskRecord, execution: &Execution, is_program: bool)
         report: reply.encode(),
         ..reply.end_of_task()
     }
+}
+
+/// A program outlives its process. And one whose heap nobody wants does not fail of a step that a timer has brought about.
+fn goes_on_after(program: &Begins, code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::WorkerCrashed | ErrorCode::CaptureFailed)
+        || (is_too_large(code) && !program.is_end_kept && !program.stays)
+}
+
+fn is_too_large(code: ErrorCode) -> bool {
+    use ErrorCode::{AddressLimit, DeltaLimit, MappingsLimit, PageTablesLimit, PagesLimit};
+    matches!(
+        code,
+        AddressLimit | DeltaLimit | MappingsLimit | PageTablesLimit | PagesLimit
+    )
+}
+
+/// Whether a task has tried a step that was too large.
+pub(super) fn stays(task: &TaskRecord) -> bool {
+    let attempts = task.failed_attempts.iter();
+    attempts
+        .filter_map(|it| ErrorCode::from_text(&it.code))
+        .any(is_too_large)
 }
 
 /// A crowd, a node that ends, a full disk: what was refused for it may begin later, or elsewhere.
@@ -197,10 +220,10 @@ mod tests {
                 ..StoredReply::new(Status::Cancelled)
             },
         };
-        let end = end_of(&task, &execution, false);
+        let end = end_of(&task, &execution, None);
         assert!(end.lost && !end.last && end.retry_at_ms > 0);
         execution.reply.called_out = true;
-        let end = end_of(&task, &execution, false);
+        let end = end_of(&task, &execution, None);
         assert!(end.last && !end.lost);
         let report = StoredReply::decode(&end.report).expect("it was just written");
         let error = report.error.expect("it failed");

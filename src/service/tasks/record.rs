@@ -177,16 +177,18 @@ pub(super) fn as_program(
         "eval",
         "Function",
     ];
-    let is_end_kept = request.target.is_some();
+    let (is_end_kept, stays) = (request.target.is_some(), super::end::stays(record));
     if let Some(step) = super::steps::last_step(record) {
         request.target = None;
         request.program = Some(Box::new(Begins {
             step: Some(step),
             is_end_kept,
             allow_net: allow_net(record)?,
+            stays,
         }));
     } else if may_begin && (is_end_kept || WORDS.iter().any(|word| request.code.contains(word))) {
-        request.program.get_or_insert_default().is_end_kept = is_end_kept;
+        let begins = request.program.get_or_insert_default();
+        (begins.is_end_kept, begins.stays) = (is_end_kept, stays);
     }
     Ok(request)
 }

@@ -18,6 +18,7 @@ use super::figures::End;
 use super::{Error, Inner, Tasks, record};
 use crate::caller::{Caller, Owner, Principal};
 use crate::error_code::{CallerError as _, ErrorCode};
+use crate::service::run::program::Begins;
 use crate::service::run::{Execution, ExecutionId, ExecutionRequest, Status, in_short};
 
 /// So often the runner looks at the least: whether the lease holds is told by no change of a task.
@@ -202,7 +203,7 @@ async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: Canc
     let task = TaskRecord { program, ..task };
     let _naming = inner.blobs.naming();
     let end = match ended {
-        Ok((execution, is_program)) => {
+        Ok((execution, begins)) => {
             if has_committed {
                 return inner.figures.ended(match execution.reply.status {
                     Status::Completed => End::Succeeded,
@@ -210,7 +211,7 @@ async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: Canc
                 });
             }
             let called_out = execution.reply.called_out;
-            let kept = keep_report(&inner, end_of(&task, &execution, is_program)).await;
+            let kept = keep_report(&inner, end_of(&task, &execution, begins.as_deref())).await;
             kept.unwrap_or_else(|error| {
                 let failure = in_short(error.code(), &error.to_string());
                 lost(&task, failure, called_out)
@@ -241,7 +242,7 @@ async fn attempt(
     caller: &Caller,
     task: &TaskRecord,
     stop: &CancellationToken,
-) -> Result<(Box<Execution>, bool), Box<FinishTask>> {
+) -> Result<(Box<Execution>, Option<Box<Begins>>), Box<FinishTask>> {
     if is_overdue(task) {
         return Err(Box::new(overdue(task)));
     }
@@ -256,7 +257,7 @@ async fn attempt(
     let request = request.and_then(|request| record::as_program(task, request, may_take_steps));
     let request =
         request.map_err(|error| lost(in_short(error.code(), &error.to_string()), false))?;
-    let is_program = request.program.is_some();
+    let begins = request.program.clone();
     let taken = tokio::select! {
         () = stop.cancelled() => return Err(lost(stopped(false), false)),
         taken = take_in(inner, request) => taken,
@@ -282,7 +283,7 @@ async fn attempt(
         let execution =
             execution.map_err(|error| lost(in_short(error.code(), &error.to_string()), false))?;
         if execution.reply.status.is_final() {
-            return Ok((Box::new(execution), is_program));
+            return Ok((Box::new(execution), begins));
         }
     }
 }

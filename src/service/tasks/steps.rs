@@ -188,6 +188,7 @@ impl Tasks {
             program: Some(Box::new(Begins {
                 step: Some(taken.heap),
                 is_end_kept: true,
+                stays: false,
                 allow_net,
             })),
             ..ExecutionRequest::default()

@@ -75,7 +75,11 @@ pub(in crate::service::run) fn drive(
             task: task.clone(),
         };
         let terms = ProgramTerms {
-            park_ms: config.park_ms,
+            park_ms: if begins.stays {
+                u64::MAX
+            } else {
+                config.park_ms
+            },
             request_bytes_max: config.request_bytes_max as u32,
             has_turn: turn.is_of_session() && begins.step.is_none(),
             is_end_kept: begins.is_end_kept,

@@ -20,6 +20,8 @@ pub struct Begins {
     pub is_end_kept: bool,
     /// What its session might reach at the most, in each of these lists.
     pub allow_net: Vec<Vec<String>>,
+    /// A step of it was too large: it waits for timers in its process.
+    pub stays: bool,
 }
 
 /// A program at the end of a stretch.

@@ -82,3 +82,27 @@ async fn bodies_are_kept_whole_however_they_are_sent_and_read() {
         await Promise.all(replies.map(async it => (await it.text()).length))").await;
     assert_eq!(scene.result(&id).await, json!([1_000_001, 1_000_001, 34]));
 }
+
+#[tokio::test]
+async fn what_is_too_large_for_a_step_waits_in_its_process_and_sends_nothing() {
+    let mut fleet = crate::cluster::fleet::Fleet::new();
+    fleet.add("n1", &["--delta-bytes-max", "2000000"]);
+    let scene = Scene::start(fleet).await;
+    let large = "const noise = Float64Array.from({ length: 1e6 }, Math.random);";
+    let id = scene
+        .begin(&format!(
+            "{large} await new Promise(done => setTimeout(done, 500, 7))"
+        ))
+        .await;
+    assert_eq!(scene.result(&id).await, 7);
+    let id = scene
+        .begin(&format!(
+            "{large} await fetch(input + '/plain/x', {{ method: 'POST' }})"
+        ))
+        .await;
+    assert_eq!(
+        scene.ended(&id).await["report"]["error"]["code"],
+        "delta_limit"
+    );
+    assert_eq!(scene.bank.times("x"), 0);
+}

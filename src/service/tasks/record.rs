@@ -163,9 +163,12 @@ pub(super) fn as_program(
 ) -> Result<ExecutionRequest, Error> {
     // Code without any of these runs in a process that can't be captured, which is quicker. Should it wait or call all the
     // same, it does so as a run that is no task.
-    const WORDS: [&str; 12] = [
-        "await",
-        "then",
+    const WORDS: [&str; 15] = [
+        "globalThis[",
+        "setInterval",
+        "AbortSignal",
+        "EventSource",
+        "getBuiltinModule",
         "sleep",
         "signal",
         "scheduler",

@@ -21,7 +21,7 @@ const PRESENT_MAX: usize = 10 * PACKAGES_MAX;
 /// Of the names that are allowed so many are told.
 const TOLD_MAX: usize = 20;
 
-/// A worker's question. The lists are those of [`Present`].
+/// A worker's question. The lists are those of `graph::Present`.
 #[derive(Deserialize)]
 pub struct Asked {
     name: String,

@@ -207,4 +207,17 @@ async fn decorators() {
             .await;
         assert_eq!(got["result"], expected, "{language}: {got}");
     }
+    // As a minifier writes them.
+    for class in [
+        "class A{@d m(){return 1}};new A().m()",
+        "@d class A{accessor x=1};new A().x",
+        "class A{@d@d x=1;@d static accessor y};new A().x",
+        "new(@d class{@d m(){return 1}@d#p})().m()",
+        "@d@d class A extends(@d class{x=1}){};new A().x",
+    ] {
+        let got = server
+            .exec(json!({"code": format!("const d=()=>{{}};{class}")}))
+            .await;
+        assert_eq!(got["result"], 1, "{class}: {got}");
+    }
 }

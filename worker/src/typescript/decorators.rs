@@ -73,7 +73,8 @@ pub fn lower(code: &str) -> Result<Option<Lowered>, SyntaxError> {
 }
 
 fn applied(code: &str, mut edits: Vec<Edit>) -> Lowered {
-    edits.sort_by_key(|edit| (edit.span.start, edit.rank));
+    // What is put in at a place comes before what is replaced from there on.
+    edits.sort_by_key(|edit| (edit.span.start, edit.span.end, edit.rank));
     let (mut text, mut changes, mut end) = (String::new(), Vec::new(), 0);
     for Edit { span, instead, .. } in edits {
         let (from, to) = (span.start as usize, span.end as usize);

@@ -1,6 +1,7 @@
 //! The ways in which a process image was ever found to break, one test each. The numbers are those of
 //! the list in `worker/DESIGN.md`.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
@@ -153,6 +154,17 @@ async fn rule_07_page_tables_are_bounded() {
 /// known here, but it lay where such memory lies.
 #[tokio::test(flavor = "multi_thread")]
 async fn rule_08_an_image_points_nowhere_outside() {
+    // A number may look like an address of one start by chance. A pointer does in each.
+    let (mut found, again) = (
+        words_that_point_outside().await,
+        words_that_point_outside().await,
+    );
+    found.retain(|address, _| again.contains_key(address));
+    assert!(found.is_empty(), "{found:#x?}");
+}
+
+/// By their addresses, in a session of a fresh zygote.
+async fn words_that_point_outside() -> BTreeMap<u64, u64> {
     let workers = workers().await;
     let mut session = open(&workers).await;
     keep(&mut session, "1 + 2").await;
@@ -169,7 +181,7 @@ async fn rule_08_an_image_points_nowhere_outside() {
     assert!(foreign.len() >= 3, "{maps}");
     let variables = session.engine().bounds().segments[0].clone();
     let deadline = Instant::now() + Duration::from_secs(60);
-    let mut found = Vec::new();
+    let mut found = BTreeMap::new();
     let living = &session.living;
     let each = |page: u64, bytes: &[u8; 4096]| {
         for (index, word) in bytes.as_chunks::<8>().0.iter().enumerate() {
@@ -181,7 +193,7 @@ async fn rule_08_an_image_points_nowhere_outside() {
                 && word >> 16 & 0xffff != 0
                 && (variables.contains(&(page * 4096)) || page * 4096 < 0x1000_2800_0000);
             if here || elsewhere {
-                found.push(format!("{:#x}: {word:#x}", page * 4096 + index as u64 * 8));
+                found.insert(page * 4096 + index as u64 * 8, word);
             }
         }
     };
@@ -189,9 +201,9 @@ async fn rule_08_an_image_points_nowhere_outside() {
         .memory
         .read(&living.present, deadline, each)
         .expect("readable");
-    assert!(found.is_empty(), "{found:#?}");
     session.close().await;
     workers.shutdown().await;
+    found
 }
 
 /// V8's last words in a process that has been moved: it unwinds nothing that is not there.

@@ -117,13 +117,14 @@ pub async fn exec(
     take_key(&headers, &mut request.idempotency_key)?;
     let prefer = Prefer::of(&headers);
     let wait = (prefer.respond_async).then(|| prefer.wait.unwrap_or_default());
-    let executed = state.executions.run(request, wait).await?;
+    let execution = state.executions.run(request, wait).await?;
     let has_waited = wait.is_none() || prefer.wait.is_some();
-    let mut response = match has_waited && executed.execution.reply.status.is_final() {
-        true => Json(ExecutionBody::from(executed.execution)).into_response(),
-        false => accepted(&executed.execution),
+    let is_replayed = execution.is_replayed;
+    let mut response = match has_waited && execution.reply.status.is_final() {
+        true => Json(ExecutionBody::from(execution)).into_response(),
+        false => accepted(&execution),
     };
-    if executed.replayed {
+    if is_replayed {
         let replayed = HeaderName::from_static("idempotency-replayed");
         let headers = response.headers_mut();
         headers.insert(replayed, HeaderValue::from_static("true"));

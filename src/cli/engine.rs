@@ -1,6 +1,7 @@
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use serde::Serialize;
@@ -64,7 +65,7 @@ pub async fn engine(args: EngineArgs) -> anyhow::Result<Exit> {
     })
 }
 
-fn chosen(args: &EngineArgs) -> anyhow::Result<&'static Engine> {
+fn chosen(args: &EngineArgs) -> anyhow::Result<Arc<Engine>> {
     if let Some(path) = &args.file {
         let bytes =
             std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;

@@ -112,7 +112,7 @@ async fn local(
         task: None,
     };
     let taken = runs.run(request, None, Some(Duration::ZERO)).await?;
-    let id = taken.execution.id;
+    let id = taken.id;
     let mut events = runs.events(&id)?;
     let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
     let mut interrupted = false;

@@ -12,6 +12,8 @@ pub struct ProgramsConfig {
     pub request_bytes_max: usize,
     /// The body of a reply that is read to its end before the program sees it.
     pub reply_bytes_max: usize,
+    /// So many of its last steps are kept at least, and twice as many at most.
+    pub steps_kept: u64,
 }
 
 impl Default for ProgramsConfig {
@@ -21,6 +23,7 @@ impl Default for ProgramsConfig {
             cancel_ms: 60_000,
             request_bytes_max: 8 << 20,
             reply_bytes_max: 8 << 20,
+            steps_kept: 10_000,
         }
     }
 }
@@ -51,6 +54,8 @@ impl ProgramsConfig {
                 settings.task_reply_mb,
                 builtin.reply_bytes_max,
             )?,
+            steps_kept: Range("task-steps-kept", 1, 1_000_000, "steps")
+                .check(settings.task_steps_kept.unwrap_or(builtin.steps_kept))?,
         })
     }
 }

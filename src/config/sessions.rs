@@ -18,6 +18,8 @@ pub struct SessionsConfig {
     pub warm_max: usize,
     /// Memory that these may have of their own together, in MiB.
     pub warm_mb_max: u64,
+    /// Engines that run beside the node's own.
+    pub engines_max: usize,
     /// What this node may use of its machine: a heap that can't fit is not restored.
     pub memory_bytes: u64,
     /// Runs of one session that may wait for their turn.
@@ -34,6 +36,7 @@ impl Default for SessionsConfig {
             off: false,
             warm_max: 64,
             warm_mb_max: 1024,
+            engines_max: 8,
             memory_bytes: 8 << 30,
             waiting_max: 64,
             heap_ttl: Duration::from_secs(7 * DAY_SECS),
@@ -51,6 +54,8 @@ impl SessionsConfig {
         Range("sessions-warm-mb", 1, 1 << 20, "MiB").check(warm_mb_max)?;
         let warm_max = settings.sessions_warm_max.unwrap_or(builtin.warm_max);
         Range("sessions-warm-max", 1, 65_536, "sessions").check(number(warm_max))?;
+        let engines_max = settings.engines_max.unwrap_or(builtin.engines_max);
+        Range("engines-max", 1, 256, "engines").check(number(engines_max))?;
         let waiting_max = settings.session_queue_max.unwrap_or(builtin.waiting_max);
         Range("session-queue-max", 0, 65_536, "runs").check(number(waiting_max))?;
         let heap_ttl_secs = settings.heap_ttl_secs.unwrap_or(builtin.heap_ttl.as_secs());
@@ -63,6 +68,7 @@ impl SessionsConfig {
             off: settings.stateless.unwrap_or(false),
             warm_max,
             warm_mb_max,
+            engines_max,
             memory_bytes: machine.memory_bytes,
             waiting_max,
         })

@@ -470,6 +470,11 @@ settings! {
     /// Memory that they may have of their own together, in MiB [default: an eighth of the memory]
     #[arg(long, value_name = "MIB", help_heading = "Limits of a session")]
     sessions_warm_mb: u64,
+    /// Engines of other versions that run at once beside this node's own, some 60 MB each [default: 8]
+    ///
+    /// One in which nothing has a process is ended after a minute, or when another needs its place.
+    #[arg(long, value_name = "N", help_heading = "Limits of a session")]
+    engines_max: usize,
     /// Runs of one session that may wait for their turn; one more is answered with 429 [default: 64]
     #[arg(long, value_name = "N", help_heading = "Limits of a session")]
     session_queue_max: usize,
@@ -515,9 +520,13 @@ settings! {
     /// Tasks that run on this node at once; 0: it takes none [default: --runs-max, 64 at most]
     #[arg(long, value_name = "N", help_heading = "Tasks")]
     tasks_running_max: usize,
-    /// Tasks of the whole cluster that have not ended; one more is answered with 429 [default: 100000]
+    /// Tasks of the whole cluster that have not ended, but for those that wait without a process; one more is answered
+    /// with 429 [default: 100000]
     #[arg(long, value_name = "N", help_heading = "Tasks")]
     tasks_live_max: u64,
+    /// Tasks of the whole cluster that wait without a process; then a new one is answered with 429 [default: 1000000]
+    #[arg(long, value_name = "N", help_heading = "Tasks")]
+    tasks_waiting_max: u64,
     /// Tasks that this node takes in a second; one more is answered with 429 [default: 1000]
     #[arg(long, value_name = "N", help_heading = "Tasks")]
     tasks_per_sec_max: u64,
@@ -532,6 +541,11 @@ settings! {
     /// For a wait of so long a task leaves its process, and costs disk alone, in milliseconds [default: 1000]
     #[arg(long, value_name = "MS", help_heading = "Tasks")]
     task_park_ms: u64,
+    /// So many of a task's last steps are kept at least, and twice as many at most [default: 10000]
+    ///
+    /// A task in a session or heap keeps all of them, as a session keeps its runs.
+    #[arg(long, value_name = "N", help_heading = "Tasks")]
+    task_steps_kept: u64,
     /// How long a cancelled task may clean up, in seconds [default: 60]
     #[arg(long, value_name = "SECONDS", help_heading = "Tasks")]
     task_cancel_secs: u64,

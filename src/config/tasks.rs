@@ -12,6 +12,8 @@ pub struct TasksConfig {
     pub running_max: usize,
     /// Tasks of the whole cluster that have not ended.
     pub live_max: u64,
+    /// Those that wait without a process, which are counted apart.
+    pub waiting_max: u64,
     /// Tasks that this node takes in a second.
     pub per_second_max: u64,
     /// How long a task is kept that has ended.
@@ -27,6 +29,8 @@ impl TasksConfig {
         Range("tasks-running-max", 0, 1024, "tasks").check(number(running_max))?;
         let live_max = settings.tasks_live_max.unwrap_or(100_000);
         Range("tasks-live-max", 1, 10_000_000, "tasks").check(live_max)?;
+        let waiting_max = settings.tasks_waiting_max.unwrap_or(1_000_000);
+        Range("tasks-waiting-max", 1, 100_000_000, "tasks").check(waiting_max)?;
         let per_second_max = settings.tasks_per_sec_max.unwrap_or(1000);
         Range("tasks-per-sec-max", 1, 1_000_000, "tasks").check(per_second_max)?;
         let ttl_secs = settings.task_ttl_secs.unwrap_or(7 * DAY_SECS);
@@ -36,6 +40,7 @@ impl TasksConfig {
         Ok(Self {
             running_max,
             live_max,
+            waiting_max,
             per_second_max,
             ttl: Duration::from_secs(ttl_secs),
             kept_max,

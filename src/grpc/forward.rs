@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 use super::refused;
 use crate::caller::Caller;
 use crate::service::executions::Executions;
-use crate::service::run::{ExecutionId, Runs, Submitted};
+use crate::service::run::{ExecutionId, Forwarded, Runs};
 
 /// The longest that a request may wait.
 const WAIT_MAX: Duration = Duration::from_secs(600);
@@ -63,16 +63,14 @@ impl ForwardService {
             Call::Execute(execute) => {
                 let request = parsed(&execute.request_json)?;
                 let run = self.executions.run_here(request, None);
-                json(&run.await.map_err(refused)?)
+                json(&Forwarded::from(run.await.map_err(refused)?))
             }
             Call::Submit(submit) => {
                 let request = parsed(&submit.request_json)?;
-                let run = self.executions.run_here(request, Some(Duration::ZERO));
-                let taken = run.await.map_err(refused)?;
-                json(&Submitted {
-                    id: taken.execution.id,
-                    replayed: taken.replayed,
-                })
+                let run = self
+                    .executions
+                    .run_here(request, Some(wait(submit.wait_ms)));
+                json(&Forwarded::from(run.await.map_err(refused)?))
             }
             Call::Ping(_) => Vec::new(),
             Call::TakeBack(taken) => {

@@ -11,6 +11,7 @@ use worker_protocol::{Answer, Call, Operation, Piece, Want};
 use super::calls::RunCalls;
 use super::net::Outgoing;
 use super::policy::Policy;
+use super::secrets::Secrets;
 use super::{Gate, Trail, Visit};
 use crate::config::Effects;
 use crate::workers::{Asked, Calls as _};
@@ -21,6 +22,8 @@ pub struct Dialer {
     policy: Arc<Policy>,
     /// So many may be open at once.
     pub open_max: usize,
+    /// The names of the secrets that this node has.
+    pub secrets: Vec<String>,
 }
 
 /// A request that may change something.
@@ -75,6 +78,7 @@ impl Dialer {
         Self {
             policy: Arc::clone(&visit.policy),
             open_max: gate.limits().run_calls_max,
+            secrets: gate.secret_names(),
             calls: RunCalls::new(gate, visit, mpsc::unbounded_channel().0),
         }
     }
@@ -100,6 +104,12 @@ impl Dialer {
             is_allowed: self.policy.permit(&to, method.as_str(), url.path()).is_ok(),
             rule,
         })
+    }
+
+    /// The names of the secrets that a call needs, whether or not this node has them.
+    pub fn secrets_of(request: &str, body: &[u8]) -> Vec<String> {
+        let headers = Outgoing::read(request).map(|it| it.headers);
+        Secrets::named_in([request.as_bytes(), body], &headers.unwrap_or_default())
     }
 
     /// A call that is made when its answer is asked for; `trail` tells of it.

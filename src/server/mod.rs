@@ -65,7 +65,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     tell_access(&config);
     descriptors::raise_limit();
     let http_address = http.as_ref().and_then(|it| it.local_addr().ok());
-    let Some(node) = Node::start(config, &home, http_address, &stop).await? else {
+    let Some(node) = Box::pin(Node::start(config, &home, http_address, &stop)).await? else {
         return Ok(());
     };
     let services = &node.services;
@@ -142,8 +142,8 @@ async fn drain(services: &Services, patience: Duration) -> usize {
     runs.begin_drain();
     services.ready.set(NodeState::Draining);
     let stats = runs.stats();
-    tracing::info!(running = stats.running, queued = stats.queued, "stopping");
-    let left = stats.running + stats.queued;
+    let (left, queued) = (stats.unfinished, stats.queued);
+    tracing::info!(running = left.saturating_sub(queued), queued, "stopping");
     if left > 0 && !patience.is_zero() {
         let (secs, s) = (patience.as_secs(), if left == 1 { "" } else { "s" });
         tracing::warn!("waiting up to {secs} s for {left} run{s}; once more ends at once");

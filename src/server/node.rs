@@ -38,7 +38,7 @@ impl Node {
         let bucket = blobs::BucketParts::connect(&config.blobs).await?;
         let engine = engine(config.engine_file.as_deref())?;
         let options = Options::new(config.run.runs_ready, config.sandbox);
-        let workers = Workers::start(engine, options).await;
+        let workers = Workers::start(Arc::clone(&engine), options).await;
         let workers = workers.context("can't start V8")?;
         tell_limits(&config, &workers);
         if let Some(bucket) = &bucket {
@@ -52,7 +52,7 @@ impl Node {
             }
         }
         let outside = bucket.as_ref().and_then(blobs::BucketParts::outside);
-        let cluster = cluster::start(&config, home, http, engine, outside).await?;
+        let cluster = cluster::start(&config, home, http, &engine, outside).await?;
         let archive = bucket.as_ref().map(|bucket| bucket.archive(&cluster));
         let archive = archive.transpose()?;
         let blobs = blobs::open(&config, bucket.as_ref(), &cluster, home.path())?;
@@ -103,7 +103,7 @@ impl Node {
 }
 
 /// What this node runs code in.
-fn engine(file: Option<&Path>) -> anyhow::Result<&'static Engine> {
+fn engine(file: Option<&Path>) -> anyhow::Result<Arc<Engine>> {
     let Some(file) = file else {
         return Engine::embedded().context("can't load the engine");
     };

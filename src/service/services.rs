@@ -87,7 +87,13 @@ impl Services {
         cluster.tell_quotas(Box::new(move |owner| stored.of_the_state(owner)));
         cluster.share_uses(move || here.tell(), move |uses| elsewhere.hear(uses));
         let options = Options::new(config.run.runs_ready, config.sandbox);
-        let engines = Engines::new(workers.clone(), options, cluster.clone(), blobs.clone());
+        let engines = Engines::new(
+            workers.clone(),
+            options,
+            config.sessions.engines_max,
+            cluster.clone(),
+            blobs.clone(),
+        );
         let sessions = match config.sessions.off {
             true => None,
             false => Some(Sessions::new(

@@ -3,7 +3,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::fd::BorrowedFd;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use process_image::base;
 use process_image::entry_plan::{Ground, plan};
@@ -102,10 +102,10 @@ impl Engine {
     ///
     /// # Errors
     /// When there is no memory for its image.
-    pub fn embedded() -> io::Result<&'static Self> {
-        static ENGINE: OnceLock<Engine> = OnceLock::new();
+    pub fn embedded() -> io::Result<Arc<Self>> {
+        static ENGINE: OnceLock<Arc<Engine>> = OnceLock::new();
         if let Some(engine) = ENGINE.get() {
-            return Ok(engine);
+            return Ok(Arc::clone(engine));
         }
         let program = Program::load(PROGRAM)?;
         let facts = Facts {
@@ -119,10 +119,10 @@ impl Engine {
             EngineError::Memory(error) => error,
             error => unreachable!("the build made it: {error}"),
         })?;
-        Ok(ENGINE.get_or_init(|| engine))
+        Ok(Arc::clone(ENGINE.get_or_init(|| Arc::new(engine))))
     }
 
-    /// An engine of these bytes, for as long as the process lives: processes of it may at any time.
+    /// An engine of these bytes.
     ///
     /// # Errors
     /// They are no engine, or one that this CPU can't run.
@@ -130,7 +130,7 @@ impl Engine {
         facts: Facts,
         program: &[u8],
         base_image: Vec<u8>,
-    ) -> Result<&'static Self, EngineError> {
+    ) -> Result<Arc<Self>, EngineError> {
         let id = base::engine_id(program, &base_image, &facts.v8_flags);
         let missing = Self::missing_features();
         if !missing.is_empty() {
@@ -138,7 +138,7 @@ impl Engine {
         }
         let file = Program::load(&detour::exchange(id, program.into()))?;
         let engine = Self::assemble(id, facts, program, file, base_image.into())?;
-        Ok(Box::leak(Box::new(engine)))
+        Ok(Arc::new(engine))
     }
 
     /// As [`Engine::load`], for bytes that have to be those of this engine.
@@ -150,7 +150,7 @@ impl Engine {
         facts: Facts,
         program: &[u8],
         base_image: Vec<u8>,
-    ) -> Result<&'static Self, EngineError> {
+    ) -> Result<Arc<Self>, EngineError> {
         let found = base::engine_id(program, &base_image, &facts.v8_flags);
         if found != expected {
             return Err(EngineError::Different { found, expected });
@@ -162,7 +162,7 @@ impl Engine {
     ///
     /// # Errors
     /// The worker does not start with them.
-    pub fn with_v8_flags(more_v8_flags: &str) -> Result<&'static Self, EngineError> {
+    pub fn with_v8_flags(more_v8_flags: &str) -> Result<Arc<Self>, EngineError> {
         Self::of_program(PROGRAM, more_v8_flags)
     }
 
@@ -173,7 +173,7 @@ impl Engine {
     pub(super) fn of_program(
         program: &[u8],
         more_v8_flags: &str,
-    ) -> Result<&'static Self, EngineError> {
+    ) -> Result<Arc<Self>, EngineError> {
         let file = Program::load(program)?;
         let image = io::Cursor::new(Vec::new());
         let (ready, image) = base::make(&file.path(), more_v8_flags, image)?;

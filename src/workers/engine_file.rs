@@ -10,6 +10,7 @@
 //! What the parts are, the engine's id tells: it is a hash over all of them.
 
 use std::io::{self, Read as _};
+use std::sync::Arc;
 
 use super::{Engine, EngineError, Facts};
 
@@ -43,7 +44,7 @@ impl Engine {
     ///
     /// # Errors
     /// It is none, or this CPU can't run it.
-    pub fn from_file_bytes(bytes: &[u8]) -> Result<&'static Self, EngineError> {
+    pub fn from_file_bytes(bytes: &[u8]) -> Result<Arc<Self>, EngineError> {
         let malformed = || EngineError::Malformed { part: "file" };
         let mut rest = bytes;
         let take = |rest: &mut &[u8], length: u64| {

@@ -32,7 +32,7 @@ pub struct Workers {
 }
 
 struct Inner {
-    engine: &'static Engine,
+    engine: Arc<Engine>,
     supply: Arc<Supply>,
     report: SandboxReport,
     running: Arc<AtomicUsize>,
@@ -99,16 +99,16 @@ impl Drop for Lease {
 
 impl Workers {
     /// Starts the zygote of an engine and the loop that forks from it.
-    pub async fn start(engine: &'static Engine, options: Options) -> Result<Self, StartError> {
+    pub async fn start(engine: Arc<Engine>, options: Options) -> Result<Self, StartError> {
         let captures = CaptureThread::start().map_err(StartError::Spawn)?;
-        let zygote = Zygote::start(engine, options).await?;
+        let zygote = Zygote::start(&engine, options).await?;
         let report = SandboxReport {
             mode: options.sandbox,
             layers: zygote.ready().layers.clone(),
             v8_version: zygote.ready().v8_version.clone(),
         };
         let tracker = TaskTracker::new();
-        let supply = Supply::start(zygote, engine, options, tracker.clone());
+        let supply = Supply::start(zygote, Arc::clone(&engine), options, tracker.clone());
         let inner = Inner {
             engine,
             supply,
@@ -225,8 +225,13 @@ impl Workers {
     }
 
     /// What they are processes of.
-    pub fn engine(&self) -> &'static Engine {
-        self.inner.engine
+    pub fn engine(&self) -> &Arc<Engine> {
+        &self.inner.engine
+    }
+
+    /// Whether anybody has another handle: each session has one.
+    pub fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.inner) > 1
     }
 
     /// The loop that forks.

@@ -3,7 +3,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::mpsc;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
 
 use process_image::worker_process::place_descriptors;
@@ -14,7 +14,7 @@ use super::{Engine, StartError};
 
 /// What a zygote is started with.
 struct Order {
-    engine: &'static Engine,
+    engine: Arc<Engine>,
     sockets: [OwnedFd; 3],
     started: oneshot::Sender<Result<Pid, StartError>>,
 }
@@ -35,10 +35,10 @@ static SPAWNER: OnceLock<Mutex<mpsc::Sender<Order>>> = OnceLock::new();
 ///
 /// It is done on a thread that lives as long as the node: the kernel kills a worker when the thread
 /// ends that it was started from, and the threads of a runtime come and go.
-pub async fn spawn(engine: &'static Engine, sockets: [OwnedFd; 3]) -> Result<Pid, StartError> {
+pub async fn spawn(engine: &Arc<Engine>, sockets: [OwnedFd; 3]) -> Result<Pid, StartError> {
     let (started, pid) = oneshot::channel();
     let order = Order {
-        engine,
+        engine: Arc::clone(engine),
         sockets,
         started,
     };
@@ -64,7 +64,7 @@ fn start_thread() -> Mutex<mpsc::Sender<Order>> {
             THREAD_ID.store(id, Ordering::Relaxed);
             for order in orders {
                 // A caller that gave up is told nothing; its zygote ends with its sockets.
-                drop(order.started.send(start(order.engine, &order.sockets)));
+                drop(order.started.send(start(&order.engine, &order.sockets)));
             }
         })
         .expect("a thread can be started");

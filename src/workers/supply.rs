@@ -71,7 +71,7 @@ pub struct Supply {
     wake: Notify,
     /// The newest zygote that is not wanted any more: a run of it crashed.
     renew: AtomicU64,
-    engine: &'static Engine,
+    engine: Arc<Engine>,
     options: Options,
     zygote_starts: AtomicU64,
     zygote_pid: AtomicUsize,
@@ -84,7 +84,7 @@ impl Supply {
     /// A supply whose loop owns `zygote`.
     pub fn start(
         zygote: Zygote,
-        engine: &'static Engine,
+        engine: Arc<Engine>,
         options: Options,
         tracker: TaskTracker,
     ) -> Arc<Self> {
@@ -300,7 +300,7 @@ impl Supply {
         let mut delay = RESTART_DELAY_MIN;
         loop {
             let started = tokio::select! {
-                started = Zygote::start(self.engine, self.options) => started,
+                started = Zygote::start(&self.engine, self.options) => started,
                 () = self.stop.cancelled() => return None,
             };
             match started {

@@ -1,4 +1,5 @@
 use std::os::fd::AsFd;
+use std::sync::Arc;
 use std::time::Duration;
 
 use worker_protocol::{
@@ -24,7 +25,7 @@ pub struct Zygote {
 
 impl Zygote {
     /// Starts a zygote and waits until it is locked in and has become the base image.
-    pub async fn start(engine: &'static Engine, options: Options) -> Result<Self, StartError> {
+    pub async fn start(engine: &Arc<Engine>, options: Options) -> Result<Self, StartError> {
         let (forking, worker_channel) = Forking::pair().map_err(StartError::Socket)?;
         let (sockets, [worker_handoff, worker_orders]) =
             LineSockets::pair().map_err(StartError::Socket)?;

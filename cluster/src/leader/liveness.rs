@@ -47,7 +47,7 @@ struct Report {
 }
 
 /// What a node can take on, as it said last.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Load {
     /// How many tasks it runs at once; 0 = it takes none now.
     pub task_slots: u32,
@@ -55,6 +55,8 @@ pub struct Load {
     pub runs: u32,
     /// How much room its disk has; the node itself knows.
     pub disk: DiskLevel,
+    /// The names of its secrets.
+    pub secrets: Arc<[String]>,
 }
 
 impl Liveness {
@@ -119,7 +121,7 @@ impl Liveness {
     pub fn load(&self, node: u64, incarnation: u64, now: Instant) -> Option<Load> {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         let report = heard.last.get(&(node, incarnation))?;
-        self.is_fresh(report, now).then_some(report.load)
+        self.is_fresh(report, now).then(|| report.load.clone())
     }
 
     /// Whether a life of a node may run something in a session: it said so, or nothing of late.
@@ -244,17 +246,18 @@ mod tests {
             task_slots: 3,
             runs: 1,
             disk: DiskLevel::Low,
+            secrets: ["PAY".to_owned()].into(),
         };
         let start = Instant::now();
-        liveness.report(2, 20, load, Vec::new(), start);
-        assert_eq!(liveness.load(2, 20, start + LEASE / 4), Some(load));
+        liveness.report(2, 20, load.clone(), Vec::new(), start);
+        assert_eq!(liveness.load(2, 20, start + LEASE / 4), Some(load.clone()));
         assert_eq!(liveness.load(2, 21, start), None);
         // The leader looks for the dead, and knows of itself what it said.
         let records = [record(1, 10), record(2, 20)];
         liveness.expired(7, &records, 1, start);
-        liveness.report(1, 10, load, Vec::new(), start);
+        liveness.report(1, 10, load.clone(), Vec::new(), start);
         liveness.expired(7, &records, 1, start);
-        assert_eq!(liveness.load(1, 10, start), Some(load));
+        assert_eq!(liveness.load(1, 10, start), Some(load.clone()));
         liveness.report(2, 20, load, Vec::new(), start);
         assert_eq!(liveness.load(2, 20, start + LEASE / 2), None);
     }

@@ -1,6 +1,7 @@
 //! Which node runs which task: the one that has the least to do, of those that have room; and a session's tasks, one
 //! after the other, the node that runs the session.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Liveness;
@@ -30,7 +31,7 @@ pub(crate) struct Assignments {
 }
 
 /// A node that takes tasks.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Taker {
     life: Life,
     slots: u32,
@@ -40,6 +41,8 @@ struct Taker {
     others: u32,
     /// Nothing that is to be kept runs there.
     is_full: bool,
+    /// The names of its secrets.
+    secrets: Arc<[String]>,
 }
 
 /// Where a task may run.
@@ -61,6 +64,12 @@ impl Taker {
     /// What it has to do for each slot, in thousandths.
     fn load(&self) -> u64 {
         u64::from(self.tasks + self.others) * 1000 / u64::from(self.slots.max(1))
+    }
+
+    /// How many of the secrets that a program has used are not there.
+    fn lacks(&self, task: &TaskRecord) -> usize {
+        let used = task.program.iter().flat_map(|it| &it.secrets);
+        used.filter(|name| !self.secrets.contains(name)).count()
     }
 
     fn takes(&self, place: Where) -> bool {
@@ -187,10 +196,16 @@ impl Assignments {
                 self.note(waiting.run_at_ms);
                 break;
             }
-            let task = TaskRecord {
+            // Where all nodes are alike, nothing in its record matters.
+            let are_alike = takers.windows(2).all(|it| it[0].secrets == it[1].secrets);
+            let record = match are_alike {
+                true => None,
+                false => state.task(&waiting.id).await?,
+            };
+            let task = record.unwrap_or_else(|| TaskRecord {
                 id: waiting.id,
                 ..TaskRecord::default()
-            };
+            });
             self.assign(&task, Where::Kept, takers);
         }
         Ok(())
@@ -217,9 +232,13 @@ impl Assignments {
         }
     }
 
-    /// Gives it to the node that has the least to do, of those that may have it.
+    /// Gives it to the node that has the least to do, of those that may have it. A program waits for room at one of
+    /// those that have most of its secrets.
     fn assign(&mut self, task: &TaskRecord, place: Where, takers: &mut [Taker]) {
-        let free = takers.iter_mut().filter(|taker| taker.takes(place));
+        let able = takers.iter().filter(|it| it.slots > 0 && !it.is_full);
+        let lacks_max = able.map(|it| it.lacks(task)).min().unwrap_or(usize::MAX);
+        let fits = |taker: &&mut Taker| taker.takes(place) && taker.lacks(task) <= lacks_max;
+        let free = takers.iter_mut().filter(fits);
         let Some(taker) = free.min_by_key(|taker| (taker.load(), taker.life)) else {
             return;
         };
@@ -252,6 +271,7 @@ fn takers(
             tasks,
             others: load.runs.saturating_sub(tasks),
             is_full: load.disk == DiskLevel::Full,
+            secrets: load.secrets,
         })
     };
     let live = nodes.iter().filter(|node| node.alive && !node.draining);
@@ -295,6 +315,7 @@ mod tests {
             tasks,
             others,
             is_full: false,
+            secrets: Arc::default(),
         }
     }
 
@@ -331,6 +352,28 @@ mod tests {
         assert_eq!(given(&[there, there, Where::Kept], &mut takers), [1, 2]);
         // Another life of the node is not the one that runs it.
         assert!(given(&[Where::There((2, 21))], &mut takers).is_empty());
+    }
+
+    #[test]
+    fn a_program_waits_for_a_node_with_its_secrets_as_long_as_there_is_one() {
+        let mut takers = [taker(1, 9, 0, 0), taker(2, 1, 0, 5)];
+        takers[1].secrets = ["PAY".to_owned()].into();
+        let program = crate::proto::TaskProgram {
+            secrets: vec!["PAY".to_owned(), "NOBODY_HAS_IT".to_owned()],
+            ..Default::default()
+        };
+        let task = TaskRecord {
+            program: Some(Box::new(program)),
+            ..TaskRecord::default()
+        };
+        let tasks_after = |takers: &mut [Taker; 2]| {
+            Assignments::default().assign(&task, Where::Kept, takers);
+            [takers[0].tasks, takers[1].tasks]
+        };
+        assert_eq!(tasks_after(&mut takers), [0, 1]);
+        assert_eq!(tasks_after(&mut takers), [0, 1], "it waits for room");
+        takers[1].slots = 0;
+        assert_eq!(tasks_after(&mut takers), [1, 1]);
     }
 
     #[test]

@@ -241,6 +241,7 @@ impl Peer for PeerService {
             task_slots: report.task_slots,
             runs: report.load,
             disk: DiskLevel::from_number(report.disk),
+            secrets: report.secrets.into(),
         };
         let (node, incarnation) = (report.node, report.incarnation);
         let liveness = &self.core.liveness;

@@ -170,7 +170,7 @@ fn see(core: &Core, member: &MemberParts) {
 
 async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
     let leader = member.leader.known()?.node;
-    let load = *core.load.borrow();
+    let load = core.load.borrow().clone();
     let sessions = core
         .sessions_in_use
         .get()
@@ -202,6 +202,7 @@ async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
         task_slots: load.task_slots,
         load: load.runs,
         disk: load.disk as u32,
+        secrets: load.secrets.to_vec(),
         sessions,
         uses,
     };

@@ -144,6 +144,12 @@ fn problems(survey: &Survey, hashes: &[StateHash]) -> Vec<String> {
     if overview.joint {
         problems.push("a change of the voters is under way".to_owned());
     }
+    if let Some(count @ 1..) = survey.leader().map(|it| it.programs_hindered) {
+        problems.push(format!(
+            "{count} of the tasks that wait can't go on, and are tried again: `mcp-v8 task list --status running` has \
+             them, and `mcp-v8 task show ID` tells why"
+        ));
+    }
     problems.extend(difference(hashes));
     problems.extend(other_rules(survey));
     problems

@@ -51,8 +51,8 @@ struct ChangeReport {
 /// Prints what an image holds and how it differs from another.
 pub fn inspect(args: &ImageInspectArgs) -> anyhow::Result<Exit> {
     let engine = Engine::embedded().context("can't load the engine")?;
-    let opened = ImageFile::open(engine, &args.file).and_then(|image| {
-        let other = ImageFile::open(engine, &args.against)?;
+    let opened = ImageFile::open(&engine, &args.file).and_then(|image| {
+        let other = ImageFile::open(&engine, &args.against)?;
         Ok((image, other))
     });
     let (image, other) = match opened {
@@ -64,7 +64,7 @@ pub fn inspect(args: &ImageInspectArgs) -> anyhow::Result<Exit> {
     };
     let differences = differences((&image.header, &image.file), (&other.header, &other.file))
         .context("can't read the images")?;
-    let report = report(engine, &image.header, &args.against, differences, args.top);
+    let report = report(&engine, &image.header, &args.against, differences, args.top);
     let text = match args.json {
         true => serde_json::to_string_pretty(&report)?,
         false => render(&report),

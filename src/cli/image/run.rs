@@ -34,7 +34,7 @@ impl Outside for Terminal {
 /// Runs code in a session that begins with an image, and writes the image of what it has become.
 pub async fn run(args: ImageRunArgs) -> anyhow::Result<Exit> {
     let engine = Engine::embedded().context("can't load the engine")?;
-    let image = match ImageFile::open(engine, &args.from) {
+    let image = match ImageFile::open(&engine, &args.from) {
         Ok(image) => image,
         Err(error) => {
             eprintln!("mcp-v8: {error:#}");

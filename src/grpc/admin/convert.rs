@@ -59,6 +59,7 @@ pub fn node_status(status: &NodeStatus) -> NodeStatusReply {
         bucket_behind_entries: 0,
         bucket_failure: String::new(),
         net_policy: String::new(),
+        programs_hindered: 0,
     }
 }
 

@@ -72,9 +72,11 @@ impl Admin for AdminService {
         here_or_relay!(self, request, Place::Named, node_status);
         let mut reply = convert::node_status(&self.services.cluster.status());
         let stats = self.services.executions.runs().stats();
-        reply.executions_running = stats.running as u64;
+        reply.executions_running = stats.unfinished.saturating_sub(stats.queued) as u64;
         reply.executions_queued = stats.queued as u64;
         reply.net_policy = self.services.gate.fingerprint();
+        let tasks = self.services.cluster.state().task_counts().await;
+        reply.programs_hindered = tasks.map_or(0, |it| it.hindered);
         reply.proposals_open = self.services.cluster.proposals_open() as u64;
         if let Some(bucket) = self.services.blobs.bucket_standing()
             && let Some(failing) = bucket.failing

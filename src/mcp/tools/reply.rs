@@ -237,6 +237,7 @@ mod tests {
             finished_at_ms: Some(3),
             duration_ms: Some(1.0),
             position: None,
+            is_replayed: false,
             reply: StoredReply {
                 result_text: Some(result.to_string().into()),
                 result: Some(Arc::from(to_raw_value(&result).unwrap())),

@@ -31,13 +31,12 @@ pub(super) async fn run_js(
     let caller = &arguments.caller;
     if wait_ms.is_none() && !listener.wants_lines() {
         // Nobody listens, so nothing needs to follow the output.
-        let executed = executions.run(request, None).await?;
-        return Ok(reply::of_run(executed.execution));
+        return Ok(reply::of_run(executions.run(request, None).await?));
     }
     // A caller that names a key may come back for the answer; one that does not has gone for good.
     let may_come_back = request.idempotency_key.is_some();
     let taken = executions.run(request, Some(Duration::ZERO)).await?;
-    let id = taken.execution.id;
+    let id = taken.id;
     let guard = executions.cancel_on_drop(caller, id);
     let guard = if may_come_back {
         guard.disarm();
@@ -73,7 +72,7 @@ pub(super) async fn start(
     mut arguments: Arguments,
 ) -> Result<CallToolResult, ToolError> {
     let taken = executions.run(request(&mut arguments)?, Some(Duration::ZERO));
-    Ok(reply::of_execution(taken.await?.execution))
+    Ok(reply::of_execution(taken.await?))
 }
 
 /// Tells the client what is printed until the end.

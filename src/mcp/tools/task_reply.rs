@@ -41,6 +41,7 @@ pub(in crate::mcp) fn of_run(task: &Task) -> CallToolResult {
             parent: None,
         }),
         reply,
+        is_replayed: false,
     })
 }
 

@@ -13,14 +13,12 @@ use url::Url;
 use zeroize::Zeroizing;
 
 use super::aws4::{Claims, Signed};
+use super::placeholder::MARK;
 use super::values::Value;
 use super::{Parts, forms};
 use crate::config::{Place, SecretConfig};
 use crate::outside::policy::{Destination, Permit};
 use crate::outside::{Failure, FailureCode};
-
-/// Each placeholder begins so.
-pub const MARK: &str = "mcpv8_";
 
 /// Why a value stays here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -305,7 +303,7 @@ impl<'a> Filling<'a> {
 }
 
 /// What stands in a header of `Basic`.
-fn user_and_password(value: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+pub fn user_and_password(value: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let (scheme, text) = value.split_at_checked(6)?;
     let text = scheme.eq_ignore_ascii_case(b"basic ").then_some(text)?;
     let text = text.trim_ascii();

@@ -2,11 +2,12 @@
 //!
 //! * `values`: the values of today; `replace`: how one text comes in the place of another, in pieces too.
 //! * `fill`: values into headers and URLs; `aws4`: signatures that are made with one.
-//! * `forms`: how a value looks that a host tells back.
+//! * `placeholder`: what code has instead; `forms`: how a value looks that a host tells back.
 
 mod aws4;
 mod fill;
 mod forms;
+mod placeholder;
 mod replace;
 #[cfg(test)]
 mod tests;
@@ -18,17 +19,16 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
 use url::Url;
 
-use self::fill::{Filling, Why};
+use self::fill::{Filling, Why, user_and_password};
+use self::placeholder::{names_in, placeholder};
 use self::replace::{Replacer, Stream};
 pub use self::values::{Reason, SecretError};
 use self::values::{SEARCHED_BYTES_MIN, Value, Values};
 use super::Failure;
 use super::policy::{Destination, Permit};
 use crate::config::SecretConfig;
-use crate::hex;
 
 /// So many sets of secrets have what looks for them ready; there are as many as hosts differ in them.
 const REPLACERS_MAX: usize = 64;
@@ -93,6 +93,16 @@ impl Secrets {
     pub fn names(&self) -> Vec<String> {
         let secrets = self.0.values.secrets().iter();
         secrets.map(|secret| secret.name.clone()).collect()
+    }
+
+    /// The names of the secrets whose placeholders are in a request, whether or not this node has them.
+    pub fn named_in(texts: [&[u8]; 2], headers: &HeaderMap) -> Vec<String> {
+        let basic = headers
+            .values()
+            .filter_map(|it| user_and_password(it.as_bytes()));
+        let basic: Vec<_> = basic.collect();
+        let texts = texts.into_iter().chain(basic.iter().map(|it| &it[..]));
+        texts.flat_map(names_in).map(str::to_owned).collect()
     }
 
     /// Reads the values again, wherever they are from.
@@ -236,10 +246,4 @@ impl Parts {
             tracing::warn!(secret, host = %to, "code sends a secret's placeholder, and it goes as it is: {why}");
         }
     }
-}
-
-/// What code has for a secret: the same in each run and on each node. The worker makes it too.
-fn placeholder(name: &str) -> String {
-    let hash = Sha256::digest(format!("mcp-v8 secret {name}"));
-    format!("{}{name}_{}", fill::MARK, hex::encode(&hash[..8]))
 }

@@ -35,12 +35,12 @@ pub enum Error {
         node: String,
     },
     /// Nobody that can be reached has it.
-    #[error("no node that answers has blob {id}; nodes {holders:?} should")]
+    #[error("no node that answers has blob {id}; these should: [{}]", holders.join(", "))]
     Missing {
         /// Its name.
         id: BlobId,
-        /// Who should have it.
-        holders: Vec<u64>,
+        /// The names of those that should have it.
+        holders: Vec<String>,
     },
     /// This node's disk, or the bucket.
     #[error(transparent)]

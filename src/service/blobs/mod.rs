@@ -248,7 +248,10 @@ impl Blobs {
                 }
             }
         }
-        let holders = holders.into_iter().collect();
+        let holders = holders
+            .into_iter()
+            .map(|it| cluster.peers().name_of(it))
+            .collect();
         Err(failed.map_or(Error::Missing { id, holders }, Error::from))
     }
 

@@ -35,7 +35,9 @@ pub enum Error {
     #[error("an operator has forbidden new sessions in it, or retired it")]
     Closed,
     /// Too many others run here.
-    #[error("this node runs {others} other engines already, and no more")]
+    #[error(
+        "code runs in {others} other engines on this node, which is all that --engines-max allows: try again later"
+    )]
     TooMany {
         /// How many.
         others: usize,

@@ -1,5 +1,6 @@
 //! The bytes of this node's engine become blobs, so that it outlives the version that it came with.
 
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ impl Engines {
         let kept = self.0.kept.get_or_try_init(|| async {
             let record = self.0.cluster.state().engine(&engine.id().0).await?;
             if record.is_none_or(|it| it.worker_blob.is_empty()) {
-                self.keep(engine.id(), packed(engine, priority).await?)
+                self.keep(engine.id(), packed(Arc::clone(engine), priority).await?)
                     .await?;
                 tracing::info!(engine = %engine.id(), "the engine's bytes are kept");
             }
@@ -114,14 +115,14 @@ async fn keep(engines: &Engines) -> Result<(), Error> {
 
 /// The parts of an engine. To compress them takes most of a second, and where nobody waits the thread gives way to
 /// runs, so it is none of the runtime's, which would be slow for ever.
-async fn packed(engine: &'static Engine, priority: i32) -> Result<Parts, Error> {
+async fn packed(engine: Arc<Engine>, priority: i32) -> Result<Parts, Error> {
     let (done, parts) = oneshot::channel();
     thread::Builder::new()
         .name("engine-pack".to_owned())
         .spawn(move || {
             // Of this thread alone. Where that is not allowed, runs are a little slower meanwhile.
             let _ = rustix::process::setpriority_process(None, priority);
-            drop(done.send(Parts::of(engine)));
+            drop(done.send(Parts::of(&engine)));
         })
         .map_err(EngineError::Memory)?;
     Ok(parts.await.expect("packing does not panic")?)

@@ -5,6 +5,7 @@
 mod error;
 mod keep;
 mod list;
+mod others;
 mod parts;
 
 use std::collections::HashMap;
@@ -22,12 +23,13 @@ use tokio_util::task::TaskTracker;
 
 pub use self::error::Error;
 pub use self::list::EngineInfo;
+use self::others::Others;
 pub use self::parts::Parts;
 use crate::service::blobs::Blobs;
 use crate::workers::{Engine, EngineId, Facts, Options, Workers};
 
-/// So many engines beside its own run on a node: each is a zygote, and some 60 MB.
-const OTHERS_MAX: usize = 8;
+/// Another engine in which nothing has run for so long is ended.
+const IDLE_MAX: Duration = Duration::from_secs(60);
 /// An engine that was not retired a moment ago is taken for one that is not.
 const SEEN_FOR: Duration = Duration::from_secs(1);
 /// How long a write may take.
@@ -42,8 +44,7 @@ struct Inner {
     options: Options,
     cluster: Cluster,
     blobs: Blobs,
-    /// Those that were asked for. None is ever given up: sessions may have processes of it at any time.
-    others: Mutex<HashMap<EngineId, Arc<Other>>>,
+    others: Others,
     /// When an engine was last seen not to be retired.
     seen: Mutex<HashMap<EngineId, Instant>>,
     /// The cluster knows this node's own.
@@ -54,37 +55,47 @@ struct Inner {
     tasks: TaskTracker,
 }
 
-/// An engine that is not this node's own.
-#[derive(Default)]
-struct Other {
-    /// Its memory stays for as long as the node lives, so it is loaded once, also when it does not start.
-    engine: OnceCell<&'static Engine>,
-    workers: OnceCell<Workers>,
-}
-
 impl Engines {
-    /// With this node's own workers; others are started with the same options, but nothing forked ahead.
-    pub fn new(own: Workers, options: Options, cluster: Cluster, blobs: Blobs) -> Self {
+    /// With this node's own workers, and `others_max` other engines at once. These are started with the same options,
+    /// but nothing forked ahead.
+    pub fn new(
+        own: Workers,
+        options: Options,
+        others_max: usize,
+        cluster: Cluster,
+        blobs: Blobs,
+    ) -> Self {
         let options = Options {
             runs_ready: 0,
             ..options
         };
-        Self(Arc::new(Inner {
+        let engines = Self(Arc::new(Inner {
             own,
             options,
             cluster,
             blobs,
-            others: Mutex::default(),
+            others: Others::new(others_max),
             seen: Mutex::default(),
             registered: OnceCell::new(),
             kept: OnceCell::new(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
-        }))
+        }));
+        let (stop, ending) = (engines.0.stop.clone(), engines.clone());
+        engines.0.tasks.spawn(async move {
+            while stop
+                .run_until_cancelled(tokio::time::sleep(IDLE_MAX / 4))
+                .await
+                .is_some()
+            {
+                ending.0.others.end_idle(IDLE_MAX).await;
+            }
+        });
+        engines
     }
 
     /// The engine of new sessions.
-    pub fn own(&self) -> &'static Engine {
+    pub fn own(&self) -> &Arc<Engine> {
         self.0.own.engine()
     }
 
@@ -169,38 +180,24 @@ impl Engines {
         if id == self.own().id() {
             return Ok(self.0.own.clone());
         }
-        let other = {
-            let mut others = self.0.others.lock().unwrap_or_else(PoisonError::into_inner);
-            if others.len() >= OTHERS_MAX && !others.contains_key(&id) {
-                // One that could not be loaded takes no place.
-                others.retain(|_, it| it.engine.initialized() || Arc::strong_count(it) > 1);
-                if others.len() >= OTHERS_MAX {
-                    let others = others.len();
-                    return Err(Error::TooMany { others });
-                }
-            }
-            Arc::clone(others.entry(id).or_default())
-        };
+        let other = Box::pin(self.0.others.enter(id)).await?;
         let workers = other.workers.get_or_try_init(|| async {
             // In a task: who waits for it may go away, and what is loaded stays in memory.
             let (engines, other) = (self.clone(), Arc::clone(&other));
             let loading = tokio::spawn(async move {
                 let engine = other.engine.get_or_try_init(|| engines.load(id, record));
-                engine.await.copied()
+                engine.await.cloned()
             });
             let engine = loading.await.expect("loading does not panic")?;
             let workers = Workers::start(engine, self.0.options).await?;
-            tracing::info!(engine = %id, v8 = engine.facts().v8_version, "another engine runs here");
+            let v8 = &workers.engine().facts().v8_version;
+            tracing::info!(engine = %id, v8, "another engine runs here");
             Ok(workers)
         });
         workers.await.cloned()
     }
 
-    async fn load(
-        &self,
-        id: EngineId,
-        record: Option<EngineRecord>,
-    ) -> Result<&'static Engine, Error> {
+    async fn load(&self, id: EngineId, record: Option<EngineRecord>) -> Result<Arc<Engine>, Error> {
         let parts = self.fetch(record).await?;
         let loaded = spawn_blocking(move || {
             let (program, base_image) = parts.unpacked()?;
@@ -214,14 +211,6 @@ impl Engines {
         self.0.stop.cancel();
         self.0.tasks.close();
         self.0.tasks.wait().await;
-        let others = {
-            let mut others = self.0.others.lock().unwrap_or_else(PoisonError::into_inner);
-            std::mem::take(&mut *others)
-        };
-        for other in others.into_values() {
-            if let Some(workers) = other.workers.get() {
-                workers.shutdown().await;
-            }
-        }
+        self.0.others.end_all().await;
     }
 }

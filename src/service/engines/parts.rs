@@ -66,8 +66,8 @@ impl Engines {
     /// As [`Error`] tells.
     pub async fn parts(&self, id: EngineId) -> Result<Parts, Error> {
         if id == self.own().id() {
-            let engine = self.own();
-            let packed = spawn_blocking(|| Parts::of(engine)).await;
+            let engine = self.own().clone();
+            let packed = spawn_blocking(move || Parts::of(&engine)).await;
             return Ok(packed.expect("packing does not panic")?);
         }
         let record = self.0.cluster.state().engine(&id.0).await?;

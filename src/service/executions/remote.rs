@@ -20,8 +20,8 @@ use tonic::{Code, Request, Status as GrpcStatus};
 use crate::caller::Caller;
 use crate::error_code::ErrorCode;
 use crate::service::run::{
-    Error, Event, Executed, Execution, ExecutionId, ExecutionList, ExecutionRequest, ListPage,
-    OutputPage, OutputQuery, Status, Submitted,
+    Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest, Forwarded, ListPage,
+    OutputPage, OutputQuery, Status,
 };
 
 /// The public code of an error stands in the metadata of its status under this name: one that the first release knows.
@@ -74,25 +74,32 @@ impl Remote {
         mut self,
         request: &ExecutionRequest,
         wait: Option<Duration>,
-    ) -> Result<Executed, Error> {
-        let request_json = json(request);
-        let run = ExecuteInSession { request_json };
-        let Some(wait) = wait else {
-            return self.ask(Call::Execute(run), RUN_MAX).await;
+    ) -> Result<Execution, Error> {
+        let run = ExecuteInSession {
+            request_json: json(request),
+            wait_ms: wait.map_or(0, ms),
         };
-        let Submitted { id, replayed } = self.ask(Call::Submit(run), ANSWER_MAX).await?;
-        let node = self.node.clone();
-        // It is taken: whatever becomes of this question, nobody may begin it anew.
-        let caller = Caller::on_behalf_of(
-            request.principal.clone(),
-            request.owner.clone(),
-            &id.to_string(),
-        );
-        let execution = self.get(&caller, &id, wait).await;
-        let execution = execution.map_err(|_| Error::BrokeOff { node })?;
-        Ok(Executed {
-            execution,
-            replayed,
+        let taken: Forwarded = match wait {
+            None => self.ask(Call::Execute(run), RUN_MAX).await?,
+            Some(wait) => self.ask(Call::Submit(run), ANSWER_MAX + wait).await?,
+        };
+        let broke_off = Error::BrokeOff {
+            node: self.node.clone(),
+        };
+        let execution = match (taken.execution, taken.id) {
+            (Some(execution), _) => execution,
+            (None, None) => return Err(broke_off),
+            // It is taken: whatever becomes of this question, nobody may begin it anew.
+            (None, Some(id)) => {
+                let (principal, owner) = (request.principal.clone(), request.owner.clone());
+                let caller = Caller::on_behalf_of(principal, owner, &id.to_string());
+                let execution = self.get(&caller, &id, wait.unwrap_or_default()).await;
+                execution.map_err(|_| broke_off)?
+            }
+        };
+        Ok(Execution {
+            is_replayed: taken.replayed,
+            ..execution
         })
     }
 

@@ -9,7 +9,7 @@ use super::Executions;
 use super::remote::Remote;
 use crate::error_code::{CallerError as _, ErrorCode};
 use crate::outside::Kept;
-use crate::service::run::{Error, Executed, ExecutionRequest, Given, StoredReply};
+use crate::service::run::{Error, Execution, ExecutionRequest, Given, StoredReply};
 use crate::service::sessions::{self, HeapId, SessionOwner, Target};
 
 /// A session that moves about for so long is given up: nothing has run.
@@ -29,7 +29,7 @@ impl Executions {
         &self,
         mut request: ExecutionRequest,
         wait: Option<Duration>,
-    ) -> Result<Executed, Error> {
+    ) -> Result<Execution, Error> {
         if let Some(heap) = request.replies_of.take() {
             Box::pin(self.repeat(&mut request, heap)).await?;
         }
@@ -52,7 +52,7 @@ impl Executions {
         &self,
         request: ExecutionRequest,
         wait: Option<Duration>,
-    ) -> Result<Executed, Error> {
+    ) -> Result<Execution, Error> {
         let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
         let target = request.target.as_ref().ok_or(sessions::Error::Record)?;
         let turn = sessions.enter(target, request.task.is_some()).await?;
@@ -82,7 +82,7 @@ impl Executions {
         mut request: ExecutionRequest,
         target: Target,
         wait: Option<Duration>,
-    ) -> Result<Executed, Error> {
+    ) -> Result<Execution, Error> {
         let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
         let cluster = &self.cluster;
         // What nobody would run makes no session.

@@ -253,10 +253,7 @@ impl Files {
             ..ExecutionRequest::default()
         };
         // In a box: it is large, and a part of what each request waits for.
-        let reply = Box::pin(self.executions.run(request, None))
-            .await?
-            .execution
-            .reply;
+        let reply = Box::pin(self.executions.run(request, None)).await?.reply;
         match reply.error {
             None => Ok(reply.delivered.is_some_and(|it| it.created)),
             Some(error) => Err(Error::of_run(path, error)),

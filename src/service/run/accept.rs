@@ -1,6 +1,5 @@
 //! How an execution comes in.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,22 +7,17 @@ use tokio::time::Instant;
 use tracing::{Instrument as _, field};
 
 use super::admission::Admitted;
-use super::attached::Attached;
-use super::drive::{EndsAnyway, alone};
+use super::drive::{Drive, EndsAnyway, alone, attached};
 use super::record::{Record, Retention, WayOut};
 use super::registry::Inserted;
 use super::stateful::in_turn;
-use super::{Asked, Error, Executed, ExecutionId, ExecutionRequest, Given, Runs, key};
+use super::{Asked, Error, Execution, ExecutionId, ExecutionRequest, Given, Runs, key};
 use crate::caller::RequestId;
 use crate::outside::{Failure, FailureCode, Kept, MayCall, Visit};
 use crate::service::quotas::Running;
 use crate::service::sessions::{StatefulRun, Target, Turn};
 use crate::service::workspace::Workspace;
 use crate::workers::{Ask, RunRequest};
-
-/// The work of one execution. It belongs to no caller: dropped half-way, it could leave a record
-/// without an end.
-pub(super) type Drive = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// What an execution waits for first.
 enum Way {
@@ -46,7 +40,7 @@ impl Runs {
         request: ExecutionRequest,
         turn: Option<Turn>,
         wait: Option<Duration>,
-    ) -> Result<Executed, Error> {
+    ) -> Result<Execution, Error> {
         let retention = match wait {
             None => Retention::Answered,
             Some(_) => Retention::Awaited,
@@ -57,7 +51,7 @@ impl Runs {
             // Driven right here: no other task has to be woken on the way to the answer.
             Some(drive) if wait.is_none() && record.key.is_none() => tokio::select! {
                 biased;
-                () = Attached::new(drive, record.cancel.clone()) => {}
+                () = attached(drive, record.cancel.clone()) => {}
                 // Told before the drive is over: while a commit stays unknown.
                 _ = record.ended(None) => {}
             },
@@ -67,13 +61,12 @@ impl Runs {
         if wait != Some(Duration::ZERO) {
             record.ended(wait.map(|wait| Instant::now() + wait)).await;
         }
-        match record.not_run() {
-            Some(error) if wait.is_none() => Err(error),
-            _ => Ok(Executed {
-                replayed: is_known || record.is_replayed(),
-                execution: record.view(),
-            }),
+        if let Some(error) = record.not_run().filter(|_| wait.is_none()) {
+            return Err(error);
         }
+        let mut execution = record.view();
+        execution.is_replayed |= is_known;
+        Ok(execution)
     }
 
     /// Checks it, and lets it into the queue. One that is known already has nothing to drive.

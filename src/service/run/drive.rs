@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use super::admission::{Admitted, Place, RequestBytes};
@@ -11,6 +14,33 @@ use super::runs::Inner;
 use super::{Error, StoredReply, outcome};
 use crate::service::workspace::Workspace;
 use crate::workers::{Outcome, RunRequest};
+
+/// The work of one execution. It belongs to no caller: dropped half-way, it could leave a record without an end.
+pub(super) type Drive = BoxFuture<'static, ()>;
+
+/// Drives it for the caller who waits. When that one goes away it is stopped, and goes on alone until its process is gone.
+pub(super) fn attached(drive: Drive, cancel: CancellationToken) -> impl Future<Output = ()> {
+    struct Left(Option<Drive>, CancellationToken);
+    impl Drop for Left {
+        fn drop(&mut self) {
+            // Without a runtime everything ends anyway, and `EndsAnyway` ends the record.
+            if let Some((drive, runtime)) = self
+                .0
+                .take()
+                .and_then(|it| Some((it, Handle::try_current().ok()?)))
+            {
+                self.1.cancel();
+                runtime.spawn(drive);
+            }
+        }
+    }
+    let left = Left(Some(drive), cancel);
+    async move {
+        let mut left = left;
+        left.0.as_mut().expect("it has not ended").await;
+        left.0 = None;
+    }
+}
 
 /// Ends the record of a drive that panicked or was dropped by the runtime's end.
 pub(super) struct EndsAnyway {

@@ -31,6 +31,8 @@ pub struct Execution {
     pub position: Option<Position>,
     /// What a caller is told of it: as much as is known.
     pub reply: StoredReply,
+    /// Its reply is that of an earlier request, found by its idempotency key.
+    pub is_replayed: bool,
 }
 
 /// What an execution was asked to do, as far as a list tells it.
@@ -129,6 +131,7 @@ impl From<Told> for Execution {
             finished_at_ms: told.finished_at_ms,
             duration_ms: told.duration_ms,
             position: told.place,
+            is_replayed: false,
             reply: StoredReply {
                 result: told.result,
                 result_text: told.result_text,

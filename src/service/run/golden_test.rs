@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Event, Executed, ExecutionRequest, ListPage, OutputQuery, StoredReply, Submitted};
+use super::{Event, ExecutionRequest, Forwarded, ListPage, OutputQuery, StoredReply};
 use crate::error_code::ErrorCode;
 
 /// All fields, as the first release writes them.
@@ -27,29 +27,39 @@ fn stays<T: DeserializeOwned + Serialize>(text: &str) -> T {
 #[test]
 fn the_forms_between_nodes_and_of_commits_stay() {
     stays::<ExecutionRequest>(REQUEST);
-    stays::<Executed>(EXECUTED);
+    stays::<Forwarded>(EXECUTED);
     stays::<Event>(LINE);
     stays::<StoredReply>(REPLY);
     stays::<ExecutionRequest>(&NEWER_REQUEST.replace("HEAP", &"0a".repeat(32)));
-    stays::<Submitted>(SUBMITTED);
+    stays::<Forwarded>(SUBMITTED);
     stays::<ListPage>(PAGE);
     stays::<OutputQuery>(QUERY);
 }
 
 #[test]
 fn an_older_node_reads_a_code_that_it_does_not_know() {
-    let mut executed = stays::<Executed>(EXECUTED);
-    let error = executed.execution.reply.error.as_mut().expect("it has one");
+    let mut executed = stays::<Forwarded>(EXECUTED);
+    let error = executed
+        .execution
+        .as_mut()
+        .and_then(|it| it.reply.error.as_mut());
+    let error = error.expect("it has one");
     error.code = ErrorCode::NodeStopped;
     let told = serde_json::to_value(&executed).expect("plain data");
     // The first release passes over fields that it does not know.
     assert_eq!(told["execution"]["error"]["code"], "cancelled");
-    let heard: Executed = serde_json::from_value(told).expect("it was just written");
-    let heard = heard.execution.reply.error.expect("it has one");
+    let heard: Forwarded = serde_json::from_value(told).expect("it was just written");
+    let heard = heard
+        .execution
+        .and_then(|it| it.reply.error)
+        .expect("it has one");
     assert_eq!(heard.code, ErrorCode::NodeStopped);
     let newer = EXECUTED.replace(r#""hint":null"#, r#""hint":null,"exact_code":"not_yet""#);
-    let heard: Executed = serde_json::from_str(&newer).expect("a later version writes it");
-    let heard = heard.execution.reply.error.expect("it has one");
+    let heard: Forwarded = serde_json::from_str(&newer).expect("a later version writes it");
+    let heard = heard
+        .execution
+        .and_then(|it| it.reply.error)
+        .expect("it has one");
     assert_eq!(
         heard.code,
         ErrorCode::ScriptError,

@@ -5,7 +5,6 @@
 
 mod accept;
 mod admission;
-mod attached;
 mod calls_out;
 mod drive;
 mod error;

@@ -69,7 +69,6 @@ struct State {
     /// All but its output.
     execution: Execution,
     output: Output,
-    is_replayed: bool,
     not_run: Option<Error>,
 }
 
@@ -203,9 +202,9 @@ impl Record {
                     duration_ms: None,
                     position: None,
                     reply: StoredReply::new(Status::Queued),
+                    is_replayed: false,
                 },
                 output: Output::new(output_bytes_max),
-                is_replayed: false,
                 not_run: None,
             }),
             printed: Notify::new(),
@@ -285,7 +284,7 @@ impl Record {
             }
             state.output.shrink();
             let output_bytes = state.output.kept_bytes() as u64;
-            (state.is_replayed, state.not_run) = (end.is_replayed, end.not_run);
+            state.not_run = end.not_run;
             let execution = &mut state.execution;
             let waited_ms = execution
                 .started_at_ms
@@ -299,7 +298,7 @@ impl Record {
             execution.finished_at_ms = Some(now_ms());
             execution.duration_ms = end.duration.map(|duration| duration.as_secs_f64() * 1e3);
             execution.position = end.position;
-            execution.reply = end.reply;
+            (execution.reply, execution.is_replayed) = (end.reply, end.is_replayed);
             execution.reply.kept_bytes() + output_bytes
         };
         self.seat.leave();
@@ -357,11 +356,6 @@ impl Record {
         self.state().output.bytes_total()
     }
 
-    /// Its reply is that of an earlier request.
-    pub fn is_replayed(&self) -> bool {
-        self.state().is_replayed
-    }
-
     pub fn not_run(&self) -> Option<Error> {
         self.state().not_run.clone()
     }
@@ -396,7 +390,7 @@ impl Record {
 impl State {
     fn told(&self) -> Execution {
         let mut execution = self.execution.clone();
-        if !self.is_replayed {
+        if !execution.is_replayed {
             execution.reply.output_bytes = self.output.bytes_total();
             execution.reply.output_truncated = Some(self.output.bytes_dropped() > 0);
         }

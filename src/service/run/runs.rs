@@ -134,6 +134,11 @@ impl Runs {
         self.inner.gate.is_open() || self.inner.workspaces.has_writable_mount()
     }
 
+    /// The names of the secrets that code may use here.
+    pub fn secret_names(&self) -> Vec<String> {
+        self.inner.gate.secret_names()
+    }
+
     /// The files of its runs.
     pub fn workspaces(&self) -> &Workspaces {
         &self.inner.workspaces
@@ -250,6 +255,7 @@ impl Runs {
         RunStats {
             queued: self.inner.admission.queued(),
             running: self.inner.admission.running(),
+            unfinished: self.inner.registry.unfinished_count(),
             runs_max: self.inner.config.runs_max,
             queue_max: self.inner.config.queue_max,
             tasks_in_line: self.inner.admission.tasks_in_line(),

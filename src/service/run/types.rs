@@ -113,22 +113,27 @@ impl Status {
     }
 }
 
-/// What a node says of a run that it has taken for another node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Submitted {
+/// What a node says of a run that it has taken for another node. The first release tells the id or the execution.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Forwarded {
     /// The execution's id.
-    pub id: ExecutionId,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<ExecutionId>,
+    /// The execution.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub execution: Option<Execution>,
     /// It is an earlier one, found by its idempotency key.
     pub replayed: bool,
 }
 
-/// The end of an execution, for a caller who waited for it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Executed {
-    /// The execution.
-    pub execution: Execution,
-    /// It is an earlier one, found by its idempotency key.
-    pub replayed: bool,
+impl From<Execution> for Forwarded {
+    fn from(execution: Execution) -> Self {
+        Self {
+            id: Some(execution.id),
+            replayed: execution.is_replayed,
+            execution: Some(execution),
+        }
+    }
 }
 
 /// Which executions to list.
@@ -211,6 +216,8 @@ pub struct RunStats {
     pub queued: usize,
     /// Executions that have one.
     pub running: usize,
+    /// All that have not ended: also those that wait for a timer, a host or their session, and have no place meanwhile.
+    pub unfinished: usize,
     /// The most that run at once.
     pub runs_max: usize,
     /// The most that wait.

@@ -8,8 +8,8 @@ use tracing::Instrument as _;
 
 use super::commit::{Committed, Wanted};
 use super::standing::Stood;
-use super::warm::{Live, SlotState};
-use super::{Before, Error, Position, Reply, StatefulRun, Turn};
+use super::warm::{Chain, Live, SlotState};
+use super::{Before, Error, HeapId, Position, Reply, StatefulRun, Turn};
 use crate::workers::Ended;
 use crate::workers::session::Detached;
 
@@ -57,24 +57,24 @@ impl Attempt {
         reply: Reply,
         unknown: &mut (dyn FnMut() + Send),
     ) -> Result<Kept, Error> {
-        let (kept, turn, state) = self.keep(reply, unknown).await?;
+        let (kept, turn, state) = self.keep(reply, false, unknown).await?;
         turn.leave(state);
         Ok(kept)
     }
 
     /// Keeps a program that has paused, as the step that its reply has, and gives the turn for its next stretch. This
-    /// node's own state knows of the step by then.
+    /// node's own state knows of the step by then. With `is_cut` it needs none of the steps before it.
     ///
     /// # Errors
     /// As [`Error`] tells.
-    pub async fn step(self, reply: Reply) -> Result<Turn, Error> {
+    pub async fn step(self, reply: Reply, is_cut: bool) -> Result<Turn, Error> {
         let inner = Arc::clone(&self.turn.sessions.inner);
         // Whatever becomes of this node, another one has to be able to go on.
         let engine = self.live.session.engine().id();
         let kept = inner.engines.require_kept(engine).await;
         kept.map_err(|error| Error::engine(engine, error))?;
         let parent = self.state.heap;
-        let (_, turn, state) = self.keep(reply, &mut || {}).await?;
+        let (_, turn, state) = self.keep(reply, is_cut, &mut || {}).await?;
         let turn = turn.branch_off(state, parent);
         inner
             .applied(inner.committed.load(Ordering::Relaxed))
@@ -85,6 +85,7 @@ impl Attempt {
     async fn keep(
         self,
         mut reply: Reply,
+        is_cut: bool,
         unknown: &mut (dyn FnMut() + Send),
     ) -> Result<(Kept, Turn, SlotState), Error> {
         let Self {
@@ -99,7 +100,16 @@ impl Attempt {
         let inner = Arc::clone(&turn.sessions.inner);
         let engine = live.session.engine().id();
         let attempt = ran.attach(&mut live.session);
-        let delta = attempt.encoded().expect("it can be kept");
+        let (mut delta, mut parent) = (attempt.encoded().expect("it can be kept"), state.heap);
+        let whole = match parent.filter(|_| is_cut) {
+            Some(parent) => Box::pin(inner.whole(parent, delta, &reply.packs)).await,
+            None => None,
+        };
+        if let Some((whole, step)) = whole.as_ref().zip(reply.step.as_mut()) {
+            step.follows = HeapId::to_record(parent.take());
+            delta = &whole.delta;
+            reply.packs.clone_from(&whole.packs);
+        }
         let bytes = delta.len() as u64;
         let (mut session, mut task) = (turn.session(&state), run.task.as_ref());
         if let Some(step) = &mut reply.step {
@@ -110,7 +120,7 @@ impl Attempt {
         let wanted = Wanted {
             engine,
             session,
-            parent: state.heap,
+            parent,
             delta,
             reply,
             code: &run.request.code,
@@ -126,6 +136,9 @@ impl Attempt {
             Ok(Committed::Mine(heap)) => {
                 attempt.commit(StateId(heap.0)).expect("it can be kept");
                 inner.figures.kept(bytes, begun.elapsed());
+                if whole.is_some() {
+                    live.chain = Chain::default();
+                }
                 live.chain.deltas += 1;
                 live.chain.bytes += bytes;
                 live.weigh();

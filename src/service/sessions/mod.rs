@@ -5,6 +5,7 @@
 //! * `standing`: whether a session was reset or deleted under a run.
 //! * `commit`: what a run changed goes into the cluster's history, before its process takes over.
 //! * `restore`: a process from the nearest image and the deltas after it; new images in the background.
+//! * `whole`: a state that needs no history.
 //! * `renewals`: heaps that have grown are mapped anew between two runs.
 //! * `reach`: which heaps an owner may use.
 //! * `room`: the memory that restores may take together.
@@ -37,6 +38,7 @@ mod transfer;
 mod turn;
 mod types;
 mod warm;
+mod whole;
 
 use std::path::PathBuf;
 use std::sync::Arc;

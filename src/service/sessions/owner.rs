@@ -14,6 +14,7 @@ use cluster::proto::{ClaimSession, ForwardRequest, IsWarm, Reason, SessionRecord
 use cluster::state::is_name;
 
 use super::{CLAIM_TIMEOUT, Error, Inner, SessionOwner, Sessions, Target};
+use crate::service::engines;
 use crate::workers::{EngineId, Workers};
 
 /// How long another node may take to tell of a session of its own.
@@ -157,8 +158,22 @@ impl Inner {
     /// The processes of a session's engine.
     pub(super) async fn workers(&self, engine: &[u8]) -> Result<Workers, Error> {
         let id = EngineId(engine.try_into().map_err(|_| Error::Record)?);
-        let workers = self.engines.workers(id).await;
-        workers.map_err(|error| Error::engine(id, error))
+        loop {
+            let error = match self.engines.workers(id).await {
+                Ok(workers) => return Ok(workers),
+                Err(error) => error,
+            };
+            // Processes that only wait keep no engine from its place.
+            let is_other = |engine| engine != self.engines.own().id();
+            let is_crowded = matches!(error, engines::Error::TooMany { .. });
+            match is_crowded
+                .then(|| self.warm.take_oldest(is_other))
+                .flatten()
+            {
+                Some(live) => Box::pin(live.into_session().close()).await,
+                None => return Err(Error::engine(id, error)),
+            }
+        }
     }
 }
 

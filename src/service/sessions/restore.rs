@@ -20,8 +20,8 @@ use super::{Error, HeapId, Inner, Sessions};
 use crate::error_chain::error_chain;
 use crate::service::blobs;
 use crate::storage::{BlobError, BlobId};
-use crate::workers::Engine;
 use crate::workers::session::{Origin, Session, SessionError};
+use crate::workers::{Engine, EngineId};
 
 /// What a committed delta may be. The node that made it had limits of its own, so these only bound the damage.
 const DELTA_LIMITS: DeltaLimits = DeltaLimits {
@@ -59,10 +59,10 @@ impl Inner {
         let origin = if links.is_empty() {
             Origin::Base
         } else {
-            let (engine, scratch) = (workers.engine(), self.scratch.clone());
+            let (engine, scratch) = (Arc::clone(workers.engine()), self.scratch.clone());
             let room = self.room.largest;
             let _place = self.room.take(memory_bytes(&links)).await;
-            let state = spawn_blocking(move || in_file(engine, &links, room, &scratch)).await;
+            let state = spawn_blocking(move || in_file(&engine, &links, room, &scratch)).await;
             Origin::Folded(Box::new(state.expect("folding does not panic")?))
         };
         let opened = Session::open(&workers, origin, self.limits).await;
@@ -177,16 +177,27 @@ impl Sessions {
 }
 
 impl Inner {
+    /// What leads to a heap, and `then` a delta of it, as one delta from the base image of their engine.
+    pub(super) async fn image(
+        &self,
+        heap: HeapId,
+        then: Option<bytes::Bytes>,
+    ) -> Result<(EngineId, Vec<u8>), Error> {
+        let (engine, mut links, _) = self.chain(Some(heap)).await?;
+        // What it makes has no name yet, and none is asked for.
+        links.extend(then.map(|encoded| Link { heap, encoded }));
+        let engine = Arc::clone(self.workers(&engine).await?.engine());
+        let (id, room) = (engine.id(), self.room.largest);
+        let _place = self.room.take(memory_bytes(&links)).await;
+        let encoded = spawn_blocking(move || squashed(&engine, links, room)).await;
+        Ok((id, encoded.expect("folding does not panic")?))
+    }
+
     async fn make_image(&self, heap: HeapId) -> Result<u64, Error> {
         let deadline = Instant::now() + IMAGE_TIMEOUT;
         // What a run on another node has just made is not here yet.
         self.cluster.linearizable(deadline).await?;
-        let (engine, links, _) = self.chain(Some(heap)).await?;
-        let engine = self.workers(&engine).await?.engine();
-        let room = self.room.largest;
-        let _place = self.room.take(memory_bytes(&links)).await;
-        let encoded = spawn_blocking(move || squashed(engine, links, room)).await;
-        let image = encoded.expect("folding does not panic")?;
+        let (engine_id, image) = self.image(heap, None).await?;
         let size = image.len() as u64;
         let _naming = self.blobs.naming();
         let blob = self.blobs.put(image, deadline).await;
@@ -194,7 +205,7 @@ impl Inner {
             heap_id: heap.0.to_vec(),
             blob: blob.map_err(Error::not_durable)?.0.to_vec(),
             size,
-            engine_id: engine.id().0.to_vec(),
+            engine_id: engine_id.0.to_vec(),
         };
         let committed = self
             .cluster

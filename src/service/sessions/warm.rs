@@ -13,6 +13,7 @@ use tokio::task::coop::unconstrained;
 use super::renewals::Renewals;
 use super::{Error, HeapId};
 use crate::config::SessionsConfig;
+use crate::workers::EngineId;
 use crate::workers::session::Session;
 
 /// A session's immutable id.
@@ -268,7 +269,7 @@ impl Warm {
         while self.count() + more > self.config.warm_max
             || self.bytes() > self.config.warm_mb_max << 20
         {
-            let Some(oldest) = self.take_oldest() else {
+            let Some(oldest) = self.take_oldest(|_| true) else {
                 // All others run something: the bound is exceeded for as long as that takes.
                 break;
             };
@@ -277,7 +278,9 @@ impl Warm {
         excess
     }
 
-    fn take_oldest(&self) -> Option<Live> {
+    /// The process that was not used for longest, of those in some engines.
+    pub fn take_oldest(&self, is_meant: impl Fn(EngineId) -> bool) -> Option<Live> {
+        let is_meant = |live: &Live| is_meant(live.session.engine().id());
         let mut slots = self.slots();
         let mut branches = self.branches();
         let mut idle: Option<(u64, SessionId, OwnedMutexGuard<SlotState>)> = None;
@@ -287,12 +290,13 @@ impl Warm {
                 continue;
             }
             if let Ok(state) = Arc::clone(&slot.state).try_lock_owned()
-                && state.live.is_some()
+                && state.live.as_ref().is_some_and(is_meant)
             {
                 idle = Some((used, *id, state));
             }
         }
-        let branch = branches.iter().min_by_key(|(_, (used, _))| *used);
+        let meant = branches.iter().filter(|(_, (_, live))| is_meant(live));
+        let branch = meant.min_by_key(|(_, (used, _))| *used);
         let branch = branch.map(|(heap, (used, _))| (*used, *heap));
         match (idle, branch) {
             (idle, Some((used, heap))) if idle.as_ref().is_none_or(|(other, ..)| used < *other) => {
@@ -312,7 +316,7 @@ impl Warm {
 
     /// Ends all processes that nothing runs in.
     pub async fn close(&self) {
-        while let Some(live) = self.take_oldest() {
+        while let Some(live) = self.take_oldest(|_| true) {
             live.into_session().close().await;
         }
     }

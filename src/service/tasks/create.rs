@@ -58,6 +58,7 @@ impl Tasks {
             request_digest: digest,
             attempts_max: command.failures_max.saturating_add(LOSSES_MAX),
             live_max: inner.config.live_max,
+            waiting_max: inner.config.waiting_max,
             ..command
         };
         let now_ms = now_ms();

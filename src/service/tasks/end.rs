@@ -215,6 +215,7 @@ mod tests {
             finished_at_ms: Some(3),
             duration_ms: None,
             position: None,
+            is_replayed: false,
             reply: StoredReply {
                 error: Some(stopped),
                 ..StoredReply::new(Status::Cancelled)

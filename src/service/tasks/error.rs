@@ -45,12 +45,16 @@ pub enum Error {
         session: String,
     },
     /// So many have not ended.
-    #[error("{live} tasks have not ended; there may be {live_max}")]
+    #[error(
+        "{live} tasks have not ended; there may be {live_max}, and {waiting_max} more that wait without a process"
+    )]
     Full {
         /// How many.
         live: u64,
         /// The bound.
         live_max: u64,
+        /// That of those which wait.
+        waiting_max: u64,
     },
     /// Too many come at once.
     #[error("this node takes {per_second} tasks a second")]
@@ -169,7 +173,7 @@ impl CallerError for Error {
             ErrorCode::TaskState => "GET /api/tasks/{id} tells where it stands",
             ErrorCode::TooManyTasks => {
                 "nothing was made: repeat the request later; an operator can raise \
-                 --tasks-live-max and --tasks-per-sec-max"
+                 --tasks-live-max, --tasks-waiting-max and --tasks-per-sec-max"
             }
             ErrorCode::IdempotencyConflict => {
                 "use a new key for a new task, or repeat the first request unchanged"

@@ -287,6 +287,7 @@ impl Tasks {
             Reason::Full => Error::Full {
                 live: refused.actual,
                 live_max: self.inner.config.live_max,
+                waiting_max: self.inner.config.waiting_max,
             },
             Reason::KeyReused => Error::KeyReused,
             Reason::Quota => OverQuota::of(refused).into(),

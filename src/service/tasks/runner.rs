@@ -131,6 +131,7 @@ impl Inner {
         self.cluster.set_load(Load {
             task_slots: u32::try_from(slots).unwrap_or(u32::MAX),
             runs: u32::try_from(stats.running + stats.queued).unwrap_or(u32::MAX),
+            secrets: self.executions.runs().secret_names().into(),
             ..Load::default()
         });
     }
@@ -296,7 +297,7 @@ async fn take_in(inner: &Inner, request: ExecutionRequest) -> Result<ExecutionId
             Err(error) if error.code() == ErrorCode::QueueFull => {
                 tokio::time::sleep(FULL_PAUSE).await;
             }
-            taken => return Ok(taken?.execution.id),
+            taken => return Ok(taken?.id),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The steps of a task: to read, to fork, and to go on from.
 
-use cluster::proto::{TaskRecord, TaskState};
+use cluster::proto::{TaskProgram, TaskRecord, TaskState};
 
 use super::{Created, Error, NewTask, TaskId, Tasks, record};
 use crate::caller::Caller;
@@ -51,13 +51,20 @@ impl Tasks {
             });
         }
         let task = self.require_seen(caller, id).await?;
-        let count = task.program.as_ref().map_or(0, |it| it.steps);
+        let (count, dropped) = task
+            .program
+            .as_ref()
+            .map_or((0, 0), |it| (it.steps, it.steps_dropped));
         let last = count.min(before.map_or(count, |it| it.saturating_sub(1)));
         let (mut steps, mut bytes) = (Vec::<Taken>::new(), 0);
-        while steps.len() < limit.min(last as usize) && bytes < PAGE_BYTES_MAX {
-            let heap = match steps.last() {
-                None => self.heap_of(&task, last).await?,
-                Some(later) => later.parent.ok_or(Error::Record)?,
+        for number in (dropped + 1..=last).rev().take(limit) {
+            if bytes >= PAGE_BYTES_MAX {
+                break;
+            }
+            // A step has no parent where they were cut.
+            let heap = match steps.last().and_then(|later| later.parent) {
+                Some(heap) => heap,
+                None => self.heap_of(&task, number).await?,
             };
             let taken = taken_at(self.inner.executions.sessions()?, heap).await?;
             bytes +=
@@ -69,16 +76,24 @@ impl Tasks {
     }
 
     async fn heap_of(&self, task: &TaskRecord, step: u64) -> Result<HeapId, Error> {
-        let count = task.program.as_ref().map_or(0, |it| it.steps);
-        let Some(mut heap) = last_step(task).filter(|_| (1..=count).contains(&step)) else {
-            let reason =
-                format!("there is no step {step}: the task has taken {count}, and the first is 1");
+        let none = TaskProgram::default();
+        let program = task.program.as_deref().unwrap_or(&none);
+        let (first, count) = (program.steps_dropped + 1, program.steps);
+        if !(first..=count).contains(&step) {
+            let reason = format!(
+                "there is no step {step}: the task has taken {count}, and the first that is kept is {first}"
+            );
             return Err(Error::Field {
                 field: "step",
                 reason,
             });
+        }
+        let (later, heap) = match step <= program.earlier_steps {
+            true => (program.earlier_steps, &program.earlier_heap),
+            false => (count, &program.heap_id),
         };
-        for _ in step..count {
+        let mut heap = HeapId::from_bytes(heap).ok_or(Error::Record)?;
+        for _ in step..later {
             let commit = self.inner.executions.sessions()?.commit_at(heap).await?;
             heap = HeapId::from_bytes(&commit.parent).ok_or(Error::Record)?;
         }

@@ -1,7 +1,7 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use process_image::capture::KnownPages;
@@ -37,14 +37,10 @@ pub struct Opened {
 }
 
 /// Forks a process of the base image and makes it the one of `origin`: only what differs is copied.
-pub async fn open(
-    workers: &Workers,
-    engine: &'static Engine,
-    origin: Origin,
-    verify: bool,
-) -> Result<Opened, SessionError> {
+pub async fn open(workers: &Workers, origin: Origin, verify: bool) -> Result<Opened, SessionError> {
     let opened = async {
-        let target = blocking(move || Target::of(engine, origin)).await?;
+        let engine = Arc::clone(workers.engine());
+        let target = blocking(move || Target::of(&engine, origin)).await?;
         let file_pages = target.header.in_file().difference(&target.as_base).count();
         let image = target.file.try_clone().map_err(SessionError::Entry)?;
         let forked = workers.supply().fork_line(image.into()).await?;
@@ -55,7 +51,8 @@ pub async fn open(
         resting(&mut child.get_mut().child).await?;
         let raw_pid = pid.as_raw_nonzero().get() as u32;
         let memory = ProcessMemory::open(raw_pid).map_err(SessionError::Entry)?;
-        let prepared = blocking(move || prepare(engine, target, memory, verify)).await?;
+        let engine = Arc::clone(workers.engine());
+        let prepared = blocking(move || prepare(&engine, target, memory, verify)).await?;
         let Prepared {
             header,
             memory,

@@ -74,7 +74,6 @@ pub enum Origin {
 /// A session with a live process.
 pub struct Session {
     workers: Workers,
-    engine: &'static Engine,
     limits: StateLimits,
     state: StateId,
     living: Arc<Living>,
@@ -98,11 +97,9 @@ impl Session {
         origin: Origin,
         limits: StateLimits,
     ) -> Result<Self, SessionError> {
-        let engine = workers.engine();
-        let opened = entry::open(workers, engine, origin, limits.verify).await?;
+        let opened = entry::open(workers, origin, limits.verify).await?;
         let mut session = Self {
             workers: workers.clone(),
-            engine,
             limits,
             state: opened.header.state(),
             burden: Burden::new(&opened.living.backing, opened.file_pages),
@@ -122,8 +119,8 @@ impl Session {
     }
 
     /// Its engine.
-    pub fn engine(&self) -> &'static Engine {
-        self.engine
+    pub fn engine(&self) -> &Arc<Engine> {
+        self.workers.engine()
     }
 
     /// How many pages its state has.
@@ -154,7 +151,7 @@ impl Session {
         &self,
         file: File,
     ) -> Result<ImageHeader, process_image::capture::CaptureError> {
-        let (living, engine, state) = (self.living.clone(), self.engine.id(), self.state);
+        let (living, engine, state) = (self.living.clone(), self.engine().id(), self.state);
         let deadline = Instant::now() + self.limits.capture_timeout.max(Duration::from_secs(60));
         let saved = move || {
             let scan = process_image::Scan {
@@ -294,13 +291,13 @@ impl Session {
 
     async fn capture(&self, ready: Ready, memory_bytes_max: u64) -> Result<Successor, Refused> {
         let parent = self.living.clone();
-        let (engine, state, limits) = (self.engine, self.state, self.limits);
+        let (engine, state, limits) = (Arc::clone(self.engine()), self.state, self.limits);
         let shadow = self.shadow.clone();
         let captured = move || {
             let deadline = Instant::now() + limits.capture_timeout;
             let parked = ready.seen.parked(memory_bytes_max, deadline);
             let successor = parked.and_then(|()| {
-                capture::successor(engine, state, &parent, ready, &limits, shadow.as_deref())
+                capture::successor(&engine, state, &parent, ready, &limits, shadow.as_deref())
             });
             let living = successor.as_ref().ok().map(|it| it.living.clone());
             let rest = move || {

@@ -16,7 +16,7 @@ impl Session {
     /// When it should be [renewed](Self::renew).
     pub fn renewal_due(&self) -> Option<Due> {
         let due = self.burden.due(self.pages());
-        due.filter(|_| self.engine.maps_files())
+        due.filter(|_| self.engine().maps_files())
     }
 
     /// It is not due again before it has grown.
@@ -33,7 +33,7 @@ impl Session {
         extents: Extents,
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<Self, SessionError> {
-        let (living, engine, state) = (self.living.clone(), self.engine, self.state);
+        let (living, engine, state) = (self.living.clone(), self.engine().clone(), self.state);
         let folded = blocking(move || {
             let out = (Engine::heap_file().map_err(SessionError::Entry)?, extents);
             let base = (engine.base(), engine.base_bytes());

@@ -89,7 +89,25 @@ async fn a_drained_node_takes_no_new_work_and_leaves_the_lead() {
     let mut fleet = Fleet::of_three().await;
     let drained = fleet.leader().await;
     let name = fleet.members[drained].name.clone();
+    // One that only waits has no place among those that run, and is waited for all the same.
+    let waits = json!({"code": "await new Promise(done => setTimeout(done, 3000, 7))"});
+    let request = fleet.client.post(fleet.members[drained].url("/api/exec"));
+    let begun = request
+        .header("prefer", "respond-async, wait=1")
+        .json(&waits)
+        .send();
+    let begun: Value = begun.await.expect("an answer").json().await.expect("JSON");
     fleet.administer(&["drain", &name]).await;
+    let location = format!(
+        "/api/executions/{}",
+        begun["execution_id"].as_str().expect("an id")
+    );
+    let ended = fleet
+        .client
+        .get(fleet.members[drained].url(&location))
+        .send();
+    let ended: Value = ended.await.expect("an answer").json().await.expect("JSON");
+    assert_eq!(ended["result"], 7, "{ended}");
     assert_ne!(fleet.leader().await, drained);
     let exec = async |fleet: &Fleet, index: usize| {
         let request = fleet.client.post(fleet.members[index].url("/api/exec"));

@@ -17,16 +17,17 @@ const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
 /// The file of another engine than the one of this build: other flags of V8.
 pub async fn other_engine() -> PathBuf {
     static MADE: OnceCell<PathBuf> = OnceCell::const_new();
-    let made = MADE.get_or_init(async || {
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR"));
-        let path = directory.join(format!("other-{}.engine", std::process::id()));
-        let mut command = program();
-        command.args(["engine", "--v8-flags", "--no-opt", "--json", "--save"]);
-        let ended = run_program(command.arg(&path)).await;
-        assert_eq!(ended.code, Some(0), "{ended:?}");
-        path
-    });
-    made.await.clone()
+    MADE.get_or_init(|| engine_with("--no-opt")).await.clone()
+}
+
+async fn engine_with(v8_flag: &str) -> PathBuf {
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let path = directory.join(format!("other-{}{v8_flag}.engine", std::process::id()));
+    let mut command = program();
+    command.args(["engine", "--v8-flags", v8_flag, "--json", "--save"]);
+    let ended = run_program(command.arg(&path)).await;
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    path
 }
 
 async fn engine_of(path: Option<&Path>) -> String {
@@ -132,6 +133,51 @@ async fn another_version_of_the_node_runs_old_sessions_in_their_engine() {
         status == StatusCode::CONFLICT
     })
     .await;
+}
+
+#[tokio::test]
+async fn more_engines_than_may_run_at_once_take_turns() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path();
+    let engines = [other_engine().await, engine_with("--no-maglev").await];
+    let mut tasks = Vec::new();
+    for (session, file) in ["a", "b"].into_iter().zip(&engines) {
+        let node = node_in(path, &["--engine-file", file.to_str().expect("text")]).await;
+        run(&node, session, INCREMENT).await;
+        // A step waits until the cluster has the engine's bytes.
+        let (_, task) = post(&node, "/api/tasks", json!({"code": "await signal('go')"})).await;
+        let task = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
+        wait_until("the program to wait", PATIENCE, async || {
+            get(&node, &task).await.1["waiting"]["parked"] == true
+        })
+        .await;
+        tasks.push(task);
+        node.signal(Signal::TERM);
+        node.ended().await;
+    }
+    let node = node_in(path, &["--engines-max", "1"]).await;
+    assert_eq!(run(&node, "a", INCREMENT).await["result"], 2);
+    assert_eq!(run(&node, "b", INCREMENT).await["result"], 2);
+
+    // Code that runs keeps its engine. A program of another one waits, and operators are told.
+    let busy = json!({"code": "console.log('begun'); await new Promise(it => setTimeout(it, 200_000))",
+        "session": "b", "timeout_ms": 250_000});
+    let (_, busy) = post(&node, "/api/tasks", busy).await;
+    let busy = format!("/api/tasks/{}", busy["task_id"].as_str().expect("an id"));
+    wait_until("it to run", PATIENCE, async || {
+        get(&node, &format!("{busy}/log")).await.1["data"] == "begun\n"
+    })
+    .await;
+    post(&node, &format!("{}/signals/go", tasks[0]), json!(7)).await;
+    wait_until("the status to tell of it", PATIENCE, async || {
+        let (code, status, _) = admin(path, &["status"]).await;
+        code == Some(1) && status["problems"].to_string().contains("can't go on")
+    })
+    .await;
+    post(&node, &format!("{busy}/cancel"), Value::Null).await;
+    let (_, ended) = get(&node, &format!("{}?wait=50", tasks[0])).await;
+    assert_eq!(ended["report"]["result"], 7, "{ended}");
+    assert_eq!(admin(path, &["status"]).await.0, Some(0));
 }
 
 /// Nodes of another version need them, and nobody may begin another session there.

@@ -22,9 +22,6 @@ use super::{owners, programs, refuse, refuse_as, require, tasks};
 use crate::proto::{self, CommitRecord, ImageRecord, Reason, SessionRecord};
 use crate::state::table;
 
-/// One commit names so many packs at most: its row stays below what a snapshot takes.
-const PACKS_MAX: usize = 16_384;
-
 pub(super) fn commit<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,
@@ -252,7 +249,7 @@ fn is_valid(command: &proto::CommitHeap) -> bool {
         && limits::optional_blob_hash(&command.delta_blob)
         && limits::optional_blob_hash(&command.record_blob)
         && (command.step.is_none() || command.session_id.is_empty())
-        && command.packs.len() <= PACKS_MAX
+        && command.packs.len() <= limits::PACKS_MAX
         && command.packs.iter().all(|pack| limits::blob_hash(pack))
         && command.reply.len() <= limits::REPLY_BYTES_MAX
         && command.code.len() <= limits::CODE_BYTES_MAX

@@ -28,6 +28,8 @@ pub const TASK_OPTIONS_BYTES_MAX: usize = 2 * 1024;
 pub const LABELS_MAX: usize = 16;
 /// Longest report of a task, in bytes.
 pub const REPORT_BYTES_MAX: usize = 32 * 1024;
+/// One commit names so many packs at most: its row stays below what a snapshot takes.
+pub const PACKS_MAX: usize = 16_384;
 
 /// Longest principal, address, version or idempotency key, in bytes.
 const TEXT_BYTES_MAX: usize = 256;

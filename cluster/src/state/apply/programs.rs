@@ -6,10 +6,13 @@
 //! | | the program, or before its first step its session, does not stand at the parent | CONFLICT |
 //! | | the engine is retired | WRONG_STATE |
 //! | | else | it stands at the heap; letters that it has read go; signals that came early become letters |
+//! | the same with `follows` | the commit has a parent, or the program began in a session | CONFLICT |
+//! | | else | and it lets go of the steps before the cut that came before |
 //! | the same with `wake_ms` | | and it waits without a node: until then, or not at all where there is news |
 //! | FinishTask with a heap | the session stands where the program began / elsewhere | it moves there / stays |
 //!
-//! A task keeps its last step, and so all of them, for as long as it is kept or until it begins anew.
+//! A task keeps its last step and the one before its last cut, and so all that lead to these, for as long as it is kept
+//! or until it begins anew.
 
 use prost::Message as _;
 
@@ -47,13 +50,23 @@ pub(super) fn step<V: View>(
         (None, None) => return refuse(Reason::WrongState),
     };
     if let Some(made) = made {
-        require(
-            program.steps == 0 || program.heap_id == made.parent,
-            Reason::Conflict,
-        )?;
+        let is_cut = !step.follows.is_empty();
+        let is_next = match is_cut {
+            true => {
+                program.heap_id == step.follows
+                    && made.parent.is_empty()
+                    && program.session_id.is_empty()
+            }
+            false => program.steps == 0 || program.heap_id == made.parent,
+        };
+        require(is_next, Reason::Conflict)?;
         garbage::hold(rows, &made.heap_id)?;
-        garbage::release(rows, &program.heap_id, context.time_ms)?;
-        program.heap_id = made.heap_id;
+        let mut left = std::mem::replace(&mut program.heap_id, made.heap_id);
+        if is_cut {
+            std::mem::swap(&mut left, &mut program.earlier_heap);
+            program.steps_dropped = std::mem::replace(&mut program.earlier_steps, program.steps);
+        }
+        garbage::release(rows, &left, context.time_ms)?;
         program.steps = program.steps.saturating_add(1);
         program.attempts = task.attempts;
         let retries = task.failures_max.saturating_sub(task.failures);
@@ -81,6 +94,7 @@ pub(super) fn step<V: View>(
         .filter(|it| !is_answered(it.call));
     program.under_way = under_way.collect();
     program.hindrance.clear();
+    program.secrets = step.secrets;
     if let Some(wake_ms) = step.wake_ms {
         program.parked_fence = task.fence;
         task.set_state(TaskState::Waiting);
@@ -197,5 +211,6 @@ pub(super) fn forget<V: View>(
         return Ok(());
     };
     letters::forget(rows, context, &program.letters)?;
+    garbage::release(rows, &program.earlier_heap, context.time_ms)?;
     garbage::release(rows, &program.heap_id, context.time_ms)
 }

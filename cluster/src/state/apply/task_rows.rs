@@ -15,6 +15,11 @@ pub(super) fn is_live(state: TaskState) -> bool {
     )
 }
 
+fn is_hindered(task: &TaskRecord) -> bool {
+    let program = task.program.as_ref();
+    is_live(task.state()) && program.is_some_and(|it| !it.hindrance.is_empty())
+}
+
 /// How many there are.
 pub(super) fn counts<V: View>(rows: &mut Transaction<V>) -> Result<TaskCounts, StoreError> {
     Ok(rows.record(&table::task_counts())?.unwrap_or_default())
@@ -112,8 +117,11 @@ pub(super) fn update<V: View>(
     before: &TaskRecord,
     record: &TaskRecord,
 ) -> Result<(), StoreError> {
-    if before.state != record.state {
+    let (was_hindered, is_hindered) = (is_hindered(before), is_hindered(record));
+    if before.state != record.state || was_hindered != is_hindered {
         let mut counts = counts(rows)?;
+        counts.hindered =
+            (counts.hindered + u64::from(is_hindered)).saturating_sub(was_hindered.into());
         let less = count(&mut counts, before.state());
         *less = less.saturating_sub(1);
         *count(&mut counts, record.state()) += 1;

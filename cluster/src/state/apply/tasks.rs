@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | CreateTask | the idempotency key made one | that one, or KEY_REUSED |
 //! | | one of the id | the same: replayed; another: EXISTS |
-//! | | as many have not ended as the command allows | FULL |
+//! | | as many have not ended, or wait, as the command allows | FULL |
 //! | | no commit of the heap that it runs in | NOT_FOUND |
 //! | | else | queued; with times, scheduled |
 //! | AssignTask | queued, or running at a node whose life is over; attempts are left | running; the fence is the log index |
@@ -117,6 +117,9 @@ pub(super) fn create<V: View>(
         let live = counts.scheduled + counts.queued + counts.running;
         if live >= command.live_max {
             return refuse_as(Reason::Full, live);
+        }
+        if (1..=counts.waiting).contains(&command.waiting_max) {
+            return refuse_as(Reason::Full, counts.waiting);
         }
     }
     idempotency::remember(rows, context, &request, command.id.as_bytes())?;

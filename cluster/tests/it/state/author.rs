@@ -436,7 +436,13 @@ fn draw(draws: &mut Draws) -> Kind {
         }),
         28 => {
             let step = step(6, PROGRAM_ASSIGNED, draws.once_in(4).then_some(few));
-            commit_step(step, 21 + few % 2, 20 + few % 2)
+            match draws.once_in(3) {
+                true => {
+                    let follows = id(20 + draws.below(4));
+                    commit_step(proto::TaskStep { follows, ..step }, 23 + few % 2, 0)
+                }
+                false => commit_step(step, 21 + few % 2, 20 + few % 2),
+            }
         }
         29 => tell(1 + few, 0, proto::LetterKind::Signal, draws.below(2) as u32),
         30 => cancel(1 + few, draws.below(2)),

@@ -44,7 +44,11 @@ async fn counted(reader: &StateReader) -> BTreeMap<Vec<u8>, u64> {
             named.push(task.parent_heap);
         }
         named.push(task.heap_id);
-        named.extend(task.program.map(|it| it.heap_id));
+        named.extend(
+            task.program
+                .into_iter()
+                .flat_map(|it| [it.heap_id, it.earlier_heap]),
+        );
     }
     let mut counts = BTreeMap::new();
     for heap in named {

@@ -154,10 +154,12 @@ impl Program<'_> {
             (self.steps, self.told_before) = (step.number, taken.last_told());
             let task = self.post.record().await?;
             self.terms.woken_ms = task.run_at_ms.min(task.changed_ms);
+            let program = task.program.as_deref().ok_or(Error::Record)?;
+            self.board.table().secrets = program.secrets.iter().cloned().collect();
             let recovery = Recovery {
                 board: &self.board,
                 post: &self.post,
-                program: task.program.as_deref().ok_or(Error::Record)?,
+                program,
                 reply_bytes_max: self.guard.inner.config.programs.reply_bytes_max,
                 timeout: self.limits.run.timeout,
             };
@@ -279,7 +281,7 @@ impl Program<'_> {
         let (released, saved, waits) = {
             let mut table = self.board.table();
             // A node that is about to end begins nothing whose reply it might not hear.
-            let moves = inner.draining() && table.may_move();
+            let moves = table.leaves(inner.draining());
             let released = if moves { Vec::new() } else { table.release() };
             let mut waits = table.waits(self.news_seen.load(Ordering::Relaxed));
             let time_outs = waits.asks.iter().map(|it| it.until_ms).filter(|ms| *ms > 0);
@@ -309,7 +311,12 @@ impl Program<'_> {
             packs,
             step: Some(Box::new(waits)),
         };
-        let turn = attempt.step(kept).boxed().await?;
+        // A heap that is wanted has its whole history, as each session has.
+        let steps_kept = inner.config.programs.steps_kept;
+        let is_cut = !self.terms.is_end_kept
+            && self.steps > 1
+            && (self.steps - 1).is_multiple_of(steps_kept);
+        let turn = attempt.step(kept, is_cut).boxed().await?;
         if leaves {
             turn.close();
             return Ok(ControlFlow::Break(left()));

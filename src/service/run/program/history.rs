@@ -66,7 +66,13 @@ pub(super) async fn told_until(
             texts.push("[earlier output is in the steps of the task]".to_owned());
             break;
         }
-        let reply = taken_at(sessions, heap).await?.reply;
+        let reply = match taken_at(sessions, heap).await {
+            Err(Error::HeapNotFound { .. }) => {
+                texts.push("[earlier output has gone with the first steps of the task]".to_owned());
+                break;
+            }
+            taken => taken?.reply,
+        };
         bytes += reply.output.len();
         texts.push(reply.output);
         calls.splice(..0, reply.calls);

@@ -11,7 +11,7 @@ mod rules;
 mod twins;
 
 use std::os::fd::AsFd;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use super::{Origin, Refused, Session, SessionError, StateLimits};
@@ -80,13 +80,15 @@ pub async fn workers() -> Workers {
 }
 
 /// The node's own engine; or that of a worker program which lacks something, for `tests/rules`.
-pub fn engine() -> &'static Engine {
-    static OTHER: OnceLock<Option<&'static Engine>> = OnceLock::new();
+pub fn engine() -> Arc<Engine> {
+    static OTHER: OnceLock<Option<Arc<Engine>>> = OnceLock::new();
     let other = OTHER.get_or_init(|| {
         let program = std::fs::read(std::env::var_os("RULES_WORKER")?).expect("readable");
         Some(Engine::of_program(&program, "").expect("an engine"))
     });
-    other.unwrap_or_else(|| Engine::embedded().expect("the engine"))
+    other
+        .clone()
+        .unwrap_or_else(|| Engine::embedded().expect("the engine"))
 }
 
 /// A session at the base image, whose whole memory is compared after each run.

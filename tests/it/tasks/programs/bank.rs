@@ -1,7 +1,7 @@
 //! A host that counts what it has done.
 //!
 //! `/KIND/NAME` does the deed `NAME`; the kind says how keys are treated, and each has its rule. The first request for a
-//! name that begins with `lost` is done and never answered.
+//! name that begins with `lost` is done and never answered; one that begins with `weigh` tells the length of its body.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -104,5 +104,8 @@ async fn serve(
     if times == 1 && name.starts_with("lost") {
         std::future::pending::<()>().await;
     }
-    (StatusCode::OK, name + &body)
+    match name.starts_with("weigh") {
+        true => (StatusCode::OK, body.len().to_string()),
+        false => (StatusCode::OK, name + &body),
+    }
 }

@@ -44,7 +44,8 @@ impl Scene {
         let bank = Bank::open().await;
         for member in &mut fleet.members {
             let path = member.directory.with_extension("toml");
-            std::fs::write(&path, format!("task-park-ms = 100\n{}", bank.rules()))
+            let own = std::fs::read_to_string(&path).unwrap_or_default();
+            std::fs::write(&path, format!("task-park-ms = 100\n{}{own}", bank.rules()))
                 .expect("it can be written");
             member.flags.push(format!("--config={}", path.display()));
         }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Scene;
+use crate::cluster::fleet::Fleet;
 
 #[tokio::test]
 async fn a_step_is_forked_changed_and_gone_on_from() {
@@ -85,7 +86,7 @@ async fn bodies_are_kept_whole_however_they_are_sent_and_read() {
 
 #[tokio::test]
 async fn what_is_too_large_for_a_step_waits_in_its_process_and_sends_nothing() {
-    let mut fleet = crate::cluster::fleet::Fleet::new();
+    let mut fleet = Fleet::new();
     fleet.add("n1", &["--delta-bytes-max", "2000000"]);
     let scene = Scene::start(fleet).await;
     let large = "const noise = Float64Array.from({ length: 1e6 }, Math.random);";
@@ -105,4 +106,47 @@ async fn what_is_too_large_for_a_step_waits_in_its_process_and_sends_nothing() {
         "delta_limit"
     );
     assert_eq!(scene.bank.times("x"), 0);
+}
+
+#[tokio::test]
+async fn old_steps_go_and_the_program_needs_none_of_them() {
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &["--task-steps-kept", "3"]);
+    let mut scene = Scene::start(fleet).await;
+    let id = scene
+        .begin(
+            "const fs = require('fs'); fs.writeFileSync('large', 'x'.repeat(1e6)); let n = 0;
+        while (++n < 10) { console.log(n); await sleep(200) }
+        console.log(n); await signal('go');
+        [n, fs.readFileSync('large', 'utf8') === 'x'.repeat(1e6)]",
+        )
+        .await;
+    scene.asks(&id, "go").await;
+    // A sleep that is nearly over when the process comes to rest is no step.
+    let count = scene.parked(&id).await["steps"].as_u64().expect("a number");
+    assert!(count > 6, "{count}");
+    let first = (count - 1) / 3 * 3 - 2;
+    let page = scene.get(&format!("/api/tasks/{id}/steps")).await;
+    let kept = page["steps"].as_array().expect("a list").iter();
+    let kept: Vec<_> = kept.map(|it| it["step"].clone()).collect();
+    assert_eq!(kept, Vec::from_iter(first..=count));
+    let fork = |step: u64| json!({"name": "look", "from": {"task": id, "step": step}});
+    let (status, refused) = scene.post("/api/sessions", fork(first - 1)).await;
+    assert!(
+        status == 400 && refused.to_string().contains(&format!("kept is {first}")),
+        "{refused}"
+    );
+
+    scene.fleet.administer(&["reclaim"]).await;
+    scene.crash().await;
+    assert_eq!(scene.post("/api/sessions", fork(first)).await.0, 201);
+    assert!(scene.exec("look", "n").await.as_u64() >= Some(first));
+    scene.signal(&id, "go", json!(1)).await;
+    assert_eq!(scene.result(&id).await, json!([10, true]));
+    let task = scene.ended(&id).await;
+    let output = task["report"]["output"].as_str().expect("a text");
+    assert!(
+        output.starts_with("[earlier output has gone") && output.ends_with("\n9\n10\n"),
+        "{output}"
+    );
 }

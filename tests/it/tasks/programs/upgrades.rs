@@ -105,3 +105,43 @@ async fn programs_go_on_in_their_engine_which_is_not_retired_under_them() {
     }
     scene.fleet.administer(&retire).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_program_goes_to_the_node_that_has_the_secret_of_its_call() {
+    let fleet = Fleet::of_three_planned();
+    let secret =
+        "[secrets.PAY]\nvalue = '0123456789abcdefghij'\nhosts = ['127.0.0.1']\nin = ['body']\n";
+    let own = fleet.members[2].directory.with_extension("toml");
+    std::fs::write(own, secret).expect("it can be written");
+    let mut scene = Scene::start(fleet).await;
+    let known = scene.fleet.members[2].url("/api/exec");
+    let known = scene
+        .fleet
+        .client
+        .post(known)
+        .json(&json!({"code": "process.env.PAY"}));
+    let known: Value = known
+        .send()
+        .await
+        .expect("it answers")
+        .json()
+        .await
+        .expect("JSON");
+    let placeholder = known["result"].as_str().expect("a placeholder");
+    let pay = |kind: &str, name: &str| {
+        format!(
+            "const pay = async () => (await fetch(input + '/{kind}/{name}', {{ method: 'POST', body: '{placeholder}' }})).text();
+            await Promise.all([pay(), pay()])"
+        )
+    };
+    // One task at a time goes to the first node.
+    for kind in ["plain", "safe"] {
+        let name = format!("weigh-{kind}");
+        let id = scene.begin(&pay(kind, &name)).await;
+        assert_eq!(scene.result(&id).await, json!(["20", "20"]));
+        assert_eq!(scene.bank.times(&name), 2);
+    }
+    scene.fleet.stop(2).await;
+    let id = scene.begin(&pay("plain", "weigh")).await;
+    assert_eq!(scene.result(&id).await[0], placeholder.len().to_string());
+}

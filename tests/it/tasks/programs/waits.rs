@@ -195,3 +195,20 @@ async fn a_session_gets_the_world_of_its_task_unless_it_has_moved_on() {
         assert_eq!(scene.exec(session, "n").await, after);
     }
 }
+
+#[tokio::test]
+async fn programs_that_wait_are_counted_apart_from_other_tasks() {
+    let mut fleet = crate::cluster::fleet::Fleet::new();
+    fleet.add("n1", &["--tasks-live-max", "1", "--tasks-waiting-max", "2"]);
+    let scene = Scene::start(fleet).await;
+    let mut last = String::new();
+    for _ in 0..2 {
+        last = scene.begin("await signal('go')").await;
+        scene.parked(&last).await;
+    }
+    let (status, refused) = scene.post("/api/tasks", json!({"code": "1"})).await;
+    assert_eq!((status, &refused["code"]), (429, &json!("too_many_tasks")));
+    scene.signal(&last, "go", json!(1)).await;
+    scene.result(&last).await;
+    scene.begin("1").await;
+}

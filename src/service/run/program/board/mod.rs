@@ -1,6 +1,7 @@
+mod secrets;
 mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use tokio::sync::mpsc;
@@ -9,6 +10,7 @@ use tracing::Instrument as _;
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{Call, Cancel, Mail, Operation, Pause, ToWorker};
 
+use self::secrets::Move;
 use super::ask;
 use super::carry::Carrier;
 use super::post::Post;
@@ -50,6 +52,9 @@ pub(super) struct Table {
     is_cancel_wanted: bool,
     is_cancelled: bool,
     abandoned: Vec<String>,
+    /// The names of the secrets that its calls have had.
+    pub secrets: BTreeSet<String>,
+    moves: Move,
 }
 
 struct Open {
@@ -59,6 +64,8 @@ struct Open {
     carried: Option<(mpsc::Sender<Asked>, AbortOnDropHandle<()>)>,
     /// Its letter was read.
     is_told: bool,
+    /// It is made by another node, which has its secret.
+    is_held: bool,
 }
 
 impl Board {
@@ -76,6 +83,8 @@ impl Board {
                 is_cancel_wanted: false,
                 is_cancelled: false,
                 abandoned: Vec::new(),
+                secrets: BTreeSet::new(),
+                moves: Move::No,
             })
         }))
     }
@@ -95,7 +104,7 @@ impl Calls for Board {
             Asked::Call(call) => return table.begin(call),
             Asked::Close(close) => {
                 table.end(close.id);
-                table.cancel_if_due();
+                table.tell_what_is_due();
                 return Ok(());
             }
             Asked::Piece(ref piece) => piece.id,
@@ -141,6 +150,9 @@ impl Table {
             call.stage = Stage::Live { is_answered: false };
         }
         self.put(call);
+        if self.holds_back(id) {
+            return Ok(());
+        }
         match stage {
             Stage::Safe => self.make(id, in_pieces),
             Stage::Due if in_pieces && operation == Operation::Fetch => {
@@ -205,6 +217,7 @@ impl Table {
                 trail: Arc::default(),
                 carried: None,
                 is_told: false,
+                is_held: false,
             },
         );
     }
@@ -271,7 +284,9 @@ impl Table {
     pub fn gathered(&mut self, id: u32, body: Vec<u8>) {
         if let Some(Open { call, .. }) = self.open.get_mut(&id) {
             (call.body, call.stage) = (Some(Base64(body.into())), Stage::Due);
-            self.tell(Frame::Pause(Pause {}));
+            if !self.holds_back(id) {
+                self.tell(Frame::Pause(Pause {}));
+            }
         }
     }
 
@@ -287,7 +302,7 @@ impl Table {
         self.note(&frame);
         // Who listens to the process hears that it has died.
         let _ = to_code.send(frame);
-        self.cancel_if_due();
+        self.tell_what_is_due();
     }
 
     /// The code is about to hear this.
@@ -313,16 +328,22 @@ impl Table {
     /// The task is cancelled. The program hears of it when what it has sent is answered: so it knows what to clean up.
     pub fn cancel(&mut self) {
         self.is_cancel_wanted = !self.is_cancelled;
-        self.cancel_if_due();
+        self.tell_what_is_due();
     }
 
     fn is_cancel_due(&self) -> bool {
         self.is_cancel_wanted && self.sent().next().is_none()
     }
 
-    fn cancel_if_due(&mut self) {
-        if self.to_code.is_some() && self.is_cancel_due() {
+    fn tell_what_is_due(&mut self) {
+        if self.to_code.is_none() {
+            return;
+        }
+        if self.is_cancel_due() {
             self.tell(Frame::Cancel(Cancel {}));
+        } else if self.moves == Move::Wanted && self.may_move() {
+            self.moves = Move::Pausing;
+            self.tell(Frame::Pause(Pause {}));
         }
     }
 
@@ -373,6 +394,6 @@ impl Table {
         for (time_ms, frame) in std::mem::take(&mut self.held) {
             self.tell_at(time_ms, frame);
         }
-        self.cancel_if_due();
+        self.tell_what_is_due();
     }
 }

@@ -32,7 +32,7 @@ impl Table {
         let due = self
             .open
             .values_mut()
-            .filter(|it| it.call.stage == Stage::Due && !self.is_cancel_wanted);
+            .filter(|it| it.call.stage == Stage::Due && !it.is_held && !self.is_cancel_wanted);
         let released = due.map(|Open { call, .. }| {
             let key = self
                 .dialer
@@ -93,6 +93,7 @@ impl Table {
                 .collect(),
             under_way: sent.chain(abandoned).collect(),
             news_seen,
+            secrets: self.secrets.iter().cloned().collect(),
             losses_max: LOSSES_MAX,
             ..TaskStep::default()
         }

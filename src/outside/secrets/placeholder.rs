@@ -1,0 +1,51 @@
+//! What code has for a secret: the same in each run and on each node. The worker makes it too.
+
+use memchr::memmem;
+use sha2::{Digest as _, Sha256};
+
+use crate::hex;
+
+/// Each placeholder begins so,
+pub const MARK: &str = "mcpv8_";
+/// has a name of so many bytes at most,
+const NAME_BYTES_MAX: usize = 64;
+/// and ends with so many bytes of a hash.
+const HASH_BYTES: usize = 8;
+/// So many marks of one text are looked at.
+const MARKS_MAX: usize = 64;
+
+/// That of a name.
+pub fn placeholder(name: &str) -> String {
+    let hash = Sha256::digest(format!("mcp-v8 secret {name}"));
+    format!("{MARK}{name}_{}", hex::encode(&hash[..HASH_BYTES]))
+}
+
+/// The names of the placeholders in a text, whether or not this node has such secrets.
+pub fn names_in(text: &[u8]) -> impl Iterator<Item = &str> {
+    let marks = memmem::find_iter(text, MARK).take(MARKS_MAX);
+    marks.filter_map(|at| {
+        let rest = &text[at + MARK.len()..];
+        let ends = memchr::memchr_iter(b'_', &rest[..rest.len().min(NAME_BYTES_MAX + 1)]);
+        let mut names = ends.filter_map(|end| str::from_utf8(&rest[..end]).ok());
+        names.find(|name| text[at..].starts_with(placeholder(name).as_bytes()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_read_from_placeholders_and_from_nothing_like_them() {
+        let (pay, long) = (placeholder("PAY_KEY"), "L".repeat(NAME_BYTES_MAX));
+        let cut = &pay[..pay.len() - 1];
+        let text = format!(
+            "{cut} Bearer {pay}_x mcpv8_NO_0011223344556677 {} mcpv8_",
+            placeholder(&long)
+        );
+        assert_eq!(
+            Vec::from_iter(names_in(text.as_bytes())),
+            ["PAY_KEY", &long]
+        );
+    }
+}

@@ -47,7 +47,7 @@ const PRIVATE: usize =
 
 /// Runs `body` with the table. The start thread may still be in `pthread_create` when V8's thread
 /// makes its first mapping, so there is a lock, though nobody ever waits long at it.
-fn with_table<T>(body: impl FnOnce(&mut Table<'_>) -> T) -> T {
+pub(super) fn with_table<T>(body: impl FnOnce(&mut Table<'_>) -> T) -> T {
     while STATE
         .busy
         .compare_exchange_weak(false, true, Ordering::Acquire, Ordering::Relaxed)
@@ -159,7 +159,7 @@ pub fn map_anywhere(bytes: usize, protection: usize) -> isize {
     })
 }
 
-fn map_fixed(start: usize, bytes: usize, protection: usize, replace: bool) -> isize {
+pub(super) fn map_fixed(start: usize, bytes: usize, protection: usize, replace: bool) -> isize {
     let Some(bytes) = pages(bytes).filter(|bytes| *bytes > 0) else {
         return -(libc::EINVAL as isize);
     };
@@ -204,7 +204,7 @@ pub fn unmap(start: usize, bytes: usize) -> isize {
     })
 }
 
-fn protect(start: usize, bytes: usize, protection: usize) -> isize {
+pub(super) fn protect(start: usize, bytes: usize, protection: usize) -> isize {
     let Some(bytes) = pages(bytes) else {
         return -(libc::EINVAL as isize);
     };

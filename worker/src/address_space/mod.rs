@@ -10,6 +10,7 @@
 //! | [`layout`] | everything lies between `REGION_START` and `REGION_END`; below are only the program's own segments, above only the kernel's |
 //! | [`table`] | sorted, disjoint, page-aligned entries, equal neighbours merged; the lowest gap that fits is handed out |
 //! | [`mappings`] | the kernel's mappings in the region are those in the table: private, not reserved; a page that is given up reads as zeros |
+//! | [`gaps`] | mappings are joined only where no owner can tell, and no guard of writable memory goes |
 //! | [`heap`] | `malloc` and its family take whole spans from the table and give blocks in last-freed-first order |
 //! | [`stack`] | below the frames in use there is nothing left of earlier calls when a worker parks |
 //! | [`program_pages`] | the program's read-only segments keep their addresses, bytes and protections; only what backs them changes |
@@ -22,6 +23,7 @@
 
 pub mod clock;
 pub mod entry;
+pub mod gaps;
 pub mod heap;
 pub mod layout;
 pub mod libc_state;

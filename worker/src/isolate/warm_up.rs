@@ -5,7 +5,7 @@ use worker_protocol::{Language, Run};
 
 use super::{Isolate, limits};
 use crate::address_space::written_pages::WrittenPages;
-use crate::address_space::{heap, program_pages, stack};
+use crate::address_space::{gaps, heap, program_pages, stack};
 
 /// How often the warm-up evaluates what most runs have in common: until all that V8 would compile
 /// better is compiled, so that no run pays for it.
@@ -40,6 +40,7 @@ impl Isolate<'_, '_, '_> {
         self.constants_used = program_pages::used_constants();
         program_pages::share_with_forks(&self.constants_used);
         heap::start_afresh();
+        gaps::close();
         self.written_pages = WrittenPages::of(|| {
             let run = Run {
                 seed: vec![0; 32],

@@ -18,6 +18,8 @@ pub enum Share {
     /// Like all.
     #[default]
     Even,
+    /// As much as they, and at once when it is woken.
+    Soon,
     /// After them.
     Rest,
 }
@@ -50,6 +52,7 @@ impl Priority {
         let nice = getpriority_process(Some(self.pid)).unwrap_or(0);
         let (policy, nice, turn_ns) = match share {
             Share::Even => (Policy::Usual, nice, USUAL_TURN_NS),
+            Share::Soon => (Policy::Usual, nice, SHORT_TURN_NS),
             Share::Rest if self.lives_on => (Policy::Batch, nice, LONG_TURN_NS),
             Share::Rest => (Policy::Batch, LOWEST_PRIORITY, USUAL_TURN_NS),
         };

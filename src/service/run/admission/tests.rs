@@ -119,7 +119,7 @@ async fn one_who_sends_50_times_as_much_does_not_slow_the_others() {
         // The first that ends makes room for it.
         drop(running.pop());
         let mut own = own.await;
-        assert_eq!(own.share(), Share::Even);
+        assert_eq!(own.share(), Share::Soon);
         drop(own);
         // Once the other is no longer at hand.
         running.push(waits.remove(0).place().await);

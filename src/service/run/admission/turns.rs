@@ -121,12 +121,14 @@ impl<W> Turns<W> {
         self.queued -= usize::from(was_queued);
     }
 
-    /// What the runs of an owner get of the processors. Who wants more than there is for one beside others comes after them.
+    /// What the runs of an owner get of the processors. Who wants more than there is for one beside others comes after them,
+    /// and they need not wait for the end of its turn.
     pub fn share(&self, owner: &Owner, now: Instant) -> Share {
         let wants_more = |line: &Line<W>| line.places > self.beside_others || line.waits();
         let is_large = self.lines.get(owner).is_some_and(wants_more);
-        match is_large && self.lately.others_than(owner, now, ABOUT) {
-            true => Share::Rest,
+        match self.lately.others_than(owner, now, ABOUT) {
+            true if is_large => Share::Rest,
+            true => Share::Soon,
             false => Share::Even,
         }
     }
@@ -323,11 +325,11 @@ mod tests {
         assert!(turns.take(&b, start) && !turns.take(&a, start));
         // Those that have begun before hear of it.
         assert_eq!(turns.share(&a, start), Share::Rest);
-        assert_eq!(turns.share(&b, start), Share::Even);
+        assert_eq!(turns.share(&b, start), Share::Soon);
         for _ in 0..3 {
             turns.give_back(&a, false);
         }
-        assert_eq!(turns.share(&a, start), Share::Even);
+        assert_eq!(turns.share(&a, start), Share::Soon);
         assert!(turns.take(&a, start) && !turns.take(&a, start));
         turns.wait(&a, false, 1);
         assert_eq!(turns.share(&a, start), Share::Rest);

@@ -23,10 +23,10 @@ pub struct Extents {
 }
 
 impl Extents {
-    /// From 256 KiB each and 4 MiB together.
+    /// From 128 KiB each and 1 MiB together: to read as much takes a restore a millisecond.
     pub const LARGE: Self = Self {
-        pages_min: 64,
-        together_min: 1024,
+        pages_min: 32,
+        together_min: 256,
     };
     /// Nothing: all is read.
     pub const NONE: Self = Self {

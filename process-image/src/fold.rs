@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
@@ -20,11 +20,11 @@ mod restoring;
 
 pub use restoring::Restoring;
 
-/// How many pages of the old image are read at once.
-const READ_PAGES: u64 = 64;
+/// How many pages of the old image are read at once: what a run changes lies here and there.
+const READ_PAGES: u64 = 4;
 
-/// So many bytes are written at once.
-const WRITE_BYTES: usize = 1 << 20;
+/// So many pages are written at once: as many pieces as the kernel takes.
+const WRITE_PAGES: usize = 1024;
 
 /// The bytes of a delta with so many pages, most of them new, are kept and not copied.
 const LARGE_PAGES: u64 = 16;
@@ -122,6 +122,20 @@ impl Place {
             Self::Own(bytes) => bytes.as_mut_slice(),
         }
     }
+}
+
+/// Writes pages from where they are, one behind the other.
+fn write_all_at(file: &File, mut pages: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {
+    while !pages.is_empty() {
+        let written = match rustix::io::retry_on_intr(|| rustix::io::pwritev(file, pages, offset))?
+        {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => written,
+        };
+        IoSlice::advance_slices(&mut pages, written);
+        offset += written as u64;
+    }
+    Ok(())
 }
 
 fn xor_into(bytes: &mut [u8], other: &[u8]) {
@@ -249,18 +263,17 @@ impl<'a> Folding<'a> {
         let changed = self.changed.keys().copied().collect();
         let as_before = self.kept.difference(&changed);
         let header = extents.lay_out(header, &as_before);
-        let mut pending = Vec::new();
-        let mut start = 0;
+        let (mut pending, mut start) = (Vec::new(), 0);
         for (page, place) in &self.changed {
             let offset = header.offset_of(*page).expect("what changed is there");
-            if offset != start + pending.len() as u64 || pending.len() >= WRITE_BYTES {
-                file.write_all_at(&pending, start)?;
+            if offset != start + (pending.len() * PAGE) as u64 || pending.len() == WRITE_PAGES {
+                write_all_at(&file, &mut pending, start)?;
                 pending.clear();
                 start = offset;
             }
-            pending.extend_from_slice(place.bytes(&self.large));
+            pending.push(IoSlice::new(place.bytes(&self.large)));
         }
-        file.write_all_at(&pending, start)?;
+        write_all_at(&file, &mut pending, start)?;
         Ok(Folded {
             as_before,
             header,

@@ -41,7 +41,8 @@ impl Progress {
         Self {
             steps: program.steps,
             is_parked,
-            until_ms: Some(task.run_at_ms).filter(|ms| is_parked && *ms < u64::MAX),
+            until_ms: Some(task.run_at_ms.saturating_add(program.ahead_ms.into()))
+                .filter(|ms| is_parked && *ms < u64::MAX),
             asks: if has_ended { Vec::new() } else { program.asks },
             signals_kept: task.signals.len(),
             under_way: under_way.map(|it| it.what).collect(),

@@ -66,7 +66,6 @@ impl Attempt<'_> {
         if let (Some(shadow), Some(delta)) = (&mut session.shadow, &successor.delta) {
             Arc::make_mut(shadow).apply(delta);
         }
-        session.prepare();
         Ok(ended)
     }
 

@@ -34,7 +34,7 @@ use std::time::{Duration, Instant};
 use process_image::fold::Folded;
 use process_image::{ImageHeader, PageSet, Shadow, StateId};
 use tokio_util::sync::CancellationToken;
-use worker_protocol::ToWorker;
+use worker_protocol::{Done, ToWorker};
 
 use super::engine::Engine;
 use super::handle::Workers;
@@ -276,7 +276,11 @@ impl Session {
             Ok(successor) => {
                 // It waits by now, so its clock stands still.
                 ended.cpu = successor.living.line.process().cpu_time();
-                self.undecided = Some(self.fork_ahead(&successor.living));
+                let is_idle = |done: &Done| done.paused.as_ref().is_some_and(|it| it.is_idle);
+                // A program that has nothing to do is about to leave its process.
+                if !matches!(&ended.outcome, Outcome::Done(done) if is_idle(done)) {
+                    self.undecided = Some(self.fork_ahead(&successor.living));
+                }
             }
             Err(_) => {
                 // The fork is dead or dying; whatever it made is not asked for.

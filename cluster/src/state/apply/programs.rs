@@ -103,6 +103,12 @@ pub(super) fn step<V: View>(
             0 => wake_ms,
             ends_ms => wake_ms.min(ends_ms),
         };
+        program.ahead_ms = if task.run_at_ms == wake_ms {
+            step.ahead_ms
+        } else {
+            0
+        };
+        task.run_at_ms = task.run_at_ms.saturating_sub(program.ahead_ms.into());
     }
     task.program = Some(program);
     write(rows, context, &before, task)

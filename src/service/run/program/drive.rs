@@ -34,6 +34,9 @@ use crate::workers::Outcome;
 /// So often a program that runs looks for letters.
 const LOOK_PERIOD: Duration = Duration::from_millis(25);
 
+/// So long before its timer a program is woken, and waits in its process: about what that takes on a busy node.
+const AHEAD_MS: u64 = 30;
+
 /// A program on this node, from its beginning or a step until it ends or leaves.
 struct Program<'a> {
     guard: &'a EndsAnyway,
@@ -289,6 +292,13 @@ impl Program<'_> {
                 true => Some(time_outs.chain(paused.timer_ms).min().unwrap_or(u64::MAX)),
                 false => moves.then(now_ms),
             };
+            // With a signal open, the log has to say what came first.
+            if waits.asks.is_empty()
+                && paused.timer_ms.is_some()
+                && waits.wake_ms == paused.timer_ms
+            {
+                waits.ahead_ms = AHEAD_MS.min(inner.config.programs.park_ms / 4) as u32;
+            }
             waits.calls_out = !released.is_empty();
             (released, table.saved(), waits)
         };

@@ -212,3 +212,23 @@ async fn programs_that_wait_are_counted_apart_from_other_tasks() {
     scene.result(&last).await;
     scene.begin("1").await;
 }
+
+#[tokio::test]
+async fn a_program_that_is_woken_ahead_of_its_timer_takes_no_step_for_that_and_is_never_early() {
+    let scene = Scene::of_one().await;
+    let far = scene
+        .begin("await sleep(new Date('2031-01-02T03:04:05.500Z'))")
+        .await;
+    let until = scene.parked(&far).await["waiting"]["until"].take();
+    let until = until.as_str().expect("a time");
+    // It is made from two clocks, which are read one after the other.
+    assert!(
+        ("2031-01-02T03:04:05.499".."2031-01-02T03:04:09").contains(&until),
+        "{until}"
+    );
+    let id = scene
+        .begin("const due = Date.now() + 1500; await sleep(new Date(due)); Date.now() >= due")
+        .await;
+    assert_eq!(scene.result(&id).await, true);
+    assert_eq!(scene.ended(&id).await["steps"], 1);
+}

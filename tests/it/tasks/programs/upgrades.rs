@@ -108,33 +108,37 @@ async fn programs_go_on_in_their_engine_which_is_not_retired_under_them() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_program_goes_to_the_node_that_has_the_secret_of_its_call() {
-    let fleet = Fleet::of_three_planned();
+    const NO_TASKS: &str = "--tasks-running-max=0";
+    let mut fleet = Fleet::of_three_planned();
+    for member in &mut fleet.members[..2] {
+        member.flags.push(NO_TASKS.to_owned());
+    }
     let secret =
         "[secrets.PAY]\nvalue = '0123456789abcdefghij'\nhosts = ['127.0.0.1']\nin = ['body']\n";
     let own = fleet.members[2].directory.with_extension("toml");
     std::fs::write(own, secret).expect("it can be written");
     let mut scene = Scene::start(fleet).await;
-    let known = scene.fleet.members[2].url("/api/exec");
-    let known = scene
-        .fleet
-        .client
-        .post(known)
-        .json(&json!({"code": "process.env.PAY"}));
-    let known: Value = known
-        .send()
-        .await
-        .expect("it answers")
-        .json()
-        .await
-        .expect("JSON");
-    let placeholder = known["result"].as_str().expect("a placeholder");
+    let id = scene.begin("await signal('go'); process.env.PAY").await;
+    scene.parked(&id).await;
+    scene.fleet.stop(0).await;
+    scene.fleet.members[0].flags.retain(|it| it != NO_TASKS);
+    scene.fleet.start(0).await;
+    wait_until("tasks to go to the first node", async || {
+        scene
+            .result(&scene.begin("typeof process.env.PAY").await)
+            .await
+            == "undefined"
+    })
+    .await;
+    scene.signal(&id, "go", json!(1)).await;
+    let known = scene.result(&id).await;
+    let placeholder = known.as_str().expect("a placeholder");
     let pay = |kind: &str, name: &str| {
         format!(
             "const pay = async () => (await fetch(input + '/{kind}/{name}', {{ method: 'POST', body: '{placeholder}' }})).text();
             await Promise.all([pay(), pay()])"
         )
     };
-    // One task at a time goes to the first node.
     for kind in ["plain", "safe"] {
         let name = format!("weigh-{kind}");
         let id = scene.begin(&pay(kind, &name)).await;

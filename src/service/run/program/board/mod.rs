@@ -10,7 +10,7 @@ use tracing::Instrument as _;
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{Call, Cancel, Mail, Operation, Pause, ToWorker};
 
-use self::secrets::Move;
+use self::secrets::{Move, SECRETS_MAX};
 use super::ask;
 use super::carry::Carrier;
 use super::post::Post;
@@ -52,7 +52,7 @@ pub(super) struct Table {
     is_cancel_wanted: bool,
     is_cancelled: bool,
     abandoned: Vec<String>,
-    /// The names of the secrets that its calls have had.
+    /// The names of the secrets that it has begun with, in `process.env`, and of those that its calls have had.
     pub secrets: BTreeSet<String>,
     moves: Move,
 }
@@ -75,6 +75,12 @@ impl Board {
                 itself: itself.clone(),
                 post,
                 config,
+                secrets: dialer
+                    .secrets
+                    .iter()
+                    .take(SECRETS_MAX / 2)
+                    .cloned()
+                    .collect(),
                 dialer,
                 open: BTreeMap::new(),
                 to_code: None,
@@ -83,7 +89,6 @@ impl Board {
                 is_cancel_wanted: false,
                 is_cancelled: false,
                 abandoned: Vec::new(),
-                secrets: BTreeSet::new(),
                 moves: Move::No,
             })
         }))

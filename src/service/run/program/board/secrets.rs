@@ -5,7 +5,7 @@ use super::Table;
 use crate::outside::Dialer;
 
 /// So many names of secrets stand in a task's record.
-const SECRETS_MAX: usize = 32;
+pub(super) const SECRETS_MAX: usize = 64;
 
 /// Whether a program leaves its node for that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

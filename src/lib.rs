@@ -19,6 +19,7 @@ pub mod audit;
 pub mod authorities;
 pub mod caller;
 pub mod cli;
+pub mod clock;
 pub mod code_summary;
 pub mod config;
 #[cfg(test)]

@@ -1,9 +1,10 @@
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde::Serialize;
 
 use super::entry::{Code, Entry, Outcome, Protocol, Target};
+use crate::clock::now_ms;
 use crate::error_code::ErrorCode;
 use crate::wire::rfc3339;
 
@@ -128,13 +129,6 @@ fn cut(text: &mut String) {
     text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
     // A long one may have come with a whole request around it.
     text.shrink_to_fit();
-}
-
-fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| {
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-    })
 }
 
 /// With no more digits than mean something.

@@ -5,7 +5,7 @@
 //! blobs have done so; blobs that nothing names are forgotten; and each node removes the copies that were there at the
 //! first step and that no record names.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use cluster::node::{DiskLevel, ProposeError, Writer};
 use cluster::proto::command::Kind;
@@ -18,6 +18,7 @@ use tonic::Code;
 
 use super::naming::Naming;
 use super::{Blobs, Error, Upkeep, remote};
+use crate::clock::now_ms;
 
 /// The clocks of two nodes are not further apart.
 const CLOCKS_APART: Duration = Duration::from_secs(3);
@@ -265,11 +266,4 @@ impl Blobs {
         tracing::info!(?reply, "room was given back");
         Ok(reply)
     }
-}
-
-fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    since.map_or(0, |since| {
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-    })
 }

@@ -1,6 +1,6 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -16,6 +16,7 @@ use super::{
     Asked, Error, Execution, ExecutionId, OutputPage, OutputQuery, Status, StoredReply, outcome,
 };
 use crate::caller::Owner;
+use crate::clock::now_ms;
 use crate::outside::{Gate, Kept, Trail, Visit};
 use crate::service::quotas::{QuotaError, Running};
 use crate::service::sessions::Position;
@@ -411,10 +412,4 @@ impl StoredReply {
         let files = self.delivered.as_ref().map_or(0, |it| it.bytes());
         (RECORD_BYTES + result + text + error + warnings + files) as u64
     }
-}
-
-/// The wall clock, in milliseconds since 1970.
-pub(super) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as u64)
 }

@@ -11,13 +11,14 @@ use tracing::Span;
 use super::admission::{Admission, AwayBounds};
 use super::limits::Limits;
 use super::output::Cursor;
-use super::record::{End, Record, now_ms};
+use super::record::{End, Record};
 use super::registry::Registry;
 use super::{
     Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest, ListPage, OutputPage,
     OutputQuery, RunStats, Status, events, outcome,
 };
 use crate::caller::Caller;
+use crate::clock::now_ms;
 use crate::config::{QuotasConfig, RunConfig};
 use crate::metrics;
 use crate::outside::Gate;

@@ -3,6 +3,7 @@
 use cluster::proto::{FinishTask, TaskFailure, TaskRecord};
 
 use super::Error;
+use crate::clock::now_ms;
 use crate::error_code::{CallerError as _, ErrorCode};
 use crate::service::run::program::Begins;
 use crate::service::run::{
@@ -119,7 +120,7 @@ pub(super) fn lost(task: &TaskRecord, failure: TaskFailure, called_out: bool) ->
     let pause_ms = LOST_PAUSE_MS << losses.min(LOST_DOUBLINGS_MAX);
     FinishTask {
         lost: true,
-        retry_at_ms: super::now_ms() + pause_ms,
+        retry_at_ms: now_ms() + pause_ms,
         failure: Some(failure),
         ..given(task)
     }
@@ -136,7 +137,7 @@ fn hindered(task: &TaskRecord, failure: TaskFailure) -> FinishTask {
         false,
     );
     FinishTask {
-        retry_at_ms: super::now_ms() + HINDERED_PAUSE_MS,
+        retry_at_ms: now_ms() + HINDERED_PAUSE_MS,
         ..end
     }
 }

@@ -51,6 +51,7 @@ use super::executions::Executions;
 use super::run::{ExecutionId, StoredReply};
 use super::sessions::TaskFence;
 use crate::caller::{Caller, Owner, Role, Scope};
+use crate::clock::now_ms;
 use crate::config::TasksConfig;
 use crate::storage::BlobId;
 
@@ -378,11 +379,4 @@ impl TaskFilter {
                 None => true,
             })
     }
-}
-
-fn now_ms() -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    now.map_or(0, |since| {
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-    })
 }

@@ -17,6 +17,7 @@ use super::end::{end_of, is_unbegun, lost, not_run, overdue, stopped};
 use super::figures::End;
 use super::{Error, Inner, Tasks, record};
 use crate::caller::{Caller, Owner, Principal};
+use crate::clock::now_ms;
 use crate::error_code::{CallerError as _, ErrorCode};
 use crate::service::run::program::Begins;
 use crate::service::run::{Execution, ExecutionId, ExecutionRequest, Status, in_short};
@@ -188,7 +189,7 @@ fn is_given(task: &TaskRecord, fence: u64) -> bool {
 }
 
 fn is_overdue(task: &TaskRecord) -> bool {
-    (1..=super::now_ms().max(task.changed_ms)).contains(&task.ends_ms)
+    (1..=now_ms().max(task.changed_ms)).contains(&task.ends_ms)
 }
 
 async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: CancellationToken) {

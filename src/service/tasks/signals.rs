@@ -5,8 +5,9 @@ use cluster::proto::{LetterKind, Reason, TaskLetter, TaskProgram, TaskState, Tel
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{Error, QuestionId, Task, TaskId, Tasks, now_ms};
+use super::{Error, QuestionId, Task, TaskId, Tasks};
 use crate::caller::Caller;
+use crate::clock::now_ms;
 use crate::service::run::program::{letter_with, misfit};
 
 /// The largest signal, as JSON.

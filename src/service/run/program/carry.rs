@@ -7,9 +7,9 @@ use worker_protocol::to_worker::Frame;
 use super::board::{Board, Table};
 use super::post::Post;
 use super::step::failed;
+use crate::clock::now_ms;
 use crate::config::ProgramsConfig;
 use crate::outside::{FailureCode, SingleCall};
-use crate::service::run::record::now_ms;
 use crate::workers::Asked;
 
 /// Does the work of one call. Its board ends it, when the code has heard the end or wants no more.

@@ -19,11 +19,12 @@ use super::post::Post;
 use super::recover::Recovery;
 use super::step::{Begins, OpenCall, Stage, Step, whole};
 use super::stretch::Stretch;
+use crate::clock::now_ms;
 use crate::outside::{Dialer, Visit};
 use crate::service::run::drive::EndsAnyway;
 use crate::service::run::limits::Limits;
 use crate::service::run::output::Output;
-use crate::service::run::record::{End, WayOut, now_ms};
+use crate::service::run::record::{End, WayOut};
 use crate::service::run::{self, Given, Status, StoredReply, outcome};
 use crate::service::sessions::{
     Attempt, Error, HeapId, Kept, Ran, Reply, Sessions, StatefulRun, Turn,

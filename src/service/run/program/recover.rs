@@ -16,9 +16,9 @@ use worker_protocol::Answer;
 use super::board::Board;
 use super::post::Post;
 use super::step::{OpenCall, Stage, failed, whole};
+use crate::clock::now_ms;
 use crate::config::OnUnknown;
 use crate::outside::{FailureCode, Head};
-use crate::service::run::record::now_ms;
 use crate::service::sessions::Error;
 
 /// The name under which a person is asked.

@@ -15,9 +15,9 @@ use super::ask;
 use super::carry::Carrier;
 use super::post::Post;
 use super::step::{OpenCall, Stage, failed};
+use crate::clock::now_ms;
 use crate::config::ProgramsConfig;
 use crate::outside::{Dialer, FailureCode, REQUEST_BYTES_MAX, SingleCall, Trail};
-use crate::service::run::record::now_ms;
 use crate::service::workspace::Base64;
 use crate::workers::{Asked, Calls, Nonsense, ToCode};
 

@@ -9,8 +9,8 @@ use worker_protocol::{Operation, Pause, Piece};
 use super::super::ask;
 use super::super::step::{Key, LOSSES_MAX, Stage, Step, lost, whole};
 use super::{Open, Table};
+use crate::clock::now_ms;
 use crate::outside::{CallRecord, Effect};
-use crate::service::run::record::now_ms;
 
 impl Table {
     /// Nothing is open but signals, and nothing is left to say.

@@ -129,6 +129,7 @@ impl Outside for Record {
     }
 
     fn calls(&self, to_code: ToCode) -> Box<dyn Calls> {
+        self.seat.calls_out();
         match self.way_out.get() {
             Some(WayOut::Open(gate, visit)) => gate.calls(visit.clone(), to_code),
             Some(WayOut::Repeated(kept)) => Box::new(kept.repeat(to_code)),

@@ -35,6 +35,13 @@ impl Seat {
         }
     }
 
+    /// Its code calls another host, so most of its time will need no processor.
+    pub fn calls_out(&self) {
+        if let Sits::Here(place) = &mut *self.state() {
+            place.lasts();
+        }
+    }
+
     /// Its code has run.
     pub fn leave(&self) {
         let left = std::mem::take(&mut *self.state());

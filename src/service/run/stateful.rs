@@ -1,5 +1,7 @@
 //! An execution in a session or heap: first its turn there, then a place among those that run.
 
+use std::time::Duration;
+
 use cluster::node::ProposeError;
 
 use super::drive::EndsAnyway;
@@ -8,7 +10,10 @@ use super::program::{self, Begins};
 use super::record::End;
 use super::{Error, Given, StoredReply, outcome};
 use crate::service::sessions::{self, Before, Kept, Ran, Reply, StatefulRun, Turn};
-use crate::workers::Outside as _;
+use crate::workers::{Outside as _, Share};
+
+/// A commit that takes longer waits for a disk or for other nodes, and needs no processor.
+const KEEPING_MAX: Duration = Duration::from_millis(5);
 
 /// Takes its turn, and drives it to its end.
 pub(super) async fn in_turn(
@@ -61,17 +66,38 @@ async fn run_and_keep(
     given: Given,
     limits: &Limits,
 ) -> Result<End, sessions::Error> {
+    let (record, workspace) = (&guard.record, &guard.workspace);
+    run.request.files = Some(workspace.terms(true).await);
+    let ran = turn.run(run, &**record, record.cancel.clone()).await;
+    // The code has run. Others need not wait for what the cluster says of it, which may take for ever. But to keep a run
+    // is more work than a small one, so who has to leave processors to other owners does that in its place.
+    let leaves = async {
+        if record.seat.share() == Share::Rest {
+            tokio::time::sleep(KEEPING_MAX).await;
+        }
+        record.seat.leave();
+        std::future::pending().await
+    };
+    tokio::select! {
+        biased;
+        never = leaves => never,
+        end = keep(guard, ran?, given, limits) => end,
+    }
+}
+
+async fn keep(
+    guard: &EndsAnyway,
+    ran: Ran,
+    given: Given,
+    limits: &Limits,
+) -> Result<End, sessions::Error> {
     let EndsAnyway {
         inner,
         record,
         workspace,
         ..
     } = guard;
-    run.request.files = Some(workspace.terms(true).await);
-    let ran = turn.run(run, &**record, record.cancel.clone()).await;
-    // The code has run. Others need not wait for what the cluster says of it, which may take for ever.
-    record.seat.leave();
-    let attempt = match ran? {
+    let attempt = match ran {
         Ran::Ended(attempt) => attempt,
         Ran::Refused { end, position } => {
             let (ended, refused) = *end;

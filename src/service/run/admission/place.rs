@@ -2,11 +2,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::turns::AT_HAND;
 use super::{Admission, Waiting};
 use crate::caller::Owner;
 use crate::metrics;
 use crate::workers::Share;
+
+/// A run that has lasted so long keeps no other of its owner from beginning.
+const LONG: Duration = Duration::from_millis(200);
 
 /// One of the places. Dropping it gives it to the next who waits for one.
 pub(in crate::service::run) struct Place {
@@ -46,12 +48,19 @@ impl Place {
     /// What its run gets of the processors from here on.
     pub fn share(&mut self) -> Share {
         let now = Instant::now();
-        if self.is_counted && !self.is_long && now.duration_since(self.since) >= AT_HAND {
+        if now.duration_since(self.since) >= LONG {
+            self.lasts();
+        }
+        self.admission.state().turns.share(&self.owner, now)
+    }
+
+    /// Its run will not be over in a moment.
+    pub fn lasts(&mut self) {
+        if self.is_counted && !self.is_long {
             self.is_long = true;
             self.admission.state().turns.lasts(&self.owner);
             self.admission.hand_on();
         }
-        self.admission.state().turns.share(&self.owner, now)
     }
 
     /// Gives it back while the run waits, with so much memory of its own.

@@ -5,11 +5,10 @@ use super::lately::Lately;
 use crate::caller::Owner;
 use crate::workers::Share;
 
-/// Who had something run so lately has something run again soon,
-const ABOUT: Duration = Duration::from_secs(5);
-/// and so lately, maybe at once.
-pub(super) const AT_HAND: Duration = Duration::from_secs(1);
-/// While others are about, one of so many places is for owners that have few.
+/// Who had something run so lately is at hand: an agent thinks for some seconds between two runs, and a crowd that has all
+/// places by then would hold it up for as long as it takes to drain.
+const AT_HAND: Duration = Duration::from_secs(30);
+/// While others are at hand, one of so many places is for owners that have few.
 const PLACES_PER_KEPT: usize = 8;
 /// So many processors an owner leaves to others that are at hand: who needs one for a moment has it at once.
 const CPUS_LEFT: usize = 1;
@@ -126,14 +125,14 @@ impl<W> Turns<W> {
     pub fn share(&self, owner: &Owner, now: Instant) -> Share {
         let wants_more = |line: &Line<W>| line.places > self.beside_others || line.waits();
         let is_large = self.lines.get(owner).is_some_and(wants_more);
-        match self.lately.others_than(owner, now, ABOUT) {
+        match self.lately.others_than(owner, now, AT_HAND) {
             true if is_large => Share::Rest,
             true => Share::Soon,
             false => Share::Even,
         }
     }
 
-    /// One of an owner's runs has turned out to be long.
+    /// One of an owner's runs has turned out to be long, or to wait for others.
     pub fn lasts(&mut self, owner: &Owner) {
         self.change(owner, |line| line.long += 1);
     }
@@ -170,11 +169,9 @@ impl<W> Turns<W> {
     fn has_place_for(&self, owner: &Owner, now: Instant) -> bool {
         let line = self.lines.get(owner);
         let (places, long) = line.map_or((0, 0), |line| (line.places, line.long));
-        let others = |within| self.lately.others_than(owner, now, within);
         let has_few = places < self.kept || self.free > self.kept;
-        self.free > 0
-            && (has_few || !others(ABOUT))
-            && (places - long < self.beside_others || !others(AT_HAND))
+        let leaves_enough = has_few && places - long < self.beside_others;
+        self.free > 0 && (leaves_enough || !self.lately.others_than(owner, now, AT_HAND))
     }
 
     fn seat(&mut self, owner: &Owner) {
@@ -292,7 +289,7 @@ mod tests {
 
     /// Else one with long runs in all places would keep all others waiting.
     #[test]
-    fn some_places_are_for_those_that_have_few_while_others_are_about() {
+    fn some_places_are_for_those_that_have_few_while_others_are_at_hand() {
         let start = Instant::now();
         let mut turns: Turns<u32> = Turns::new(16, 32);
         let (a, b) = (owner("a"), owner("b"));
@@ -304,7 +301,7 @@ mod tests {
         assert!(turns.next(start).is_none());
         assert!(turns.take(&b, start), "one is kept for it");
         turns.give_back(&b, false);
-        let later = start + ABOUT * 2;
+        let later = start + AT_HAND;
         assert!(
             turns.next(later).is_some(),
             "nobody else was there for long"
@@ -333,11 +330,10 @@ mod tests {
         assert!(turns.take(&a, start) && !turns.take(&a, start));
         turns.wait(&a, false, 1);
         assert_eq!(turns.share(&a, start), Share::Rest);
-        assert!(turns.next(start).is_none());
+        assert!(turns.next(start + AT_HAND / 2).is_none());
         let later = start + AT_HAND;
         assert!(turns.next(later).is_some() && turns.take(&a, later));
-        assert_eq!(turns.share(&a, later), Share::Rest);
-        assert_eq!(turns.share(&a, start + ABOUT), Share::Even);
+        assert_eq!(turns.share(&a, later), Share::Even);
     }
 
     /// Else a long run would hold up all small ones of its owner.

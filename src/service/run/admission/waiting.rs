@@ -1,12 +1,15 @@
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use super::turns::{AT_HAND, Ticket};
+use super::turns::Ticket;
 use super::{Admission, Place, State};
 use crate::caller::Owner;
 use crate::metrics;
+
+/// Nothing tells that others are no longer at hand.
+const LOOK_PERIOD: Duration = Duration::from_secs(1);
 
 /// Who waits for a place. Dropping it gives up the wait, and the place if there is one by then.
 pub(in crate::service::run) struct Waiting {
@@ -43,7 +46,7 @@ impl Waiting {
     pub async fn place(mut self) -> Place {
         // A place may be free already, and kept for others only as long as they are at hand.
         let place = loop {
-            match tokio::time::timeout(AT_HAND, &mut self.place).await {
+            match tokio::time::timeout(LOOK_PERIOD, &mut self.place).await {
                 Ok(place) => break place,
                 Err(_) => self.admission.hand_on(),
             }

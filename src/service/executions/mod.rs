@@ -3,6 +3,7 @@
 //! What runs here is in [`Runs`]; `whereabouts` tells from an id where one is, `remote` asks there. The
 //! futures of the latter are large and rare: they are in boxes.
 
+mod answers;
 mod remote;
 mod routed;
 mod whereabouts;
@@ -14,6 +15,7 @@ use cluster::state::OWNERS;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 
+use self::answers::Answers;
 use self::remote::Remote;
 pub use self::remote::{CODE, EXACT_CODE, MESSAGE_BYTES_MAX};
 use self::whereabouts::Whereabouts;
@@ -32,6 +34,7 @@ pub struct Executions {
     cluster: Cluster,
     sessions: Option<Sessions>,
     client_calls: ClientCalls,
+    answers: Answers,
 }
 
 impl Executions {
@@ -42,6 +45,7 @@ impl Executions {
             client_calls: ClientCalls::new(Some(cluster.clone())),
             cluster,
             sessions,
+            answers: Answers::default(),
         }
     }
 

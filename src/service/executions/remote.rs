@@ -58,15 +58,14 @@ impl Remote {
         })
     }
 
-    /// The way to a node, if that answers at all.
-    pub async fn answering(cluster: &Cluster, node: u64) -> Option<Self> {
-        let mut remote = Self::to(cluster, node).ok()?;
-        let ping = remote.client.call(ForwardRequest {
+    /// Nothing unless it answers soon.
+    pub async fn ping(&mut self) -> Option<()> {
+        let ping = self.client.call(ForwardRequest {
             execution_id: String::new(),
             call: Some(Call::Ping(Ping {})),
         });
         tokio::time::timeout(PING_MAX, ping).await.ok()?.ok()?;
-        Some(remote)
+        Some(())
     }
 
     /// Runs in a session of that node, in the words that the first release knows.

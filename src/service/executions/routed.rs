@@ -59,6 +59,25 @@ impl Executions {
         self.runs.run(request, Some(turn), wait).await
     }
 
+    /// A run in a session of another node; nothing where that one is silent, and was not asked.
+    async fn run_there(
+        &self,
+        node: u64,
+        request: &ExecutionRequest,
+        wait: Option<Duration>,
+    ) -> Option<Result<Execution, Error>> {
+        let mut remote = Remote::to(&self.cluster, node).ok()?;
+        if !self.answers.is_answering(node, Instant::now()) {
+            remote.ping().await?;
+        }
+        let awaited = self.answers.await_one(node);
+        let answer = remote.run(request, wait).await;
+        if answer.is_ok() {
+            awaited.came(Instant::now());
+        }
+        Some(answer)
+    }
+
     /// Gives a request all that came from outside to the run that made a heap.
     async fn repeat(&self, request: &mut ExecutionRequest, heap: HeapId) -> Result<(), Error> {
         let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
@@ -102,8 +121,8 @@ impl Executions {
             take_over = false;
             let answer = match owner.await? {
                 SessionOwner::Here => self.run_here(request.clone(), wait).await,
-                SessionOwner::There(node) => match Remote::answering(cluster, node).await {
-                    Some(remote) => remote.run(&request, wait).await,
+                SessionOwner::There(node) => match self.run_there(node, &request, wait).await {
+                    Some(answer) => answer,
                     None => {
                         take_over = true;
                         let node = cluster.peers().name_of(node);

@@ -88,7 +88,7 @@ async fn local(
         .await
         .context("can't start V8")?;
     let gate = Gate::new(&config.net)?;
-    let packages = Packages::new(&config, &gate);
+    let packages = Packages::new(&config, &gate, None);
     let runs = Runs::alone(workers.clone(), gate, packages, config.run);
     let files = Order {
         given: files,

@@ -28,6 +28,8 @@ pub struct PackagesConfig {
     pub bytes_max: u64,
     /// What the node keeps in memory for later runs.
     pub cache_bytes_max: u64,
+    /// What the cluster keeps for all nodes.
+    pub kept_bytes_max: u64,
     /// How long one request to a registry may take.
     pub timeout: Duration,
 }
@@ -109,6 +111,7 @@ impl PackagesConfig {
         }
         let run_mb = settings.packages_mb.unwrap_or(256);
         let cache_mb = settings.packages_cache_mb.unwrap_or(256);
+        let kept_mb = settings.packages_kept_mb.unwrap_or(1024);
         let secs = settings.npm_timeout_secs.unwrap_or(20);
         Ok(Some(Self {
             allowed,
@@ -117,6 +120,7 @@ impl PackagesConfig {
             credentials: npmrc.credentials,
             bytes_max: Range("packages-mb", 1, 4096, "MiB").check(run_mb)? << 20,
             cache_bytes_max: Range("packages-cache-mb", 0, 1 << 20, "MiB").check(cache_mb)? << 20,
+            kept_bytes_max: Range("packages-kept-mb", 0, 1 << 20, "MiB").check(kept_mb)? << 20,
             timeout: Duration::from_secs(Range("npm-timeout-secs", 1, 600, "seconds").check(secs)?),
         }))
     }

@@ -461,6 +461,9 @@ settings! {
     /// Memory in which this node keeps packages for later runs, in MiB [default: 256]
     #[arg(long, value_name = "MIB", help_heading = "Packages")]
     packages_cache_mb: u64,
+    /// Packages that the cluster keeps as blobs for all nodes, beside those of sessions, in MiB; 0 is none [default: 1024]
+    #[arg(long, value_name = "MIB", help_heading = "Packages")]
+    packages_kept_mb: u64,
 
     /// Processes of sessions that wait for their next run; those unused for longest go first [default: 64]
     ///
@@ -470,6 +473,9 @@ settings! {
     /// Memory that they may have of their own together, in MiB [default: an eighth of the memory]
     #[arg(long, value_name = "MIB", help_heading = "Limits of a session")]
     sessions_warm_mb: u64,
+    /// Disk for large heaps whose processes have made room, from where they go on soonest, in MiB; 0 is none [default: 2048]
+    #[arg(long, value_name = "MIB", help_heading = "Limits of a session")]
+    heap_cache_mb: u64,
     /// Engines of other versions that run at once beside this node's own, some 60 MB each [default: 8]
     ///
     /// One in which nothing has a process is ended after a minute, or when another needs its place.

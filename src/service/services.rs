@@ -110,7 +110,7 @@ impl Services {
         let run = config.run.clone();
         let (node, life) = (Some(cluster.clone()), cluster.incarnation());
         let kept_by = Some((cluster.clone(), blobs.clone()));
-        let packages = Packages::new(&config, &gate);
+        let packages = Packages::new(&config, &gate, kept_by.clone());
         let workspaces = Workspaces::new(&run.workspace, packages, kept_by, directory.to_owned());
         let runs = Runs::start(
             workers.clone(),

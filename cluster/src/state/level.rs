@@ -22,7 +22,7 @@ pub const CALLS_OUT: u32 = 5;
 /// From this level on things belong to somebody, and callers have keys.
 pub const OWNERS: u32 = 6;
 
-/// From this level on a commit names blobs with the contents of files.
+/// From this level on commits and packages name blobs with the contents of files.
 pub const PACKS: u32 = 7;
 
 /// From this level on a task takes steps, waits without a node, and gets signals.
@@ -36,6 +36,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::CreateTask(command) if command.deadline_ms > 0 || command.skips_overlap => PROGRAMS,
         Kind::CancelTask(command) if command.grace_ms > 0 || !command.report.is_empty() => PROGRAMS,
         Kind::CommitHeap(command) if !command.packs.is_empty() => PACKS,
+        Kind::PutPackage(_) => PACKS,
         Kind::PutKey(_) | Kind::DeleteKey(_) | Kind::HandOver(_) => OWNERS,
         Kind::TaskCallsOut(_) => CALLS_OUT,
         Kind::CreateSession(command) if !command.allow_net.is_empty() => CALLS_OUT,

@@ -21,7 +21,9 @@ use super::store::{Compacted, Store, StoreError};
 use super::table::{self, Table};
 use super::waiting::WaitingTasks;
 use crate::names::Name;
-use crate::proto::{BlobRecord, EngineRecord, NodeRecord, OwnerRecord, SettingRecord, TagRecord};
+use crate::proto::{
+    BlobRecord, EngineRecord, NodeRecord, OwnerRecord, PackageRecord, SettingRecord, TagRecord,
+};
 use crate::types::{LogId, StoredMembership};
 
 /// The most rows of one page.
@@ -283,6 +285,14 @@ impl StateReader {
     pub async fn engines(&self) -> Result<Page<EngineRecord>, StoreError> {
         let prefix = Table::Engines.key(&[]);
         self.page(prefix, None, PAGE_ROWS_MAX).await
+    }
+
+    /// A package from a registry.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub async fn package(&self, id: &[u8]) -> Result<Option<PackageRecord>, StoreError> {
+        self.record(table::package(id)).await
     }
 
     /// A blob's record.

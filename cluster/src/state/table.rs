@@ -68,11 +68,15 @@ pub enum Table {
     Owners = 27,
     /// The tasks of owners other than `admin`, the newest first.
     OwnerTasks = 28,
+    /// Packages from registries by id.
+    Packages = 29,
+    /// The same by the entry that has put them last.
+    PackageAges = 30,
 }
 
 impl Table {
     /// All of them.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 30] = [
         Self::Meta,
         Self::Nodes,
         Self::NodeNames,
@@ -101,6 +105,8 @@ impl Table {
         Self::Keys,
         Self::Owners,
         Self::OwnerTasks,
+        Self::Packages,
+        Self::PackageAges,
     ];
 
     /// The table that a row's key is in; none for what is no row of this version.
@@ -196,6 +202,21 @@ pub(super) fn engine(id: &[u8]) -> Bytes {
 /// A blob's key.
 pub(super) fn blob(hash: &[u8]) -> Bytes {
     Table::Blobs.key(&[hash])
+}
+
+/// A package's key.
+pub(super) fn package(id: &[u8]) -> Bytes {
+    Table::Packages.key(&[id])
+}
+
+/// The key by which a package is found when it is old.
+pub(super) fn package_age(index: u64, id: &[u8]) -> Bytes {
+    Table::PackageAges.key(&[&index.to_be_bytes(), id])
+}
+
+/// The key of what all packages count for together.
+pub(super) fn packages_bytes() -> Bytes {
+    Table::Meta.key(&[b"packages_bytes"])
 }
 
 /// A session's key.

@@ -114,7 +114,8 @@ impl<'a> Own<'a> {
             .nth(usize::from(bare.starts_with('@')));
         let (name, rest) = bare.split_at(slash.map_or(bare.len(), |(at, _)| at));
         let mut tables = DEPENDENCIES.iter().chain(&["devDependencies"]);
-        if tables.any(|table| self.manifest[table].get(name).is_some()) {
+        let is_declared = tables.any(|table| self.manifest[table].get(name).is_some());
+        if is_declared {
             self.take(Path::new("package.json"))?;
         }
         if bare != specifier {
@@ -125,8 +126,12 @@ impl<'a> Own<'a> {
             return self.export(&subpath);
         }
         let (from, place) = (self.root.join(directory), self.place.join(directory));
-        self.packages
-            .extend(Needed::find(name, subpath, &from, place));
+        match Needed::find(name, subpath, &from, place) {
+            Some(installed) => self.packages.push(installed),
+            // It comes from a registry, in the versions that this names.
+            None if is_declared => self.take(Path::new("package-lock.json"))?,
+            None => {}
+        }
         Ok(())
     }
 

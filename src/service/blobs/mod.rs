@@ -96,12 +96,13 @@ impl Blobs {
     ///
     /// # Errors
     /// They are too large, or neither the bucket nor a majority of the voters has them in time.
-    pub async fn put(&self, bytes: Vec<u8>, deadline: Instant) -> Result<BlobId, Error> {
+    pub async fn put(&self, bytes: impl Into<Bytes>, deadline: Instant) -> Result<BlobId, Error> {
+        let bytes = bytes.into();
         if bytes.len() > BLOB_BYTES_MAX {
             let bytes = bytes.len();
             return Err(Error::TooLarge { bytes });
         }
-        let (id, bytes) = BlobId::of_large(bytes.into()).await;
+        let (id, bytes) = BlobId::of_large(bytes).await;
         let mut put = PutBlob {
             hash: id.0.to_vec(),
             size: bytes.len() as u64,

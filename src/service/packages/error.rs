@@ -64,6 +64,11 @@ pub enum Error {
          damaged or changed copy"
     )]
     Integrity { package: String, expected: String },
+    #[error(
+        "the registry has other bytes of {package} than package-lock.json ({expected}): find out which is right before \
+         you make the file anew"
+    )]
+    Locked { package: String, expected: String },
     #[error("the archive of {package} is refused: {source}")]
     Archive { package: String, source: Damage },
     #[error("the download of {package} has more than {mb} MiB, which no package may have")]
@@ -100,9 +105,10 @@ impl Error {
             | Self::Slow { .. }
             | Self::Nonsense { .. }
             | Self::Stopping => "registry_failed",
-            Self::NoIntegrity { .. } | Self::Integrity { .. } | Self::Archive { .. } => {
-                "package_damaged"
-            }
+            Self::NoIntegrity { .. }
+            | Self::Integrity { .. }
+            | Self::Locked { .. }
+            | Self::Archive { .. } => "package_damaged",
             Self::LargeDownload { .. } | Self::Large { .. } | Self::Many { .. } => "packages_limit",
             Self::Dependency { source, .. } => source.code(),
         }

@@ -21,6 +21,17 @@ pub struct Present {
     pub shared: BTreeSet<Id>,
     /// The ranges of its package.json.
     pub declared: BTreeMap<String, String>,
+    /// The versions of its package-lock.json, with the hashes of their archives.
+    pub locked: BTreeMap<Id, String>,
+}
+
+impl Present {
+    /// No other version than that of the lock file, if one of those will do.
+    fn narrowed(&self, wanted: Wanted) -> Wanted {
+        let locked = wanted.best_of(self.locked.keys());
+        let locked = locked.and_then(|id| Wanted::parse(&id.name, &id.version.to_string()).ok());
+        locked.unwrap_or(wanted)
+    }
 }
 
 /// A package that is to be installed.
@@ -56,6 +67,7 @@ pub async fn resolve(
     wanted: &Wanted,
     present: &Present,
 ) -> Result<(Id, BTreeMap<Id, Member>), Error> {
+    let wanted = &present.narrowed(wanted.clone());
     // A name alone does not mean an old version that some package happens to need.
     let has_range = !matches!(wanted.versions, Versions::Any);
     let installed = wanted.best_of(&present.installed).filter(|_| has_range);
@@ -171,7 +183,12 @@ impl Graph<'_> {
                 wanted.versions = Versions::Range(both);
             }
         }
-        Ok(wanted)
+        // Of a peer there is to be one copy, whatever the lock file says.
+        let is_settled = edge.need == Need::Peer && self.at_hand(edge, &wanted).is_some();
+        Ok(match is_settled {
+            true => wanted,
+            false => self.present.narrowed(wanted),
+        })
     }
 
     /// A version that is there already and will do; for a peer first that of the nearest user.

@@ -11,6 +11,7 @@ use super::Packages;
 use super::catalog::Need;
 use super::error::Error;
 use super::graph::{self, Member, PACKAGES_MAX, Present};
+use super::integrity::contradict;
 use super::registry::{AT_ONCE, Registry};
 use super::unpack::Unpacked;
 use super::wanted::{Id, Wanted};
@@ -29,6 +30,8 @@ pub struct Asked {
     installed: Vec<String>,
     shared: Vec<String>,
     declared: BTreeMap<String, String>,
+    #[serde(default)]
+    locked: BTreeMap<String, String>,
 }
 
 /// What one run has installed.
@@ -105,7 +108,10 @@ impl Installs {
                 .filter_map(|it| Id::parse(it))
                 .collect()
         };
+        let locked = asked.locked.into_iter().take(PRESENT_MAX);
+        let locked = locked.filter_map(|(id, integrity)| Some((Id::parse(&id)?, integrity)));
         let present = Present {
+            locked: locked.collect(),
             installed: ids(&asked.installed),
             shared: ids(&asked.shared),
             declared: asked.declared,
@@ -124,7 +130,7 @@ impl Installs {
             .zip(stream::iter(&members))
             .boxed();
         let mut bytes = self.used().bytes;
-        let (mut told, mut packs) = (Vec::new(), Vec::new());
+        let (mut told, mut all) = (Vec::new(), Vec::new());
         while let Some((files, (id, member))) = fetched.next().await {
             let (files, integrity) = files?;
             bytes += files.bytes;
@@ -134,11 +140,24 @@ impl Installs {
                     mb: config.bytes_max >> 20,
                 });
             }
+            if let Some(locked) = present
+                .locked
+                .get(id)
+                .filter(|it| contradict(it, &integrity))
+            {
+                return Err(Error::Locked {
+                    package: id.to_string(),
+                    expected: format!("{locked:.200}"),
+                });
+            }
             told.push(entry(id, member, &files, &integrity));
-            packs.extend(files.packs.iter().map(|(pack, _)| pack.clone()));
+            all.push((id, files, integrity));
         }
         // Only when all is there: of an import that fails nothing is kept.
-        packs.into_iter().for_each(|pack| workspace.lend(pack));
+        for (id, files, integrity) in all {
+            files.packs.iter().for_each(|it| workspace.lend(it.clone()));
+            registry.share(id, &files, &integrity);
+        }
         let mut used = self.used();
         (used.packages, used.bytes) = (count, bytes);
         Ok(json!({"id": root.to_string(), "packages": told}))
@@ -162,7 +181,7 @@ fn entry(id: &Id, member: &Member, files: &Unpacked, integrity: &str) -> Value {
     let packs: Vec<_> = files
         .packs
         .iter()
-        .map(|(pack, length)| (pack.id(), length))
+        .map(|pack| (pack.id(), pack.contents_bytes()))
         .collect();
     json!({
         "id": id.to_string(), "integrity": integrity, "dependencies": dependencies, "peers": peers,

@@ -61,3 +61,10 @@ impl Integrity {
         format!("{}{}", self.prefix, BASE64_STANDARD.encode(&self.digest))
     }
 }
+
+/// Whether the hashes of a lock file have one of the kind that an archive was `checked` against, and not that one.
+pub fn contradict(locked: &str, checked: &str) -> bool {
+    let kind = checked.split_inclusive('-').next().unwrap_or_default();
+    let mut alike = locked.split_whitespace().filter(|it| it.starts_with(kind));
+    alike.clone().next().is_some() && alike.all(|it| it != checked)
+}

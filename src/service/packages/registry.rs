@@ -1,7 +1,8 @@
-//! Versions and files of packages: from memory, or else from their registries.
+//! Versions and files of packages: from memory, from the cluster, or else from their registries.
 
 use std::sync::Arc;
 
+use futures::future::OptionFuture;
 use tokio::sync::Semaphore;
 use tokio::time::{Duration, Instant};
 use url::Url;
@@ -11,6 +12,7 @@ use super::catalog::{Catalog, Dist, Release};
 use super::client::{Client, host};
 use super::error::Error;
 use super::integrity::Integrity;
+use super::shared::{Shared, SharedId};
 use super::unpack::{Damage, Unpacked, unpack};
 use super::wanted::{Id, Wanted};
 use crate::config::{NetConfig, PackagesConfig};
@@ -29,18 +31,25 @@ pub struct Registry {
     client: Client,
     catalogs: Cache<Catalog>,
     files: Cache<Unpacked>,
+    shared: Option<Shared>,
     downloads: Semaphore,
     readers: Arc<Semaphore>,
 }
 
 impl Registry {
-    pub fn new(config: &PackagesConfig, of_code: &NetConfig, net: Net) -> Self {
+    pub fn new(
+        config: &PackagesConfig,
+        of_code: &NetConfig,
+        net: Net,
+        shared: Option<Shared>,
+    ) -> Self {
         let config = Arc::new(config.clone());
         let quarter = config.cache_bytes_max / 4;
         Self {
             client: Client::new(Arc::clone(&config), of_code, net),
             catalogs: Cache::new(quarter),
             files: Cache::new(3 * quarter),
+            shared,
             downloads: Semaphore::new(DOWNLOADS_MAX),
             readers: Arc::new(Semaphore::new(READERS_MAX)),
             config,
@@ -76,16 +85,27 @@ impl Registry {
             package: id.to_string(),
         })?;
         let text = integrity.text();
-        let key = format!("{id} {text}");
-        let files = match self.files.get(&key) {
-            Some(files) => files,
-            None => {
-                self.files
-                    .fill(&key, Box::pin(self.fetch_files(id, dist, integrity)))
-                    .await?
-            }
-        };
-        Ok((files, text))
+        let key = key(id, &text);
+        if let Some(files) = self.files.get(&key) {
+            return Ok((files, text));
+        }
+        let fetch = Box::pin(async {
+            let kept = self.shared.as_ref().map(|it| it.get(SharedId::of(&key)));
+            let files = match OptionFuture::from(kept).await.flatten() {
+                Some(files) => files,
+                None => self.fetch_files(id, dist, integrity).await?,
+            };
+            let bytes = files.bytes;
+            Ok((files, bytes))
+        });
+        Ok((self.files.fill(&key, fetch).await?, text))
+    }
+
+    /// Has the cluster keep what [`Self::files`] has given.
+    pub fn share(&self, id: &Id, files: &Arc<Unpacked>, integrity: &str) {
+        if let Some(shared) = &self.shared {
+            shared.offer(SharedId::of(&key(id, integrity)), files);
+        }
     }
 
     async fn fetch_catalog(&self, name: &str) -> Result<(Catalog, u64), Error> {
@@ -106,7 +126,7 @@ impl Registry {
         id: &Id,
         dist: &Dist,
         integrity: Integrity,
-    ) -> Result<(Unpacked, u64), Error> {
+    ) -> Result<Unpacked, Error> {
         let registry = self.of(&id.name)?;
         let (package, bytes_max) = (id.to_string(), self.config.bytes_max);
         let read = move |archive: &[u8]| {
@@ -131,7 +151,7 @@ impl Registry {
             .await??;
         let bytes = files.bytes;
         tracing::info!(package = %id, bytes, registry = host(registry), "a package was fetched");
-        Ok((files, bytes))
+        Ok(files)
     }
 
     async fn download<T: Send + 'static>(
@@ -159,6 +179,10 @@ impl Registry {
                 name: name.to_owned(),
             })
     }
+}
+
+fn key(id: &Id, integrity: &str) -> String {
+    format!("{id} {integrity}")
 }
 
 /// A plain mirror hands on the addresses of the registry behind it. It has those archives itself, at the usual path.

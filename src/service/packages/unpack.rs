@@ -18,13 +18,23 @@ const NAME_BYTES_MAX: usize = 255;
 
 /// The files of a package.
 pub struct Unpacked {
-    /// Each with its length.
-    pub packs: Vec<(Pack, usize)>,
+    pub packs: Vec<Pack>,
     /// Where the index ends.
     pub index_end: usize,
     /// Where the files end that may be modules.
     pub code_end: usize,
     pub bytes: u64,
+}
+
+impl Unpacked {
+    pub fn new(packs: Vec<Pack>, index_end: usize, code_end: usize) -> Self {
+        Self {
+            bytes: packs.iter().map(|it| it.contents_bytes() as u64).sum(),
+            packs,
+            index_end,
+            code_end,
+        }
+    }
 }
 
 /// What is wrong with an archive.
@@ -136,13 +146,6 @@ fn packed(files: BTreeMap<String, Vec<u8>>) -> Unpacked {
     for (_, bytes) in code.into_iter().chain(others) {
         row.extend_from_slice(&bytes);
     }
-    Unpacked {
-        packs: row
-            .chunks(PACK_BYTES_MAX)
-            .map(|it| (Pack::new(it), it.len()))
-            .collect(),
-        index_end,
-        code_end,
-        bytes: row.len() as u64,
-    }
+    let packs = row.chunks(PACK_BYTES_MAX).map(Pack::new).collect();
+    Unpacked::new(packs, index_end, code_end)
 }

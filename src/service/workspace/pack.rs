@@ -27,7 +27,7 @@ impl Pack {
     }
 
     /// The one that a blob of this name is, if it is one.
-    pub(super) fn of_blob(id: BlobId, blob: Bytes) -> Option<Self> {
+    pub fn of_blob(id: BlobId, blob: Bytes) -> Option<Self> {
         Self::is_one(&blob).then_some(Self { id, blob })
     }
 
@@ -43,8 +43,13 @@ impl Pack {
     }
 
     /// As it is stored.
-    pub(super) fn blob(&self) -> &Bytes {
+    pub fn blob(&self) -> &Bytes {
         &self.blob
+    }
+
+    /// How long its contents are.
+    pub fn contents_bytes(&self) -> usize {
+        self.blob.len() - MAGIC.len()
     }
 
     /// So much of its contents, or what there is.

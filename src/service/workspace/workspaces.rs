@@ -98,7 +98,7 @@ impl Workspaces {
         let (_, blobs) = self.0.node.as_ref().ok_or(sessions::Error::Off)?;
         let naming = blobs.naming();
         let kept = packs.try_for_each_concurrent(KEPT_AT_ONCE, |pack| async move {
-            let put = blobs.put(pack.blob().to_vec(), Instant::now() + KEEP_TIMEOUT);
+            let put = blobs.put(pack.blob().clone(), Instant::now() + KEEP_TIMEOUT);
             put.await.map_err(sessions::Error::not_durable)?;
             self.remember(&pack);
             Ok(())

@@ -130,7 +130,11 @@ async fn the_cache_serves_runs_at_once_and_keeps_to_its_size() {
     for id in ["a@1.0.0", "b@1.0.0"] {
         registry.publish(id, json!({}), &[("much", &" ".repeat(500_000))]);
     }
-    let node = node_of(&registry, &["--packages-cache-mb", "1"]).await;
+    let node = node_of(
+        &registry,
+        &["--packages-cache-mb", "1", "--packages-kept-mb", "0"],
+    )
+    .await;
     for (name, requests) in [("a", 2), ("a", 0), ("b", 2), ("a", 1)] {
         let code = format!("import '{name}'");
         futures::future::join_all([(); 3].map(|()| result(&node, None, &code))).await;

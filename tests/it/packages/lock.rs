@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Registry, lock_of, node_of, result};
 use crate::cluster::fleet::Fleet;
 use crate::sessions::until_answered;
-use crate::support::{Node, program, run};
+use crate::support::{Node, program, run, wait_until};
 
 const FIRST: &str = "import { id } from 'npm:a@1'; id";
 /// Reads what the first run has not touched.
@@ -124,4 +124,28 @@ async fn a_large_file_of_a_package_is_whole_and_comes_back_when_it_is_removed() 
     )
     .await;
     assert_eq!(result(&node, Some("s"), read).await, json!([true, 0, 7]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_one_node_has_fetched_no_other_one_downloads() {
+    let registry = registry().await;
+    let mut fleet = Fleet::of_three_planned();
+    for member in &mut fleet.members {
+        let flags = ["--allow-packages", "a", "--npm-registry", &registry.url];
+        member.flags.extend(flags.map(str::to_owned));
+    }
+    fleet.start_all().await;
+    let request = json!({"code": LATER});
+    assert_eq!(until_answered(&fleet, 0, &request).await["result"], SAME);
+    wait_until("both packages are kept", async || {
+        let log = fleet.members[0].log();
+        log.matches("a package is kept for all nodes").count() == 2
+    })
+    .await;
+    fleet.same_state().await;
+    fleet.kill(0);
+    registry.requests();
+    assert_eq!(until_answered(&fleet, 1, &request).await["result"], SAME);
+    let paths: Vec<_> = registry.requests().into_iter().map(|it| it.0).collect();
+    assert_eq!(paths, ["/a", "/leaf"], "lists of versions, and no archive");
 }

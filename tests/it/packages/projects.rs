@@ -163,3 +163,46 @@ async fn webassembly_is_a_module_with_imports_and_exports() {
     let ended = exec(&directory, &["main.js"]).await;
     assert_eq!(ended.out, "7\n", "{ended:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lock_file_says_which_versions_and_which_bytes() {
+    let registry = Registry::start().await;
+    registry.publish_plain("leaf@1.0.0 leaf@1.1.0");
+    for id in ["a@1.0.0", "a@1.1.0"] {
+        registry.publish(id, json!({"dependencies": {"leaf": "^1"}}), &[]);
+    }
+    let lock = |version: &str, integrity: &str| {
+        let leaf = json!({"version": "1.0.0", "integrity": integrity});
+        let packages =
+            json!({"": {}, "node_modules/a": {"version": version}, "node_modules/leaf": leaf});
+        json!({"lockfileVersion": 3, "packages": packages}).to_string()
+    };
+    let arguments = [
+        "main.js",
+        "--allow-packages",
+        "a",
+        "--npm-registry",
+        &registry.url,
+    ];
+    for (lock, said) in [
+        (lock("1.0.0", ""), "'a@1.0.0 leaf@1.0.0'"),
+        // package.json has been changed since.
+        (lock("0.9.0", ""), "'a@1.1.0 leaf@1.0.0'"),
+        (lock("1.0.0", "sha512-AAAA"), "other bytes of leaf@1.0.0"),
+        ("{".to_owned(), "Invalid lock file"),
+    ] {
+        let directory = directory_with(&[
+            ("package.json", r#"{"dependencies": {"a": "^1"}}"#),
+            ("package-lock.json", &lock),
+            (
+                "main.js",
+                "const a = require('a'); `${a.id} ${a.use('leaf').id}`",
+            ),
+        ]);
+        let ended = exec(&directory, &arguments).await;
+        assert!(
+            ended.out.contains(said) || ended.err.contains(said),
+            "{lock}: {ended:?}"
+        );
+    }
+}

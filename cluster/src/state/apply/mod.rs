@@ -19,6 +19,7 @@ mod letters;
 mod limits;
 mod nodes;
 mod owners;
+mod packages;
 mod programs;
 mod quorum;
 mod schedules;
@@ -237,6 +238,7 @@ fn dispatch<V: View>(
         Kind::SetEngineState(command) => engines::set_state(rows, &command),
         Kind::PutBlob(command) => blobs::put(rows, context, command),
         Kind::DeleteBlob(command) => blobs::delete(rows, &command),
+        Kind::PutPackage(command) => packages::put(rows, context, command),
         Kind::ClaimSession(command) => sessions::claim(rows, context, command),
         Kind::CommitHeap(command) => commits::commit(rows, context, command),
         Kind::DeleteSession(command) => sessions::delete(rows, context, &command),

@@ -9,7 +9,7 @@ use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
 use super::commands::{
     assign, branch, cancel, claim, commit, commit_step, create, create_scheduled, create_session,
-    failure, finish, fire, hash, id, register, step, tell, up,
+    failure, finish, fire, hash, id, package, register, step, tell, up,
 };
 use crate::draws::Draws;
 
@@ -64,7 +64,7 @@ impl Author {
             _ => "",
         };
         let level = match &kind {
-            Kind::TaskStep(_) | Kind::TellTask(_) => 7,
+            Kind::TaskStep(_) | Kind::TellTask(_) | Kind::PutPackage(_) => 7,
             Kind::CommitHeap(commit) if commit.step.is_some() => 7,
             Kind::CancelTask(cancel) if cancel.grace_ms > 0 => 7,
             _ if !owner.is_empty() => 6,
@@ -335,6 +335,7 @@ pub fn prelude() -> Vec<Kind> {
         tell(6, 0, proto::LetterKind::Signal, 0),
         Kind::TaskStep(step(6, PROGRAM_ASSIGNED, None)),
         cancel(6, 60_000),
+        package(0, 0, 1 << 20),
     ]
 }
 
@@ -369,6 +370,7 @@ fn draw(draws: &mut Draws) -> Kind {
             in_bucket: draws.once_in(2),
             only: draws.once_in(4),
         }),
+        8 if draws.once_in(2) => package(draws.below(4), few, draws.below(200_000)),
         8 => Kind::DeleteBlob(proto::DeleteBlob { hash: hash(few) }),
         9 => Kind::ClaimSession(claim(few, node)),
         10 => Kind::CommitHeap(commit(draws.below(100), 1 + few, draws.below(7))),

@@ -213,3 +213,13 @@ pub fn cancel(task: u64, grace_ms: u64) -> Kind {
         report: Vec::new(),
     })
 }
+
+pub fn package(number: u64, pack: u64, all_bytes_max: u64) -> Kind {
+    Kind::PutPackage(proto::PutPackage {
+        id: hash(number),
+        packs: vec![hash(pack)],
+        index_end: 10,
+        code_end: 20,
+        all_bytes_max,
+    })
+}

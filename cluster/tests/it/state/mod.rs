@@ -5,6 +5,7 @@ mod commands;
 mod golden;
 mod levels;
 mod owners;
+mod packages;
 mod references;
 mod replicas;
 mod snapshots;

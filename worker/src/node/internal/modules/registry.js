@@ -2,6 +2,8 @@
 // allowed, and chooses the versions.
 
 const { PACKAGE, ask } = require("internal:ask");
+const { coded } = require("internal:fs/errors");
+const { isSame, take } = require("internal:modules/files");
 const { asked, installed, nameOf, ownerOf } = require("internal:modules/installed");
 const { around, nativeAddOn, read } = require("internal:modules/packages");
 const { MAIN_DIRECTORY } = internal.modules;
@@ -22,13 +24,35 @@ const rangesIn = (...manifests) => {
   return ranges;
 };
 
+/** What package-lock.json said when it was read last. */
+let lock = { taken: undefined, hashes: {} };
+
+/** The hashes of archives in that file, by ids. @returns {{ [id: string]: string }} */
+const locked = () => {
+  if (lock.taken !== undefined && isSame(lock.taken)) return lock.hashes;
+  const taken = take(`${MAIN_DIRECTORY}/package-lock.json`);
+  let packages;
+  try {
+    packages = JSON.parse(taken.text ?? "null")?.packages;
+  } catch (error) {
+    throw coded(Error, "ERR_INVALID_PACKAGE_CONFIG", `Invalid lock file ${taken.path}. ${error.message}`);
+  }
+  lock = { taken, hashes: { __proto__: null } };
+  for (const [place, it] of Object.entries(packages ?? {})) {
+    const at = place.lastIndexOf("node_modules/");
+    if (at === -1 || typeof it?.version !== "string") continue;
+    lock.hashes[`${it.name ?? place.slice(at + "node_modules/".length)}@${it.version}`] = `${it.integrity ?? ""}`;
+  }
+  return lock.hashes;
+};
+
 /** The id for a name and a range; nothing on a node without packages. @returns {string | undefined} */
 const install = (name, range, declared, isRequired) => {
   const key = range === "" ? name : `${name}@${range}`;
   let id = asked.get(key) ?? (range === "" ? shared.get(name) : installed.get(key)?.id);
   if (id === undefined) {
     const { reply } = ask(PACKAGE, {
-      name, range, declared, installed: [...installed.keys()], shared: [...shared.values()],
+      name, range, declared, installed: [...installed.keys()], shared: [...shared.values()], locked: locked(),
     });
     if (reply.error !== undefined) {
       const { code, message } = reply.error;

@@ -18,6 +18,8 @@ use super::{Ask, OomCause, Outcome, Outside, RunLimits, RunRequest};
 pub const MEMORY_PERIOD: Duration = Duration::from_millis(10);
 /// After so many such looks it is told how much a run has worked.
 const LOOKS_PER_TELL: u32 = 10;
+/// Each half of the young generation may take this part of a run's memory.
+const YOUNG_SHARE: u64 = 32;
 
 /// How a run ended, as far as its channel tells.
 #[expect(
@@ -68,6 +70,10 @@ pub fn frame(request: RunRequest) -> ToWorker {
                 stack_bytes: limits.stack_bytes_max,
                 result_bytes: limits.result_bytes_max,
                 timeout_ms: u64::try_from(limits.timeout.as_millis()).unwrap_or(u64::MAX),
+                young_bytes: match request.ask {
+                    Ask::Run => limits.memory_bytes_max / YOUNG_SHARE,
+                    _ => 0,
+                },
             }),
             virtual_clock: request.reproducible.map(|it| it.clock),
             ask: request.ask as i32,
@@ -89,6 +95,7 @@ pub fn is_kept(frame: &ToWorker, done: &worker_protocol::Done) -> bool {
 pub fn keep_garbage(frame: &mut ToWorker) {
     if let Some(to_worker::Frame::Run(run)) = &mut frame.frame {
         run.keep_garbage = true;
+        run.limits.iter_mut().for_each(|it| it.young_bytes = 0);
     }
 }
 

@@ -46,13 +46,25 @@ async fn heap() {
 #[tokio::test(flavor = "multi_thread")]
 async fn old_garbage_fills_no_limit() {
     let server = TestServer::start(&[]);
-    let code = "const tree = n => n ? {l: tree(n - 1), r: tree(n - 1)} : null; \
-                for (let i = 0; i < 30; i++) tree(16); 0";
-    for mb in [24, 48] {
+    // V8 learns to put literals into the old generation at once; what a class makes gets there by surviving.
+    let (literal, made) = (
+        "{l: tree(n - 1), r: tree(n - 1)}",
+        "new Node(tree(n - 1), tree(n - 1))",
+    );
+    for (node, depth, mb) in [
+        (literal, 16, 24),
+        (literal, 16, 48),
+        (made, 16, 24),
+        (made, 19, 256),
+    ] {
+        let code = format!(
+            "class Node {{ constructor(l, r) {{ this.l = l; this.r = r }} }}
+            const tree = n => n ? {node} : null; for (let i = 0; i < 30; i++) tree({depth}); 0"
+        );
         let got = server
             .exec(json!({"code": code, "heap_mb": mb, "memory_mb": mb}))
             .await;
-        assert_eq!(got["status"], "completed", "{mb} MiB: {got}");
+        assert_eq!(got["status"], "completed", "{node} in {mb} MiB: {got}");
     }
 }
 

@@ -97,6 +97,10 @@ pub struct Limits {
     /// 0 is unknown.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
+    /// How large each half of V8's young generation may become; a session's process collects garbage after that. 0 keeps
+    /// it small.
+    #[prost(uint64, tag = "6")]
+    pub young_bytes: u64,
 }
 
 /// The end of a run that the worker lived to report.

@@ -312,7 +312,11 @@ pub unsafe extern "C" fn mmap(
     } else if flags & libc::MAP_FIXED != 0 {
         map_fixed(address as usize, bytes, protection as usize, true)
     } else {
-        map_anywhere(bytes, protection as usize)
+        let start = map_anywhere(bytes, protection as usize);
+        if start >= 0 && protection == libc::PROT_READ | libc::PROT_WRITE {
+            super::fresh_pages::mapped(start as usize, bytes);
+        }
+        start
     };
     with_errno(result).map_or(libc::MAP_FAILED, |start| start as *mut c_void)
 }

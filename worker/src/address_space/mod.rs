@@ -23,6 +23,7 @@
 
 pub mod clock;
 pub mod entry;
+pub mod fresh_pages;
 pub mod gaps;
 pub mod heap;
 pub mod layout;

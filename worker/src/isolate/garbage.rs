@@ -6,7 +6,7 @@
 
 use worker_protocol::{Collecting, from_worker};
 
-use super::{Isolate, limits};
+use super::{Isolate, limits, young};
 use crate::address_space::mappings;
 use crate::channel;
 
@@ -23,7 +23,7 @@ const RUNS_UNASKED_MAX: u32 = 16;
 /// What there was after a collection.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Collected {
-    objects_bytes: usize,
+    pub objects_bytes: usize,
     buffers_bytes: usize,
 }
 
@@ -52,19 +52,23 @@ impl Asked {
 impl Isolate<'_, '_, '_> {
     /// Collects all garbage when much may have come together, and says so before.
     pub fn collect_garbage_if_due(&mut self) {
-        if !self.asked.is_due(mappings::mapped_bytes()) {
+        let is_young_large = young::take_large();
+        if !self.asked.is_due(mappings::mapped_bytes()) && !is_young_large {
             return;
         }
         let (now, before) = (self.heap(), self.collected);
-        if is_due(
-            now.objects_bytes,
-            before.objects_bytes,
-            OBJECTS_GROWTH_BYTES,
-        ) || is_due(
-            now.buffers_bytes,
-            before.buffers_bytes,
-            BUFFERS_GROWTH_BYTES,
-        ) {
+        if is_young_large
+            || is_due(
+                now.objects_bytes,
+                before.objects_bytes,
+                OBJECTS_GROWTH_BYTES,
+            )
+            || is_due(
+                now.buffers_bytes,
+                before.buffers_bytes,
+                BUFFERS_GROWTH_BYTES,
+            )
+        {
             channel::send(from_worker::Frame::Collecting(Collecting {}));
             // `low_memory_notification` collects everything at least twice, and forgets compiled code. This does it
             // a second time only where that is quick and promises much.

@@ -15,7 +15,7 @@ use crate::channel;
 /// From 2 GiB on V8 would map its builtins from the program's file.
 const HEAP_BYTES_INITIAL: usize = 2000 << 20;
 
-/// The young generation is that of a heap of this size: all that a run leaves in it is part of its delta.
+/// The young generation begins as that of a heap of this size: all that a run leaves in it is part of its delta.
 const YOUNG_AS_FOR_BYTES: usize = 64 << 20;
 
 /// The native stack that is left below the limit of JavaScript's: for V8's runtime functions,
@@ -97,6 +97,7 @@ pub fn defaults() -> Limits {
         stack_bytes: 1 << 20,
         result_bytes: 1 << 20,
         timeout_ms: 30_000,
+        young_bytes: 8 << 20,
     }
 }
 

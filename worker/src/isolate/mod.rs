@@ -8,6 +8,7 @@ mod globals;
 mod imports;
 mod limits;
 mod names;
+mod old;
 mod platform;
 mod program;
 mod rejections;
@@ -16,6 +17,7 @@ mod run;
 mod source;
 mod state;
 mod warm_up;
+mod young;
 
 pub use errors::{place_of, with_places};
 pub use limits::without_array_buffers;
@@ -34,9 +36,11 @@ use crate::prelude::{self, Prelude};
 /// over several runs: while one is under way, each run would pay for it. And V8 takes a heap for full when collections
 /// leave much of it and take most of the time; in a session they do, since its clock stands still between runs.
 /// A heap may double between two collections, within its limit: by itself V8 allows a heap as small as ours a third.
+/// The young generation grows as `young` allows. Code is optimised later than where another thread does that.
 const FLAGS: &str = "--single-threaded --hash-seed=20261 --random-seed=20261 \
     --stack-size=900 --no-freeze-flags-after-init --no-incremental-marking \
-    --no-detect-ineffective-gcs-near-heap-limit --heap-growing-percent=100";
+    --no-detect-ineffective-gcs-near-heap-limit --heap-growing-percent=100 \
+    --max-semi-space-size=16 --invocation-count-for-maglev=2000 --invocation-count-for-turbofan=6000";
 
 /// All of V8's flags, with those that a node asks for.
 pub fn flags(more: &str) -> String {

@@ -5,8 +5,8 @@ use worker_protocol::{Ask, Done, ErrorKind, Language, Run};
 use super::drain::Drained;
 use super::errors::{Failure, Thrown, with_source_positions};
 use super::repl::Evaluation;
-use super::{Isolate, State, limits};
-use crate::address_space::clock;
+use super::{Isolate, State, limits, young};
+use crate::address_space::{clock, fresh_pages};
 use crate::prelude::Prelude;
 
 /// One run. Its handles are those of a scope that ends with it: handles that outlive scopes have pages of their own,
@@ -37,7 +37,9 @@ impl Isolate<'_, '_, '_> {
         }
         if let Some(bounds) = &run.limits {
             limits::apply(self.scope, bounds);
+            young::begin(bounds.young_bytes as usize, self.collected.objects_bytes);
         }
+        fresh_pages::begin_run();
         let hides_input = self.prelude.start_run(self.scope, run);
         self.prelude.set_secret_names(self.scope, &run.secret_names);
         let done = self.evaluator(|evaluator| {

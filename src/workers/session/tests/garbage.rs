@@ -109,3 +109,26 @@ async fn a_heap_may_be_nearly_full_for_long() {
     session.close().await;
     workers.shutdown().await;
 }
+
+/// All that is in the young generation at the end of a run is in its delta, and in those of the runs that fill it again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_young_generation_that_has_grown_is_small_again_after_its_run() {
+    /// One that stays large has 32 MB.
+    const GROWTH_PAGES_MAX: u64 = (8 << 20) / 4096;
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    let pages_before = session.pages();
+    let trees = "{ const tree = n => n ? { l: tree(n - 1), r: tree(n - 1) } : null;
+        for (let i = 0; i < 40; i++) tree(16) } 0";
+    let churn = "{ const ring = []; for (let i = 0; i < 1e6; i++) ring[i & 7] = { i, a: [i] } } 0";
+    for code in [trees, churn, churn] {
+        assert_eq!(keep(&mut session, code).await.0, "0");
+        let pages = session.pages();
+        assert!(
+            pages < pages_before + GROWTH_PAGES_MAX,
+            "{pages_before} pages, {pages} after {code}"
+        );
+    }
+    session.close().await;
+    workers.shutdown().await;
+}

@@ -60,7 +60,13 @@ fn script_of<'s>(
         let is_compiled = source.get_cached_data().is_none_or(CachedData::rejected);
         return Some((script, is_compiled));
     }
-    let script = v8::Script::compile(scope, text, Some(&origin))?;
+    // Each import runs most of the loader, and no trial has a registry.
+    let options = match name.starts_with("internal:modules/") {
+        true => CompileOptions::EagerCompile,
+        false => CompileOptions::NoCompileOptions,
+    };
+    let mut source = Source::new(text, Some(&origin));
+    let script = compile(scope, &mut source, options, NoCacheReason::NoReason)?;
     KNOWN.with_borrow_mut(|known| {
         if known.is_trial {
             let unbound = v8::Global::new(scope, script.get_unbound_script(scope));

@@ -85,9 +85,12 @@ pub fn decode(
         return;
     };
     // Most texts are no more than this, and V8 takes them as they are.
-    if encoding.is_ascii_compatible() && bytes.is_ascii() {
-        if let Some(text) = v8::String::new_from_one_byte(scope, &bytes, v8::NewStringType::Normal)
-        {
+    let plain = match encoding == encoding_rs::UTF_8 {
+        true => !bytes.starts_with("\u{feff}".as_bytes()) && str::from_utf8(&bytes).is_ok(),
+        false => encoding.is_ascii_compatible() && bytes.is_ascii(),
+    };
+    if plain {
+        if let Some(text) = v8::String::new_from_utf8(scope, &bytes, v8::NewStringType::Normal) {
             result.set(text.into());
         }
         return;

@@ -83,21 +83,23 @@ fn worker_flags(root: &Path) -> String {
 
 /// Writes the base image, and a constant with what the worker said of itself.
 fn make_base_image(worker: &Path, out: &Path) {
-    let image = out.join("base.image");
-    let file = File::options()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(&image)
-        .expect("a writable OUT_DIR");
+    let empty = |path: &Path| {
+        let mut options = File::options();
+        options.read(true).write(true).create(true).truncate(true);
+        options.open(path).expect("a writable OUT_DIR")
+    };
+    let (image, scratch) = (out.join("base.image"), out.join("scratch"));
+    let file = empty(&image);
     let (ready, _) = process_image::base::make(worker, "", file)
         .unwrap_or_else(|error| panic!("no base image: {error:?}"));
     let bytes = |path: &Path| fs::read(path).expect("just written");
     let id = process_image::base::engine_id(&bytes(worker), &bytes(&image), &ready.v8_flags);
+    let touched = process_image::touched::pages(worker, &bytes(&image), empty(&scratch));
+    let touched: Vec<u64> = touched.expect("the base image runs code").pages().collect();
+    fs::remove_file(scratch).expect("a writable OUT_DIR");
     let facts = format!(
         "Built {{ v8_version: {:?}, v8_flags: {:?}, cpu_baseline: {:?}, constants_used: &{:?}, \
-         id: EngineId({:?}) }}",
+         pages_touched: &{touched:?}, id: EngineId({:?}) }}",
         ready.v8_version, ready.v8_flags, ready.cpu_baseline, ready.constants_used, id.0
     );
     fs::write(out.join("engine_facts.rs"), facts).expect("a writable OUT_DIR");

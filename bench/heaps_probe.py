@@ -59,18 +59,35 @@ def sizes(client, pid, times, *all_mb):
     for mb in map(int, all_mb):
         name = f"of-{mb}"
         tell(f"new objects made durable, beyond the run, ms: {mb} MB", fill(client, name, mb))
-        heap = client.get(f"/api/sessions/{name}")["heap"]
         settle(pid)
         tell(f"a small run in a warm session, p50 ms: {mb} MB", small(client, name, 10 * int(times)))
         client.run("all.reduce((sum, it) => sum + it.name.length + it.tags[0], 0)", name, **LARGE)
         tell(f"the same right after a run that read all, p50 ms: {mb} MB", small(client, name, 9))
         for number in range(int(times)):
-            # A branch has no process yet.
-            client.post("/api/sessions", {"name": f"{name}-{number}", "heap": heap})
-            ms, reply = client.run("all.length", f"{name}-{number}", **LARGE)
-            if reply["result"] != mb * 7000:
-                sys.exit(f"{name} has {reply['result']} objects")
-            tell(f"a cold session's first answer, from blobs, p50 ms: {mb} MB", ms)
+            # No file has this heap, and a branch has no process yet.
+            heap = client.run("k = k + 1", name, **LARGE)[1]["heap"]
+            for branch, way in enumerate(["from blobs", "from the file of another session"]):
+                client.post("/api/sessions", {"name": f"{name}-{number}-{branch}", "heap": heap})
+                cold(client, f"{name}-{number}-{branch}", mb, way)
+
+
+def cold(client, name, mb, way):
+    ms, reply = client.run("all.length", name, **LARGE)
+    if reply["result"] != mb * 7000:
+        sys.exit(f"{name} has {reply['result']} objects")
+    tell(f"a cold session's first answer, {way}, p50 ms: {mb} MB", ms)
+
+
+def cached(client, pid, times, *all_mb):
+    """The sessions of `sizes`, on a node that keeps one process."""
+    for mb in map(int, all_mb):
+        client.run("k", f"of-{mb}", **LARGE)
+        for _ in range(int(times)):
+            # The cache takes 64 MB a second, and a process has half as much again as its data.
+            time.sleep(mb / 36)
+            client.run("1", "other")
+            settle(pid)
+            cold(client, f"of-{mb}", mb, "after it has made room")
 
 
 def code(client, times):
@@ -119,4 +136,4 @@ if __name__ == "__main__":
         for field, row in zip(rest[::2], rest[1::2]):
             tell(row, json.loads(first)[field])
     else:
-        {"sizes": sizes, "code": code, "kill": kill}[what](Client(first), *rest)
+        {"sizes": sizes, "cached": cached, "code": code, "kill": kill}[what](Client(first), *rest)

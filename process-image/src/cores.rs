@@ -31,6 +31,9 @@ impl Drop for Helper {
 
 /// What `work` gives for each number below `count`, in their order; or the first error, after which nothing is begun.
 /// Each thread has an `S` for all of its parts. The caller works too, and alone where no thread is to be had.
+///
+/// # Errors
+/// Those of `work`.
 pub fn map<S: Default, T: Send, E: Send>(
     count: usize,
     work: impl Fn(&mut S, usize) -> Result<T, E> + Sync,

@@ -61,6 +61,24 @@ pub fn plan(image: &ImageHeader, ground: Ground<'_>) -> Vec<Step> {
     plan.steps
 }
 
+/// As [`plan`] for any process; those of the `own` pages that it maps it has copies of, whose entries its forks get.
+pub fn plan_with_own(image: &ImageHeader, own: &PageSet) -> Vec<Step> {
+    let mut with = Plan {
+        steps: plan(image, Ground::Program),
+        ..Plan::default()
+    };
+    let resume = with.steps.pop();
+    let own = own
+        .intersection(image.mapped())
+        .intersection(image.present());
+    for range in own.ranges() {
+        let offset = image.offset_of(range.start).expect("a page of the image");
+        with.step(StepKind::Read, bytes(range), offset);
+    }
+    with.steps.extend(resume);
+    with.steps
+}
+
 fn bytes(pages: &Range<u64>) -> Range<u64> {
     pages.start * PAGE_BYTES..pages.end * PAGE_BYTES
 }

@@ -15,9 +15,11 @@ use crate::layout::PAGE;
 use crate::mapping_table::{Bounds, MappingTable};
 use crate::page_set::PageSet;
 
+mod huge_pages;
 mod of_process;
 mod restoring;
 
+use huge_pages::HugePages;
 pub use restoring::Restoring;
 
 /// How many pages of the old image are read at once: what a run changes lies here and there.
@@ -86,6 +88,29 @@ pub struct Folded {
 }
 
 impl Folded {
+    /// All of an image with its bytes, in an empty file from which a process is to map `extents`.
+    ///
+    /// # Errors
+    /// When that can't be written.
+    pub fn of_image(
+        (image, bytes): (&ImageHeader, &[u8]),
+        (file, extents): (File, Extents),
+    ) -> io::Result<Self> {
+        let as_before = PageSet::new();
+        let header = extents.lay_out(image.clone(), &as_before);
+        if let Some(huge) = HugePages::of(&file, &header, &as_before) {
+            huge.get_all();
+        }
+        let folded = Self {
+            header,
+            file,
+            as_before,
+        };
+        let pages_bytes = image.present().count() as usize * PAGE;
+        folded.put(image.present(), &bytes[bytes.len() - pages_bytes..])?;
+        Ok(folded)
+    }
+
     /// Writes pages of the state, whose bytes stand side by side, to their places.
     fn put(&self, pages: &PageSet, mut bytes: &[u8]) -> io::Result<()> {
         for range in pages.ranges() {
@@ -263,6 +288,9 @@ impl<'a> Folding<'a> {
         let changed = self.changed.keys().copied().collect();
         let as_before = self.kept.difference(&changed);
         let header = extents.lay_out(header, &as_before);
+        if let Some(huge) = HugePages::of(&file, &header, &as_before) {
+            huge.get_all();
+        }
         let (mut pending, mut start) = (Vec::new(), 0);
         for (page, place) in &self.changed {
             let offset = header.offset_of(*page).expect("what changed is there");

@@ -16,6 +16,7 @@
 //! | [`Folding`](fold::Folding) | an image and the deltas after it make the next image |
 //! | [`Restoring`](fold::Restoring) | the same from encoded deltas straight into a file, on all cores |
 //! | [`base`] | the image that all processes of an engine start from |
+//! | [`touched`] | the pages of it that every run needs |
 //! | [`entry_plan`] | the steps by which a process becomes an image |
 //! | [`inspect`] | what an image holds, and how two differ |
 //! | [`worker_process`] | a worker program driven without a node: for builds, tests, benchmarks |
@@ -26,7 +27,7 @@
 pub mod base;
 pub mod capture;
 mod codec;
-mod cores;
+pub mod cores;
 mod delta;
 pub mod entry_plan;
 mod extents;
@@ -43,6 +44,7 @@ pub mod program;
 mod shadow;
 #[cfg(test)]
 mod testing;
+pub mod touched;
 pub mod worker_process;
 mod worker_table;
 

@@ -357,6 +357,17 @@ impl ProcessMemory {
         Ok(())
     }
 
+    /// Those of `pages` for which the process has an entry.
+    pub(crate) fn present_among(&self, pages: &PageSet) -> io::Result<PageSet> {
+        let mut present = PageSet::new();
+        self.entries(pages, |page, entry| {
+            if entry & (PRESENT | SWAPPED) != 0 {
+                present.push(page);
+            }
+        })?;
+        Ok(present)
+    }
+
     /// Those of `pages` that are one page of the machine's memory in both processes, as far as the kernel tells.
     pub(crate) fn same_frames(&self, other: &Self, pages: &PageSet) -> io::Result<PageSet> {
         let mut frames = Vec::with_capacity(pages.count() as usize);

@@ -18,6 +18,8 @@ pub struct SessionsConfig {
     pub warm_max: usize,
     /// Memory that these may have of their own together, in MiB.
     pub warm_mb_max: u64,
+    /// Large heaps without a process that stay on the disk as they were in memory, in MiB.
+    pub cache_mb_max: u64,
     /// Engines that run beside the node's own.
     pub engines_max: usize,
     /// What this node may use of its machine: a heap that can't fit is not restored.
@@ -36,6 +38,7 @@ impl Default for SessionsConfig {
             off: false,
             warm_max: 64,
             warm_mb_max: 1024,
+            cache_mb_max: 2048,
             engines_max: 8,
             memory_bytes: 8 << 30,
             waiting_max: 64,
@@ -54,6 +57,8 @@ impl SessionsConfig {
         Range("sessions-warm-mb", 1, 1 << 20, "MiB").check(warm_mb_max)?;
         let warm_max = settings.sessions_warm_max.unwrap_or(builtin.warm_max);
         Range("sessions-warm-max", 1, 65_536, "sessions").check(number(warm_max))?;
+        let cache_mb_max = settings.heap_cache_mb.unwrap_or(builtin.cache_mb_max);
+        Range("heap-cache-mb", 0, 1 << 24, "MiB").check(cache_mb_max)?;
         let engines_max = settings.engines_max.unwrap_or(builtin.engines_max);
         Range("engines-max", 1, 256, "engines").check(number(engines_max))?;
         let waiting_max = settings.session_queue_max.unwrap_or(builtin.waiting_max);
@@ -68,6 +73,7 @@ impl SessionsConfig {
             off: settings.stateless.unwrap_or(false),
             warm_max,
             warm_mb_max,
+            cache_mb_max,
             engines_max,
             memory_bytes: machine.memory_bytes,
             waiting_max,

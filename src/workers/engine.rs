@@ -6,8 +6,9 @@ use std::os::fd::BorrowedFd;
 use std::sync::{Arc, OnceLock};
 
 use process_image::base;
-use process_image::entry_plan::{Ground, plan};
-use process_image::{Bounds, EngineId, ImageHeader, program};
+use process_image::entry_plan::{Ground, plan, plan_with_own};
+use process_image::fold::Folded;
+use process_image::{Bounds, EngineId, Extents, ImageHeader, program};
 use rustix::fs::MemfdFlags;
 use serde::{Deserialize, Serialize};
 use worker_protocol::Step;
@@ -15,7 +16,7 @@ use worker_protocol::layout::{ABILITIES_AT, MAPS_FILES, PAGE, TABLE_START};
 
 use super::detour;
 use super::program::Program;
-use super::sealed_file::{maps_privately, sealable_file, sealed_file};
+use super::sealed_file::{maps_privately, seal, sealable_file, sealed_file};
 
 /// More pages than any base image has: 1 GiB.
 const BASE_PAGES_MAX: u64 = 1 << 18;
@@ -45,6 +46,8 @@ struct Built {
     v8_flags: &'static str,
     cpu_baseline: &'static str,
     constants_used: &'static [u64],
+    /// The pages of the base image that every run needs.
+    pages_touched: &'static [u64],
     id: EngineId,
 }
 
@@ -289,6 +292,19 @@ impl Engine {
     /// When there is no descriptor left.
     pub fn heap_file() -> io::Result<File> {
         sealable_file("mcp-v8-heap", MemfdFlags::empty())
+    }
+
+    /// The base image in a sealed file, and the encoded steps by which any process comes to map it. It blocks.
+    pub(super) fn mapped_base(&self) -> io::Result<(File, Vec<u8>)> {
+        let out = (
+            sealable_file("mcp-v8-base-image", MemfdFlags::empty())?,
+            Extents::LARGE,
+        );
+        let Folded { header, file, .. } = Folded::of_image((&self.base, &self.base_bytes), out)?;
+        seal(&file)?;
+        let touched = BUILT.pages_touched.iter().filter(|_| self.id == BUILT.id);
+        let steps = plan_with_own(&header, &touched.copied().collect());
+        Ok((file, steps.into_iter().flat_map(Step::encode).collect()))
     }
 
     /// Where the memory of its processes may lie.

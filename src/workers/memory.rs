@@ -109,7 +109,9 @@ pub fn own(pid: Pid) -> Own {
     let read_bytes = read_before.max(only_read()) * PAGE as u64;
     // The status leaves out what is swapped of a file.
     let status = proc_file::read(&format!("/proc/{pid}/status")).unwrap_or_default();
-    let written_bytes = field(&text, "Private_Dirty:").saturating_sub(read_bytes);
+    // What was read of a file is dirty where that is memory, and of one on a disk until it is written there.
+    let private_bytes = field(&text, "Private_Dirty:") + field(&text, "Private_Clean:");
+    let written_bytes = private_bytes.saturating_sub(read_bytes);
     Own {
         dirty_bytes: written_bytes + field(&status, "VmSwap:"),
     }

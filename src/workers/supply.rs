@@ -282,7 +282,7 @@ impl Supply {
                 End::Succeeded(successor) => {
                     debug!(pid, generation, "another zygote takes over");
                     self.discard_ready();
-                    Some(successor)
+                    Some(*successor)
                 }
             };
             self.tracker.spawn(zygote.end());
@@ -336,7 +336,7 @@ impl Supply {
                 successor.set(self.start_again().fuse());
             }
             while forking.len() < self.wanted() {
-                match zygote.line.fork_run() {
+                match zygote.of_runs().fork_run() {
                     Ok(ordered) => {
                         forks += 1;
                         forking.push(ordered.ready(generation));
@@ -358,18 +358,18 @@ impl Supply {
                     Ok(child) => self.put(child),
                     Err(error) => debug!(%error, "a fork did not become ready"),
                 },
-                news = zygote.line.news() => match news {
+                (line, news) = zygote.news() => match news {
                     News::ForkFailed(errno) => {
                         warn!(errno, "a fork failed, trying again");
                         tokio::time::sleep(FORK_RETRY_DELAY).await;
-                        if zygote.line.order().is_err() {
+                        if line.order().is_err() {
                             break 'serving End::Dead;
                         }
                     }
                     News::Ended => break 'serving End::Dead,
                 },
                 started = &mut successor, if !successor.is_terminated() => match started {
-                    Some(started) => break 'serving End::Succeeded(started),
+                    Some(started) => break 'serving End::Succeeded(Box::new(started)),
                     None => break 'serving End::Stopped,
                 },
                 Some(order) = orders.recv() => {
@@ -409,6 +409,6 @@ impl Supply {
 /// Why a zygote is not used any more.
 enum End {
     Dead,
-    Succeeded(Zygote),
+    Succeeded(Box<Zygote>),
     Stopped,
 }

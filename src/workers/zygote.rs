@@ -1,31 +1,54 @@
+use std::io;
 use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use worker_protocol::{
     Handoff, PROTOCOL_VERSION, Role, Start, ToWorker, ZygoteReady, from_worker, to_worker,
 };
 
 use super::child::{Child, Forking, ReadError};
 use super::engine::Engine;
-use super::line::{Line, LineSockets};
+use super::line::{Line, LineSockets, News};
 use super::process::Process;
 use super::{Options, SandboxMode, StartError, spawner};
 
 /// How long a zygote may take to start. A loaded machine needs seconds, not more.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+const TIMED_OUT: StartError = StartError::TimedOut {
+    waited: START_TIMEOUT,
+};
 
-/// The process of the base image, from which all runs are forked.
+/// The process of the base image, from which all others are forked.
 #[derive(Debug)]
 pub struct Zygote {
     /// The process, which waits for orders.
     pub line: Line,
+    /// A fork of it that has the base image mapped from a file, and entries only for the pages that every run needs: its
+    /// forks copy no others. Sessions would come to touch all, and are told from their parents by their pages.
+    of_runs: Option<Line>,
     ready: ZygoteReady,
 }
 
 impl Zygote {
     /// Starts a zygote and waits until it is locked in and has become the base image.
     pub async fn start(engine: &Arc<Engine>, options: Options) -> Result<Self, StartError> {
+        let mut zygote = Self::start_program(engine, options).await?;
+        // Who keeps one fork ready has few runs, and would wait longer for this than it saves.
+        if options.runs_ready > 1 && engine.maps_files() {
+            match Box::pin(fork_mapped(&zygote.line, engine)).await {
+                Ok(line) => zygote.of_runs = Some(line),
+                Err(error) => {
+                    zygote.end().await;
+                    return Err(error);
+                }
+            }
+        }
+        Ok(zygote)
+    }
+
+    async fn start_program(engine: &Arc<Engine>, options: Options) -> Result<Self, StartError> {
         let (forking, worker_channel) = Forking::pair().map_err(StartError::Socket)?;
         let (sockets, [worker_handoff, worker_orders]) =
             LineSockets::pair().map_err(StartError::Socket)?;
@@ -38,19 +61,17 @@ impl Zygote {
             Ok((line, ready))
         };
         let started = tokio::time::timeout(START_TIMEOUT, started).await;
-        let started = started.unwrap_or(Err(StartError::TimedOut {
-            waited: START_TIMEOUT,
-        }));
+        let started = started.unwrap_or(Err(TIMED_OUT));
         let process = program.into_process();
         match started {
             Ok((sockets, ready)) => Ok(Self {
                 line: Line::new(process, sockets, ready.layers_active)
                     .map_err(StartError::Socket)?,
+                of_runs: None,
                 ready,
             }),
             Err(error) => {
-                process.kill();
-                process.ended().await;
+                end(process).await;
                 Err(error)
             }
         }
@@ -61,12 +82,54 @@ impl Zygote {
         &self.ready
     }
 
+    /// What runs without a session are forked from.
+    pub fn of_runs(&self) -> &Line {
+        self.of_runs.as_ref().unwrap_or(&self.line)
+    }
+
+    /// Waits for the next thing that one of its processes says.
+    pub async fn news(&self) -> (&Line, News) {
+        tokio::select! {
+            news = self.line.news() => (&self.line, news),
+            news = self.of_runs().news(), if self.of_runs.is_some() => (self.of_runs(), news),
+        }
+    }
+
     /// Kills it and reaps it. Children that it forked live on.
     pub async fn end(self) {
-        let process = self.line.into_process();
-        process.kill();
-        process.ended().await;
+        let lines = std::iter::once(self.line).chain(self.of_runs);
+        join_all(lines.map(|line| end(line.into_process()))).await;
     }
+}
+
+async fn end(process: Process) {
+    process.kill();
+    process.ended().await;
+}
+
+/// A fork of a zygote that maps the base image.
+async fn fork_mapped(zygote: &Line, engine: &Arc<Engine>) -> Result<Line, StartError> {
+    let engine = Arc::clone(engine);
+    let mapped = tokio::task::spawn_blocking(move || engine.mapped_base()).await;
+    let (file, plan) = mapped
+        .map_err(io::Error::from)
+        .flatten()
+        .map_err(StartError::Spawn)?;
+    let forking = zygote.fork_into(file.as_fd()).map_err(StartError::Socket)?;
+    let mut forked = tokio::select! {
+        forked = forking.ready() => forked.map_err(|_| StartError::Ended)?,
+        news = zygote.news() => return Err(match news {
+            News::ForkFailed(errno) => StartError::Spawn(io::Error::from_raw_os_error(errno)),
+            News::Ended => StartError::Ended,
+        }),
+        () = tokio::time::sleep(START_TIMEOUT) => return Err(TIMED_OUT),
+    };
+    let entered = tokio::time::timeout(START_TIMEOUT, become_image(&mut forked.child, &plan)).await;
+    if let Err(error) = entered.unwrap_or(Err(TIMED_OUT)) {
+        end(forked.child.into_process()).await;
+        return Err(error);
+    }
+    forked.into_line().map_err(StartError::Socket)
 }
 
 /// Lets the program put its sandbox in place, and nothing else yet.

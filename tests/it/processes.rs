@@ -4,7 +4,7 @@ use futures::future::join_all;
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::server::{TestServer, children, process, signal, wait_until};
+use super::server::{TestServer, ZYGOTES, children, process, signal, wait_until};
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -125,7 +125,7 @@ async fn renewals_leave_no_gap_and_no_zombie() {
     };
     tokio::join!(load, watch, crashes);
     let (processes, _) = server.settled().await;
-    assert_eq!(processes, 5);
+    assert_eq!(processes, ZYGOTES + 4);
 }
 
 /// Processes that died while they waited are not given a request.
@@ -139,7 +139,7 @@ async fn killed_forks_are_not_used() {
         for child in waiting.iter().filter(|child| child.pid != zygote) {
             signal(child.pid, Signal::KILL);
         }
-        assert_eq!(waiting.len(), 5);
+        assert_eq!(waiting.len(), ZYGOTES + 4);
         // Dying takes the kernel a moment.
         wait_until("the forks to die", SOON, async || {
             let dead = |pid| process(pid).is_none_or(|now| now.state == 'Z');
@@ -212,12 +212,30 @@ async fn no_zombies() {
         join_all((0..10).map(|_| server.run("1 + 2"))).await;
     }
     let (processes, _) = server.settled().await;
-    assert_eq!(processes, 5);
+    assert_eq!(processes, ZYGOTES + 4);
     let zombies = children(server.pid())
         .into_iter()
         .filter(|child| child.state == 'Z')
         .count();
     assert_eq!(zombies, 0);
+}
+
+/// Forks for runs have the base image behind them, and nothing that one of them writes gets there.
+#[tokio::test(flavor = "multi_thread")]
+async fn runs_map_the_base_image_and_leave_it_as_it_is() {
+    let server = TestServer::start(&["--runs-ready", "2"]);
+    server.settled().await;
+    let zygote = server.zygote_pid().await;
+    for child in children(server.pid()) {
+        let maps = std::fs::read_to_string(format!("/proc/{}/maps", child.pid));
+        let is_mapped = maps.expect("readable").contains("mcp-v8-base-image");
+        assert_eq!(is_mapped, child.pid != zygote, "{child:?}");
+    }
+    let code = "const was = typeof Math.mark; Math.mark = 1;
+        for (let i = 0; i < 40; i++) new ArrayBuffer(4 << 20); was + require('path').sep";
+    for _ in 0..5 {
+        assert_eq!(server.run(code).await["result"], "undefined/");
+    }
 }
 
 /// The mappings of a process in the region that images will be made of.

@@ -4,7 +4,7 @@ use mcp_v8::workers::{Options, ProbeKind, ProbeOutcome, SandboxMode, Workers};
 use rustix::io::Errno;
 use worker_protocol::layer;
 
-use super::server::{TestServer, children};
+use super::server::{TestServer, ZYGOTES, children};
 
 const FORBIDDEN: [ProbeKind; 11] = [
     ProbeKind::OpenFile,
@@ -130,7 +130,7 @@ async fn the_kernel_confirms() {
     let server = TestServer::start(&["--runs-ready", "3"]);
     server.settled().await;
     let workers = children(server.pid());
-    assert_eq!(workers.len(), 4);
+    assert_eq!(workers.len(), ZYGOTES + 3);
     let zygote = server.zygote_pid().await;
     for worker in workers {
         let status =

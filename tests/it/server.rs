@@ -165,8 +165,9 @@ impl TestServer {
             let limits = &self.get_json("/health?verbose").await["limits"];
             let idle = figures["running"] == 0 && figures["queued"] == 0;
             let now = (children(self.pid()).len(), descriptors(self.pid()));
+            let processes = |ready| ready + if ready > 1 { ZYGOTES as u64 } else { 1 };
             let full = figures["workers_ready"] == limits["runs_ready"]
-                && Some(now.0 as u64) == limits["runs_ready"].as_u64().map(|ready| ready + 1);
+                && Some(now.0 as u64) == limits["runs_ready"].as_u64().map(processes);
             same = if idle && full && now == seen {
                 same + 1
             } else {
@@ -244,6 +245,9 @@ pub fn process(pid: i32) -> Option<Process> {
         start_ticks: fields.get(19)?.parse().ok()?,
     })
 }
+
+/// Of a node that keeps several forks ready: the first, and its fork for runs without a session.
+pub const ZYGOTES: usize = 2;
 
 /// All children of a process, zombies too.
 pub fn children(parent: i32) -> Vec<Process> {

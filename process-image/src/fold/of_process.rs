@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::time::Instant;
 
-use super::Folded;
+use super::{Folded, HugePages};
 use crate::capture::{CaptureError, Parent};
 use crate::extents::Extents;
 use crate::image::{ImageError, ImageHeader};
@@ -42,10 +42,15 @@ impl Folded {
             file,
             as_before,
         };
-        let mut bytes = Vec::new();
+        let huge = HugePages::of(&folded.file, &folded.header, &folded.as_before);
+        let (mut bytes, mut reached) = (Vec::new(), 0);
         for pages in own.chunks(COPIED_PAGES) {
             if !is_wanted() {
                 return Err(ImageError::Io(io::ErrorKind::Interrupted.into()).into());
+            }
+            if let Some((huge, last)) = huge.as_ref().zip(pages.pages().last()) {
+                let end = folded.header.offset_of(last).expect("a page of it") + PAGE as u64;
+                huge.get_within(std::mem::replace(&mut reached, end)..end);
             }
             bytes.clear();
             let append = |_, page: &[u8; PAGE]| bytes.extend_from_slice(page);

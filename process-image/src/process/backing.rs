@@ -83,8 +83,7 @@ impl ProcessMemory {
         Ok(pages)
     }
 
-    /// How many pages of a file in the region this process alone has read. Where the file is memory, the kernel
-    /// counts them as private and dirty.
+    /// How many pages of a file in the region this process alone has read. The kernel counts them as private.
     ///
     /// # Errors
     /// When the process can't be read.

@@ -11,11 +11,13 @@ pub struct Figures {
     not_kept: IntCounter,
     replayed: IntCounter,
     claims: IntCounter,
+    from_file: IntCounter,
     commit: Histogram,
     restore: Histogram,
     delta_bytes: Histogram,
     warm: IntGauge,
     warm_bytes: IntGauge,
+    cache_bytes: IntGauge,
 }
 
 fn counter(name: &str, help: &str) -> IntCounter {
@@ -51,6 +53,10 @@ impl Figures {
                 "mcp_v8_session_claims_total",
                 "Sessions that this node made or took over.",
             ),
+            from_file: counter(
+                "mcp_v8_session_restores_from_file_total",
+                "Restores that found their heap in a file of this node, and read no blobs.",
+            ),
             commit: histogram(
                 "mcp_v8_session_commit_seconds",
                 "From the end of a run to its place in the history.",
@@ -77,6 +83,10 @@ impl Figures {
                 "mcp_v8_session_warm_bytes",
                 "The memory that they have of their own.",
             ),
+            cache_bytes: gauge(
+                "mcp_v8_session_cache_bytes",
+                "Heaps without a process that this node has on its disk, ready to be mapped.",
+            ),
         }
     }
 
@@ -85,13 +95,20 @@ impl Figures {
     /// # Errors
     /// Other sessions were registered there before.
     pub fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
-        for counter in [&self.kept, &self.not_kept, &self.replayed, &self.claims] {
+        for counter in [
+            &self.kept,
+            &self.not_kept,
+            &self.replayed,
+            &self.claims,
+            &self.from_file,
+        ] {
             registry.register(Box::new(counter.clone()))?;
         }
         for histogram in [&self.commit, &self.restore, &self.delta_bytes] {
             registry.register(Box::new(histogram.clone()))?;
         }
         registry.register(Box::new(self.warm.clone()))?;
+        registry.register(Box::new(self.cache_bytes.clone()))?;
         registry.register(Box::new(self.warm_bytes.clone()))
     }
 
@@ -119,6 +136,16 @@ impl Figures {
 
     pub(super) fn restored(&self, took: Duration) {
         self.restore.observe(took.as_secs_f64());
+    }
+
+    pub(super) fn restored_from_file(&self, took: Duration) {
+        self.from_file.inc();
+        self.restored(took);
+    }
+
+    pub(super) fn cached(&self, bytes: u64) {
+        self.cache_bytes
+            .set(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
     pub(super) fn warm(&self, processes: usize, bytes: u64) {

@@ -5,11 +5,12 @@
 //! * `standing`: whether a session was reset or deleted under a run.
 //! * `commit`: what a run changed goes into the cluster's history, before its process takes over.
 //! * `restore`: a process from the nearest image and the deltas after it; new images in the background.
+//! * `mapped`, `heap_cache`: heaps that this node has in files, and needs no deltas for.
 //! * `whole`: a state that needs no history.
 //! * `renewals`: heaps that have grown are mapped anew between two runs.
 //! * `reach`: which heaps an owner may use.
 //! * `room`: the memory that restores may take together.
-//! * `warm`: the processes that are kept, and which goes first.
+//! * `warm`: the processes that are kept, and which goes first; `counted`: what they take.
 //! * `beginning`: heaps by the first of their digits.
 //! * `look`: what can be seen in a heap without a change; `compare`: what two of them have by name.
 //! * `transfer`: a session as a file, out of a cluster and into another.
@@ -21,13 +22,16 @@ mod attempt;
 mod beginning;
 mod commit;
 mod compare;
+mod counted;
 mod error;
 mod figures;
 mod file;
+mod heap_cache;
 mod history;
 mod left;
 mod look;
 mod making;
+mod mapped;
 mod owner;
 mod reach;
 mod renewals;
@@ -53,6 +57,7 @@ pub use self::attempt::{Attempt, Kept};
 pub use self::compare::{Comparison, Difference, Shown};
 pub use self::error::{DISK_FULL_HINT, Error, QUOTA_HINT, hint};
 use self::figures::Figures;
+use self::heap_cache::HeapCache;
 pub use self::history::{Commit, CommitPage, MalformedPoint, Point, SessionInfo, SessionPage};
 pub use self::left::LeftHeap;
 pub use self::look::Look;
@@ -85,6 +90,7 @@ struct Inner {
     scratch: PathBuf,
     room: Room,
     warm: Warm,
+    heap_cache: Arc<HeapCache>,
     /// The log's index of the last commit that this node made.
     committed: AtomicU64,
     /// Runs from their beginning until it is known what became of them: each has a process, also without a place
@@ -118,12 +124,19 @@ impl Sessions {
         scratch: PathBuf,
     ) -> std::io::Result<Self> {
         std::fs::create_dir_all(&scratch)?;
+        let (figures, cache_bytes) = (Figures::new(), config.cache_mb_max << 20);
         let inner = Arc::new(Inner {
+            heap_cache: HeapCache::start(
+                scratch.clone(),
+                cache_bytes,
+                cluster.clone(),
+                figures.clone(),
+            ),
             room: Room::new(config.memory_bytes),
             warm: Warm::new(config),
             committed: AtomicU64::new(0),
             under_way: Arc::new(Semaphore::new(runs_max)),
-            figures: Figures::new(),
+            figures,
             cluster,
             engines,
             blobs,
@@ -168,6 +181,7 @@ impl Sessions {
     /// Ends all processes of sessions; what was kept is in the cluster.
     pub async fn close(&self) {
         self.inner.tasks.close();
+        self.inner.heap_cache.close();
         self.inner.warm.renewals.close().await;
         self.inner.warm.close().await;
         // A new image may be under way: it is not needed.

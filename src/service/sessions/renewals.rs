@@ -113,14 +113,16 @@ impl Inner {
         let _place = self.room.spare(pages * PAGE as u64)?;
         let renewed = live.session.renew(Extents::LARGE, is_wanted.clone()).await;
         match &renewed {
-            Ok(_) => tracing::debug!(pages, "a heap is mapped anew"),
+            Ok(_) => {
+                tracing::debug!(pages, "a heap is mapped anew");
+                self.warm.opened(live);
+            }
             Err(error) if is_wanted() => {
                 tracing::warn!(error = error_chain(error), "a heap can't be mapped anew");
                 live.session.put_renewal_off();
             }
             Err(_) => {}
         }
-        live.weigh();
         drop(state);
         self.make_room(0);
         renewed.ok()?.close().await;

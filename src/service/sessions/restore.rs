@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use cluster::node::Writer;
+use cluster::node::{DiskLevel, Writer};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitRecord, PutImage};
@@ -20,7 +20,7 @@ use super::{Error, HeapId, Inner, Sessions};
 use crate::error_chain::error_chain;
 use crate::service::blobs;
 use crate::storage::{BlobError, BlobId};
-use crate::workers::session::{Origin, Session, SessionError};
+use crate::workers::session::{HeapFile, Origin, Session, SessionError};
 use crate::workers::{Engine, EngineId};
 
 /// What a committed delta may be. The node that made it had limits of its own, so these only bound the damage.
@@ -34,6 +34,8 @@ const IMAGE_DELTAS_MIN: u64 = 1024;
 const IMAGE_BYTES_PER_DELTA: u64 = 4 << 10;
 /// Or when the deltas have more bytes than the last image, and than this.
 const IMAGE_DELTA_BYTES_MIN: u64 = 2 << 20;
+/// With a delta of so much memory a heap is put together by one at a time: the others map what that one has made.
+const AWAITED_BYTES_MIN: u64 = 8 << 20;
 /// How long an image may take to be kept.
 const IMAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -54,7 +56,17 @@ impl Inner {
     ) -> Result<Live, Error> {
         self.make_room(1);
         let started = Instant::now();
+        if let Some(live) = Box::pin(self.open_file(engine, heap, started)).await {
+            return Ok(live);
+        }
         let (made_in, links, chain) = self.chain(heap).await?;
+        let mut _turn = None;
+        if let Some(large) = heap.filter(|_| largest_bytes(&links) >= AWAITED_BYTES_MIN) {
+            _turn = Some(self.warm.mapped.turn_to_make(large).await);
+            if let Some(live) = Box::pin(self.open_file(engine, heap, started)).await {
+                return Ok(live);
+            }
+        }
         let workers = self.workers(engine.unwrap_or(&made_in)).await?;
         let origin = if links.is_empty() {
             Origin::Base
@@ -63,7 +75,7 @@ impl Inner {
             let room = self.room.largest;
             let _place = self.room.take(memory_bytes(&links)).await;
             let state = spawn_blocking(move || in_file(&engine, &links, room, &scratch)).await;
-            Origin::Folded(Box::new(state.expect("folding does not panic")?))
+            Origin::Folded(HeapFile::new(state.expect("folding does not panic")?))
         };
         let opened = Session::open(&workers, origin, self.limits).await;
         let session = opened.map_err(|error| unopened(heap, &error))?;
@@ -77,10 +89,42 @@ impl Inner {
         Ok(self.warm.live(session, chain))
     }
 
+    /// The same where this node has the heap in a file. Whatever is wrong with that, the blobs are still there.
+    async fn open_file(
+        &self,
+        engine: Option<&[u8]>,
+        heap: Option<HeapId>,
+        started: Instant,
+    ) -> Option<Live> {
+        let heap = heap?;
+        let found = match self.warm.mapped.get(heap) {
+            Some(found) => found,
+            None => self.heap_cache.get(heap).await?,
+        };
+        // A file outlives a heap that was collected.
+        self.cluster.state().commit(&heap.0).await.ok()??;
+        let workers = self.workers(engine.unwrap_or(&found.engine.0)).await.ok()?;
+        let opened = Session::open(&workers, Origin::Folded(found.file), self.limits).await;
+        let opened = opened.inspect_err(|error| {
+            tracing::debug!(%heap, error = error_chain(error), "a heap's file is of no use");
+        });
+        let live = self.warm.live(opened.ok()?, found.chain);
+        self.figures.restored_from_file(started.elapsed());
+        Some(live)
+    }
+
     /// Ends processes that were not used for long, until there may be so many more. Nobody waits for that.
     pub(super) fn make_room(&self, more: usize) {
-        for session in self.warm.take_excess(more) {
-            self.tasks.spawn(session.close());
+        for (session, chain) in self.warm.take_excess(more) {
+            let is_mapped = self.warm.mapped.get(HeapId(session.state().0)).is_some();
+            let is_roomy = self.cluster.disk_level() == DiskLevel::Roomy;
+            let cache = Arc::clone(&self.heap_cache);
+            self.tasks.spawn(async move {
+                if is_roomy && !is_mapped {
+                    cache.put(&session, chain).await;
+                }
+                session.close().await;
+            });
         }
         self.figures.warm(self.warm.count(), self.warm.bytes());
     }
@@ -231,6 +275,11 @@ fn is_image_due(deltas: u64, delta_bytes: u64, image_bytes: u64) -> bool {
 fn memory_bytes(links: &[Link]) -> u64 {
     let bytes = links.iter().map(|link| Delta::memory_bytes(&link.encoded));
     bytes.fold(0, u64::saturating_add)
+}
+
+fn largest_bytes(links: &[Link]) -> u64 {
+    let bytes = links.iter().map(|link| Delta::memory_bytes(&link.encoded));
+    bytes.max().unwrap_or(0)
 }
 
 /// Adds a delta to the most that those before it take, as long as the node has room for that.

@@ -14,7 +14,7 @@ use super::warm::{Live, SessionId, SlotState, SlotTurn};
 use super::{Attempt, Error, HeapId, Inner, Position, Sessions, Target, TaskFence};
 use crate::caller::{Owner, Principal};
 use crate::workers::session::{Refused, SessionError};
-use crate::workers::{Ended, Outside, RunRequest};
+use crate::workers::{Ended, Outcome, Outside, RunRequest};
 
 /// Code for a state.
 #[derive(Clone)]
@@ -222,7 +222,17 @@ impl Turn {
             Err(end) => {
                 inner.figures.not_kept();
                 let position = self.position(state.heap, None);
-                state.live = Some(live);
+                // The disk did not give a page of its file: the next run begins with a check of that.
+                match end.0.outcome {
+                    Outcome::Crashed {
+                        signal: Some(libc::SIGBUS),
+                        ..
+                    } => {
+                        inner.warm.mapped.forget(&live.session);
+                        inner.tasks.spawn(live.into_session().close());
+                    }
+                    _ => state.live = Some(live),
+                }
                 self.leave(state);
                 return Ok(Ran::Refused { end, position });
             }

@@ -10,6 +10,8 @@ use futures::future::BoxFuture;
 use tokio::sync::OwnedMutexGuard;
 use tokio::task::coop::unconstrained;
 
+use super::counted::{Counted, Total};
+use super::mapped::{Mapped, Shared};
 use super::renewals::Renewals;
 use super::{Error, HeapId};
 use crate::config::SessionsConfig;
@@ -53,7 +55,9 @@ pub struct Live {
     pub session: Session,
     /// What a restore would have to read.
     pub chain: Chain,
-    counted: Counted,
+    _process: Counted,
+    bytes: Counted,
+    file: Option<Arc<Shared>>,
 }
 
 /// How many deltas there are behind a state.
@@ -80,31 +84,19 @@ pub struct Image {
     pub is_making: AtomicBool,
 }
 
-/// What all processes together are.
-#[derive(Default)]
-struct Totals {
-    live: AtomicUsize,
-    bytes: AtomicU64,
-}
-
-/// Counts a process and its memory for as long as it is there.
-struct Counted {
-    totals: Arc<Totals>,
-    bytes: u64,
-}
-
-impl Counted {
-    fn set(&mut self, bytes: u64) {
-        self.totals.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.totals.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
-        self.bytes = bytes;
-    }
-}
-
-impl Drop for Counted {
-    fn drop(&mut self) {
-        self.set(0);
-        self.totals.live.fetch_sub(1, Ordering::Relaxed);
+impl Chain {
+    /// The same for another process in this state, which goes its own way.
+    pub fn branch(&self) -> Self {
+        let image = Image::default();
+        let bytes = self.image.bytes.load(Ordering::Relaxed);
+        image.bytes.store(bytes, Ordering::Relaxed);
+        let since =
+            |all: u64, before: &AtomicU64| all.saturating_sub(before.load(Ordering::Relaxed));
+        Self {
+            deltas: since(self.deltas, &self.image.deltas),
+            bytes: since(self.bytes, &self.image.delta_bytes),
+            image: Arc::new(image),
+        }
     }
 }
 
@@ -115,7 +107,10 @@ pub struct Warm {
     names: Mutex<HashMap<String, SessionId>>,
     waiting: Arc<AtomicUsize>,
     branches: Mutex<HashMap<HeapId, (u64, Live)>>,
-    totals: Arc<Totals>,
+    processes: Total,
+    bytes: Total,
+    /// The files that they map.
+    pub mapped: Mapped,
     clock: AtomicU64,
     config: SessionsConfig,
     /// The sessions whose heaps are to be mapped anew.
@@ -158,7 +153,9 @@ impl Warm {
             names: Mutex::default(),
             waiting: Arc::default(),
             branches: Mutex::default(),
-            totals: Arc::default(),
+            processes: Total::default(),
+            bytes: Total::default(),
+            mapped: Mapped::default(),
             clock: AtomicU64::new(0),
             config,
             renewals: Renewals::default(),
@@ -167,12 +164,12 @@ impl Warm {
 
     /// How many processes there are.
     pub fn count(&self) -> usize {
-        self.totals.live.load(Ordering::Relaxed)
+        self.processes.get() as usize
     }
 
     /// The memory that they have of their own, in bytes.
     pub fn bytes(&self) -> u64 {
-        self.totals.bytes.load(Ordering::Relaxed)
+        self.bytes.get()
     }
 
     fn slots(&self) -> MutexGuard<'_, HashMap<SessionId, Arc<Slot>>> {
@@ -237,15 +234,21 @@ impl Warm {
 
     /// A process that is one of those that are kept, until it is dropped.
     pub fn live(&self, session: Session, chain: Chain) -> Live {
-        self.totals.live.fetch_add(1, Ordering::Relaxed);
-        let totals = Arc::clone(&self.totals);
         let mut live = Live {
             session,
             chain,
-            counted: Counted { totals, bytes: 0 },
+            _process: self.processes.count(1),
+            bytes: self.bytes.count(0),
+            file: None,
         };
-        live.weigh();
+        self.opened(&mut live);
         live
+    }
+
+    /// Takes note of a process in which nothing has run yet.
+    pub fn opened(&self, live: &mut Live) {
+        live.file = self.mapped.share(&live.session, &live.chain, &self.bytes);
+        live.weigh();
     }
 
     /// The process in the state of a heap that belongs to no session.
@@ -264,7 +267,7 @@ impl Warm {
     }
 
     /// The processes that were not used for longest, and that have to end so that there may be so many more.
-    pub fn take_excess(&self, more: usize) -> Vec<Session> {
+    pub fn take_excess(&self, more: usize) -> Vec<(Session, Chain)> {
         let mut excess = Vec::new();
         while self.count() + more > self.config.warm_max
             || self.bytes() > self.config.warm_mb_max << 20
@@ -273,7 +276,8 @@ impl Warm {
                 // All others run something: the bound is exceeded for as long as that takes.
                 break;
             };
-            excess.push(oldest.into_session());
+            let chain = oldest.chain.branch();
+            excess.push((oldest.into_session(), chain));
         }
         excess
     }
@@ -333,14 +337,16 @@ impl Warm {
 }
 
 impl Live {
-    /// Takes note of how much memory the process has of its own: what it has beside the base image, which
-    /// all of them share.
+    /// Takes note of how much memory the process has of its own: what it has beside the base image and its
+    /// file, which others share.
     pub fn weigh(&mut self) {
         let session = &self.session;
-        let own = session
-            .memory_pages()
-            .saturating_sub(session.engine().base().present().count());
-        self.counted.set(own * process_image::layout::PAGE as u64);
+        let base_pages = session.engine().base().present().count();
+        let own = session.anonymous_pages().saturating_sub(base_pages);
+        self.bytes.set(own * process_image::layout::PAGE as u64);
+        if session.file().is_none() {
+            self.file = None;
+        }
     }
 
     /// The process alone, which is counted no longer.

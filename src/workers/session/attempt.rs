@@ -63,6 +63,9 @@ impl Attempt<'_> {
         session.next = session.undecided.take();
         session.state = state;
         session.burden.ran(&session.living.backing);
+        if session.living.backing.mapped.is_empty() {
+            session.file = None;
+        }
         if let (Some(shadow), Some(delta)) = (&mut session.shadow, &successor.delta) {
             Arc::make_mut(shadow).apply(delta);
         }

@@ -23,8 +23,6 @@ pub enum Due {
 /// What a process carries beyond what it began with.
 #[derive(Debug)]
 pub struct Burden {
-    /// The size of the file that it began with.
-    pub file_pages: u64,
     mapped_pages: u64,
     /// What no file takes from it.
     floor: u64,
@@ -35,9 +33,8 @@ pub struct Burden {
 
 impl Burden {
     /// That of a process which has just been entered.
-    pub fn new(backing: &Backing, file_pages: u64) -> Self {
+    pub fn new(backing: &Backing) -> Self {
         Self {
-            file_pages,
             mapped_pages: backing.mapped.count(),
             floor: backing.anonymous_pages,
             pages: 0,
@@ -84,7 +81,7 @@ mod tests {
             anonymous_pages,
             ..Backing::default()
         };
-        let mut burden = Burden::new(&with(3000), 0);
+        let mut burden = Burden::new(&with(3000));
         (0..1000).for_each(|_| burden.ran(&with(4000)));
         assert_eq!(burden.due(4000), None);
         burden.ran(&with(50_000));

@@ -10,13 +10,12 @@ use process_image::layout::PAGE;
 use process_image::{Backing, ImageHeader, PageSet, ProcessMemory, Shadow};
 use worker_protocol::{Step, from_worker};
 
-use super::{Living, Origin, SessionError, family};
+use super::{HeapFile, Living, Origin, SessionError, family};
 use crate::workers::child::Child;
 use crate::workers::engine::Engine;
 use crate::workers::guard::Guard;
 use crate::workers::handle::Workers;
 use crate::workers::line::LineChild;
-use crate::workers::sealed_file::seal;
 
 /// More pages than any image has that fits into a node: 64 GiB.
 const PAGES_MAX: u64 = 1 << 24;
@@ -31,8 +30,8 @@ const COMPARED_PAGES: u64 = 64;
 pub struct Opened {
     pub header: ImageHeader,
     pub living: Living,
-    /// How many pages the file has, which stays for as long as any of it is mapped.
-    pub file_pages: u64,
+    /// What it maps.
+    pub file: Option<Arc<HeapFile>>,
     pub shadow: Option<Shadow>,
 }
 
@@ -41,7 +40,8 @@ pub async fn open(workers: &Workers, origin: Origin, verify: bool) -> Result<Ope
     let opened = async {
         let engine = Arc::clone(workers.engine());
         let target = blocking(move || Target::of(&engine, origin)).await?;
-        let file_pages = target.header.in_file().difference(&target.as_base).count();
+        let file = target.folded.clone();
+        let file = file.filter(|it| !it.header.mapped().is_empty());
         let image = target.file.try_clone().map_err(SessionError::Entry)?;
         let forked = workers.supply().fork_line(image.into()).await?;
         let mut child = Guard::new(forked, workers.supply().clone());
@@ -85,7 +85,7 @@ pub async fn open(workers: &Workers, origin: Origin, verify: bool) -> Result<Ope
         Ok(Opened {
             header,
             living,
-            file_pages,
+            file,
             shadow,
         })
     };
@@ -109,8 +109,8 @@ struct Target {
     file: File,
     /// The pages that are as in the base image.
     as_base: PageSet,
-    /// The file has holes for those.
-    has_holes: bool,
+    /// Where the file has holes for those.
+    folded: Option<Arc<HeapFile>>,
 }
 
 impl Target {
@@ -121,7 +121,7 @@ impl Target {
                 header: engine.base().clone(),
                 file: engine.image_file().map_err(SessionError::Entry)?,
                 as_base: engine.base().present().clone(),
-                has_holes: false,
+                folded: None,
             }),
             Origin::Image(file) => {
                 let header = read_header(engine, &file)?;
@@ -130,33 +130,19 @@ impl Target {
                     header,
                     file,
                     as_base,
-                    has_holes: false,
+                    folded: None,
                 })
             }
             Origin::Folded(folded) => {
                 check_engine(engine, &folded.header)?;
                 Ok(Self {
-                    header: folded.header,
-                    file: folded.file,
-                    as_base: folded.as_before,
-                    has_holes: true,
+                    header: folded.header.clone(),
+                    file: folded.file().try_clone().map_err(SessionError::Entry)?,
+                    as_base: folded.as_base.clone(),
+                    folded: Some(folded),
                 })
             }
         }
-    }
-
-    /// Copies pages of the base image to where the file has holes for them.
-    fn fill(&self, engine: &Engine, pages: &PageSet) -> io::Result<()> {
-        let base = engine.base();
-        for range in pages.ranges() {
-            // What follows each other in memory does so in every image that has all of it.
-            let bytes = (range.end - range.start) as usize * PAGE;
-            let from = base.offset_of(range.start).expect("it is as there") as usize;
-            let to = self.header.offset_of(range.start).expect("a page of it");
-            let bytes = &engine.base_bytes()[from..from + bytes];
-            self.file.write_all_at(bytes, to)?;
-        }
-        Ok(())
     }
 }
 
@@ -204,18 +190,16 @@ fn prepare(
     // The process is the base image but for what it wrote since it was forked.
     let untouched = scan.present.difference(&scan.unshared);
     let same = target.as_base.intersection(&untouched);
-    if target.has_holes {
+    if let Some(folded) = &target.folded {
         let missing = match verify {
             true => target.as_base.clone(),
             false => target.as_base.difference(&same),
         };
-        target.fill(engine, &missing).map_err(SessionError::Entry)?;
+        folded
+            .complete(engine, &missing)
+            .map_err(SessionError::Entry)?;
     }
     let Target { header, file, .. } = target;
-    if !header.mapped().is_empty() {
-        // A write to the file would show in each page that the process has not written itself.
-        seal(&file).map_err(SessionError::Entry)?;
-    }
     let present = base.present().union(&scan.present);
     let ground = Ground::Process {
         table: &table,

@@ -4,7 +4,7 @@
 //! session from then on and the process before it ends; when not, the fork is killed and nothing has
 //! happened. What a kept run changed is a [`Delta`](process_image::Delta), read from outside while both processes wait.
 //!
-//! * `entry`: a process that has become an image; `living`: one that waits in a state.
+//! * `entry`: a process that has become an image; `living`: one that waits in a state; `heap_file`: what it maps.
 //! * `ahead`: the fork that waits for the next run; `attempt`: a run that is not kept yet.
 //! * `burden`: what its runs pay for pages that are in no file; `renewal`: the same state, mapped anew.
 //! * `seen`: whether a process waits.
@@ -19,6 +19,7 @@ mod capture_thread;
 mod entry;
 mod error;
 mod family;
+mod heap_file;
 mod leaving;
 mod limits;
 mod living;
@@ -31,7 +32,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use process_image::fold::Folded;
 use process_image::{ImageHeader, PageSet, Shadow, StateId};
 use tokio_util::sync::CancellationToken;
 use worker_protocol::{Done, ToWorker};
@@ -49,6 +49,7 @@ use burden::Burden;
 pub use burden::Due;
 pub(super) use capture_thread::CaptureThread;
 pub use error::SessionError;
+pub use heap_file::HeapFile;
 use leaving::Leaving;
 pub use limits::StateLimits;
 use living::Living;
@@ -68,7 +69,7 @@ pub enum Origin {
     /// An image in a file, of which the caller knows that it is whole.
     Image(File),
     /// What deltas have made of the base image.
-    Folded(Box<Folded>),
+    Folded(Arc<HeapFile>),
 }
 
 /// A session with a live process.
@@ -77,6 +78,8 @@ pub struct Session {
     limits: StateLimits,
     state: StateId,
     living: Arc<Living>,
+    /// It stays in memory for as long as any of it is mapped.
+    file: Option<Arc<HeapFile>>,
     burden: Burden,
     next: Option<Preparing>,
     /// The fork ahead of a run of which it is not decided whether it is kept.
@@ -102,7 +105,8 @@ impl Session {
             workers: workers.clone(),
             limits,
             state: opened.header.state(),
-            burden: Burden::new(&opened.living.backing, opened.file_pages),
+            burden: Burden::new(&opened.living.backing),
+            file: opened.file,
             living: Arc::new(opened.living),
             next: None,
             undecided: None,
@@ -128,13 +132,17 @@ impl Session {
         self.living.present.count()
     }
 
-    /// How many pages of memory it takes: what is written over a file's page is there twice.
-    pub fn memory_pages(&self) -> u64 {
-        let backing = &self.living.backing;
-        match backing.mapped.is_empty() {
-            true => self.pages(),
-            false => self.burden.file_pages + backing.anonymous_pages,
+    /// How many pages of memory it takes beside its [file](Self::file).
+    pub fn anonymous_pages(&self) -> u64 {
+        match self.file {
+            None => self.pages(),
+            Some(_) => self.living.backing.anonymous_pages,
         }
+    }
+
+    /// The state that it began in, as long as it maps any of that.
+    pub fn file(&self) -> Option<&Arc<HeapFile>> {
+        self.file.as_ref()
     }
 
     /// The number of its process.

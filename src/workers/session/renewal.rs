@@ -1,5 +1,7 @@
 //! The same state in another process, which maps all of its heap from a fresh file.
 
+use std::fs::File;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use process_image::Extents;
@@ -7,7 +9,7 @@ use process_image::capture::CaptureError;
 use process_image::fold::Folded;
 
 use super::entry::blocking;
-use super::{Due, Engine, Origin, Session, SessionError};
+use super::{Due, Engine, HeapFile, Origin, Session, SessionError};
 
 /// How long the state may take to be copied, and to be compared.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -33,19 +35,9 @@ impl Session {
         extents: Extents,
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<Self, SessionError> {
-        let (living, engine, state) = (self.living.clone(), self.engine().clone(), self.state);
-        let folded = blocking(move || {
-            let out = (Engine::heap_file().map_err(SessionError::Entry)?, extents);
-            let base = (engine.base(), engine.base_bytes());
-            let deadline = Instant::now() + TIMEOUT;
-            let folded =
-                Folded::of_process(living.as_parent(state), base, out, deadline, is_wanted);
-            folded.map_err(|error| match error {
-                CaptureError::Scan(error) => error.into(),
-                CaptureError::Image(error) => error.into(),
-            })
-        });
-        let origin = Origin::Folded(Box::new(folded.await?));
+        let file = Engine::heap_file().map_err(SessionError::Entry)?;
+        let folded = self.folded(file, extents, is_wanted).await?;
+        let origin = Origin::Folded(HeapFile::new(folded));
         let renewed = Self::open(&self.workers, origin, self.limits).await?;
         // Its own shadow is made of the copy; this one is what the deltas say.
         if let Some(shadow) = self.shadow.clone() {
@@ -59,5 +51,39 @@ impl Session {
             }
         }
         Ok(std::mem::replace(self, renewed))
+    }
+
+    /// Its state in an empty file on a disk, which nobody else may write to.
+    ///
+    /// # Errors
+    /// When the process can't be read or the file not be written, or once it is not wanted any more.
+    pub async fn copy_to(
+        &self,
+        file: File,
+        is_wanted: impl Fn() -> bool + Send + 'static,
+    ) -> Result<Arc<HeapFile>, SessionError> {
+        let folded = self.folded(file, Extents::LARGE, is_wanted).await?;
+        let engine = Arc::clone(self.engine());
+        blocking(move || HeapFile::whole(folded, &engine).map_err(SessionError::Entry)).await
+    }
+
+    async fn folded(
+        &self,
+        file: File,
+        extents: Extents,
+        is_wanted: impl Fn() -> bool + Send + 'static,
+    ) -> Result<Folded, SessionError> {
+        let (living, engine, state) = (self.living.clone(), self.engine().clone(), self.state);
+        blocking(move || {
+            let base = (engine.base(), engine.base_bytes());
+            let (process, out) = (living.as_parent(state), (file, extents));
+            let folded =
+                Folded::of_process(process, base, out, Instant::now() + TIMEOUT, is_wanted);
+            folded.map_err(|error| match error {
+                CaptureError::Scan(error) => error.into(),
+                CaptureError::Image(error) => error.into(),
+            })
+        })
+        .await
     }
 }

@@ -1,10 +1,12 @@
 //! Large heaps have a file behind them.
 
+use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
 use rustix::process::Signal;
+use serde_json::json;
 
-use super::{node_in, run, said};
+use super::{node_in, post, run, said};
 use crate::server::{children, wait_until};
 use crate::support::Node;
 
@@ -39,4 +41,81 @@ async fn a_heap_is_mapped_when_it_has_grown_and_when_it_is_restored() {
     let code = "[b.indexOf(2) >> 20, b.includes(0), n].join()";
     assert_eq!(said(&node, "s", code).await, "'7,false,1'");
     assert!(maps_a_heap(&node));
+}
+
+const LARGE: &str = "var n = 0, b = new Uint8Array(16 << 20).fill(1); 0";
+const FROM_FILE: &str = "restores_from_file_total";
+
+async fn figure(node: &Node, name: &str) -> u64 {
+    let text = node.get("/metrics").await.text().await.expect("text");
+    let name = format!("mcp_v8_session_{name} ");
+    let value = text.lines().find_map(|line| line.strip_prefix(&name));
+    value.expect("the figure").parse().expect("a number")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sessions_that_begin_in_one_heap_have_it_once_and_go_their_own_ways() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = node_in(directory.path(), &[]).await;
+    let heap = run(&node, "template", LARGE).await["heap"].take();
+    node.signal(Signal::TERM);
+    node.ended().await;
+
+    let node = node_in(directory.path(), &[]).await;
+    let branch = async |number: u8| {
+        let name = format!("branch-{number}");
+        post(&node, "/api/sessions", json!({"name": name, "heap": heap})).await;
+        said(&node, &name, &format!("b[{number} << 20] += {number}")).await
+    };
+    let all = futures::future::join_all([1, 2, 3].map(branch)).await;
+    assert_eq!(all, ["2", "3", "4"]);
+    let code = "[1, 2, 3].map(it => b[it << 20]).join()";
+    assert_eq!(said(&node, "branch-2", code).await, "'1,3,1'");
+    assert_eq!(figure(&node, FROM_FILE).await, 2);
+    let mb = figure(&node, "warm_bytes").await >> 20;
+    assert!((16..32).contains(&mb), "{mb} MB");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_heap_that_has_made_room_goes_on_from_the_disk_unless_that_has_changed_it() {
+    // Where temporary files are memory there is no cache.
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let flags = ["--sessions-warm-max", "1", "--heap-cache-mb", "40"];
+    let node = node_in(directory.path(), &flags).await;
+    let restore = directory.path().canonicalize().expect("it is there");
+    let files = || {
+        let all = std::fs::read_dir(format!("/proc/{}/fd", node.pid())).expect("its descriptors");
+        let named = all.filter_map(|it| {
+            let path = it.ok()?.path();
+            Some((std::fs::read_link(&path).ok()?, path))
+        });
+        let cached = named.filter(|(name, _)| name.starts_with(restore.join("restore")));
+        cached.map(|(_, path)| path).collect::<Vec<_>>()
+    };
+    run(&node, "s", LARGE).await;
+    run(&node, "other", "1").await;
+    wait_until(
+        "the heap to be cached",
+        Duration::from_secs(60),
+        async || figure(&node, "cache_bytes").await > 16 << 20,
+    )
+    .await;
+    // Nothing is kept of it, so the session stands where its file does.
+    let greedy = json!({"session": "s", "memory_mb": 8, "timeout_ms": 20_000,
+        "code": "b.includes(0); b.fill(2, 0, 12 << 20); for (;;);"});
+    assert_eq!(node.exec(greedy).await.1["status"], "out_of_memory");
+    assert_eq!(figure(&node, FROM_FILE).await, 1);
+
+    run(&node, "other", "1").await;
+    let [file] = &files()[..] else {
+        panic!("one heap is cached: {:?}", files());
+    };
+    let file = std::fs::File::options()
+        .write(true)
+        .open(file)
+        .expect("the test may");
+    file.write_all_at(&[0], 16 << 20).expect("a byte");
+    file.write_all_at(&[7], (16 << 20) + 1).expect("a byte");
+    assert_eq!(said(&node, "s", "b.every(it => it == 1) && ++n").await, "1");
+    assert_eq!(figure(&node, FROM_FILE).await, 1);
 }

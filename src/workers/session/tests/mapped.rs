@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use process_image::fold::Folded;
 
 use super::{EVERYTHING, keep, move_to_fresh, open, renew, workers};
-use crate::workers::session::{Due, Origin, Session};
+use crate::workers::session::{Due, HeapFile, Origin, Session};
 use crate::workers::{Engine, memory};
 
 /// Makes V8 collect all garbage, and leaves no data.
@@ -69,7 +69,7 @@ async fn rule_23_nobody_can_change_a_file_that_is_mapped() {
         Instant::now() + Duration::from_secs(60),
         || true,
     );
-    let origin = Origin::Folded(Box::new(folded.expect("copied")));
+    let origin = Origin::Folded(HeapFile::new(folded.expect("copied")));
     let mapped = Session::open(&workers, origin, session.limits).await;
     assert!(file.write_all_at(&[1], 0).is_err() && file.set_len(0).is_err());
     mapped.expect("a session").close().await;
@@ -95,7 +95,8 @@ async fn a_small_run_does_not_carry_the_heap_even_after_one_that_read_it() {
 
     renew(&mut session).await;
     assert_eq!(session.renewal_due(), None);
-    assert!(session.memory_pages() >= session.pages());
+    let file_pages = session.file().expect("it is mapped").pages();
+    assert!(file_pages + session.anonymous_pages() >= session.pages());
     assert_eq!(
         keep(&mut session, "b[1 << 25] = 3; b.indexOf(2)").await.0,
         "-1"

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::programs::{OPENING, Program, Random};
 use super::{EVERYTHING, Lines, renew, request, said, workers};
 use crate::workers::session::capture::ANY_DELTA;
-use crate::workers::session::{Origin, Session, StateLimits};
+use crate::workers::session::{HeapFile, Origin, Session, StateLimits};
 use crate::workers::{Engine, Reproducible, VirtualClock, Workers};
 
 /// In how many ways a session can move.
@@ -103,7 +103,7 @@ impl Moving {
         let origin = match way {
             0 => {
                 self.squash();
-                Origin::Folded(Box::new(self.fold(|it| it.write(file, Extents::NONE))))
+                Origin::Folded(HeapFile::new(self.fold(|it| it.write(file, Extents::NONE))))
             }
             1 => {
                 let encoded: Vec<_> = self.deltas.iter().map(|it| (it.0, it.1.encode())).collect();
@@ -114,7 +114,7 @@ impl Moving {
                 for (state, bytes) in &encoded {
                     restoring.add(*state, bytes, &ANY_DELTA).expect("a chain");
                 }
-                Origin::Folded(Box::new(
+                Origin::Folded(HeapFile::new(
                     restoring.write(file, EVERYTHING).expect("written"),
                 ))
             }

@@ -1,0 +1,40 @@
+//! What the processes of sessions take together.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// A sum. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Total(Arc<AtomicU64>);
+
+/// A part of it, for as long as this is there.
+pub struct Counted {
+    total: Total,
+    part: u64,
+}
+
+impl Total {
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn count(&self, part: u64) -> Counted {
+        self.0.fetch_add(part, Ordering::Relaxed);
+        let total = self.clone();
+        Counted { total, part }
+    }
+}
+
+impl Counted {
+    pub fn set(&mut self, part: u64) {
+        self.total.0.fetch_add(part, Ordering::Relaxed);
+        self.total.0.fetch_sub(self.part, Ordering::Relaxed);
+        self.part = part;
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}

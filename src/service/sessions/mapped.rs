@@ -1,0 +1,99 @@
+//! The files that processes of this node map. Whoever opens the same heap meanwhile maps the same one: many sessions
+//! that begin where one stands have its memory once, and begin at once.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use process_image::layout::PAGE;
+use tokio::sync::OwnedMutexGuard;
+
+use super::HeapId;
+use super::counted::{Counted, Total};
+use super::warm::Chain;
+use crate::workers::EngineId;
+use crate::workers::session::{HeapFile, Session};
+
+/// A heap that needs no blobs.
+pub struct InFile {
+    pub file: Arc<HeapFile>,
+    pub engine: EngineId,
+    /// What a restore would have to read.
+    pub chain: Chain,
+}
+
+impl InFile {
+    pub fn copy(&self) -> Self {
+        Self {
+            file: Arc::clone(&self.file),
+            engine: self.engine,
+            chain: self.chain.branch(),
+        }
+    }
+}
+
+/// A file in use, whose memory is counted once.
+pub struct Shared {
+    heap: InFile,
+    _bytes: Counted,
+}
+
+#[derive(Default)]
+pub struct Mapped {
+    files: Mutex<HashMap<HeapId, Weak<Shared>>>,
+    making: Mutex<HashMap<HeapId, Weak<tokio::sync::Mutex<()>>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Mapped {
+    pub fn get(&self, heap: HeapId) -> Option<InFile> {
+        let shared = lock(&self.files).get(&heap)?.upgrade()?;
+        Some(shared.heap.copy())
+    }
+
+    /// Takes note of the file of a process that has just been opened, if it maps one.
+    pub fn share(&self, session: &Session, chain: &Chain, bytes: &Total) -> Option<Arc<Shared>> {
+        let (file, heap) = (session.file()?, HeapId(session.state().0));
+        let mut files = lock(&self.files);
+        let known = files.get(&heap).and_then(Weak::upgrade);
+        if let Some(known) = known.filter(|it| Arc::ptr_eq(&it.heap.file, file)) {
+            return Some(known);
+        }
+        let shared = Arc::new(Shared {
+            _bytes: bytes.count(file.pages() * PAGE as u64),
+            heap: InFile {
+                file: Arc::clone(file),
+                engine: session.engine().id(),
+                chain: chain.branch(),
+            },
+        });
+        files.retain(|_, it| it.strong_count() > 0);
+        files.insert(heap, Arc::downgrade(&shared));
+        Some(shared)
+    }
+
+    /// Gives nobody else the file that a process maps.
+    pub fn forget(&self, session: &Session) {
+        let is_its = |it: Arc<Shared>| {
+            session
+                .file()
+                .is_some_and(|file| Arc::ptr_eq(file, &it.heap.file))
+        };
+        lock(&self.files).retain(|_, it| !it.upgrade().is_some_and(is_its));
+    }
+
+    /// Waits for others that put the same heap together: they leave a file.
+    pub async fn turn_to_make(&self, heap: HeapId) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut making = lock(&self.making);
+            making.retain(|_, it| it.strong_count() > 0);
+            let turn = making.get(&heap).and_then(Weak::upgrade);
+            let turn = turn.unwrap_or_default();
+            making.insert(heap, Arc::downgrade(&turn));
+            turn
+        };
+        turn.lock_owned().await
+    }
+}

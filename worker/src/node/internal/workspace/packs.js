@@ -13,6 +13,10 @@ const SEEN_BYTES_MAX = 16 * 2 ** 20;
 const seen = new Map();
 let seenBytes = 0;
 
+/** Long ranges that went straight to who wanted them. Most are read once; one that is read again is kept. */
+const passed = new Set();
+const PASSED_MAX = 64;
+
 /** How many bytes of files lie in each pack that this run has made. @type {Map<string, number>} */
 const made = new Map();
 
@@ -45,6 +49,21 @@ const fetched = (key, pack, offset, length) => {
 /** Fetches so much of a pack in one reply, for a run that is about to read many files in it. @param {string} pack */
 exports.readAhead = (pack, length) => void fetched(pack, pack, 0, length);
 
+/** @param {string} pack @param {number} offset @param {Uint8Array} target */
+const readLong = (pack, offset, target) => {
+  const { length } = target;
+  const key = `${pack} ${offset} ${length}`;
+  if (passed.has(key)) {
+    const bytes = fetched(key, pack, offset, length);
+    if (bytes.length !== length) throw EIO;
+    target.set(bytes);
+    return;
+  }
+  if (passed.size >= PASSED_MAX) passed.clear();
+  passed.add(key);
+  if (asked(READ_PACK, { pack, offset, length }, undefined, target).bytes !== length) throw EIO;
+};
+
 /** Fills `target`. @param {string} pack @param {number} offset @param {Uint8Array} target */
 exports.read = (pack, offset, target) => {
   const { length } = target;
@@ -52,7 +71,7 @@ exports.read = (pack, offset, target) => {
   if (whole !== undefined && offset + length <= whole.length) {
     target.set(whole.subarray(offset, offset + length));
   } else if (length >= BLOCK_BYTES) {
-    if (asked(READ_PACK, { pack, offset, length }, undefined, target).bytes !== length) throw EIO;
+    readLong(pack, offset, target);
   } else {
     for (let done = 0; done < length;) {
       const from = (offset + done) % BLOCK_BYTES;
@@ -89,6 +108,7 @@ exports.count = (pack, bytes) => {
 /** The run is over. */
 exports.tidy = () => {
   forgetDownTo(-1);
+  passed.clear();
   const unused = takeUnused();
   made.clear();
   if (unused.length > 0) ask(STORE_PACK, { unused });

@@ -34,7 +34,9 @@ use crate::membership::{
 use crate::peers::{Identity, Listeners, LocalSocket, Peers, Seen, listen, serve};
 use crate::proto::command::Kind;
 use crate::proto::peer_server::PeerServer;
-use crate::raft::{Followers, Heard, NetworkFactory, RaftService, RaftSlot, Readers, Witness};
+use crate::raft::{
+    Followers, Heard, NetworkFactory, RaftService, RaftSlot, Readers, Vacancy, Witness,
+};
 use crate::state::{StateMachine, StateOptions, StateReader};
 use crate::types::{Member, Raft};
 
@@ -124,6 +126,7 @@ impl Cluster {
             state,
             raft: RaftSlot::empty(),
             heard: Heard::default(),
+            vacancy: Vacancy::default(),
             member: OnceLock::new(),
             load: watch::Sender::new(Load::default()),
             sessions_in_use: OnceLock::new(),
@@ -165,9 +168,9 @@ impl Cluster {
             let (name, index) = (failing.home.marker().name, lost.index);
             failing.fail(Failure::Contradicted { name, index });
         });
-        let mut raft = raft
-            .on_disk(core.disk.clone())
-            .led(core.heard.clone(), witness);
+        let mut raft =
+            raft.on_disk(core.disk.clone())
+                .led(core.heard.clone(), core.vacancy.clone(), witness);
         if let Standing::Member { .. } = core.home.marker().standing {
             raft = raft.votes_after(core.options.timings.read_lease());
         }

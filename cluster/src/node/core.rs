@@ -23,7 +23,7 @@ use crate::log::LogStore;
 use crate::membership::Home;
 use crate::peers::Peers;
 use crate::proto::command::Kind;
-use crate::raft::{Heard, RaftSlot};
+use crate::raft::{Heard, RaftSlot, Vacancy};
 use crate::state::StateReader;
 use crate::types::{Raft, RaftMetrics};
 
@@ -44,6 +44,7 @@ pub(crate) struct Core {
     pub raft: RaftSlot,
     /// When its leader last spoke to it.
     pub heard: Heard,
+    pub vacancy: Vacancy,
     pub member: OnceLock<MemberParts>,
     pub proposer: Proposer,
     pub liveness: Liveness,

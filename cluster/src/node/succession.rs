@@ -1,49 +1,147 @@
-//! An election as soon as the lease of a leader is over whose port refuses connections.
+//! An election as soon as that is safe, when the leader's port refuses connections.
 //!
-//! After the lease followers wait some more, by chance: the leader may only be slow, and they should not all stand at
-//! once. A refusal tells of a dead process, and their ids give them an order. The lease is never cut short and the
-//! others are asked first, so a refusal that lies takes nothing from reads, nor a leader from its majority.
+//! By Raft's own times followers wait for the lease and then some more, by chance: the leader may only be slow, and they
+//! should not all stand at once. A refusal tells of a dead process, and their ids give them an order. The others are
+//! asked first, so a refusal that lies takes no leader from its majority; nor anything from reads (`raft/vacancy.rs`).
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::VoteRequest;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::core::Core;
+use super::core::{Core, MemberParts};
+use super::leader::Leader;
+use crate::peers::Purpose;
+use crate::proto::{self, raft_client::RaftClient};
+use crate::types::{TypeConfig, Vote};
+
+/// A follower, and the leader that it waits for.
+struct Succession<'a> {
+    core: &'a Core,
+    member: &'a MemberParts,
+    leader: Leader,
+}
 
 /// Has this node stand for election when it is its turn.
 pub(super) async fn succession_loop(core: Arc<Core>) {
     let member = core.member.get().expect("a member follows");
-    let heartbeat = Duration::from_millis(core.options.timings.heartbeat_ms);
-    let lease = Duration::from_millis(core.options.timings.election_max_ms);
-    let silence = || core.heard.silent_for().unwrap_or_default();
+    let timings = core.options.timings;
+    let lease = Duration::from_millis(timings.election_max_ms);
     loop {
-        let leader = member.leader.clone().wait_known().await;
-        if let Some(rest) = lease.checked_sub(silence()) {
+        let succession = Succession {
+            core: &core,
+            member,
+            leader: member.leader.clone().wait_known().await,
+        };
+        if let Some(rest) = timings.vacant_after().checked_sub(succession.silence()) {
             sleep(rest).await;
             continue;
         }
-        if leader.node != member.node
-            && let Some(peer) = core.peers.find(leader.node)
-            && refuses(&peer.address, heartbeat).await
-        {
-            let voters = core.status().members.into_iter().filter(|it| it.voter);
-            let before = voters.filter(|it| it.node != leader.node && it.node < member.node);
-            // The others may have heard the leader a moment later.
-            sleep(heartbeat / 5 + heartbeat * before.count() as u32).await;
-            if member.leader.known() == Some(leader) && silence() > lease {
-                tracing::debug!(leader = leader.node, "the leader refuses connections");
-                if member.raft.trigger().elect(true).await.is_err() {
-                    return;
-                }
+        if succession.is_refused().await && core.vacancy.declare(Instant::now(), timings) {
+            succession.stand_early().await;
+        }
+        // Nodes of an older version vote only now.
+        sleep(lease.saturating_sub(succession.silence())).await;
+        if succession.is_silent_for(lease) && succession.is_refused().await {
+            sleep(succession.turn()).await;
+            if succession.is_silent_for(lease) && member.raft.trigger().elect(true).await.is_err() {
+                return;
             }
         }
         // Once for each silence: all else is left to Raft's own times.
-        while member.leader.known() == Some(leader) && silence() > lease {
-            sleep(lease / 2).await;
+        while succession.is_silent_for(lease) {
+            sleep(timings.vacant_after()).await;
         }
+    }
+}
+
+impl Succession<'_> {
+    fn silence(&self) -> Duration {
+        self.core.heard.silent_for().unwrap_or_default()
+    }
+
+    fn is_silent_for(&self, time: Duration) -> bool {
+        self.member.leader.known() == Some(self.leader) && self.silence() >= time
+    }
+
+    fn heartbeat(&self) -> Duration {
+        Duration::from_millis(self.core.options.timings.heartbeat_ms)
+    }
+
+    async fn is_refused(&self) -> bool {
+        let other = self.core.peers.find(self.leader.node);
+        match other.filter(|_| self.leader.node != self.member.node) {
+            Some(leader) => refuses(&leader.address, self.heartbeat()).await,
+            None => false,
+        }
+    }
+
+    /// Each of these sets has to have a majority for a leader.
+    fn voters(&self) -> Vec<BTreeSet<u64>> {
+        let metrics = self.member.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        membership.get_joint_config().clone()
+    }
+
+    fn other_voters(&self) -> BTreeSet<u64> {
+        let all = self.voters().into_iter().flatten();
+        all.filter(|it| ![self.leader.node, self.member.node].contains(it))
+            .collect()
+    }
+
+    /// How long this node leaves it to others, who may also have heard the leader a moment later.
+    fn turn(&self) -> Duration {
+        let before = self.other_voters().range(..self.member.node).count() as u32;
+        self.heartbeat() / 10 + self.heartbeat() / 2 * before
+    }
+
+    /// Stands within the lease, if a majority has given the leader up too.
+    async fn stand_early(&self) {
+        tracing::debug!(leader = self.leader.node, "the leader refuses connections");
+        sleep(self.turn()).await;
+        if self.is_silent_for(Duration::ZERO)
+            && timeout(self.heartbeat(), self.would_win()).await == Ok(true)
+            && let Some(voting) = self.core.vacancy.voting(Instant::now())
+        {
+            // Raft takes what it is told in its order: a leader that speaks from here on finds a higher vote. Where it
+            // has stopped, the node ends.
+            drop(self.member.raft.trigger().elect(false).await);
+            voting.cast();
+        }
+    }
+
+    /// The pre-vote that openraft would not begin within its lease.
+    async fn would_win(&self) -> bool {
+        let (Ok((_, last_log_id)), node) = (self.core.log.ends(), self.member.node) else {
+            return false;
+        };
+        let request =
+            VoteRequest::<TypeConfig>::new(Vote::new(self.leader.term + 1, node), last_log_id);
+        let request = proto::VoteRequest::from(request);
+        let ask = |voter| async move {
+            let channel = self.core.peers.channel(voter, Purpose::Heartbeat).ok()?;
+            let reply = RaftClient::new(channel).pre_vote(request).await.ok()?;
+            reply.get_ref().granted.then_some(voter)
+        };
+        let mut answers: FuturesUnordered<_> = self.other_voters().into_iter().map(ask).collect();
+        let (voters, mut granted) = (self.voters(), BTreeSet::from([node]));
+        while let Some(answer) = answers.next().await {
+            granted.extend(answer);
+            let is_majority =
+                |set: &BTreeSet<u64>| 2 * set.intersection(&granted).count() > set.len();
+            if voters.iter().all(is_majority) {
+                return true;
+            }
+        }
+        false
     }
 }
 

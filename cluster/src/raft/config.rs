@@ -93,10 +93,16 @@ pub enum TimingsError {
 impl RaftTimings {
     /// How long ago a majority may have answered a leader that answers reads without asking it again.
     ///
-    /// No follower votes for another one before the lease is over, which is twice as long. One that starts anew has
-    /// forgotten whom it answered: it votes for nobody for so long, and wants to lead no sooner.
+    /// No follower votes for another one before [`Self::vacant_after`]. One that starts anew has forgotten whom it
+    /// answered: it votes for nobody for so long, and wants to lead no sooner.
     pub fn read_lease(self) -> Duration {
         Duration::from_millis(self.election_min_ms.min(self.election_max_ms / 2))
+    }
+
+    /// After so much silence a leader is given up whose port refuses connections: it reads no more by then, even if its
+    /// clock is slower by a tenth.
+    pub fn vacant_after(self) -> Duration {
+        self.read_lease() * 11 / 10
     }
 
     /// Checks that they fit together.

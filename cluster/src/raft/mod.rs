@@ -17,6 +17,7 @@ mod server;
 mod slot;
 mod snapshot_receive;
 mod snapshot_send;
+mod vacancy;
 
 pub use self::boot_time::BootTime;
 pub use self::commit_news::Readers;
@@ -29,3 +30,4 @@ pub use self::network::{Network, NetworkFactory};
 pub use self::server::{CHUNK_IDLE_TIMEOUT, RaftService};
 pub use self::slot::RaftSlot;
 pub use self::snapshot_receive::ReceiveError;
+pub(crate) use self::vacancy::Vacancy;

@@ -8,7 +8,7 @@ use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use openraft::Snapshot;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError};
+use openraft::raft::{self as messages, AppendEntriesRequest, StreamAppendError};
 use openraft::storage::RaftStateMachine;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::leading::{Heard, Witness};
 use super::slot::RaftSlot;
 use super::snapshot_receive;
-use super::{ConvertError, ReceiveError};
+use super::{ConvertError, ReceiveError, Vacancy};
 use crate::node::Disk;
 use crate::peers::MESSAGE_BYTES_MAX;
 use crate::proto::raft_server::{Raft, RaftServer};
@@ -50,6 +50,7 @@ where
     /// Without one every leader is believed.
     witness: Option<Witness>,
     heard: Heard,
+    vacancy: Vacancy,
     /// Until then it votes for nobody.
     votes_from: Instant,
 }
@@ -68,6 +69,7 @@ where
             disk: None,
             witness: None,
             heard: Heard::default(),
+            vacancy: Vacancy::default(),
             votes_from: Instant::now(),
         }
     }
@@ -89,8 +91,9 @@ where
 
     /// Notes when a leader speaks, and takes nothing from one whose log denies what was committed here.
     #[must_use]
-    pub(crate) fn led(mut self, heard: Heard, witness: Witness) -> Self {
+    pub(crate) fn led(mut self, heard: Heard, vacancy: Vacancy, witness: Witness) -> Self {
         self.heard = heard;
+        self.vacancy = vacancy;
         self.witness = Some(witness);
         self
     }
@@ -138,6 +141,13 @@ fn no_room() -> Status {
     Status::resource_exhausted("the disk of this node has too little room")
 }
 
+fn admit(vacancy: &Vacancy) -> Result<(), Status> {
+    match vacancy.admit(Instant::now()) {
+        true => Ok(()),
+        false => Err(Status::aborted("this node is in the middle of a vote")),
+    }
+}
+
 fn refused(error: ReceiveError) -> Status {
     tracing::warn!(%error, "snapshot not received");
     Status::from(&error)
@@ -161,6 +171,7 @@ where
             request.into_inner(),
             self.disk.clone(),
             self.witness.clone(),
+            self.vacancy.clone(),
             fault.clone(),
         );
         let heard = self.heard.clone();
@@ -182,13 +193,24 @@ where
 
     async fn vote(&self, request: Request<VoteRequest>) -> Result<Response<VoteReply>, Status> {
         let request = request.into_inner().try_into().map_err(malformed)?;
+        let mut request: messages::VoteRequest<TypeConfig> = request;
+        let voting = self.vacancy.voting(Instant::now());
+        // By this mark openraft passes over its lease. What a leader says later comes behind it, also if the caller leaves.
+        request.leadership_transfer |= voting.is_some();
         let response = self.voter()?.vote(request).await.map_err(stopped)?;
+        if let Some(voting) = voting.filter(|_| response.vote_granted) {
+            voting.cast();
+        }
         Ok(Response::new(response.into()))
     }
 
     async fn pre_vote(&self, request: Request<VoteRequest>) -> Result<Response<VoteReply>, Status> {
         let request = request.into_inner().try_into().map_err(malformed)?;
-        let response = self.voter()?.pre_vote(request).await.map_err(stopped)?;
+        let request: messages::VoteRequest<TypeConfig> = request;
+        let last_log_id = request.last_log_id;
+        let mut response = self.voter()?.pre_vote(request).await.map_err(stopped)?;
+        let is_vacant = self.vacancy.voting(Instant::now()).is_some();
+        response.vote_granted |= is_vacant && last_log_id >= response.last_log_id;
         Ok(Response::new(response.into()))
     }
 
@@ -252,6 +274,7 @@ where
         request: Request<TransferLeaderRequest>,
     ) -> Result<Response<TransferLeaderReply>, Status> {
         let request = request.into_inner().try_into().map_err(malformed)?;
+        admit(&self.vacancy)?;
         let handled = self.raft()?.handle_transfer_leader(request).await;
         Ok(Response::new(handled.map_err(stopped)?.into()))
     }
@@ -272,6 +295,7 @@ fn requests(
     requests: Streaming<AppendRequest>,
     disk: Option<Disk>,
     witness: Option<Witness>,
+    vacancy: Vacancy,
     fault: Arc<OnceLock<Status>>,
 ) -> impl futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
     requests
@@ -287,6 +311,7 @@ fn requests(
                     "this node has committed entries that its leader has lost",
                 ));
             }
+            admit(&vacancy)?;
             Ok(request)
         })
         .scan(fault, |fault, request| {

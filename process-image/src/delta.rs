@@ -76,6 +76,13 @@ pub struct Delta {
     pub xor: Vec<u8>,
 }
 
+/// A delta as bytes.
+pub(crate) struct Hashed {
+    pub bytes: Vec<u8>,
+    /// Of all of them.
+    pub sha256: [u8; 32],
+}
+
 /// How one table of mappings becomes another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableChange {
@@ -237,6 +244,10 @@ impl Delta {
     /// # Panics
     /// When `xor` is not as long as `changed` says.
     pub fn encode(&self) -> Vec<u8> {
+        self.hashed().bytes
+    }
+
+    pub(crate) fn hashed(&self) -> Hashed {
         assert!(
             self.xor.len() as u64 == self.changed.count() * PAGE as u64,
             "{} bytes for {} pages",
@@ -261,13 +272,13 @@ impl Delta {
     }
 
     /// The bytes of one whose pages are not in `xor`, but [packed](pack) already.
-    pub(crate) fn encode_parts(&self, mut frames: Vec<Vec<u8>>) -> Vec<u8> {
+    pub(crate) fn encode_parts(&self, mut frames: Vec<Vec<u8>>) -> Hashed {
         let tables = self.tables();
         frames.insert(0, pack(&tables));
         self.framed(WHOLE, tables.len(), frames)
     }
 
-    fn framed(&self, version: u32, tables_bytes: usize, frames: Vec<Vec<u8>>) -> Vec<u8> {
+    fn framed(&self, version: u32, tables_bytes: usize, frames: Vec<Vec<u8>>) -> Hashed {
         let body_bytes = tables_bytes as u64 + self.changed.count() * PAGE as u64;
         let packed_bytes: usize = frames.iter().map(Vec::len).sum();
         let mut bytes = Vec::with_capacity(HEADER_BYTES + packed_bytes + DIGEST_BYTES);
@@ -280,9 +291,12 @@ impl Delta {
         frames
             .into_iter()
             .for_each(|it| bytes.extend_from_slice(&it));
-        let digest = Sha256::digest(&bytes);
+        // The checksum and the hash by which the bytes are kept begin alike: one pass makes both.
+        let summed = Sha256::new_with_prefix(&bytes);
+        let digest = summed.clone().finalize();
         bytes.extend_from_slice(&digest);
-        bytes
+        let sha256 = summed.chain_update(digest).finalize().into();
+        Hashed { bytes, sha256 }
     }
 
     /// What stands in the body before the pages.

@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use super::{Child, KnownPages, Parent, delta, is_zeros, outline};
 use crate::cores;
-use crate::delta::pack;
 use crate::delta::parts::PART_BYTES;
+use crate::delta::{Hashed, pack};
 use crate::ids::EngineId;
 use crate::layout::PAGE;
 use crate::page_set::PageSet;
@@ -19,6 +19,8 @@ const PART_PAGES: u64 = (PART_BYTES / PAGE) as u64;
 pub struct Encoded {
     /// The delta.
     pub bytes: Vec<u8>,
+    /// The SHA-256 of these bytes.
+    pub sha256: [u8; 32],
     /// The pages that it drops.
     pub dropped: PageSet,
     /// The pages that it changes.
@@ -49,8 +51,10 @@ pub fn encoded(
     if own.count() <= 2 * PART_PAGES {
         let own = child.own_pages(pages_max, deadline)?;
         let (delta, known) = delta(engine, parent, child, own, deadline)?;
+        let Hashed { bytes, sha256 } = delta.hashed();
         return Ok(Encoded {
-            bytes: delta.encode(),
+            bytes,
+            sha256,
             dropped: delta.dropped,
             changed: delta.changed,
             known,
@@ -68,16 +72,17 @@ pub fn encoded(
     let zeros = parts.iter().flat_map(|it| it.zeros.pages()).collect();
     let mut delta = outline(engine, parent, child, changed, &zeros);
     let frames: Vec<Vec<u8>> = parts.into_iter().filter_map(|it| it.frame).collect();
-    let bytes = if delta.is_large() {
+    let Hashed { bytes, sha256 } = if delta.is_large() {
         delta.encode_parts(frames)
     } else {
         // Much was touched and little changed: that has a shorter form.
         delta.xor =
             zstd::bulk::decompress(&frames.concat(), delta.changed.count() as usize * PAGE)?;
-        delta.encode()
+        delta.hashed()
     };
     Ok(Encoded {
         bytes,
+        sha256,
         dropped: delta.dropped,
         changed: delta.changed,
         known: KnownPages::default(),

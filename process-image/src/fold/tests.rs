@@ -171,7 +171,9 @@ const LIMITS: DeltaLimits = DeltaLimits {
 
 /// As a large delta is encoded, but with few pages in each part.
 fn in_parts(delta: &Delta) -> Vec<u8> {
-    let bytes = delta.encode_parts(delta.xor.chunks(5 * PAGE).map(pack).collect());
+    let bytes = delta
+        .encode_parts(delta.xor.chunks(5 * PAGE).map(pack).collect())
+        .bytes;
     assert!(parts::split(&bytes, &LIMITS, &bounds()).is_some());
     // Who knows nothing of parts reads the same.
     assert_eq!(
@@ -223,7 +225,9 @@ fn a_delta_in_parts_is_refused_whichever_byte_is_wrong() {
     // With a right checksum: a page too few, a byte too few, a page too many.
     let more = [&delta.xor[..], &[1; PAGE]].concat();
     for xor in [&delta.xor[PAGE..], &delta.xor[1..], &more] {
-        let bad = delta.encode_parts(xor.chunks(5 * PAGE).map(pack).collect());
+        let bad = delta
+            .encode_parts(xor.chunks(5 * PAGE).map(pack).collect())
+            .bytes;
         assert!(restored(&base, &[(next.id, bad)]).is_err());
     }
 }

@@ -99,7 +99,7 @@ async fn run_from(
     // A name for what came of it: it follows from what was before and what changed.
     let mut name = Sha256::new();
     name.update(parent.0);
-    name.update(attempt.encoded().map_or(&[][..], |delta| delta));
+    name.update(attempt.encoded().map_or(&[][..], |(delta, _)| &delta[..]));
     attempt
         .commit(StateId(name.finalize().into()))
         .context("the run can't be kept")?;

@@ -97,12 +97,24 @@ impl Blobs {
     /// # Errors
     /// They are too large, or neither the bucket nor a majority of the voters has them in time.
     pub async fn put(&self, bytes: impl Into<Bytes>, deadline: Instant) -> Result<BlobId, Error> {
-        let bytes = bytes.into();
+        let (id, bytes) = BlobId::of_large(bytes.into()).await;
+        self.put_as(id, bytes, deadline).await
+    }
+
+    /// The same for who has their hash already.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn put_as(
+        &self,
+        id: BlobId,
+        bytes: Bytes,
+        deadline: Instant,
+    ) -> Result<BlobId, Error> {
         if bytes.len() > BLOB_BYTES_MAX {
             let bytes = bytes.len();
             return Err(Error::TooLarge { bytes });
         }
-        let (id, bytes) = BlobId::of_large(bytes).await;
         let mut put = PutBlob {
             hash: id.0.to_vec(),
             size: bytes.len() as u64,

@@ -10,6 +10,7 @@ use super::commit::{Committed, Wanted};
 use super::standing::Stood;
 use super::warm::{Chain, Live, SlotState};
 use super::{Before, Error, HeapId, Position, Reply, StatefulRun, Turn};
+use crate::storage::BlobId;
 use crate::workers::Ended;
 use crate::workers::session::Detached;
 
@@ -100,17 +101,18 @@ impl Attempt {
         let inner = Arc::clone(&turn.sessions.inner);
         let engine = live.session.engine().id();
         let attempt = ran.attach(&mut live.session);
-        let (mut delta, mut parent) = (attempt.encoded().expect("it can be kept"), state.heap);
+        let (bytes, sha256) = attempt.encoded().expect("it can be kept");
+        let (mut delta, mut parent) = ((BlobId(sha256), bytes.clone()), state.heap);
         let whole = match parent.filter(|_| is_cut) {
-            Some(parent) => Box::pin(inner.whole(parent, delta, &reply.packs)).await,
+            Some(parent) => Box::pin(inner.whole(parent, bytes.clone(), &reply.packs)).await,
             None => None,
         };
         if let Some((whole, step)) = whole.as_ref().zip(reply.step.as_mut()) {
             step.follows = HeapId::to_record(parent.take());
-            delta = &whole.delta;
+            delta.clone_from(&whole.delta);
             reply.packs.clone_from(&whole.packs);
         }
-        let bytes = delta.len() as u64;
+        let bytes = delta.1.len() as u64;
         let (mut session, mut task) = (turn.session(&state), run.task.as_ref());
         if let Some(step) = &mut reply.step {
             // It moves no session, and ends no task.

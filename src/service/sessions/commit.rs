@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use cluster::node::{ProposeError, Writer};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::types::Made;
 use super::{Error, HeapId, Inner, Reply, Scope, StatefulRun, TaskFence};
 use crate::caller::Owner;
+use crate::storage::BlobId;
 use crate::workers::{EngineId, Language};
 
 /// One attempt at a commit; the next has the same number, so the two can't both take effect.
@@ -30,7 +32,8 @@ pub(super) struct Wanted<'a> {
     /// The session's id with the fence of its claim; none for a branch.
     pub session: Option<([u8; 16], u64)>,
     pub parent: Option<HeapId>,
-    pub delta: &'a [u8],
+    /// With its hash.
+    pub delta: (BlobId, Bytes),
     pub reply: Reply,
     pub code: &'a str,
     pub language: Language,
@@ -48,7 +51,7 @@ impl Wanted<'_> {
         HeapId::of(&Made {
             engine: self.engine.0,
             parent: self.parent,
-            delta: self.delta,
+            delta: self.delta.0,
             reply: &self.reply.bytes,
             code: self.code,
             language: language_name(self.language),
@@ -143,9 +146,12 @@ impl Inner {
             let put = self.blobs.put(bytes, deadline).await;
             Ok::<_, Error>(put.map_err(Error::not_durable)?.0.to_vec())
         };
-        let (delta, delta_blob) = match wanted.delta.len() <= DELTA_BYTES_MAX {
-            true => (wanted.delta.to_vec(), Vec::new()),
-            false => (Vec::new(), put(wanted.delta.to_vec()).await?),
+        let (delta, delta_blob) = match wanted.delta {
+            (_, bytes) if bytes.len() <= DELTA_BYTES_MAX => (bytes.to_vec(), Vec::new()),
+            (id, bytes) => {
+                let put = self.blobs.put_as(id, bytes, deadline).await;
+                (Vec::new(), put.map_err(Error::not_durable)?.0.to_vec())
+            }
         };
         let (code, mut reply) = (wanted.code, wanted.reply);
         let step = reply.step.take();

@@ -273,7 +273,7 @@ impl Sessions {
             engine,
             session: None,
             parent,
-            delta: &commit.delta,
+            delta: BlobId::of_large(commit.delta.into()).await,
             reply: Reply {
                 bytes: commit.reply,
                 end_of_task: FinishTask::default(),

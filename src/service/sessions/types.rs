@@ -9,6 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::Error;
 use crate::hex;
+use crate::storage::BlobId;
 
 /// The name of a heap: what it is made of, hashed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -28,8 +29,8 @@ impl HeapId {
         // Parts of one length each, so that no two heaps are spelled alike.
         hash.update(made.engine);
         hash.update(made.parent.map_or([0; 32], |parent| parent.0));
+        hash.update(made.delta.0);
         for part in [
-            made.delta,
             made.reply,
             made.code.as_bytes(),
             made.language.as_bytes(),
@@ -77,7 +78,7 @@ impl HeapId {
 pub(super) struct Made<'a> {
     pub engine: [u8; 32],
     pub parent: Option<HeapId>,
-    pub delta: &'a [u8],
+    pub delta: BlobId,
     pub reply: &'a [u8],
     pub code: &'a str,
     pub language: &'a str,
@@ -152,7 +153,7 @@ pub struct Reply {
     /// What it is for the run's task; whose that is, the commit tells.
     pub end_of_task: FinishTask,
     /// The blobs with contents of files that came with the run. They are durable.
-    pub packs: Vec<crate::storage::BlobId>,
+    pub packs: Vec<BlobId>,
     /// Its task has not ended, and waits for this.
     pub step: Option<Box<cluster::proto::TaskStep>>,
 }
@@ -198,7 +199,7 @@ mod tests {
         let made = Made {
             engine: [1; 32],
             parent: None,
-            delta: b"delta",
+            delta: BlobId::of(b"delta"),
             reply: b"reply",
             code: "code",
             language: "auto",
@@ -214,7 +215,7 @@ mod tests {
                 ..made
             },
             Made {
-                delta: b"deltb",
+                delta: BlobId::of(b"deltb"),
                 ..made
             },
             Made {

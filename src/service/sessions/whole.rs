@@ -11,7 +11,7 @@ use crate::storage::BlobId;
 /// What a commit without a parent has to have.
 pub(super) struct Whole {
     /// From the engine's base image.
-    pub delta: Vec<u8>,
+    pub delta: (BlobId, Bytes),
     /// All that its history has named: only its process knows which of them files still need.
     pub packs: Vec<BlobId>,
 }
@@ -21,14 +21,13 @@ impl Inner {
     pub(super) async fn whole(
         &self,
         parent: HeapId,
-        delta: &[u8],
+        delta: Bytes,
         packs: &[BlobId],
     ) -> Option<Whole> {
         let whole = async {
             let packs = self.packs_until(parent, packs).await?;
-            let (_, delta) = self
-                .image(parent, Some(Bytes::copy_from_slice(delta)))
-                .await?;
+            let (_, delta) = self.image(parent, Some(delta)).await?;
+            let delta = BlobId::of_large(delta.into()).await;
             Ok::<_, Error>(Whole { delta, packs })
         };
         let warn = |error: &Error| tracing::warn!(heap = %parent, %error, "old steps of a task are not let go");

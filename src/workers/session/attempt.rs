@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use bytes::Bytes;
 use process_image::{Delta, StateId};
 
 use super::{Leaving, Living, Refused, Session};
@@ -23,7 +24,8 @@ pub struct Successor {
     pub living: Arc<Living>,
     /// With the whole memory compared.
     pub delta: Option<Delta>,
-    pub encoded: Vec<u8>,
+    pub encoded: Bytes,
+    pub sha256: [u8; 32],
 }
 
 impl Attempt<'_> {
@@ -37,14 +39,12 @@ impl Attempt<'_> {
         self.successor.as_ref().ok()?.delta.as_ref()
     }
 
-    /// What it changed, as bytes.
+    /// What it changed, as bytes with their SHA-256.
     ///
     /// # Errors
     /// Why it can't be kept.
-    pub fn encoded(&self) -> Result<&[u8], &Refused> {
-        self.successor
-            .as_ref()
-            .map(|successor| &successor.encoded[..])
+    pub fn encoded(&self) -> Result<(&Bytes, [u8; 32]), &Refused> {
+        self.successor.as_ref().map(|it| (&it.encoded, it.sha256))
     }
 
     /// Keeps the run: the fork is the session from here on, in the state `state`.

@@ -108,7 +108,8 @@ pub fn successor(
             page_table_bytes: OnceLock::new(),
         }),
         delta,
-        encoded: encoded.bytes,
+        encoded: encoded.bytes.into(),
+        sha256: encoded.sha256,
     })
 }
 

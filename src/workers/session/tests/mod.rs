@@ -121,7 +121,10 @@ pub async fn keep(session: &mut Session, code: &str) -> (String, usize) {
         .run(request(code), &Nobody, CancellationToken::new())
         .await
         .expect("a process");
-    let bytes = attempt.encoded().map_or(0, <[u8]>::len);
+    let bytes = attempt.encoded().map_or(0, |(bytes, sha256)| {
+        assert_eq!(crate::storage::BlobId::of(bytes).0, sha256);
+        bytes.len()
+    });
     let ended = attempt
         .commit(StateId(name))
         .unwrap_or_else(|refused| panic!("{code}: {refused:?}"));

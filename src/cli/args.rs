@@ -153,6 +153,9 @@ pub struct ExecArgs {
     /// the server allows
     #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
     pub allow_net: Option<Vec<String>>,
+    /// Certificates, in PEM, that the code's calls and its registry are trusted by beside those of the system
+    #[arg(long, value_name = "FILE", conflicts_with = "url")]
+    pub net_ca: Option<std::path::PathBuf>,
     #[command(flatten)]
     pub packages: super::package_args::PackageArgs,
     /// File with the server's settings, of which those for the network, secrets and packages count here

@@ -72,6 +72,7 @@ async fn local(
         runs_ready: Some(1),
         sandbox: Some(args.sandbox),
         mount: args.mount.clone(),
+        net_ca: args.net_ca.clone(),
         allow_packages: args.packages.allow_packages.clone(),
         npm_registry: args.packages.npm_registry.clone(),
         npmrc: args.packages.npmrc.clone(),

@@ -1,7 +1,16 @@
 //! Which packages code may have, which registry is asked, and who learns a token.
 
+use std::sync::Arc;
+
 use rustix::process::Signal;
 use serde_json::json;
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
+use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 
 use super::registry::Answer;
 use super::{Registry, node_of, refused, result};
@@ -128,5 +137,58 @@ async fn wrong_settings_stop_the_start() {
         .await;
         assert_eq!(ended.code, Some(2), "{ended:?}");
         assert!(ended.err.contains(words), "{ended:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_registry_behind_tls_is_believed_by_the_authority_that_is_named() {
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    let authority = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&authority, made.cert.pem()).expect("written");
+    let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+    let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("versions")
+        .with_no_client_auth()
+        .with_single_cert(vec![made.cert.der().clone()], key.into());
+    let tls = TlsAcceptor::from(Arc::new(config.expect("its own key")));
+    let front = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!(
+        "https://localhost:{}",
+        front.local_addr().expect("bound").port()
+    );
+    let registry = Registry::start().await;
+    let manifest = json!({"dist": {"tarball": format!("{url}/a@1.0.0.tgz")}});
+    registry.publish("a@1.0.0", manifest, &[]);
+    let serve = async {
+        let mut connections = JoinSet::new();
+        while let Ok((stream, _)) = front.accept().await {
+            let (accepted, host) = (tls.accept(stream), registry.host.clone());
+            connections.spawn(async move {
+                copy_bidirectional(&mut accepted.await?, &mut TcpStream::connect(host).await?).await
+            });
+        }
+    };
+    let import = async {
+        let mut exec = program();
+        exec.args([
+            "exec",
+            "require('a').id",
+            "--allow-packages",
+            "a",
+            "--npm-registry",
+            &url,
+        ]);
+        let refused = run(&mut exec).await;
+        assert!(
+            refused.err.contains("--net-ca FILE adds an authority"),
+            "{refused:?}"
+        );
+        let trusted = run(exec.arg("--net-ca").arg(authority.path())).await;
+        assert!(trusted.out.contains("a@1.0.0"), "{trusted:?}");
+    };
+    tokio::select! {
+        () = serve => panic!("the port has failed"),
+        () = import => {}
     }
 }

@@ -68,6 +68,16 @@ async fn put(fleet: &Fleet, index: usize, name: &str) -> (StatusCode, Value) {
     (reply.status(), reply.json().await.expect("JSON"))
 }
 
+async fn has_cached_heaps(fleet: &Fleet) -> bool {
+    let reply = fleet
+        .client
+        .get(fleet.members[0].url("/metrics"))
+        .send()
+        .await;
+    let text = reply.expect("the node answers").text().await.expect("text");
+    !text.contains("\nmcp_v8_session_cache_bytes 0\n")
+}
+
 async fn level(fleet: &Fleet, name: &str) -> String {
     let status = fleet.status().await;
     let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
@@ -83,12 +93,18 @@ async fn disks_without_room_make_nodes_read_only_until_there_is_room() {
     // Low once the filler is there, and not before.
     let low = before - margin;
     let mut alone = fleet();
-    alone.add("alone", &[]);
+    alone.add("alone", &["--sessions-warm-max", "1"]);
     alone.members[0].flags.extend(flags(low));
     alone.start(0).await;
+    let large = json!({"code": "var b = new Uint8Array(16 << 20).fill(1); 0", "session": "large"});
+    assert_eq!(exec(&alone, 0, large).await.0, StatusCode::OK);
     let session = json!({"code": "globalThis.n = (globalThis.n ?? 0) + 1", "session": "s"});
     assert_eq!(exec(&alone, 0, session.clone()).await.0, StatusCode::OK);
     assert_eq!(put(&alone, 0, "kept").await.0, StatusCode::OK);
+    wait_until("a heap to be cached", PATIENCE, async || {
+        has_cached_heaps(&alone).await
+    })
+    .await;
 
     // Three more: of one the disk counts as full then, the two others do not look.
     let mut three = fleet();
@@ -131,6 +147,10 @@ async fn disks_without_room_make_nodes_read_only_until_there_is_room() {
         (FULL, &json!("disk_full")),
         "{refused}"
     );
+    wait_until("the cache to make room", PATIENCE, async || {
+        !has_cached_heaps(&alone).await
+    })
+    .await;
     // What writes nothing goes on, and what makes room is taken.
     assert_eq!(
         exec(&alone, 0, json!({"code": "1 + 2"})).await.1["result"],

@@ -3,7 +3,7 @@
 use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use super::{node_in, post, run, said};
@@ -118,4 +118,41 @@ async fn a_heap_that_has_made_room_goes_on_from_the_disk_unless_that_has_changed
     file.write_all_at(&[7], (16 << 20) + 1).expect("a byte");
     assert_eq!(said(&node, "s", "b.every(it => it == 1) && ++n").await, "1");
     assert_eq!(figure(&node, FROM_FILE).await, 1);
+}
+
+/// The signal is what the kernel sends when a disk does not give a page.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_whose_file_fails_a_run_is_opened_anew() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = node_in(directory.path(), &[]).await;
+    run(&node, "s", LARGE).await;
+    let patience = Duration::from_secs(60);
+    wait_until("the heap to be mapped", patience, async || {
+        maps_a_heap(&node)
+    })
+    .await;
+    let restores = figure(&node, "restore_seconds_count").await;
+    let spins =
+        node.exec(json!({"session": "s", "code": "n = 7; for (;;);", "timeout_ms": 60_000}));
+    let fails = wait_until("the run to be at work", patience, async || {
+        let at_work = children(node.pid() as i32).into_iter().find(|child| {
+            let time =
+                std::fs::read_to_string(format!("/proc/{}/stat", child.pid)).unwrap_or_default();
+            let fields: Vec<_> = time
+                .rsplit(')')
+                .next()
+                .unwrap_or_default()
+                .split(' ')
+                .collect();
+            // It runs, and has done so for half a second of its own.
+            fields.get(1) == Some(&"R") && fields[12].parse::<u64>().is_ok_and(|ticks| ticks > 50)
+        });
+        let pid = at_work.and_then(|it| Pid::from_raw(it.pid));
+        pid.is_some_and(|pid| kill_process(pid, Signal::BUS).is_ok())
+    });
+    let ((_, reply), ()) = tokio::join!(spins, fails);
+    assert_eq!(reply["status"], "crashed", "{reply}");
+    assert_eq!(said(&node, "s", "b[9] + n").await, "1");
+    assert_eq!(figure(&node, "restore_seconds_count").await, restores + 1);
+    assert_eq!(figure(&node, FROM_FILE).await, 0);
 }

@@ -110,20 +110,22 @@ async fn one_who_sends_50_times_as_much_does_not_slow_the_others() {
     let (greedy, modest) = (Owner::of_record("greedy"), Owner::of_record("modest"));
     let mut running: Vec<Place> = (0..4).map(|_| place(&admission, &greedy)).collect();
     let mut waits = Vec::new();
+    while let Ok(Admitted::Queued(slot)) = admission.admit(&greedy, false) {
+        waits.push(slot);
+    }
+    let mut own = Box::pin(queued(&admission, &modest).place());
+    assert!(futures::poll!(&mut own).is_pending());
+    // The first that ends makes room for it, and that stays its own.
+    drop(running.pop());
+    let mut own = own.await;
     for _ in 0..3 {
-        while let Ok(Admitted::Queued(slot)) = admission.admit(&greedy, false) {
-            waits.push(slot);
-        }
-        let mut own = Box::pin(queued(&admission, &modest).place());
-        assert!(futures::poll!(&mut own).is_pending());
-        // The first that ends makes room for it.
-        drop(running.pop());
-        let mut own = own.await;
         assert_eq!(own.share(), Share::Soon);
         drop(own);
-        // Once the other is no longer at hand.
-        running.push(waits.remove(0).place().await);
+        own = place(&admission, &modest);
     }
+    drop(own);
+    // Once the other is no longer at hand.
+    running.push(waits.remove(0).place().await);
 }
 
 #[test]

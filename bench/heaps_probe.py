@@ -72,9 +72,13 @@ def sizes(client, pid, times, *all_mb):
 
 
 def cold(client, name, mb, way):
-    ms, reply = client.run("all.length", name, **LARGE)
-    if reply["result"] != mb * 7000:
-        sys.exit(f"{name} has {reply['result']} objects")
+    sent_ms = time.time() * 1000
+    ms, reply = client.run("[Date.now(), all.length]", name, **LARGE)
+    begun_ms, objects = reply["result"]
+    if objects != mb * 7000:
+        sys.exit(f"{name} has {objects} objects")
+    # That clock tells whole milliseconds.
+    tell(f"a cold session's first line, {way}, p50 ms: {mb} MB", begun_ms + 0.5 - sent_ms)
     tell(f"a cold session's first answer, {way}, p50 ms: {mb} MB", ms)
 
 

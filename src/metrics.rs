@@ -27,6 +27,7 @@ struct Metrics {
     kept_bytes: IntGauge,
     http_requests: IntCounterVec,
     http_seconds: Histogram,
+    package_imports: IntCounterVec,
     zygote_starts: IntCounter,
     children_ready: IntGauge,
     workers_running: IntGauge,
@@ -56,15 +57,12 @@ static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::new);
 impl Metrics {
     fn new() -> Self {
         let registry = Registry::new();
-        let finished = IntCounterVec::new(
-            Opts::new(
-                "mcp_v8_run_executions_total",
-                "Executions that ended, by status.",
-            ),
+        let finished = counters(
+            &registry,
+            "mcp_v8_run_executions_total",
+            "Executions that ended, by status.",
             &["status"],
-        )
-        .expect("the name and the label are valid");
-        add(&registry, finished.clone());
+        );
         Self {
             finished: FINAL.map(|status| finished.with_label_values(&[status.as_str()])),
             refused: counter(
@@ -114,18 +112,18 @@ impl Metrics {
                 "mcp_v8_run_kept_bytes",
                 "Results and outputs of finished executions in memory.",
             ),
-            http_requests: {
-                let requests = IntCounterVec::new(
-                    Opts::new(
-                        "mcp_v8_http_requests_total",
-                        "HTTP requests, by route and status.",
-                    ),
-                    &["route", "status"],
-                )
-                .expect("the name and the labels are valid");
-                add(&registry, requests.clone());
-                requests
-            },
+            http_requests: counters(
+                &registry,
+                "mcp_v8_http_requests_total",
+                "HTTP requests, by route and status.",
+                &["route", "status"],
+            ),
+            package_imports: counters(
+                &registry,
+                "mcp_v8_packages_imports_total",
+                "First imports of a package in a run or session, by whether they were prepared: yes, not_yet, no.",
+                &["prepared"],
+            ),
             http_seconds: histogram(
                 &registry,
                 "mcp_v8_http_request_seconds",
@@ -205,6 +203,13 @@ fn counter(registry: &Registry, name: &str, help: &str) -> IntCounter {
     counter
 }
 
+fn counters(registry: &Registry, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
+    let counters = IntCounterVec::new(Opts::new(name, help), labels);
+    let counters = counters.expect("the name and the labels are valid");
+    add(registry, counters.clone());
+    counters
+}
+
 fn gauge(registry: &Registry, name: &str, help: &str) -> IntGauge {
     let gauge = IntGauge::new(name, help).expect("the name is valid");
     add(registry, gauge.clone());
@@ -277,6 +282,11 @@ pub fn http_request(route: &str, status: u16, duration: Duration) {
         .with_label_values(&[route, status])
         .inc();
     METRICS.http_seconds.observe(duration.as_secs_f64());
+}
+
+/// Code has imported a package; `prepared` is `yes`, `not_yet`, or `no` for one that can't be.
+pub fn package_imported(prepared: &'static str) {
+    METRICS.package_imports.with_label_values(&[prepared]).inc();
 }
 
 /// The worker processes at this moment.

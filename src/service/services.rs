@@ -14,7 +14,7 @@ use super::files::Files;
 use super::holdings::Holdings;
 use super::packages::Packages;
 use super::quotas::Quotas;
-use super::run::Runs;
+use super::run::{Runs, default_limits};
 use super::sessions::Sessions;
 use super::tags::Tags;
 use super::tasks::Tasks;
@@ -110,7 +110,8 @@ impl Services {
         let run = config.run.clone();
         let (node, life) = (Some(cluster.clone()), cluster.incarnation());
         let kept_by = Some((cluster.clone(), blobs.clone()));
-        let packages = Packages::new(&config, &gate, kept_by.clone());
+        let packages = Packages::new(&config, &gate, kept_by.clone())
+            .prepared_by(workers.clone(), default_limits(&run));
         let workspaces = Workspaces::new(&run.workspace, packages, kept_by, directory.to_owned());
         let runs = Runs::start(
             workers.clone(),

@@ -8,9 +8,12 @@ const http = require("node:http");
 const os = require("node:os");
 const path = require("node:path");
 const readline = require("node:readline");
+const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
 
 const ARCHIVE = path.join(__dirname, "../../../shared/conformance/conformance-0.2.0-alpha.12.tar.gz");
+const SETTLE_TRIES_MAX = 300;
+const SETTLE_PAUSE_MS = 100;
 
 /** @typedef {{ directory: string, manifest: any }} Found */
 
@@ -54,7 +57,7 @@ exports.startRegistry = async (packages) => {
   return url;
 };
 
-/** Starts the program until this process ends, and gives what posts a request to `/api/exec`. */
+/** Starts the program until this process ends, and gives what posts requests to `/api/exec`. */
 exports.startServer = async (program, registry, directory) => {
   const flags = ["--http-port", "0", "--directory-path", directory, "--allow-packages", "*", "--npm-registry", registry];
   const env = { RUST_LOG: "error", MCP_V8_VERIFY_STATES: "false" };
@@ -64,7 +67,24 @@ exports.startServer = async (program, registry, directory) => {
     throw new Error(`the server ended with ${code}`);
   });
   const [line] = await once(readline.createInterface(server.stdout), "line");
-  const url = `${line.split(" ").at(-1)}/api/exec`;
+  const url = line.split(" ").at(-1);
   const headers = { "content-type": "application/json" };
-  return async (body) => (await fetch(url, { method: "POST", headers, body: JSON.stringify(body) })).json();
+  const exec = async (body) =>
+    (await fetch(`${url}/api/exec`, { method: "POST", headers, body: JSON.stringify(body) })).json();
+  /** How many imports there were that the node had `prepared`: "yes", "no" or "not_yet". */
+  const imports = async (prepared) => {
+    const figures = await (await fetch(`${url}/metrics`)).text();
+    return Number(new RegExp(`imports_total{prepared="${prepared}"} (\\d+)`).exec(figures)?.[1] ?? 0);
+  };
+  /** The first reply for which nothing was still being prepared, and whether something had been. */
+  const execSettled = async (body) => {
+    for (let tries = 0; tries < SETTLE_TRIES_MAX; tries++) {
+      const [waited, prepared] = [await imports("not_yet"), await imports("yes")];
+      const reply = await exec(body);
+      if (await imports("not_yet") === waited) return { reply, isPrepared: await imports("yes") > prepared };
+      await sleep(SETTLE_PAUSE_MS);
+    }
+    throw new Error(`the node neither prepares an import nor gives it up: ${body.code}`);
+  };
+  return { exec, execSettled };
 };

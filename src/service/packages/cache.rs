@@ -55,7 +55,7 @@ impl<T> Cache<T> {
         let fetched = fetching.get_or_init(|| async {
             let (value, bytes) = fetch.await?;
             let value = Arc::new(value);
-            self.keep(key, &value, bytes + ENTRY_BYTES);
+            self.keep(key, &value, bytes);
             Ok(value)
         });
         fetched.await.clone()
@@ -71,7 +71,9 @@ impl<T> Cache<T> {
         })
     }
 
-    fn keep(&self, key: &str, value: &Arc<T>, bytes: u64) {
+    /// Keeps a value of this size, unless that is more than all may have.
+    pub fn keep(&self, key: &str, value: &Arc<T>, bytes: u64) {
+        let bytes = bytes + ENTRY_BYTES;
         let mut state = self.lock();
         if let Some((_, before)) = state.kept.pop(key) {
             state.bytes -= before;

@@ -55,13 +55,13 @@ impl Installs {
         asked: Asked,
         is_repeated: bool,
     ) -> Value {
-        if packages.0.is_none() && !is_repeated {
+        if packages.registry.is_none() && !is_repeated {
             return refusal(&Error::Off);
         }
         let Some(key) = self.key(&asked) else {
             return refusal(&Error::Many { max: PACKAGES_MAX });
         };
-        let Some(registry) = packages.0.as_ref().filter(|_| !is_repeated) else {
+        let Some(registry) = packages.registry.as_ref().filter(|_| !is_repeated) else {
             return workspace
                 .noted(&key)
                 .unwrap_or_else(|| refusal(&Error::Off));

@@ -44,11 +44,12 @@ impl Registry {
         shared: Option<Shared>,
     ) -> Self {
         let config = Arc::new(config.clone());
+        // The last quarter is that of prepared imports.
         let quarter = config.cache_bytes_max / 4;
         Self {
             client: Client::new(Arc::clone(&config), of_code, net),
             catalogs: Cache::new(quarter),
-            files: Cache::new(3 * quarter),
+            files: Cache::new(2 * quarter),
             shared,
             downloads: Semaphore::new(DOWNLOADS_MAX),
             readers: Arc::new(Semaphore::new(READERS_MAX)),

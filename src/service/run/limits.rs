@@ -41,6 +41,12 @@ impl Limits {
     }
 }
 
+/// The limits of a run whose request names none.
+pub fn default_limits(config: &RunConfig) -> RunLimits {
+    let limits = Limits::resolve(config, &LimitOverrides::default());
+    limits.expect("nothing is asked for").run
+}
+
 fn one(limit: &'static str, asked: Option<u64>, bound: Bound) -> Result<u64, Error> {
     match asked {
         None => Ok(bound.default),

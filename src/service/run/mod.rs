@@ -33,6 +33,7 @@ pub use error::Error;
 pub use execution::{Asked, Execution};
 pub use execution_error::{ExecutionError, NOT_REPEATED, in_short};
 pub use id::{ExecutionId, MalformedId};
+pub use limits::default_limits;
 pub use outcome::is_hopeless;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};
 pub use reply::{Given, StoredReply};

@@ -85,6 +85,11 @@ impl Workspace {
         })
     }
 
+    /// That of another run of the same node, whose request says nothing of files.
+    pub fn sibling(&self) -> Arc<Self> {
+        Self::new(self.all.clone(), None)
+    }
+
     /// What the worker is told with its code. The process of a session or heap `is_kept`.
     pub async fn terms(self: &Arc<Self>, is_kept: bool) -> FileTerms {
         let packing = match is_kept {
@@ -151,7 +156,11 @@ impl Workspace {
             Topic::StorePack => self.blocking(move |this| this.store_pack(&question)).await,
             Topic::Mount => self.in_mount(question, visit).await,
             Topic::Package => self.install(&question, visit.is_none()).await,
-            Topic::Pause | Topic::Unknown => Err(Failure::io(
+            Topic::Prepared => Ok((
+                json!({}),
+                self.all.0.packages.prepared(question.request, self),
+            )),
+            Topic::Pause | Topic::Preparing | Topic::Unknown => Err(Failure::io(
                 "this node does not know what the code asks it for: it is older than the session's engine; update it",
             )),
         };

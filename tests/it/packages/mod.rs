@@ -3,6 +3,7 @@
 mod access;
 mod faults;
 mod lock;
+mod prepared;
 mod projects;
 mod registry;
 mod versions;

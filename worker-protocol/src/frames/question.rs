@@ -17,6 +17,10 @@ pub enum Topic {
     Package = 4,
     /// A program is about to pause: behind the answer the node says nothing to this process.
     Pause = 5,
+    /// What an earlier import of a package has come to, if the node has that. Only workers read the request and the bytes.
+    Prepared = 6,
+    /// The run that makes it asks for that request, and then comes with the bytes. No other run is answered.
+    Preparing = 7,
 }
 
 /// Code asks, and stands still.

@@ -77,7 +77,7 @@ modules! {
     "fs/names" "fs/patterns" "fs/remove" "fs/stats" "fs/streams" "http_agent" "http_client" "http_incoming"
     "http_outgoing" "inspect" "inspect_colors" "inspect_entries" "inspect_errors" "inspect_layout" "inspect_names"
     "inspect_text" "inspect_value" "key_object" "mime" "missing" "modules/commonjs" "modules/files"
-    "modules/installed" "modules/registry"
+    "modules/installed" "modules/prepare" "modules/prepared" "modules/registry"
     "modules/load" "modules/packages" "modules/read" "modules/records" "modules/resolve" "os_constants" "parse_args" "parse_args_options"
     "parse_env" "path_common" "path_posix" "path_win32" "querystring" "queue" "readline_question" "stdio"
     "sqlite/arguments" "sqlite/backup" "sqlite/changes" "sqlite/connection" "sqlite/database" "sqlite/files"

@@ -73,5 +73,6 @@ module.exports = Object.assign(Module, {
   wrapper: WRAPPER,
 });
 
-// How the node reads a session's lock.
+// How the node has an import prepared, and how it reads a session's lock.
+Object.defineProperty(Module, "_prepareImport", { value: () => require("internal:modules/prepare")() });
 Object.defineProperty(Module, "_installedPackages", { value: () => require("internal:modules/installed").list() });

@@ -32,5 +32,6 @@ exports.tidy = () => {
   } finally {
     packs.tidy();
     mounts.tidy();
+    internal.modules.prepared?.tidy();
   }
 };

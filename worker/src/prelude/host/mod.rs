@@ -12,6 +12,7 @@ mod module_files;
 mod module_text;
 mod modules;
 mod node;
+mod prepared;
 mod questions;
 mod sqlite;
 mod text;
@@ -141,11 +142,17 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
         "compileCommonJs" => module_text::compile_common_js,
         "commonJsExports" => module_text::common_js_exports,
         "stripTypes" => module_text::strip_types,
+        "fetchPrepared" => prepared::fetch_prepared,
+        "preparedText" => prepared::prepared_text,
+        "dropPrepared" => prepared::drop_prepared,
+        "beginPreparing" => prepared::begin_preparing,
+        "endPreparing" => prepared::end_preparing,
     });
     for pair in [
         ["userAgent", USER_AGENT],
         ["sqliteVersion", &sqlite::VERSION.to_string_lossy()],
         ["v8Version", v8::V8::get_version()],
+        ["preparedStamp", &prepared::stamp()],
     ] {
         let [key, text] = pair.map(|text| v8::String::new(scope, text));
         let (key, text) = (key.expect("a short name"), text.expect("a short text"));

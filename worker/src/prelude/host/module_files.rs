@@ -4,7 +4,10 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use super::modules::{evaluated, imported, origin};
+use v8::script_compiler::{NoCacheReason, compile_module2};
+
+use super::modules::{evaluated, imported};
+use super::prepared::{self, Compiled};
 use super::{call_internal, module_text};
 
 /// A module, and what the specifiers in it stand for.
@@ -73,12 +76,17 @@ pub fn compile_module(
     let Ok(text) = v8::Local::<v8::String>::try_from(arguments.get(1)) else {
         return;
     };
-    let origin = origin(scope, arguments.get(0), true);
-    let mut source = v8::script_compiler::Source::new(text, Some(&origin));
+    let file = (arguments.get(0), text);
     let module = module_text::or_syntax_error(scope, |scope| {
-        v8::script_compiler::compile_module(scope, &mut source)
+        prepared::compile(scope, file, true, |source, options| {
+            compile_module2(scope, source, options, NoCacheReason::NoReason)
+        })
     });
     let Some(module) = module else { return };
+    prepared::note(scope, file, || {
+        let script = module.get_unbound_module_script(scope);
+        Compiled::Module(v8::Global::new(scope, script))
+    });
     let number = TABLE.with_borrow_mut(|table| table.add(scope, module));
     let mut told = vec![v8::Integer::new_from_unsigned(scope, number).into()];
     let requests = module.get_module_requests();
@@ -123,7 +131,8 @@ pub fn make_module(
     result.set_uint32(number);
 }
 
-fn strings<'s>(
+/// The strings with which a list begins.
+pub fn strings<'s>(
     scope: &v8::PinScope<'s, '_>,
     list: v8::Local<'s, v8::Value>,
 ) -> Vec<v8::Local<'s, v8::String>> {

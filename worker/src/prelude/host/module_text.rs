@@ -3,7 +3,9 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use super::modules::origin;
+use v8::script_compiler::{NoCacheReason, compile_function};
+
+use super::prepared::{self, Compiled};
 use crate::commonjs_exports;
 use crate::deep_source::guarded;
 use crate::typescript::{self, Stripped};
@@ -25,22 +27,18 @@ pub fn compile_common_js(
     let Ok(text) = v8::Local::<v8::String>::try_from(arguments.get(1)) else {
         return;
     };
-    let origin = origin(scope, arguments.get(0), false);
-    let mut source = v8::script_compiler::Source::new(text, Some(&origin));
+    let file = (arguments.get(0), text);
     let names = PARAMETERS.map(|name| v8::String::new(scope, name).expect("a short name"));
     let function = or_syntax_error(scope, |scope| {
-        v8::script_compiler::compile_function(
-            scope,
-            &mut source,
-            &names,
-            &[],
-            v8::script_compiler::CompileOptions::NoCompileOptions,
-            v8::script_compiler::NoCacheReason::NoReason,
-        )
+        prepared::compile(scope, file, false, |source, options| {
+            compile_function(scope, source, &names, &[], options, NoCacheReason::NoReason)
+        })
     });
-    if let Some(function) = function {
-        result.set(function.into());
-    }
+    let Some(function) = function else { return };
+    prepared::note(scope, file, || {
+        Compiled::Function(v8::Global::new(scope, function))
+    });
+    result.set(function.into());
 }
 
 /// `commonJsExports(text)`: `[names, specifiers]`, the second those of modules whose exports it has as well.

@@ -66,7 +66,7 @@ exports.namesOf = (record) => {
     try {
       const other = address === record.address ? record : get(address) ?? read(address, true);
       if (other.kind !== "commonjs") continue;
-      const [own, from] = commonJsExports(other.code);
+      const [own, from] = (other.names ??= commonJsExports(other.code));
       for (const name of own) names.add(name);
       for (const specifier of from) {
         const target = modules.resolve(specifier, true, address);

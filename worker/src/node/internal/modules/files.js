@@ -50,8 +50,9 @@ const nodeAt = (path) => {
     const node = nearby(path);
     return node === null ? get(path, FOLLOW) : node;
   } catch (failure) {
-    // A file of a package needs room when it is first looked for.
-    if (failure instanceof Error || failure.code === "ENOSPC") throw errorOf(failure, "open", path);
+    // A file of a package needs room when it is first looked for, and the node's help.
+    const isUnknown = failure instanceof Error || failure.code === "ENOSPC" || failure.code === "EIO";
+    if (isUnknown) throw errorOf(failure, "open", path);
     return undefined;
   }
 };
@@ -81,8 +82,14 @@ const textOf = (node, path) => {
 };
 
 /**
- * A file as it is: `node` and `change` tell whether it is still that.
- * @typedef {{ path: string, node: Node | undefined, change: number, text: string | undefined }} Snapshot
+ * A file as it is: `node` and `change` tell whether it is still that. One that came with a prepared import has no node,
+ * and is still that while `holds` says so.
+ * @typedef {object} Snapshot
+ * @property {string} path
+ * @property {Node | undefined | null} node
+ * @property {number} change
+ * @property {string | undefined} text
+ * @property {() => boolean} [holds]
  */
 
 /** @param {string} path @returns {Snapshot} */
@@ -94,6 +101,7 @@ exports.take = (path) => {
 
 /** Whether a file has still the text that it had. @param {Snapshot} taken */
 exports.isSame = (taken) => {
+  if (taken.holds?.()) return true;
   const node = nodeAt(taken.path);
   if (node === taken.node && (node === undefined || node.change === taken.change)) return true;
   const { text } = exports.take(taken.path);

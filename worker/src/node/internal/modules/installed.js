@@ -7,13 +7,13 @@ const { read, resize, stored } = require("internal:workspace/contents");
 const { makeDirectory, makeFile } = require("internal:workspace/nodes");
 const { readAhead } = require("internal:workspace/packs");
 const { root } = require("internal:workspace/paths");
-const { add } = require("internal:workspace/tree");
+const { add, removals } = require("internal:workspace/tree");
 const { PACKAGES } = internal.modules;
 
 /**
  * `id` is `name@version`, and `dependencies` has ids by the names that it imports. `peers` are some of those names,
  * `native` others that were left out. `packs` are pieces of one row of bytes, each with its length: up to `index_end`
- * an `Index`, up to `code_end` the files that may be modules, then the rest.
+ * an `Index`, up to `code_end` the files that may be modules, then the rest. `asked` is `prepared.js`'s.
  * @typedef {object} Installed
  * @property {string} id
  * @property {string} integrity
@@ -24,6 +24,9 @@ const { PACKAGES } = internal.modules;
  * @property {number} index_end
  * @property {number} code_end
  * @property {import("../workspace/nodes").Node} [directory]
+ * @property {number} [seenAt] the `removals` when that was last seen in its place
+ * @property {boolean} [isChanged] code has changed something in there
+ * @property {Map<string, string | undefined>} [asked]
  */
 
 /** By their ids. @type {Map<string, Installed>} */
@@ -68,11 +71,25 @@ const directoryAt = (from, path) => {
  * @typedef {{ [name: string]: Index | number[] }} Index
  */
 
+/** That of a package's top. Its modules come along: who looks for one is about to read many. @returns {Index} */
+const indexOf = (it) => {
+  const [first, firstLength] = it.packs[0];
+  readAhead(first, Math.min(it.code_end, firstLength));
+  const bytes = new Uint8Array(it.index_end);
+  const contents = contentsAt(it, 0, bytes.length);
+  try {
+    read(contents, 0, bytes);
+  } finally {
+    resize(contents, 0);
+  }
+  return JSON.parse(new TextDecoder().decode(bytes));
+};
+
 /** What is in a directory of a package. Each is made when it is first looked for: an import touches few of them. */
 class Entries extends Map {
   #from;
   #directory;
-  /** Those that are not made yet. @type {Index} */
+  /** Those that are not made yet; nothing before the first look into the top. @type {Index | undefined} */
   #left;
 
   constructor(from, directory, index) {
@@ -83,6 +100,7 @@ class Entries extends Map {
   }
 
   #make(name) {
+    this.#left ??= indexOf(this.#from);
     if (!Object.hasOwn(this.#left, name) || this.#left[name] === undefined) return undefined;
     const told = this.#left[name];
     let node;
@@ -94,12 +112,14 @@ class Entries extends Map {
       node.entries = new Entries(this.#from, node, told);
       this.#directory.links++;
     }
+    node.archive = this.#from;
     this.#left[name] = undefined;
     this.set(name, node);
     return node;
   }
 
   #makeAll() {
+    this.#left ??= indexOf(this.#from);
     for (const name of Object.keys(this.#left)) this.#make(name);
   }
 
@@ -125,21 +145,30 @@ class Entries extends Map {
 /** Makes the directory of a package. What code has put into its place stays. */
 const unfold = onPath("mkdir", (place) => {
   const it = installed.get(place.slice(PACKAGES.length));
-  const [first, firstLength] = it.packs[0];
-  readAhead(first, Math.min(it.code_end, firstLength));
-  const bytes = new Uint8Array(it.index_end);
-  const contents = contentsAt(it, 0, bytes.length);
-  read(contents, 0, bytes);
-  resize(contents, 0);
   const top = directoryAt(root, place);
-  if (top.entries.size === 0) top.entries = new Entries(it, top, JSON.parse(new TextDecoder().decode(bytes)));
+  if (top.entries.size === 0) top.entries = new Entries(it, top, undefined);
+  else it.isChanged = true;
+  top.archive = it;
   it.directory = top;
 });
 
 /** Where the files of a package are; made again if code has removed them. @param {string} id */
-exports.directoryOf = (id) => {
+const directoryOf = (id) => {
   if (!(installed.get(id).directory?.links > 0)) unfold(PACKAGES + id);
   return PACKAGES + id;
+};
+exports.directoryOf = directoryOf;
+
+/** @param {import("../workspace/nodes").Node} directory @returns {string} */
+const pathOf = (directory) => (directory === root ? "" : `${pathOf(directory.parent)}/${directory.name}`);
+
+/** Whether a package's files are in their place, and as in its archive. @param {Installed} it */
+exports.isUntouched = (it) => {
+  if (!it.isChanged && it.seenAt !== removals()) {
+    if (directoryOf(it.id) !== pathOf(it.directory)) return false;
+    it.seenAt = removals();
+  }
+  return !it.isChanged;
 };
 
 /** The package that a file is a part of. @param {string} path @returns {Installed | undefined} */

@@ -4,7 +4,6 @@ const { coded } = require("internal:fs/errors");
 const { pathOf, take } = require("internal:modules/files");
 const { around, nativeAddOn } = require("internal:modules/packages");
 const { add } = require("internal:modules/records");
-const { extname } = require("path");
 const { compileCommonJs, compileModule, stripTypes } = host;
 
 /** @typedef {import("./records").Record} Record */
@@ -30,7 +29,8 @@ const aroundWebAssembly = (base64) => {
 
 /** What the names say; "" if they leave it to the text. */
 const kindOf = (path, type, isRequired) => {
-  const extension = extname(path);
+  const dot = path.lastIndexOf(".");
+  const extension = dot > path.lastIndexOf("/") + 1 ? path.slice(dot) : "";
   if (kinds[extension] !== undefined) return kinds[extension];
   if (extension === ".js" || extension === ".ts" || extension === "" || isRequired) {
     return type === "module" || type === "commonjs" ? type : "";
@@ -77,13 +77,14 @@ const readText = (record) => {
  * @returns {Record}
  */
 module.exports = (address, isRequired) => {
-  const path = pathOf(address);
+  const prepared = internal.modules.prepared?.find(address);
+  const path = prepared?.path ?? pathOf(address);
   if (path.endsWith(".node")) throw nativeAddOn(path, path);
-  const taken = take(path);
-  const type = around(path)?.data.type;
+  const { kind, type, names, taken } = prepared?.read() ??
+    { kind: "", names: null, taken: take(path), type: around(path)?.data.type };
   const record = {
-    address, path, kind: kindOf(path, type, isRequired), type, taken, imports: new Map(), number: 0, requests: [],
-    code: "", make: undefined, value: undefined, isLinked: false, isDone: false,
+    address, path, kind: kindOf(path, type, isRequired) || kind, type, taken, imports: new Map(), number: 0,
+    requests: [], code: "", make: undefined, value: undefined, names, isLinked: false, isDone: false,
   };
   const text = taken.text ?? "";
   if (record.kind === "json") {

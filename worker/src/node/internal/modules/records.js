@@ -14,7 +14,7 @@ const RECORDS_MAX = 10_000;
 /**
  * `kind` is "module", "commonjs" or "json", `type` what the package.json around it says of that. `imports` has what its
  * specifiers led to, and `number` is that of V8's module. `code` is the text as JavaScript. `make` makes the module of
- * CommonJS, `value` is that module, or what JSON says.
+ * CommonJS, `value` is that module, or what JSON says; `names` is what its text tells of its exports.
  * @typedef {object} Record
  * @property {string} address
  * @property {string} path
@@ -27,6 +27,7 @@ const RECORDS_MAX = 10_000;
  * @property {string} code
  * @property {Function | undefined} make
  * @property {any} value
+ * @property {[string[], string[]] | null} names
  * @property {boolean} isLinked
  * @property {boolean} isDone
  */
@@ -53,6 +54,7 @@ const forget = (record) => {
   withoutText.delete(record.number);
 };
 exports.forget = forget;
+exports.all = () => [...records.values()];
 exports.forgetAll = () => records.forEach(forget);
 
 /**
@@ -81,9 +83,9 @@ const leadsThere = (record, found) => {
 };
 
 /** Whether the package around a module says the same of its kind. @param {Record} record */
-const hasSameType = ({ path, type }) => {
+const hasSameType = ({ path, taken, type }) => {
   try {
-    return packages.around(path)?.data.type === type;
+    return taken.holds?.() || packages.around(path)?.data.type === type;
   } catch {
     return false;
   }

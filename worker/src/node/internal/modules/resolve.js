@@ -56,39 +56,23 @@ const inNodeModules = (name, from) => {
   }
 };
 
-/** The directory of a package: by the lock, in the files, or from a registry. */
-const directoryOf = (name, range, isBare, parent, isRequired) => {
-  const installed = () => require("internal:modules/installed");
+const installed = () => require("internal:modules/installed");
+
+/**
+ * Where a package is: by the lock, in the files, or from a registry.
+ * @returns {{ id?: string, root?: string }}
+ */
+const placeOf = (name, range, isBare, parent, isRequired) => {
   const isOfRegistry = parent.startsWith(PACKAGES);
   let id = isBare && isOfRegistry ? installed().ownerOf(parent)?.dependencies[name] : undefined;
   // What a package brings along in its archive has a `node_modules` of its own.
   if (isBare && (id === undefined || parent.includes("/node_modules/"))) {
-    const found = inNodeModules(name, dirname(parent));
-    if (found !== undefined) return found;
+    const root = inNodeModules(name, dirname(parent));
+    if (root !== undefined) return { root };
   }
   id ??= require("internal:modules/registry")(name, range, parent, isRequired);
   if (id === undefined && isOfRegistry) throw notFound(name, parent, isRequired, `. Import '${name}' before it`);
-  return id === undefined ? undefined : installed().directoryOf(id);
-};
-
-/** The file of a package, if the package is there; its path may lead nowhere. */
-const inPackage = (specifier, parent, isRequired) => {
-  const conditions = isRequired ? REQUIRE : IMPORT;
-  const isBare = !specifier.startsWith("npm:");
-  const parts = (isBare ? BARE : NPM).exec(specifier);
-  if (parts === null) throw notFound(specifier.slice(0, 200), parent, isRequired, ". No package has such a name");
-  const [, name, range, rest = ""] = parts;
-  // `require("buffer/")` means the package, and not the built-in module.
-  const subpath = rest === "/" ? "." : `.${rest}`;
-  const own = isBare ? around(parent) : undefined;
-  if (own?.data.name === name && own.data.exports != null) return exported(own, subpath, conditions, parent);
-  const root = directoryOf(name, range || undefined, isBare, parent, isRequired);
-  if (root === undefined) return undefined;
-  const found = read(root);
-  if (found.data?.exports != null) return exported(found, subpath, conditions, parent);
-  if (subpath === ".") return asDirectory(root) ?? join(root, "index.js");
-  const path = join(root, subpath);
-  return isRequired || !isBare ? asFile(path) ?? asDirectory(path) ?? path : path;
+  return { id };
 };
 
 /** What might have been meant by a path that leads nowhere. */
@@ -106,6 +90,41 @@ const existing = (path, parent, isRequired) => {
   throw notFound(path, parent, isRequired, hintFor(path));
 };
 
+/** The address of the file that the package in a directory has for `subpath`. */
+const inDirectory = (root, subpath, isBare, parent, isRequired) => {
+  const found = read(root);
+  let path;
+  if (found.data?.exports != null) {
+    path = exported(found, subpath, isRequired ? REQUIRE : IMPORT, parent);
+  } else if (subpath === ".") {
+    path = asDirectory(root) ?? join(root, "index.js");
+  } else {
+    path = join(root, subpath);
+    if (isRequired || !isBare) path = asFile(path) ?? asDirectory(path) ?? path;
+  }
+  return addressOf(existing(path, parent, isRequired));
+};
+exports.inDirectory = inDirectory;
+
+/** The address of the file of a package, if the package is there. */
+const inPackage = (specifier, parent, isRequired) => {
+  const isBare = !specifier.startsWith("npm:");
+  const parts = (isBare ? BARE : NPM).exec(specifier);
+  if (parts === null) throw notFound(specifier.slice(0, 200), parent, isRequired, ". No package has such a name");
+  const [, name, range, rest = ""] = parts;
+  // `require("buffer/")` means the package, and not the built-in module.
+  const subpath = rest === "/" ? "." : `.${rest}`;
+  const own = isBare ? around(parent) : undefined;
+  if (own?.data.name === name && own.data.exports != null) {
+    return inDirectory(own.directory, subpath, isBare, parent, isRequired);
+  }
+  const { id, root } = placeOf(name, range || undefined, isBare, parent, isRequired);
+  if (id === undefined) return root && inDirectory(root, subpath, isBare, parent, isRequired);
+  const wanted = { id, subpath, isRequired, isBare };
+  const prepared = parent.startsWith(PACKAGES) ? undefined : require("internal:modules/prepared")(wanted);
+  return prepared ?? inDirectory(installed().directoryOf(id), subpath, isBare, parent, isRequired);
+};
+
 /**
  * The address of the file that a specifier stands for; that of a built-in module, which a package may name so; nothing
  * for a package that is not there.
@@ -114,7 +133,7 @@ const existing = (path, parent, isRequired) => {
  * @param {string} referrer the path or the address of who asks
  * @returns {string | undefined}
  */
-module.exports = (specifier, isRequired, referrer) => {
+exports.resolve = (specifier, isRequired, referrer) => {
   const parent = pathOf(referrer);
   if (/^(?:\.{0,2}\/|\.{1,2}$|file:)/.test(specifier)) {
     if (isRequired && !specifier.startsWith("file:")) {
@@ -136,6 +155,5 @@ module.exports = (specifier, isRequired, referrer) => {
     if (typeof found !== "string") return internal.modules.resolve(found.specifier, isRequired, referrer);
     return addressOf(existing(found, parent, isRequired));
   }
-  const found = inPackage(specifier, parent, isRequired);
-  return found === undefined ? undefined : addressOf(existing(found, parent, isRequired));
+  return inPackage(specifier, parent, isRequired);
 };

@@ -25,6 +25,7 @@ let changesOfNames = 0;
  * file. `links` counts the names that lead here, with a directory's own `.` and the `..` of those in it, and `opened`
  * the descriptors. Without any the node is gone. `change` tells one state of its contents from all others.
  * `tag` is the name of contents that came from outside, and `mounted` the path below /mnt of what is not ours.
+ * `archive` is the package that it came with, which is told of each change.
  * @typedef {object} Node
  * @property {number} number
  * @property {number} mode
@@ -44,6 +45,7 @@ let changesOfNames = 0;
  * @property {import("./contents").Contents | null} contents
  * @property {string | null} tag
  * @property {string | null} mounted
+ * @property {{ isChanged?: boolean } | null} archive
  * @property {import("./failures").Failure} [refusal] why a mounted link is not followed
  */
 
@@ -53,7 +55,7 @@ const uncounted = (mode, entries, target, contents) => {
   return {
     number: ++lastNumber, mode, change: 0, links: 0, opened: 0, user: USER, group: USER,
     readMs: ms, writtenMs: ms, changedMs: ms, madeMs: ms, entries, parent: null, name: "", target, contents,
-    tag: null, mounted: null,
+    tag: null, mounted: null, archive: null,
   };
 };
 exports.uncounted = uncounted;
@@ -75,6 +77,7 @@ exports.touch = (node) => void (node.changedMs = now());
 exports.touchContents = (node) => {
   node.change = ++changes;
   node.tag = null;
+  if (node.archive !== null) node.archive.isChanged = true;
   if (node.entries !== null) changesOfNames++;
   node.writtenMs = node.changedMs = now();
 };

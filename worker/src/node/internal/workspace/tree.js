@@ -16,6 +16,8 @@ const { FOLLOW, KEEP, NAME, find, get, root } = require("internal:workspace/path
 /** Directories that stay, as if something were mounted there. @type {Set<Node>} */
 const fixed = new Set();
 
+let removals = 0;
+
 // Programs of the node's machine would follow it.
 const NO_LINKS = because(EPERM, "no link is made in a mounted directory");
 
@@ -48,7 +50,11 @@ const remove = ({ directory, name, node }) => {
   if (node.entries === null) return;
   node.links--;
   directory.links--;
+  removals++;
 };
+
+/** How often a directory was removed or moved. */
+exports.removals = () => removals;
 
 /** Where a path makes a name that is not there yet. @param {string} path @param {boolean} isDirectory */
 const freePlace = (path, isDirectory) => {

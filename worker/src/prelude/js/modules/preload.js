@@ -5,7 +5,10 @@ const { process, touchedGlobals } = internal;
 const { forgetModules, requireBuiltin } = internal.modules;
 
 // Each module costs all forks some pages to copy, so the others are loaded when somebody asks for them.
-const PRELOADED = ["buffer", "events", "fs", "fs/promises", "os", "path", "process", "timers", "url", "util"];
+const PRELOADED = [
+  "buffer", "events", "fs", "fs/promises", "module", "os", "path", "process", "stream", "timers", "url", "util",
+  "internal:modules/load", "internal:modules/prepared", "internal:modules/registry", "internal:modules/resolve",
+];
 const GLOBALS = ["Buffer", "clearImmediate", "setImmediate"];
 
 /**

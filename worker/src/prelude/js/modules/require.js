@@ -21,6 +21,9 @@ const checkId = (id, name) => {
 const cache = { __proto__: null };
 modules.cache = cache;
 
+// One getter for all, so that all those functions have one shape.
+const MAIN = { __proto__: null, get: () => modules.main, set: undefined, enumerable: true, configurable: true };
+
 /**
  * A function like the one that code has by that name.
  * @param {string} [file] the path or the address of the file that has it, unless that is the code of the run
@@ -48,9 +51,7 @@ const createRequire = (file = undefined, module = undefined) => {
   };
   define(resolveId, "paths", paths, true);
   define(require, "resolve", resolveId, true);
-  ReflectDefineProperty(require, "main", {
-    __proto__: null, get: () => modules.main, set: undefined, enumerable: true, configurable: true,
-  });
+  ReflectDefineProperty(require, "main", MAIN);
   define(require, "cache", cache, true);
   return require;
 };

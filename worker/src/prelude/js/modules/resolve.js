@@ -69,6 +69,8 @@ const whyNot = (specifier) => {
  * @param {string} referrer the path or the address of the file that asks
  */
 const resolve = (specifier, isRequired, referrer = entryFile() ?? MAIN_FILE) => {
+  const planned = modules.prepared?.find(referrer)?.resolve(specifier, isRequired);
+  if (planned !== undefined) return planned;
   const hasScheme = StringPrototypeStartsWith(specifier, "node:");
   const name = hasScheme ? StringPrototypeSlice(specifier, 5) : specifier;
   if (isBuiltin(name) && (hasScheme || schemeOnly[name] === undefined)) return `node:${name}`;
@@ -81,7 +83,7 @@ const resolve = (specifier, isRequired, referrer = entryFile() ?? MAIN_FILE) => 
     return "node:process";
   }
   if (scheme === "" || scheme === "file:" || scheme === "npm:") {
-    const address = modules.requireBuiltin("internal:modules/resolve")(specifier, isRequired, referrer);
+    const address = modules.requireBuiltin("internal:modules/resolve").resolve(specifier, isRequired, referrer);
     if (address !== undefined) return address;
   }
   const why = whyNot(specifier);
@@ -130,6 +132,9 @@ const resolveImport = (specifier, attributes, referrer) => {
   return address;
 };
 
-const modules = { MAIN_DIRECTORY, MAIN_FILE, PACKAGES, checkType, entry, entryFile, errorOf, resolve };
+// `prepared` has the files that this run has got with a prepared import.
+const modules = {
+  MAIN_DIRECTORY, MAIN_FILE, PACKAGES, checkType, entry, entryFile, errorOf, prepared: undefined, resolve,
+};
 internal.modules = modules;
 internal.resolveImport = resolveImport;

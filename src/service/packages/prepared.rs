@@ -1,0 +1,189 @@
+//! Prepared imports. The first import of a package has a run of the node's own repeat it, which tells the files that it
+//! came to and V8's code of them. Later ones get all that in one reply, and neither search nor compile.
+//!
+//! Only workers read what is asked and what is kept. A request names all packages by the hashes of their bytes, and the
+//! run gets nothing else: what a package has put there goes to those alone who are about to run that package.
+
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use sha2::{Digest as _, Sha256};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use worker_protocol::{ConsoleLine, Question, Topic};
+
+use super::cache::Cache;
+use crate::metrics;
+use crate::service::workspace::Workspace;
+use crate::workers::{
+    Answered, Ask, Language, Outcome, Outside, RunLimits, RunRequest, Share, Workers,
+};
+
+const CODE: &str = "await require('node:module')._prepareImport()";
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// What could not be prepared is tried again after so long.
+const RETRY: Duration = Duration::from_secs(600);
+/// Imports that wait to be prepared; others are asked for again by their next run.
+const WAITING_MAX: usize = 16;
+/// Enough for the most packages that a run may install.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+/// A run has all of it in memory.
+const BYTES_MAX: u64 = 32 << 20;
+
+/// Those of a node. One is made at a time, by a loop that ends with this.
+pub struct Prepared {
+    kept: Arc<Cache<Made>>,
+    jobs: mpsc::Sender<Job>,
+}
+
+enum Made {
+    Bundle(Bytes),
+    Nothing { since: Instant },
+}
+
+struct Job {
+    key: String,
+    request: String,
+    /// That of the run that has asked, which has the packs.
+    workspace: Arc<Workspace>,
+}
+
+/// All that the run of a job reaches.
+struct Preparing {
+    job: Job,
+    bundle: OnceLock<Vec<u8>>,
+    /// It need not wait for the timers of packages.
+    done: CancellationToken,
+}
+
+impl Prepared {
+    /// Keeps `bytes_max` of them, made by runs with such limits. Must be called inside a tokio runtime.
+    pub fn start(workers: Workers, limits: RunLimits, bytes_max: u64) -> Self {
+        let kept = Arc::new(Cache::new(bytes_max));
+        let (jobs, waiting) = mpsc::channel(WAITING_MAX);
+        let limits = RunLimits {
+            timeout: TIMEOUT,
+            ..limits
+        };
+        // No single one pushes all others out.
+        let each_max = BYTES_MAX.min(bytes_max / 2);
+        tokio::spawn(prepare_loop(
+            waiting,
+            workers,
+            limits,
+            Arc::clone(&kept),
+            each_max,
+        ));
+        Self { kept, jobs }
+    }
+
+    /// What is prepared for a request; no bytes while there is nothing, and then nobody waits for it.
+    pub fn get(&self, request: String, workspace: &Arc<Workspace>) -> Bytes {
+        let key = crate::hex::encode(&Sha256::digest(&request));
+        let known = settled(&self.kept, &key);
+        let (state, bytes) = match known.as_deref() {
+            Some(Made::Bundle(bytes)) => ("yes", bytes.clone()),
+            None if request.len() <= REQUEST_BYTES_MAX => {
+                let workspace = Arc::clone(workspace);
+                drop(self.jobs.try_send(Job {
+                    key,
+                    request,
+                    workspace,
+                }));
+                ("not_yet", Bytes::new())
+            }
+            Some(Made::Nothing { .. }) | None => ("no", Bytes::new()),
+        };
+        metrics::package_imported(state);
+        bytes
+    }
+}
+
+fn settled(kept: &Cache<Made>, key: &str) -> Option<Arc<Made>> {
+    kept.get(key)
+        .filter(|it| !matches!(**it, Made::Nothing { since } if since.elapsed() > RETRY))
+}
+
+async fn prepare_loop(
+    mut waiting: mpsc::Receiver<Job>,
+    workers: Workers,
+    limits: RunLimits,
+    kept: Arc<Cache<Made>>,
+    each_max: u64,
+) {
+    while let Some(job) = waiting.recv().await {
+        if settled(&kept, &job.key).is_some() {
+            continue;
+        }
+        let key = job.key.clone();
+        let bundle = Box::pin(prepare(job, &workers, limits)).await;
+        let (bytes, made) = match bundle.filter(|it| it.len() as u64 <= each_max) {
+            Some(bundle) => (bundle.len() as u64, Made::Bundle(bundle.into())),
+            None => {
+                let since = Instant::now();
+                (0, Made::Nothing { since })
+            }
+        };
+        kept.keep(&key, &Arc::new(made), bytes);
+    }
+}
+
+async fn prepare(job: Job, workers: &Workers, limits: RunLimits) -> Option<Vec<u8>> {
+    let request = RunRequest {
+        code: CODE.to_owned(),
+        language: Language::JavaScript,
+        input_json: None,
+        limits,
+        reproducible: None,
+        ask: Ask::Run,
+        secret_names: Vec::new(),
+        files: Some(job.workspace.sibling().terms(false).await),
+        program: None,
+    };
+    let preparing = Preparing {
+        job,
+        bundle: OnceLock::new(),
+        done: CancellationToken::new(),
+    };
+    let ended = workers.run(request, &preparing, preparing.done.clone());
+    let outcome = ended.await.map(|it| match it.outcome {
+        Outcome::Done(done) => format!("{:.200}", done.error.unwrap_or_default().message),
+        other => format!("{other:?}"),
+    });
+    if preparing.bundle.get().is_none() {
+        tracing::debug!(?outcome, "an import is not prepared");
+    }
+    preparing.bundle.into_inner()
+}
+
+impl Outside for Preparing {
+    fn worked(&self, _: Duration) -> Share {
+        Share::Rest
+    }
+
+    fn print(&self, _: ConsoleLine) {}
+
+    fn called_out(&self) -> bool {
+        false
+    }
+
+    fn answer(&self, question: Question) -> BoxFuture<'_, Answered> {
+        let answered = match question.topic() {
+            Topic::ReadPack => return self.job.workspace.answer(question, None).boxed(),
+            Topic::Preparing if question.body.is_empty() => Answered {
+                reply: self.job.request.clone(),
+                bytes: Bytes::new(),
+            },
+            Topic::Preparing => {
+                drop(self.bundle.set(question.body));
+                self.done.cancel();
+                Answered::by_nobody()
+            }
+            _ => Answered::by_nobody(),
+        };
+        std::future::ready(answered).boxed()
+    }
+}

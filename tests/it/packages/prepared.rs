@@ -1,0 +1,135 @@
+//! Imports that the node has prepared do what others do.
+
+use serde_json::{Value, json};
+
+use super::{Registry, node_of, result};
+use crate::support::{Node, wait_until};
+
+async fn imports(node: &Node, prepared: &str) -> u64 {
+    let text = node.get("/metrics").await.text().await.expect("text");
+    let name = format!("mcp_v8_packages_imports_total{{prepared=\"{prepared}\"}} ");
+    let value = text.lines().find_map(|line| line.strip_prefix(&name));
+    value.map_or(0, |it| it.parse().expect("a number"))
+}
+
+/// What code gives, the first time and each time until its import counts as `prepared`.
+async fn always(node: &Node, prepared: &str, code: &str) -> Value {
+    let before = imports(node, prepared).await;
+    let first = result(node, None, code).await;
+    wait_until("the import to be prepared, or not", async || {
+        assert_eq!(result(node, None, code).await, first);
+        imports(node, prepared).await > before
+    })
+    .await;
+    first
+}
+
+/// A package with each kind of file, and one that it needs.
+async fn registry_with_kinds() -> Registry {
+    let registry = Registry::start().await;
+    registry.publish_plain("@acme/low@1.0.0 apart@1.0.0");
+    let manifest = json!({"dependencies": {"@acme/low": "1"}, "type": "module"});
+    let index = "import { id } from '@acme/low'; import old, { n } from './old.cjs'; import { t } from './t.ts';
+        import data from './data.json' with { type: 'json' };
+        export const all = [id, n, t, data.ä, import.meta.url, old.optional, `${old.later}`];
+        export const later = old.later;
+        export function fail() { throw new Error('no') }";
+    let old = "exports.n = 1; exports.later = () => require('./late.cjs');
+        try { exports.optional = require('apart').id } catch (error) { exports.optional = error.code }";
+    let files = [
+        ("index.js", index),
+        ("old.cjs", old),
+        ("late.cjs", "module.exports = 'late'"),
+        ("t.ts", "export const t: number = 2"),
+        ("data.json", r#"{"ä": "😀"}"#),
+    ];
+    registry.publish("top@1.0.0", manifest, &files);
+    registry
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_prepared_import_gives_the_same_and_goes_by_what_its_session_has() {
+    let registry = registry_with_kinds().await;
+    let node = node_of(&registry, &[]).await;
+    let code = "import { all, fail, later } from 'top';
+        try { fail() } catch (error) { [...all, later(), error.stack.split('\\n')[1].trim()] }";
+    let url = "file:///packages/top@1.0.0/index.js";
+    let expected = json!([
+        "@acme/low@1.0.0",
+        1,
+        2,
+        "😀",
+        url,
+        "MODULE_NOT_FOUND",
+        "() => require('./late.cjs')",
+        "late",
+        format!("at fail ({url}:5:40)")
+    ]);
+    assert_eq!(always(&node, "yes", code).await, expected);
+
+    let before = imports(&node, "yes").await;
+    result(&node, Some("s"), "require('npm:apart@1.0.0').id").await;
+    let code = "import { all } from 'top'; all[5]";
+    assert_eq!(result(&node, Some("s"), code).await, "apart@1.0.0");
+    assert_eq!(imports(&node, "yes").await, before + 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_files_of_a_prepared_import_are_there_and_what_is_done_to_them_counts() {
+    let registry = Registry::start().await;
+    registry.publish_plain("low@1.0.0");
+    let index = [("index.js", "exports.low = require('low').id")];
+    registry.publish("top@1.0.0", json!({"dependencies": {"low": "1"}}), &index);
+    let node = node_of(&registry, &[]).await;
+    let code = "require('top'); require('fs').readdirSync('/packages/low@1.0.0')";
+    assert_eq!(
+        always(&node, "yes", code).await,
+        json!(["index.js", "package.json"])
+    );
+    // As long as the text that V8's code is of.
+    let edit = "require('fs').writeFileSync('/packages/low@1.0.0/index.js',
+        \"exports.id = 'new@1.0.0'; exports.use = require\");";
+    let code = format!("require.resolve('top'); require.resolve('low'); {edit} require('top').low");
+    assert_eq!(result(&node, None, &code).await, "new@1.0.0");
+
+    result(&node, Some("s"), "var first = require('top')").await;
+    result(&node, Some("s"), "require('fs').writeFileSync('a', '')").await;
+    assert_eq!(
+        result(&node, Some("s"), "require('top') === first").await,
+        true
+    );
+    result(&node, Some("s"), edit).await;
+    assert_eq!(
+        result(&node, Some("s"), "require('top').low").await,
+        "new@1.0.0"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_run_that_prepares_reaches_nothing_and_what_it_cannot_do_is_imported_as_ever() {
+    let (registry, mounted) = (
+        Registry::start().await,
+        tempfile::tempdir().expect("a directory"),
+    );
+    let log = mounted.path().join("log");
+    let writes = "require('fs').appendFileSync('/mnt/m/log', '.'); exports.id = 'writes'";
+    let edits = "const { writeFileSync } = require('fs');
+        if (!globalThis.isCaller) writeFileSync(`${__dirname}/other.js`, 'exports.id = 0');
+        exports.id = require('./other').id";
+    registry.publish("writes@1.0.0", json!({}), &[("index.js", writes)]);
+    let files = [("index.js", edits), ("other.js", "exports.id = 'edits'")];
+    registry.publish("edits@1.0.0", json!({}), &files);
+    let mount = format!("m={}:rw", mounted.path().display());
+    let node = node_of(&registry, &["--mount", &mount]).await;
+    assert_eq!(always(&node, "no", "require('writes').id").await, "writes");
+    let runs = imports(&node, "not_yet").await + imports(&node, "no").await;
+    assert_eq!(std::fs::metadata(log).expect("it was written").len(), runs);
+
+    let code = "globalThis.isCaller = true; require('edits').id";
+    assert_eq!(always(&node, "no", code).await, "edits");
+    let code = "require('module')._prepareImport().catch((error) => error.message)";
+    assert_eq!(
+        result(&node, None, code).await,
+        "nothing is to be prepared by this run"
+    );
+}

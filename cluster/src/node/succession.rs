@@ -44,8 +44,13 @@ pub(super) async fn succession_loop(core: Arc<Core>) {
             sleep(rest).await;
             continue;
         }
-        if succession.is_refused().await && core.vacancy.declare(Instant::now(), timings) {
+        while succession.is_silent_for(timings.vacant_after())
+            && succession.is_refused().await
+            && core.vacancy.declare(Instant::now(), timings)
+        {
             succession.stand_early().await;
+            // The others may have been slow.
+            sleep(succession.heartbeat() / 2).await;
         }
         // Nodes of an older version vote only now.
         sleep(lease.saturating_sub(succession.silence())).await;

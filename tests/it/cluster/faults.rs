@@ -113,31 +113,27 @@ async fn a_leader_is_killed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_port_refuses_is_replaced_within_its_lease() {
-    const LEASE: Duration = Duration::from_secs(60);
+    // The lease of reads has 3 s, and the whole one 20 s from the last heartbeat.
+    const TIMES: &str =
+        "--heartbeat-ms 1000 --election-ms-min 3000 --election-ms-max 20000 --node-lease-secs 60";
     let mut fleet = Fleet::of_three_planned();
     for member in &mut fleet.members {
-        let lease = [
-            "--election-ms-max".to_owned(),
-            LEASE.as_millis().to_string(),
-            "--node-lease-secs".to_owned(),
-            (3 * LEASE.as_secs()).to_string(),
-        ];
-        member.flags.extend(lease);
+        member.flags.extend(TIMES.split(' ').map(str::to_owned));
     }
     fleet.start_all().await;
     let leader = fleet.leader().await;
     // Only who has heard a leader gives it up.
     assert_eq!(fleet.put(leader, "before", json!(1)).await.status(), 200);
     fleet.same_state().await;
+    let begun = std::time::Instant::now();
     fleet.kill(leader);
-    wait_until("the others to elect", LEASE / 2, async || {
-        fleet
-            .put((leader + 1) % 3, "after", json!(1))
-            .await
-            .status()
-            == 200
+    let other = (leader + 1) % 3;
+    wait_until("the others to elect", PATIENCE, async || {
+        fleet.put(other, "after", json!(1)).await.status() == 200
     })
     .await;
+    let took = begun.elapsed();
+    assert!(took < Duration::from_secs(18), "{took:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

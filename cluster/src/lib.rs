@@ -6,7 +6,7 @@
 //! * `log` keeps log, vote and committed index in files; `state` keeps what `apply` computes, in sled.
 //! * `archive` is what is kept outside of the cluster, and how a new one begins with it.
 //! * `peers` has the authenticated channels between nodes; `leader` what only the leader does.
-//! * `files` makes names on disk that last.
+//! * `files` makes names on disk that last; `majority` tells when enough voters agree.
 //! * `names` says whose a session or a tag is.
 //! * `schedule` has the times at which tasks come again.
 //!
@@ -18,6 +18,7 @@ pub mod files;
 pub mod ids;
 pub mod leader;
 pub mod log;
+pub mod majority;
 pub mod membership;
 pub mod names;
 pub mod node;

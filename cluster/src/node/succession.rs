@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::core::{Core, MemberParts};
 use super::leader::Leader;
+use crate::majority::is_majority;
 use crate::peers::Purpose;
 use crate::proto::{self, raft_client::RaftClient};
 use crate::types::{TypeConfig, Vote};
@@ -140,9 +141,7 @@ impl Succession<'_> {
         let (voters, mut granted) = (self.voters(), BTreeSet::from([node]));
         while let Some(answer) = answers.next().await {
             granted.extend(answer);
-            let is_majority =
-                |set: &BTreeSet<u64>| 2 * set.intersection(&granted).count() > set.len();
-            if voters.iter().all(is_majority) {
+            if is_majority(&voters, |voter| granted.contains(&voter)) {
                 return true;
             }
         }

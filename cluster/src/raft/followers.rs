@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::boot_time::BootTime;
+use crate::majority::is_majority;
 
 /// When the last request was sent that each node has answered as a follower of this one. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -24,13 +25,9 @@ impl Followers {
     /// Whether a majority in each of these sets of voters followed this node after a time.
     pub fn are_enough(&self, node: u64, voters: &[BTreeSet<u64>], after: BootTime) -> bool {
         let times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let follows = |voter: &&u64| {
-            let time = times.get(*voter);
-            **voter == node || time.is_some_and(|time| *time > after)
-        };
-        let is_majority =
-            |voters: &BTreeSet<u64>| 2 * voters.iter().filter(follows).count() > voters.len();
-        voters.iter().all(is_majority)
+        is_majority(voters, |voter| {
+            voter == node || times.get(&voter).is_some_and(|time| *time > after)
+        })
     }
 }
 

@@ -209,7 +209,7 @@ where
         let request: messages::VoteRequest<TypeConfig> = request;
         let last_log_id = request.last_log_id;
         let mut response = self.voter()?.pre_vote(request).await.map_err(stopped)?;
-        let is_vacant = self.vacancy.voting(Instant::now()).is_some();
+        let is_vacant = self.vacancy.is_vacant(Instant::now());
         response.vote_granted |= is_vacant && last_log_id >= response.last_log_id;
         Ok(Response::new(response.into()))
     }

@@ -15,7 +15,7 @@ pub struct Vacancy(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// When a leader's word last went to Raft.
+    /// When a leader's word last went to Raft: sooner than [`Heard`](super::Heard), which waits for Raft to take it.
     admitted: Option<Instant>,
     /// Until when the lead counts as vacant; from then on Raft's own lease is over.
     vacant_until: Option<Instant>,
@@ -43,6 +43,11 @@ impl Vacancy {
             .filter(|it| now >= *it + timings.vacant_after());
         state.vacant_until = silent.map(|it| it + Duration::from_millis(timings.election_max_ms));
         state.is_vacant(now)
+    }
+
+    /// Whether the leader is given up. A leader that speaks right after this is listened to.
+    pub(super) fn is_vacant(&self, now: Instant) -> bool {
+        self.state().is_vacant(now)
     }
 
     /// The right to a vote within the lease, where the lead is vacant.
@@ -97,7 +102,7 @@ mod tests {
         );
 
         // The refusal has lied.
-        assert!(vacancy.declare(start + after, timings));
+        assert!(vacancy.declare(start + after, timings) && vacancy.is_vacant(start + after));
         assert!(vacancy.admit(start + after));
         assert!(vacancy.voting(start + after).is_none());
 

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cluster::majority::is_majority;
 use cluster::node::{Cluster, DiskLevel, ProposeError, Writer};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
@@ -334,7 +335,6 @@ impl Voters {
     }
 
     fn is_majority(&self, holders: &BTreeSet<u64>) -> bool {
-        let majority = |set: &BTreeSet<u64>| set.intersection(holders).count() > set.len() / 2;
-        !self.0.is_empty() && self.0.iter().all(majority)
+        is_majority(&self.0, |voter| holders.contains(&voter))
     }
 }

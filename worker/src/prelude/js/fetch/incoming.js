@@ -5,8 +5,8 @@ const { closeCall, wantPiece } = internal;
 const { join, lengthOf } = internal.bytes;
 const { toldFailure } = internal.failures;
 
-// While less than this waits to be read of a body, more is asked for; so one that nobody reads is over soon, if it is not
-// long. All that are open have so much together.
+// While no more than this waits to be read of a body, more is asked for, which may be its end alone; so one that nobody
+// reads is over soon, if it is not long. All that are open have so much together.
 const AHEAD_BYTES_MAX = 1 << 20;
 const ALL_AHEAD_BYTES_MAX = 16 << 20;
 let allWaitingBytes = 0;
@@ -55,7 +55,7 @@ class Incoming {
   /** From now on the next piece is asked for before somebody wants it. No run waits for that. */
   readAhead() {
     this.#readsAhead = true;
-    const mayHaveMore = this.#waitingBytes < AHEAD_BYTES_MAX && allWaitingBytes < ALL_AHEAD_BYTES_MAX;
+    const mayHaveMore = this.#waitingBytes <= AHEAD_BYTES_MAX && allWaitingBytes < ALL_AHEAD_BYTES_MAX;
     if (this.call !== undefined && mayHaveMore) wantPiece(this.call, true);
   }
   #countWaiting(bytes) {

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use cluster::files::{create_directory, sync_directory};
 use tokio::task::spawn_blocking;
 
+use super::hashed_read::read_hashed;
 use super::{BlobError, BlobId, BlobStore, Stored};
 
 /// Blobs in one directory of this node. Its own methods block; those of [`BlobStore`] don't.
@@ -90,11 +91,11 @@ impl LocalBlobs {
     /// The disk's; or they are damaged, and are not here from now on.
     pub fn get_blocking(&self, id: &BlobId) -> Result<Option<Vec<u8>>, BlobError> {
         let path = self.path(id);
-        let bytes = match fs::read(&path) {
+        let (found, bytes) = match File::open(&path).and_then(read_hashed) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read.map_err(at(&path))?,
         };
-        if BlobId::of(&bytes) == *id {
+        if found == *id {
             return Ok(Some(bytes));
         }
         let moved_to = self.damaged.join(id.to_string());

@@ -8,6 +8,7 @@ mod bucket_pieces;
 mod bucket_settings;
 mod claim;
 mod error;
+mod hashed_read;
 mod local;
 mod object_url;
 mod s3;

@@ -1,0 +1,54 @@
+//! A file's bytes with their hash.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::sync::mpsc;
+use std::thread;
+
+use sha2::{Digest as _, Sha256};
+
+use super::BlobId;
+
+/// So much is read at once. A file of less than two pieces is not worth a thread.
+const PIECE_BYTES: usize = 1 << 20;
+
+/// Reads all of a file that does not change. To read a large one takes as long as to hash it, so both go on at once.
+pub fn read_hashed(mut file: File) -> io::Result<(BlobId, Vec<u8>)> {
+    let length = usize::try_from(file.metadata()?.len()).map_err(io::Error::other)?;
+    let mut bytes = vec![0; length];
+    if length < 2 * PIECE_BYTES {
+        file.read_exact(&mut bytes)?;
+        return Ok((BlobId::of(&bytes), bytes));
+    }
+    let id = thread::scope(|scope| {
+        // It holds no more than there are pieces.
+        let (read, pieces) = mpsc::channel::<&[u8]>();
+        let hash = || pieces.into_iter().fold(Sha256::new(), Sha256::chain_update);
+        let hashing = thread::Builder::new().spawn_scoped(scope, hash)?;
+        for piece in bytes.chunks_mut(PIECE_BYTES) {
+            file.read_exact(piece)?;
+            read.send(piece).expect("hashing does not panic");
+        }
+        drop(read);
+        let hashed = hashing.join().expect("hashing does not panic");
+        Ok::<_, io::Error>(BlobId(hashed.finalize().into()))
+    })?;
+    Ok((id, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt as _;
+
+    use super::*;
+
+    #[test]
+    fn the_hash_is_that_of_all_bytes() {
+        for length in [0, 5, 2 * PIECE_BYTES, 3 * PIECE_BYTES + 1] {
+            let bytes: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            let file = tempfile::tempfile().expect("a file");
+            file.write_all_at(&bytes, 0).expect("room");
+            assert!(read_hashed(file).expect("read") == (BlobId::of(&bytes), bytes));
+        }
+    }
+}

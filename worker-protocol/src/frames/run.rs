@@ -98,7 +98,7 @@ pub struct Limits {
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
     /// How large each half of V8's young generation may become; a session's process collects garbage after that. 0 keeps
-    /// it small.
+    /// it small. The old generation need not be collected in a run below eight times as much.
     #[prost(uint64, tag = "6")]
     pub young_bytes: u64,
 }

@@ -2,9 +2,15 @@
 //!
 //! It sets itself a bound for the old generation. But where that is passed by objects which come from the young one, all
 //! that it does is begin to mark step by step, and here it may not: garbage would grow until the run's memory is over its
-//! limit. So the next collection of the young generation is one of all.
+//! limit. So the next collection of the young generation is one of all, once the heap is a good part of that memory.
 
 use core::ffi::{c_int, c_void};
+
+use super::young;
+
+/// The old generation may have so many times what a half of the young one may, whatever V8's bound: a quarter of the
+/// run's memory. A heap that only grows would be collected in vain each time that it has doubled.
+const UNCOLLECTED_HALVES: usize = 8;
 
 /// Of `AllocationSpace`.
 const NEW_SPACE: c_int = 1;
@@ -25,6 +31,10 @@ unsafe extern "C" {
     /// `Heap::AllocationLimitOvershotByFixedMargin`
     #[link_name = "_ZNK2v88internal4Heap36AllocationLimitOvershotByFixedMarginEm"]
     fn is_over_bound(heap: *const c_void, by_bytes: usize) -> bool;
+
+    /// `Heap::OldGenerationSizeOfObjects`
+    #[link_name = "_ZNK2v88internal4Heap26OldGenerationSizeOfObjectsEv"]
+    fn old_bytes(heap: *const c_void) -> usize;
 }
 
 /// Stands between V8 and its collectors.
@@ -39,7 +49,9 @@ unsafe extern "C" fn collect(
 ) {
     // SAFETY: the caller's own arguments. V8 itself takes the one collector for the other where it sees fit.
     unsafe {
-        let is_due = space == NEW_SPACE && is_over_bound(heap, 0);
+        let is_due = space == NEW_SPACE
+            && is_over_bound(heap, 0)
+            && old_bytes(heap) >= UNCOLLECTED_HALVES * young::bytes_max();
         let space = if is_due { OLD_SPACE } else { space };
         real_collect(heap, space, reason, flags, checks_limit, checks_effect);
     }

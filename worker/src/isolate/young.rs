@@ -60,6 +60,11 @@ pub fn begin(bytes_max: usize, heap_bytes: usize) {
     SURVIVED_BYTES.set(0);
 }
 
+/// What each half may have in this run.
+pub fn bytes_max() -> usize {
+    TERMS.get().bytes_max
+}
+
 /// Whether it has become large since this was asked last.
 pub fn take_large() -> bool {
     IS_LARGE.take()

@@ -3,7 +3,9 @@
 Facts are lines of JSON: the program (PROGRAM), a row, a value.
 """
 
+import contextlib
 import json
+import mmap
 import os
 import signal
 import subprocess
@@ -37,6 +39,18 @@ def fill(client, name, mb):
         **LARGE,
     )
     return ms - reply["duration_ms"]
+
+
+def touch(mb):
+    """Uses memory once and frees it: a virtual machine gets each page from its host when it is first touched."""
+    free = os.sysconf("SC_AVPHYS_PAGES") * mmap.PAGESIZE
+    if size := min(int(mb) << 20, free // 2):
+        with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS) as memory:
+            # They come back in one piece, and are the first to be given out again.
+            with contextlib.suppress(OSError):
+                memory.madvise(mmap.MADV_HUGEPAGE)
+            for at in range(0, size, mmap.PAGESIZE):
+                memory[at] = 1
 
 
 def settle(pid):
@@ -135,6 +149,8 @@ if __name__ == "__main__":
     what, first, *rest = sys.argv[1:]
     if what == "report":
         report(first)
+    elif what == "touch":
+        touch(first)
     elif what == "pick":
         # From what another tool has printed: FIELD ROW, any number of times.
         for field, row in zip(rest[::2], rest[1::2]):

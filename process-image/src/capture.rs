@@ -11,8 +11,10 @@ use crate::mapping_table::MappingTable;
 use crate::page_set::PageSet;
 use crate::process::{ProcessMemory, Scan, ScanError};
 
+mod catch_up;
 mod encoded;
 
+pub use catch_up::CatchUp;
 pub use encoded::{Encoded, encoded};
 
 /// Why nothing was captured.
@@ -54,6 +56,11 @@ pub struct KnownPages {
 impl KnownPages {
     /// So many are kept of one process: 1 MiB.
     const PAGES_MAX: usize = 256;
+
+    /// How many there are.
+    pub fn count(&self) -> u64 {
+        self.pages.count()
+    }
 
     /// The first ones, as many as are kept.
     fn first(&self) -> Self {

@@ -2,7 +2,7 @@ use std::cell::RefCell;
 use std::convert::Infallible;
 
 use sha2::{Digest, Sha256};
-use zstd::bulk::Compressor;
+use zstd::bulk::{Compressor, Decompressor};
 
 use crate::codec::{Malformed, Reader, put_number};
 use crate::cores;
@@ -352,8 +352,7 @@ impl Delta {
             WHOLE => body_bytes,
             _ => body_bytes.min((TABLES_BYTES_MAX + SPARSE_BYTES_MAX) as u64) + SPARSE_EXTRA_BYTES,
         };
-        let mut body = zstd::bulk::decompress(&summed[HEADER_BYTES..], unpacked_bytes_max as usize)
-            .map_err(|_| DeltaError::Compression)?;
+        let mut body = unpack(&summed[HEADER_BYTES..], unpacked_bytes_max as usize)?;
         if version == WHOLE && body.len() as u64 != body_bytes {
             return Err(DeltaError::Compression);
         }
@@ -404,6 +403,11 @@ impl Delta {
         present: &PageSet,
         bounds: &Bounds,
     ) -> Result<(MappingTable, PageSet), DeltaError> {
+        // Most runs write to pages that are there, and do nothing else.
+        let is_in_place = self.table == TableChange::default() && self.dropped.is_empty();
+        if is_in_place && present.covers(&self.changed) {
+            return Ok((table.clone(), present.clone()));
+        }
         let table = self.table.apply(table, bounds)?;
         let undroppable = self
             .dropped
@@ -435,6 +439,16 @@ pub(crate) fn pack(bytes: &[u8]) -> Vec<u8> {
     frame
 }
 
+/// What frames of zstd hold, which may be so many bytes.
+fn unpack(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, DeltaError> {
+    // As for packing: a restore has up to a thousand small ones.
+    thread_local! {
+        static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
+    }
+    let unpacked = DECOMPRESSOR.with_borrow_mut(|it| it.decompress(packed, bytes_max));
+    unpacked.map_err(|_| DeltaError::Compression)
+}
+
 /// Appends the bytes of pages without their zeros.
 fn put_sparse(pages: &[u8], bytes: &mut Vec<u8>) {
     let words = pages.as_chunks::<8>().0;
@@ -453,7 +467,12 @@ fn put_sparse(pages: &[u8], bytes: &mut Vec<u8>) {
 /// How many words are zeros before the first that is not. Most are, so many are looked at at once.
 fn leading_zeros(words: &[[u8; 8]]) -> usize {
     let blocks = words.as_chunks::<8>().0.iter();
-    let passed = 8 * blocks.take_while(|block| **block == [[0; 8]; 8]).count();
+    let bits = |block: &[[u8; 8]; 8]| {
+        block
+            .iter()
+            .fold(0, |bits, it| bits | u64::from_ne_bytes(*it))
+    };
+    let passed = 8 * blocks.take_while(|block| bits(block) == 0).count();
     let rest = words[passed..].iter();
     passed + rest.take_while(|word| is_zero(word)).count()
 }

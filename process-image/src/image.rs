@@ -203,6 +203,24 @@ impl ImageHeader {
         Some((u64::from(self.header_pages) + rank) * PAGE as u64)
     }
 
+    /// Where some of the pages that are [in the file](Self::in_file) stand there, as numbers of the file's pages.
+    ///
+    /// # Panics
+    /// When one is not in it.
+    pub fn places_of(&self, pages: &PageSet) -> PageSet {
+        let (all, mut places) = (self.in_file(), PageSet::new());
+        let (mut all, mut passed) = (all.ranges().iter().peekable(), u64::from(self.header_pages));
+        for range in pages.ranges() {
+            while let Some(before) = all.next_if(|it| it.end < range.end) {
+                passed += before.end - before.start;
+            }
+            let around = all.peek().filter(|it| it.start <= range.start);
+            let start = passed + range.start - around.expect("it is in the file").start;
+            places.push_range(start..start + range.end - range.start);
+        }
+        places
+    }
+
     fn tables(&self) -> Vec<u8> {
         let mut tables = Vec::new();
         encode_mappings(self.table.mappings(), &mut tables);

@@ -118,7 +118,7 @@ impl PageSet {
     }
 
     /// Its pages in sets of so many, and the rest.
-    pub(crate) fn chunks(&self, count: u64) -> Vec<Self> {
+    pub fn chunks(&self, count: u64) -> Vec<Self> {
         let (mut chunks, mut chunk, mut room) = (Vec::new(), Self::new(), count);
         for mut range in self.0.iter().cloned() {
             while !range.is_empty() {
@@ -170,17 +170,43 @@ impl PageSet {
 
     /// The pages that are in either.
     pub fn union(&self, other: &Self) -> Self {
+        if other.is_few_beside(self) && self.covers(other) {
+            return self.clone();
+        }
         self.combine(other, |ours, theirs| ours || theirs)
     }
 
     /// The pages that are in both.
     pub fn intersection(&self, other: &Self) -> Self {
+        if self.is_few_beside(other) && other.covers(self) {
+            return self.clone();
+        }
         self.combine(other, |ours, theirs| ours && theirs)
     }
 
     /// The pages that are in this and not in the other.
     pub fn difference(&self, other: &Self) -> Self {
+        let are_apart = |few: &Self, many: &Self| {
+            few.is_few_beside(many) && !few.0.iter().any(|range| many.meets(range))
+        };
+        if are_apart(self, other) || are_apart(other, self) {
+            return self.clone();
+        }
         self.combine(other, |ours, theirs| ours && !theirs)
+    }
+
+    /// Whether all pages of the other are in this one.
+    pub fn covers(&self, other: &Self) -> bool {
+        other.0.iter().all(|pages| {
+            let index = self.0.partition_point(|range| range.end < pages.end);
+            (self.0.get(index)).is_some_and(|range| range.start <= pages.start)
+        })
+    }
+
+    /// Whether to look each range up in the other is quicker than to go through both. What a run changes is so beside
+    /// its heap, and seldom adds a page or drops one.
+    fn is_few_beside(&self, other: &Self) -> bool {
+        self.0.len() * 2 <= other.0.len()
     }
 
     /// Goes through the ends of both sets' ranges: between two ends nothing changes. What is in neither set is
@@ -302,6 +328,7 @@ mod tests {
             same(one.union(&other), &left | &right);
             same(one.intersection(&other), &left & &right);
             same(one.difference(&other), &left - &right);
+            assert_eq!(one.covers(&other), left.is_superset(&right));
             for page in 0..64 {
                 let below = left.range(..page).count() as u64;
                 assert_eq!(one.rank(page), left.contains(&page).then_some(below));

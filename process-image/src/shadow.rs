@@ -7,7 +7,7 @@ use crate::image::ImageHeader;
 use crate::layout::PAGE;
 use crate::mapping_table::MappingTable;
 use crate::page_set::PageSet;
-use crate::process::{Backing, ProcessMemory, ScanError};
+use crate::process::{ProcessMemory, ScanError};
 
 /// A whole state in memory, kept by an image and the deltas after it, to be held against the process
 /// that it is said to be. It costs as much as the state, so it is for tests and debug builds.
@@ -64,11 +64,7 @@ impl Shadow {
         deadline: Instant,
     ) -> Result<Vec<u64>, ScanError> {
         // Whatever the kernel says has a file behind it is read, whatever anybody has noted of that.
-        let anywhere = Backing {
-            mapped: table.page_set(),
-            ..Backing::default()
-        };
-        let (scan, _) = memory.scan_backed(&anywhere, table, u64::MAX, deadline)?;
+        let (scan, _) = memory.scan_with_files(table, u64::MAX, deadline)?;
         let mut present = scan.present;
         let changed = delta.map(|delta| self.changed(delta)).unwrap_or_default();
         let nothing = PageSet::new();

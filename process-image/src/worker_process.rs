@@ -203,7 +203,11 @@ impl WorkerProcess {
     fn fork_with(&self, role: Role, image: Option<&File>, likely: &PageSet) -> io::Result<Self> {
         let sockets = Sockets::new()?;
         self.hand_over(role, &sockets, image, likely)?;
-        send(&self.orders, b"f", SendFlags::NOSIGNAL)?;
+        send(
+            &self.orders,
+            worker_protocol::ORDER_TO_FORK,
+            SendFlags::NOSIGNAL,
+        )?;
         let mut channel = UnixStream::from(sockets.channel.0);
         // The other ends are the worker's alone from here on.
         drop((sockets.channel.1, sockets.handoff.1, sockets.orders.1));
@@ -235,7 +239,11 @@ impl WorkerProcess {
 
     fn order(&self, role: Role, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
         self.hand(role, descriptors, &PageSet::new())?;
-        send(&self.orders, b"f", SendFlags::NOSIGNAL)?;
+        send(
+            &self.orders,
+            worker_protocol::ORDER_TO_FORK,
+            SendFlags::NOSIGNAL,
+        )?;
         Ok(())
     }
 
@@ -310,7 +318,8 @@ pub fn send_handoff(
     );
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(4))];
     let mut ancillary = SendAncillaryBuffer::new(&mut space);
-    let pushed = ancillary.push(SendAncillaryMessage::ScmRights(descriptors));
+    let pushed =
+        descriptors.is_empty() || ancillary.push(SendAncillaryMessage::ScmRights(descriptors));
     assert!(pushed, "the buffer has room for four descriptors");
     let bytes = handoff.encode();
     let is_hint = likely.ranges().len() <= PAGE_RUNS_MAX && likely.count() <= LIKELY_PAGES_MAX;

@@ -473,7 +473,7 @@ settings! {
     /// Memory that they may have of their own together, in MiB [default: an eighth of the memory]
     #[arg(long, value_name = "MIB", help_heading = "Limits of a session")]
     sessions_warm_mb: u64,
-    /// Disk for large heaps whose processes have made room, from where they go on soonest, in MiB; 0 is none [default: 2048]
+    /// Disk for heaps whose processes have made room, from where they go on soonest, in MiB; 0 is none [default: 2048]
     #[arg(long, value_name = "MIB", help_heading = "Limits of a session")]
     heap_cache_mb: u64,
     /// Engines of other versions that run at once beside this node's own, some 60 MB each [default: 8]

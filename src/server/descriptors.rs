@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// A warm session takes 13, a connection one. Systems begin with 1,024 for the sake of programs that use `select`.
+/// A warm session takes 16, a connection one. Systems begin with 1,024 for the sake of programs that use `select`.
 const ENOUGH: u64 = 64 << 10;
 
 /// Takes as many as it may, up to what a node can use.

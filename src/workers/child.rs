@@ -1,6 +1,6 @@
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd as _, OwnedFd};
 
 use bytes::{Buf, BytesMut};
 use rustix::net::{
@@ -18,6 +18,7 @@ use worker_protocol::{
 use super::process::Process;
 
 /// A fork that was ordered, or a program that was started: its channel, with nobody known at the other end yet.
+#[derive(Debug)]
 pub struct Forking {
     channel: UnixStream,
 }
@@ -160,6 +161,17 @@ impl Child {
         let mut byte = [0; 1];
         // Nothing is to be read from a child that waits; an end of file is the only news.
         !matches!(self.channel.try_read(&mut byte), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
+    }
+
+    /// Its process, and the channel where that can serve another run: each side has taken all that the other has said.
+    pub fn into_parts(self) -> (Process, Option<Forking>) {
+        let mut unread: libc::c_int = 0;
+        // SAFETY: the kernel writes one `int`.
+        let told =
+            unsafe { libc::ioctl(self.channel.as_raw_fd(), libc::TIOCOUTQ, &raw mut unread) };
+        let is_clean = told == 0 && unread == 0 && self.received.is_empty();
+        let channel = self.channel;
+        (self.process, is_clean.then_some(Forking { channel }))
     }
 
     /// Closes the channel and gives the process, to be killed and reaped.

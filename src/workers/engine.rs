@@ -12,7 +12,7 @@ use process_image::{Bounds, EngineId, Extents, ImageHeader, program};
 use rustix::fs::MemfdFlags;
 use serde::{Deserialize, Serialize};
 use worker_protocol::Step;
-use worker_protocol::layout::{ABILITIES_AT, MAPS_FILES, PAGE, TABLE_START};
+use worker_protocol::layout::{ABILITIES_AT, GOES_ON, MAPS_FILES, PAGE, TABLE_START};
 
 use super::detour;
 use super::program::Program;
@@ -280,10 +280,19 @@ impl Engine {
 
     /// Whether its processes can have their heaps mapped from a [file](Self::heap_file) here.
     pub fn maps_files(&self) -> bool {
+        self.can(MAPS_FILES) && maps_privately()
+    }
+
+    /// Whether a process of it that waits can go on itself, instead of a fork.
+    pub fn goes_on(&self) -> bool {
+        self.can(GOES_ON)
+    }
+
+    fn can(&self, ability: u64) -> bool {
         let header = self.base.offset_of((TABLE_START / PAGE) as u64);
         let abilities =
             header.and_then(|at| self.base_bytes[at as usize + ABILITIES_AT..].first_chunk());
-        abilities.is_some_and(|it| u64::from_le_bytes(*it) & MAPS_FILES != 0) && maps_privately()
+        abilities.is_some_and(|it| u64::from_le_bytes(*it) & ability != 0)
     }
 
     /// An empty file in memory for a state, which is sealed when a process enters it.

@@ -9,7 +9,7 @@ use rustix::net::{
 };
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
-use worker_protocol::{Handoff, Role};
+use worker_protocol::{Handoff, ORDER_TO_FORK, ORDER_TO_GO_ON, Role};
 
 use super::child::{Child, Forking};
 use super::process::Process;
@@ -25,6 +25,8 @@ pub struct Line {
     handoff: OwnedFd,
     /// The layers of its sandbox, which its forks have too.
     layers: u32,
+    /// That of its last run, if another one can have it.
+    channel: Option<Forking>,
 }
 
 /// What a process that waits has to say.
@@ -93,6 +95,7 @@ impl Line {
             orders,
             handoff: sockets.handoff,
             layers,
+            channel: None,
         })
     }
 
@@ -156,8 +159,36 @@ impl Line {
 
     /// Gives the order alone, for descriptors that are handed over already.
     pub fn order(&self) -> io::Result<()> {
-        send(self.orders.get_ref(), b"f", SendFlags::NOSIGNAL)?;
+        send(self.orders.get_ref(), ORDER_TO_FORK, SendFlags::NOSIGNAL)?;
         Ok(())
+    }
+
+    /// Whether it has a channel for another run.
+    pub fn can_go_on(&self) -> bool {
+        self.channel.is_some()
+    }
+
+    /// Orders it to take a frame itself, as a fork of it would; [`Self::gone_on`] is next.
+    pub fn order_to_go_on(&self) -> io::Result<()> {
+        self.hand(Role::Again, &[], &PageSet::new())?;
+        send(self.orders.get_ref(), ORDER_TO_GO_ON, SendFlags::NOSIGNAL)?;
+        Ok(())
+    }
+
+    /// The process, which waits for a frame now.
+    ///
+    /// # Panics
+    /// Unless it [can go on](Self::can_go_on).
+    pub fn gone_on(mut self) -> LineChild {
+        self.process.begin_anew();
+        LineChild {
+            child: self.channel.expect("it can go on").started(self.process),
+            sockets: LineSockets {
+                handoff: self.handoff,
+                orders: self.orders.into_inner(),
+            },
+            layers: self.layers,
+        }
     }
 
     /// Waits for the next thing that it says.
@@ -203,6 +234,8 @@ impl ForkingLine {
 impl LineChild {
     /// The process, which waits for orders now.
     pub fn into_line(self) -> io::Result<Line> {
-        Line::new(self.child.into_process(), self.sockets, self.layers)
+        let (process, channel) = self.child.into_parts();
+        let line = Line::new(process, self.sockets, self.layers)?;
+        Ok(Line { channel, ..line })
     }
 }

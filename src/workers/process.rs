@@ -34,6 +34,22 @@ pub struct Process {
     pid: Pid,
     pidfd: OwnedFd,
     held: Held,
+    /// The processor time of its runs before the present one.
+    cpu_before: Duration,
+}
+
+/// The processor time of one run.
+#[derive(Clone, Copy, Debug)]
+pub struct CpuClock {
+    pid: Pid,
+    before: Duration,
+}
+
+impl CpuClock {
+    /// What it has used, as long as its process is not reaped.
+    pub fn used(self) -> Duration {
+        cpu_time(self.pid).saturating_sub(self.before)
+    }
 }
 
 /// The numbers of all processes that somebody holds, until they are reaped.
@@ -61,9 +77,10 @@ fn held() -> MutexGuard<'static, BTreeSet<i32>> {
     HELD.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Whether somebody holds the process with this number, dead or alive.
-pub fn is_held(pid: Pid) -> bool {
-    held().contains(&pid.as_raw_nonzero().get())
+/// Leaves those of these processes that nobody holds, dead or alive.
+pub fn retain_unheld(pids: &mut Vec<Pid>) {
+    let held = held();
+    pids.retain(|pid| !held.contains(&pid.as_raw_nonzero().get()));
 }
 
 impl Process {
@@ -71,7 +88,12 @@ impl Process {
     pub fn open(pid: Pid) -> io::Result<Self> {
         let pidfd = pidfd_open(pid, PidfdFlags::NONBLOCK)?;
         let held = Held::new(pid);
-        Ok(Self { pid, pidfd, held })
+        Ok(Self {
+            pid,
+            pidfd,
+            held,
+            cpu_before: Duration::ZERO,
+        })
     }
 
     /// Its number.
@@ -85,10 +107,23 @@ impl Process {
         priority::come_last(self.pid);
     }
 
-    /// The processor time that it has used since it was forked.
+    /// The processor time that it has used since it was forked, or has [begun anew](Self::begin_anew).
     pub fn cpu_time(&self) -> Duration {
         // Its number is its own until it is reaped here.
-        cpu_time(self.pid)
+        self.cpu_clock().used()
+    }
+
+    /// The same for who asks later.
+    pub fn cpu_clock(&self) -> CpuClock {
+        CpuClock {
+            pid: self.pid,
+            before: self.cpu_before,
+        }
+    }
+
+    /// What it has used so far is no part of its next run.
+    pub fn begin_anew(&mut self) {
+        self.cpu_before = cpu_time(self.pid);
     }
 
     /// Kills it; one that is dead already is left alone.
@@ -125,7 +160,7 @@ impl Process {
 
 /// The processor time of a process that lives, or is not reaped yet. One that runs at this moment may have used some
 /// milliseconds more.
-pub fn cpu_time(pid: Pid) -> Duration {
+fn cpu_time(pid: Pid) -> Duration {
     let mut clock = 0;
     let mut time = libc::timespec {
         tv_sec: 0,

@@ -11,7 +11,6 @@ use super::child::{Child, ReadError};
 use super::door::Door;
 use super::memory::Watch;
 use super::priority::Priority;
-use super::process::cpu_time;
 use super::{Ask, OomCause, Outcome, Outside, RunLimits, RunRequest};
 
 /// How often a run's memory is looked at. Most runs are over before the first look.
@@ -110,7 +109,7 @@ pub async fn drive(
     outside: &dyn Outside,
     cancel: &CancellationToken,
 ) -> Heard {
-    let pid = child.process().pid();
+    let (pid, cpu) = (child.process().pid(), child.process().cpu_clock());
     let (mut sender, mut receiver) = child.split();
     let sending = async move { sender.send(frame).await.map(|()| sender) };
     let mut sending = pin!(sending.fuse());
@@ -172,7 +171,7 @@ pub async fn drive(
                 }
                 looks += 1;
                 if looks.is_multiple_of(LOOKS_PER_TELL) {
-                    priority.set(outside.worked(cpu_time(pid)));
+                    priority.set(outside.worked(cpu.used()));
                 }
             }
         }

@@ -6,6 +6,13 @@ pub const HANDOFF_BYTES: usize = 16;
 /// The most [`PageRun`]s that may follow a [`Handoff`].
 pub const PAGE_RUNS_MAX: usize = 128;
 
+/// Has a process that waits fork. It reads no order, and tells them apart by their lengths.
+pub const ORDER_TO_FORK: &[u8] = b"f";
+
+/// Has it go on as a fork of it would, from what its memory is by then. Only for workers that tell
+/// [`GOES_ON`](crate::layout::GOES_ON).
+pub const ORDER_TO_GO_ON: &[u8] = b"go";
+
 /// What a fresh process is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -17,6 +24,8 @@ pub enum Role {
     Line = 2,
     /// It enters another image first and waits then. Four: as for a line, and the image.
     Enter = 3,
+    /// As [`Role::Line`], for a process that has waited and [goes on](ORDER_TO_GO_ON) itself. None: it keeps its own.
+    Again = 4,
 }
 
 /// What a fresh process must know before it reads its first frame. It is no frame of protobuf, since
@@ -78,6 +87,7 @@ impl Role {
             Self::Run => 1,
             Self::Line => 3,
             Self::Enter => 4,
+            Self::Again => 0,
         }
     }
 }
@@ -98,6 +108,7 @@ impl Handoff {
             1 => Role::Run,
             2 => Role::Line,
             3 => Role::Enter,
+            4 => Role::Again,
             _ => return None,
         };
         let [.., a, b, c, d, e, f, g, h, _, _, _, _] = bytes;

@@ -29,8 +29,13 @@ pub const TABLE_HEADER_BYTES: usize = 64;
 /// Where in that header the abilities stand. So an engine's base image tells them, through whichever node it came.
 pub const ABILITIES_AT: usize = 8;
 
-/// An ability: the worker follows [`MapFile`](crate::StepKind::MapFile), and can live on such memory.
-pub const MAPS_FILES: u64 = 1;
+/// An ability: the worker follows [`MapFile`](crate::StepKind::MapFile), and can live on such memory. Whenever it changes
+/// a mapping it writes to the first page of its table, if only what stood there. (1 promised less, and counts for
+/// nothing.)
+pub const MAPS_FILES: u64 = 2;
+
+/// An ability: the worker takes the [order to go on](crate::ORDER_TO_GO_ON), and tells of its mappings in the same way.
+pub const GOES_ON: u64 = 4;
 
 /// To the kernel a file's mapping is cut at each multiple of this: a fork copies no page tables of a piece in which
 /// nothing was written.

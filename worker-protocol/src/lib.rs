@@ -15,7 +15,9 @@ mod handoff;
 pub use codec::{FRAME_BYTES_MAX, FrameError, decode, encode, frame_length};
 pub use entry::{STEP_BYTES, Step, StepKind};
 pub use frames::*;
-pub use handoff::{HANDOFF_BYTES, Handoff, PAGE_RUNS_MAX, PageRun, Role};
+pub use handoff::{
+    HANDOFF_BYTES, Handoff, ORDER_TO_FORK, ORDER_TO_GO_ON, PAGE_RUNS_MAX, PageRun, Role,
+};
 
 /// The version of this protocol. A worker tells its own in [`ZygoteReady`]; a node refuses one that
 /// is newer than its own.

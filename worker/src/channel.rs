@@ -102,6 +102,9 @@ pub fn adopt(likely: &mut [u64; PAGE_RUNS_MAX]) -> Result<(Handoff, usize), Read
     let runs = (read as usize - HANDOFF_BYTES) / size_of::<u64>();
     let handoff = Handoff::decode(bytes).ok_or(ReadError::Closed)?;
     let count = handoff.role.descriptors();
+    if count == 0 {
+        return Ok((handoff, runs));
+    }
     let mut received = [-1; DESCRIPTORS_MAX];
     // SAFETY: the kernel filled the control buffer, whose length the header tells; it has `count`
     // descriptors when the header's length says so.
@@ -143,7 +146,8 @@ fn place(received: &[i32]) -> Result<(), ReadError> {
             }
         }
         for place in &PLACES[received.len()..] {
-            libc::close(*place);
+            // It may not be open, and an `errno` would tell a fork from a process that goes on itself.
+            crate::arch::syscall(libc::SYS_close, [*place as usize, 0, 0, 0, 0, 0]);
         }
     }
     Ok(())

@@ -2,8 +2,8 @@
 //! or waits in its turn.
 
 use worker_protocol::{
-    ChildReady, Fatal, FatalKind, FromWorker, Handoff, PAGE_RUNS_MAX, Probe, ProbeDone, ProbeKind,
-    Resting, Role, ToWorker, encode, from_worker, to_worker,
+    Fatal, FatalKind, FromWorker, Handoff, PAGE_RUNS_MAX, Probe, ProbeDone, ProbeKind, Resting,
+    Role, ToWorker, encode, from_worker, to_worker,
 };
 
 use crate::address_space::written_pages::{self, WrittenPages};
@@ -11,6 +11,9 @@ use crate::address_space::{clock, entry, heap, stack};
 use crate::channel::ReadError;
 use crate::isolate::Isolate;
 use crate::{arch, channel, sandbox};
+
+/// An encoded frame `ChildReady`: to encode it would leave a trace in the heap of a fork.
+static READY: [u8; 6] = [2, 0, 0, 0, 0x1a, 0];
 
 /// Waits for orders, in this process and in those forked from it.
 pub fn live(isolate: &mut Isolate<'_, '_, '_>) -> ! {
@@ -20,7 +23,7 @@ pub fn live(isolate: &mut Isolate<'_, '_, '_>) -> ! {
         heap::wipe_the_rest();
         stack::drop_unused();
         entry::rest(&reply);
-        // From here on this is a child.
+        // From here on this is a child, or as good as one.
         let role = begin(&isolate.written_pages);
         if role == Role::Enter {
             entry::become_image();
@@ -36,7 +39,7 @@ pub fn live(isolate: &mut Isolate<'_, '_, '_>) -> ! {
                 channel::send_bytes(&reply);
                 channel::exit(0);
             }
-            Role::Line | Role::Enter => {}
+            Role::Line | Role::Enter | Role::Again => {}
         }
     }
 }
@@ -52,11 +55,15 @@ pub fn enter() -> ! {
 /// Takes the descriptors, locks the process in, and says that it is ready. Then it has time to make its own what
 /// it is likely to write: what the node says, or what is `usual`.
 ///
-/// What the node says depends on which process this is, so nothing of it may be left in memory.
+/// What the node says depends on which process this is, and so does whether it is a fork: nothing of either may be left
+/// in memory.
 fn begin(usual: &WrittenPages) -> Role {
     stack::leaving_nothing(|| {
         let mut likely = [0; PAGE_RUNS_MAX];
         let (handoff, runs) = take_role(&mut likely);
+        if handoff.role == Role::Again {
+            return Role::Line;
+        }
         if handoff.role != Role::Enter {
             // Those of a session have become others.
             if runs == 0 {
@@ -75,8 +82,10 @@ fn take_role(likely: &mut [u64; PAGE_RUNS_MAX]) -> (Handoff, usize) {
     if handoff.role == Role::Run && sandbox::enter_run(handoff.layers).is_err() {
         channel::exit(1);
     }
-    check_parent(handoff.node_pid);
-    channel::send(from_worker::Frame::ChildReady(ChildReady {}));
+    if handoff.role != Role::Again {
+        check_parent(handoff.node_pid);
+        channel::send_bytes(&READY);
+    }
     (handoff, runs)
 }
 
@@ -92,7 +101,7 @@ fn answer(isolate: &mut Isolate<'_, '_, '_>, role: Role) -> from_worker::Frame {
                 // A collection could not be kept: the next one comes when there is more.
                 Role::Line if run.keep_garbage => isolate.garbage_is_collected(),
                 Role::Line => isolate.collect_garbage_if_due(),
-                Role::Run | Role::Enter => {}
+                Role::Run | Role::Enter | Role::Again => {}
             }
             from_worker::Frame::Done(done)
         }
@@ -131,5 +140,18 @@ fn check_parent(node_pid: u32) {
     let parent = unsafe { arch::syscall(libc::SYS_getppid, [0; 6]) };
     if parent != node_pid as isize {
         channel::exit(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_constant_is_the_frame() {
+        let frame = Some(from_worker::Frame::ChildReady(
+            worker_protocol::ChildReady {},
+        ));
+        assert_eq!(encode(&FromWorker { frame }), READY);
     }
 }

@@ -7,6 +7,7 @@ use std::time::Instant;
 use super::{Folded, HugePages};
 use crate::capture::{CaptureError, Parent};
 use crate::extents::Extents;
+use crate::ids::EngineId;
 use crate::image::{ImageError, ImageHeader};
 use crate::layout::PAGE;
 use crate::page_set::PageSet;
@@ -15,27 +16,20 @@ use crate::page_set::PageSet;
 const COPIED_PAGES: u64 = 256;
 
 impl Folded {
-    /// What folding all deltas of a process onto `base`, an image with its bytes, would write to an empty file.
+    /// What folding all deltas of a process would write to an empty file; `as_before` are its pages that none of them has
+    /// changed.
     ///
     /// # Errors
     /// When the process can't be read or the file not be written, past the deadline, or once it is not wanted.
     pub fn of_process(
         process: Parent<'_>,
-        (base, base_bytes): (&ImageHeader, &[u8]),
+        (engine, as_before): (EngineId, PageSet),
         (file, extents): (File, Extents),
         deadline: Instant,
         is_wanted: impl Fn() -> bool,
     ) -> Result<Self, CaptureError> {
-        let mut as_before = PageSet::new();
-        let in_both = base.present().intersection(process.present);
-        process.memory.read(&in_both, deadline, |page, bytes| {
-            let at = base.offset_of(page).expect("a page of the image") as usize;
-            if bytes[..] == base_bytes[at..at + PAGE] {
-                as_before.push(page);
-            }
-        })?;
         let (table, present) = (process.table.clone(), process.present.clone());
-        let header = ImageHeader::laid_out(base.engine(), process.state, table, present)?;
+        let header = ImageHeader::laid_out(engine, process.state, table, present)?;
         let own = process.present.difference(&as_before);
         let folded = Self {
             header: extents.lay_out(header, &as_before),

@@ -5,9 +5,9 @@ use std::io::{self, BufRead, BufReader};
 use std::ops::Range;
 use std::time::Instant;
 
-use worker_protocol::layout::FILE_PIECE_BYTES;
+use worker_protocol::layout::{FILE_PIECE_BYTES, TABLE_START};
 
-use super::{EXCLUSIVE, OF_FILE, PAGE_BYTES, ProcessMemory, Scan, ScanError};
+use super::{EXCLUSIVE, OF_FILE, PAGE_BYTES, PRESENT, ProcessMemory, Scan, ScanError};
 use crate::layout::{REGION_END, REGION_START};
 use crate::mapping_table::MappingTable;
 use crate::page_set::PageSet;
@@ -41,14 +41,50 @@ impl ProcessMemory {
         deadline: Instant,
     ) -> Result<(Scan, Backing), ScanError> {
         // The kernel is asked: a range that was unmapped and mapped again is the same to the worker's table.
-        let mapped = match parent.mapped.is_empty() {
-            true => PageSet::new(),
-            false => self.file_mappings()?.intersection(&table.page_set()),
+        let may_differ = !parent.mapped.is_empty() && !self.shares(TABLE_START)?;
+        let mapped = match may_differ {
+            true => self.file_mappings()?.intersection(&table.page_set()),
+            false => parent.mapped.clone(),
         };
         if let Some(range) = mapped.difference(&parent.mapped).ranges().first() {
             let (start, pages) = (range.start * PAGE_BYTES, range.end - range.start);
             return Err(ScanError::NotPrivate { start, pages });
         }
+        self.scan_on(mapped, &parent.written, table, pages_max, deadline)
+    }
+
+    /// The same for a process of which nothing is known.
+    ///
+    /// # Errors
+    /// As [`Self::scan`].
+    pub(crate) fn scan_with_files(
+        &self,
+        table: &MappingTable,
+        pages_max: u64,
+        deadline: Instant,
+    ) -> Result<(Scan, Backing), ScanError> {
+        let mapped = self.file_mappings()?.intersection(&table.page_set());
+        self.scan_on(mapped, &PageSet::new(), table, pages_max, deadline)
+    }
+
+    /// Whether the page at an address is sure to be its parent's still.
+    fn shares(&self, address: usize) -> io::Result<bool> {
+        let mut is_shared = false;
+        let page = PageSet::from_iter([address as u64 / PAGE_BYTES]);
+        self.entries(&page, |_, entry| {
+            is_shared = entry & (PRESENT | EXCLUSIVE) == PRESENT;
+        })?;
+        Ok(is_shared)
+    }
+
+    fn scan_on(
+        &self,
+        mapped: PageSet,
+        written_before: &PageSet,
+        table: &MappingTable,
+        pages_max: u64,
+        deadline: Instant,
+    ) -> Result<(Scan, Backing), ScanError> {
         let (mut scan, read) = self.scan_beside(&mapped, table, pages_max, deadline)?;
         let mut backing = Backing {
             anonymous_pages: scan.present.count(),
@@ -58,7 +94,7 @@ impl ProcessMemory {
             backing.written = scan.present.intersection(&mapped);
             backing.carried_pages = read.intersection(&pieces(&backing.written)).count();
             // Who gives up its copy of a page has the file's again: a change without a write.
-            let reverted = parent.written.difference(&backing.written);
+            let reverted = written_before.difference(&backing.written);
             scan.unshared = scan.unshared.union(&reverted.intersection(&mapped));
             scan.present = scan.present.union(&mapped);
             backing.mapped = mapped;

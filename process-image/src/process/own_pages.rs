@@ -63,6 +63,33 @@ impl ProcessMemory {
         Ok(bytes)
     }
 
+    /// Writes bytes from each of these pages on, up to 1,024 pieces, where the process could write itself. It goes by
+    /// the number of the process, which must not have been reaped.
+    pub(crate) fn write<'a>(
+        &self,
+        pieces: impl Iterator<Item = (u64, &'a [u8])>,
+    ) -> io::Result<()> {
+        let both = pieces.map(|(page, bytes)| {
+            let at = |iov_base| libc::iovec {
+                iov_base,
+                iov_len: bytes.len(),
+            };
+            let there = (page * PAGE_BYTES) as *mut libc::c_void;
+            (at(bytes.as_ptr().cast_mut().cast()), at(there))
+        });
+        let (local, remote): (Vec<_>, Vec<_>) = both.unzip();
+        let count = local.len() as libc::c_ulong;
+        // SAFETY: the kernel only reads the pieces here, which outlive the call, and checks the other addresses itself.
+        let written = unsafe {
+            libc::process_vm_writev(self.pid, local.as_ptr(), count, remote.as_ptr(), count, 0)
+        };
+        match usize::try_from(written) {
+            Ok(written) if written == local.iter().map(|it| it.iov_len).sum::<usize>() => Ok(()),
+            Ok(_) => Err(io::ErrorKind::WriteZero.into()),
+            Err(_) => Err(io::Error::last_os_error()),
+        }
+    }
+
     fn read_all(&self, pages: &PageSet, deadline: Instant) -> Result<Vec<u8>, ScanError> {
         let mut all = Vec::with_capacity(pages.count() as usize * PAGE);
         self.read(pages, deadline, |_, bytes| all.extend_from_slice(bytes))?;

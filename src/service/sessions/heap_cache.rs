@@ -1,4 +1,4 @@
-//! Large heaps whose processes had to make room, on this node's disk as they were in memory: to go on, such a session is
+//! Heaps with data whose processes had to make room, on this node's disk as they were in memory: to go on, such a session is
 //! checked and mapped, and nothing is unpacked.
 //!
 //! The files have no names, so nothing else writes to them and none outlives the node. The blobs say the same.
@@ -21,7 +21,9 @@ use crate::error_chain::error_chain;
 use crate::workers::session::{Session, SessionError};
 
 /// A heap with less beside the base image comes from its blobs in some milliseconds.
-const BYTES_MIN: u64 = 8 << 20;
+const BYTES_MIN: u64 = 1 << 20;
+/// Each takes a descriptor.
+const FILES_MAX: usize = 1024;
 /// On average no more is written: the log needs the same disk. Heaps that come sooner are not kept.
 const BYTES_PER_SECOND: u64 = 64 << 20;
 /// A file leaves so many times its size free.
@@ -76,28 +78,32 @@ impl HeapCache {
         self.stop.cancel();
     }
 
-    /// A heap whose file is as it was written.
-    pub async fn get(&self, heap: HeapId) -> Option<InFile> {
+    /// A heap, and whether its file is as it was written: nothing may run in it before that is known.
+    pub fn get(&self, heap: HeapId) -> Option<(InFile, impl Future<Output = bool>)> {
         let kept = Arc::clone(self.state().files.get(&heap)?);
+        let found = kept.heap.copy();
         let checked = spawn_blocking(move || {
             let checksums = kept.heap.file.checksums();
-            let is_whole = checksums.is_ok_and(|it| it == kept.checksums);
-            is_whole.then(|| kept.heap.copy())
+            checksums.is_ok_and(|it| it == kept.checksums)
         });
-        let found = checked.await.ok()?;
-        if found.is_none() {
-            tracing::error!(%heap, "a heap in the cache is damaged: check this node's disk");
-            self.state().files.pop(&heap);
-        }
-        found
+        let is_whole = async move {
+            let is_whole = checked.await.unwrap_or(false);
+            if !is_whole {
+                tracing::error!(%heap, "a heap in the cache is damaged: check this node's disk");
+                self.state().files.pop(&heap);
+            }
+            is_whole
+        };
+        Some((found, is_whole))
     }
 
     /// Keeps the state of a process that is about to end, if that is worth it and the disk has the time.
     pub async fn put(&self, session: &Session, chain: Chain) {
         let (heap, engine) = (HeapId(session.state().0), session.engine());
-        let bytes = session.pages() * PAGE as u64;
-        let own_bytes = bytes.saturating_sub(engine.base().file_bytes());
-        let is_worth = own_bytes >= BYTES_MIN && bytes <= self.bytes_max && engine.maps_files();
+        let bytes = session.changed_pages() * PAGE as u64;
+        let all_bytes = session.pages() * PAGE as u64;
+        let grown_bytes = all_bytes.saturating_sub(engine.base().file_bytes());
+        let is_worth = grown_bytes >= BYTES_MIN && bytes <= self.bytes_max && engine.maps_files();
         if !is_worth || !self.begin(heap) {
             return;
         }
@@ -110,7 +116,7 @@ impl HeapCache {
             Ok(Some(kept)) => {
                 tracing::debug!(%heap, bytes, "a heap is in the cache");
                 state.files.put(heap, Arc::new(kept));
-                while state.bytes() > self.bytes_max {
+                while state.bytes() > self.bytes_max || state.files.len() > FILES_MAX {
                     state.files.pop_lru();
                 }
             }

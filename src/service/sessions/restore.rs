@@ -10,6 +10,8 @@ use cluster::node::{DiskLevel, Writer};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitRecord, PutImage};
+use futures::future::OptionFuture;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use process_image::fold::{FoldError, Folded, Folding, Restoring};
 use process_image::{Delta, DeltaLimits, Extents};
 use tokio::task::spawn_blocking;
@@ -36,6 +38,10 @@ const IMAGE_BYTES_PER_DELTA: u64 = 4 << 10;
 const IMAGE_DELTA_BYTES_MIN: u64 = 2 << 20;
 /// With a delta of so much memory a heap is put together by one at a time: the others map what that one has made.
 const AWAITED_BYTES_MIN: u64 = 8 << 20;
+/// So many commits of a chain are read at once: 16 MiB at the most.
+const COMMITS_AT_ONCE: usize = 256;
+/// So many of their blobs are on their way at once.
+const BLOBS_AT_ONCE: usize = 4;
 /// How long an image may take to be kept.
 const IMAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -97,18 +103,29 @@ impl Inner {
         started: Instant,
     ) -> Option<Live> {
         let heap = heap?;
-        let found = match self.warm.mapped.get(heap) {
-            Some(found) => found,
-            None => self.heap_cache.get(heap).await?,
+        let (found, check) = match self.warm.mapped.get(heap) {
+            Some(found) => (found, None),
+            None => (self.heap_cache.get(heap)).map(|(found, check)| (found, Some(check)))?,
+        };
+        let (file, engine) = (found.file, engine.unwrap_or(&found.engine.0));
+        let opened = async {
+            let workers = self.workers(engine).await.ok()?;
+            let opened = Session::open(&workers, Origin::Folded(file), self.limits).await;
+            let tell = |error: &SessionError| {
+                tracing::debug!(%heap, error = error_chain(error), "a heap's file is of no use");
+            };
+            opened.inspect_err(tell).ok()
         };
         // A file outlives a heap that was collected.
-        self.cluster.state().commit(&heap.0).await.ok()??;
-        let workers = self.workers(engine.unwrap_or(&found.engine.0)).await.ok()?;
-        let opened = Session::open(&workers, Origin::Folded(found.file), self.limits).await;
-        let opened = opened.inspect_err(|error| {
-            tracing::debug!(%heap, error = error_chain(error), "a heap's file is of no use");
-        });
-        let live = self.warm.live(opened.ok()?, found.chain);
+        let is_known = async { matches!(self.cluster.state().commit(&heap.0).await, Ok(Some(_))) };
+        let (opened, is_whole, is_known) =
+            tokio::join!(opened, OptionFuture::from(check), is_known);
+        let session = opened?;
+        if is_whole == Some(false) || !is_known {
+            session.close().await;
+            return None;
+        }
+        let live = self.warm.live(session, found.chain);
         self.figures.restored_from_file(started.elapsed());
         Some(live)
     }
@@ -151,14 +168,21 @@ impl Inner {
                     Err(error) => tracing::warn!(%heap, %error, "an image is of no use"),
                 }
             }
-            let record = state.commit(&heap.0).await?;
-            let record = record.ok_or(Error::HeapNotFound { heap })?;
-            engine.clone_from(&record.engine_id);
-            next = HeapId::from_record(&record.parent)?;
-            let encoded = self.delta(heap, record).await?;
-            chain.deltas += 1;
-            chain.bytes += encoded.len() as u64;
-            links.push(Link { heap, encoded });
+            let commits = state.commits_since_image(&heap.0, COMMITS_AT_ONCE).await?;
+            let oldest = commits.last().ok_or(Error::HeapNotFound { heap })?;
+            engine.clone_from(&oldest.engine_id);
+            next = HeapId::from_record(&oldest.parent)?;
+            let read = stream::iter(commits).map(|record| async move {
+                let heap = HeapId::from_record(&record.heap_id)?.ok_or(Error::Record)?;
+                let encoded = self.delta(heap, record).await?;
+                Ok::<_, Error>(Link { heap, encoded })
+            });
+            let mut read = read.buffered(BLOBS_AT_ONCE);
+            while let Some(link) = read.try_next().await? {
+                chain.deltas += 1;
+                chain.bytes += link.encoded.len() as u64;
+                links.push(link);
+            }
         }
         links.reverse();
         Ok((engine, links, chain))

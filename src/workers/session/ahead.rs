@@ -23,6 +23,8 @@ pub struct Ready {
     /// Opened before the run: whoever has the process's number later is not meant.
     pub memory: ProcessMemory,
     pub seen: Seen,
+    /// The most pages that it has of its own before the run: none for a fork.
+    pub pages_apart: u64,
 }
 
 /// One that is on its way.
@@ -34,23 +36,31 @@ pub type Preparing = tokio::task::JoinHandle<io::Result<Ready>>;
 /// The order is given a moment later, when the caller waits. Its commit is on its way to the disk then, whose
 /// thread would otherwise find the processor taken by the fork.
 pub fn fork(living: Arc<Living>, supply: Arc<Supply>, page_table_bytes_max: u64) -> Preparing {
-    tokio::spawn(async move {
-        let ordered = living.line.get().fork_line(&living.changed)?;
-        let forked = forked(living.line.get(), ordered);
-        let child = tokio::time::timeout(FORK_TIMEOUT, forked).await??;
-        let child = Guard::new(child, supply);
-        // Without a fork the session is opened from what is kept, which has only the mappings that are told.
-        if living.page_table_bytes() > page_table_bytes_max {
-            return Err(io::ErrorKind::OutOfMemory.into());
-        }
-        let pid = child.process().pid();
-        let memory = ProcessMemory::open(pid.as_raw_nonzero().get() as u32)?;
-        let seen = Seen::open(pid)?;
-        Ok(Ready {
-            child,
-            memory,
-            seen,
-        })
+    tokio::spawn(fork_now(living, supply, page_table_bytes_max))
+}
+
+/// The same without a task.
+pub async fn fork_now(
+    living: Arc<Living>,
+    supply: Arc<Supply>,
+    page_table_bytes_max: u64,
+) -> io::Result<Ready> {
+    let ordered = living.line.get().fork_line(&living.changed)?;
+    let forked = forked(living.line.get(), ordered);
+    let child = tokio::time::timeout(FORK_TIMEOUT, forked).await??;
+    let child = Guard::new(child, supply);
+    // Without a fork the session is opened from what is kept, which has only the mappings that are told.
+    if living.page_table_bytes() > page_table_bytes_max {
+        return Err(io::ErrorKind::OutOfMemory.into());
+    }
+    let pid = child.process().pid();
+    let memory = ProcessMemory::open(pid.as_raw_nonzero().get() as u32)?;
+    let seen = Seen::open(pid)?;
+    Ok(Ready {
+        child,
+        memory,
+        seen,
+        pages_apart: 0,
     })
 }
 

@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use process_image::capture::CatchUp;
 use process_image::{Delta, StateId};
 
-use super::{Leaving, Living, Refused, Session};
+use super::{Living, Refused, Session};
 use crate::workers::Ended;
 
 /// A run that has ended and is neither kept nor given up yet. Dropping it gives it up.
@@ -22,6 +23,8 @@ pub struct Detached {
 /// What the session becomes when a run is kept.
 pub struct Successor {
     pub living: Arc<Living>,
+    /// What makes the process before it the next run's, where that is to be.
+    pub catch_up: Option<CatchUp>,
     /// With the whole memory compared.
     pub delta: Option<Delta>,
     pub encoded: Bytes,
@@ -59,8 +62,8 @@ impl Attempt<'_> {
         } = self;
         let successor = successor?;
         let before = std::mem::replace(&mut session.living, successor.living);
-        session.leaving = Some(Leaving::new(before));
         session.next = session.undecided.take();
+        session.succeed(before, successor.catch_up);
         session.state = state;
         session.burden.ran(&session.living.backing);
         if session.living.backing.mapped.is_empty() {

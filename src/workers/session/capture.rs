@@ -2,7 +2,7 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use process_image::capture::{self, Child};
+use process_image::capture::{self, CatchUp, Child};
 use process_image::layout::PAGE;
 use process_image::{Delta, DeltaLimits, MappingError, MappingTable, Shadow, StateId, TableError};
 
@@ -47,7 +47,8 @@ pub fn successor(
         table: &table,
         scan: &scan,
     };
-    let encoded = capture::encoded(engine.id(), before, after, limits.pages_max, deadline);
+    let pages_max = limits.pages_max.saturating_add(ready.pages_apart);
+    let encoded = capture::encoded(engine.id(), before, after, pages_max, deadline);
     let encoded = encoded.map_err(Refused::scan)?;
     let (bytes, bytes_max) = (encoded.bytes.len() as u64, limits.delta_bytes_max);
     if bytes > bytes_max {
@@ -88,10 +89,15 @@ pub fn successor(
             });
         }
     }
+    let can_go_on = engine.goes_on() && parent.line.get().can_go_on();
+    let catch_up = CatchUp::of(&scan, &encoded).filter(|_| can_go_on);
     let present = parent
         .present
         .difference(&encoded.dropped)
         .union(&encoded.changed);
+    let as_base = parent
+        .as_base
+        .difference(&encoded.dropped.union(&encoded.changed));
     let line = ready
         .child
         .try_map(LineChild::into_line)
@@ -100,13 +106,16 @@ pub fn successor(
         living: Arc::new(Living {
             line,
             memory: ready.memory,
+            seen: Some(ready.seen),
             table,
             present,
+            as_base,
             backing,
             known: encoded.known,
             changed: encoded.changed,
             page_table_bytes: OnceLock::new(),
         }),
+        catch_up,
         delta,
         encoded: encoded.bytes.into(),
         sha256: encoded.sha256,

@@ -39,7 +39,11 @@ pub struct Opened {
 pub async fn open(workers: &Workers, origin: Origin, verify: bool) -> Result<Opened, SessionError> {
     let opened = async {
         let engine = Arc::clone(workers.engine());
-        let target = blocking(move || Target::of(&engine, origin)).await?;
+        let target = match origin {
+            Origin::Image(_) => blocking(move || Target::of(&engine, origin)).await?,
+            // Nothing is read for these.
+            Origin::Base | Origin::Folded(_) => Target::of(&engine, origin)?,
+        };
         let file = target.folded.clone();
         let file = file.filter(|it| !it.header.mapped().is_empty());
         let image = target.file.try_clone().map_err(SessionError::Entry)?;
@@ -57,6 +61,7 @@ pub async fn open(workers: &Workers, origin: Origin, verify: bool) -> Result<Ope
             header,
             memory,
             steps,
+            as_base,
             shadow,
         } = prepared;
         let channel = &mut child.get_mut().child;
@@ -71,8 +76,10 @@ pub async fn open(workers: &Workers, origin: Origin, verify: bool) -> Result<Ope
         let living = Living {
             line,
             memory,
+            seen: None,
             table: header.table().clone(),
             present: header.present().clone(),
+            as_base,
             backing: Backing {
                 mapped: header.mapped().clone(),
                 anonymous_pages: header.present().difference(header.mapped()).count(),
@@ -174,6 +181,8 @@ struct Prepared {
     header: ImageHeader,
     memory: ProcessMemory,
     steps: Vec<u8>,
+    /// The pages that it keeps as the zygote has them.
+    as_base: PageSet,
     shadow: Option<Shadow>,
 }
 
@@ -220,6 +229,7 @@ fn prepare(
         steps: steps.into_iter().flat_map(Step::encode).collect(),
         header,
         memory,
+        as_base: same,
         shadow,
     })
 }

@@ -12,7 +12,7 @@ use rustix::process::{
 };
 
 use crate::workers::proc_file;
-use crate::workers::process::is_held;
+use crate::workers::process::retain_unheld;
 
 /// How often it is looked for them while a run goes on. Most runs are over before the first look.
 const LOOK_PERIOD: Duration = Duration::from_millis(20);
@@ -102,7 +102,8 @@ impl Unheld {
 
 fn unheld(group: Pid) -> io::Result<Unheld> {
     let mut found = children()?;
-    found.retain(|child| !is_held(*child) && getpgid(Some(*child)) == Ok(group));
+    retain_unheld(&mut found);
+    found.retain(|child| getpgid(Some(*child)) == Ok(group));
     let (dead, living) = found.into_iter().partition(|child| {
         let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG;
         matches!(waitid(WaitId::Pid(*child), look), Ok(Some(_)))
@@ -137,6 +138,8 @@ fn children() -> io::Result<Vec<Pid>> {
         }
     };
     let text = proc_file::read_again(file)?;
-    let numbers = text.split_whitespace().filter_map(|it| it.parse().ok());
+    let numbers = text
+        .split_ascii_whitespace()
+        .filter_map(|it| it.parse().ok());
     Ok(numbers.filter_map(Pid::from_raw).collect())
 }

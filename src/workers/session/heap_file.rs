@@ -12,8 +12,8 @@ use process_image::{ImageHeader, PageSet, cores};
 use crate::workers::engine::Engine;
 use crate::workers::sealed_file::seal;
 
-/// So much is summed at once, and stays in a processor's cache meanwhile.
-const SUMMED_BYTES: u64 = 256 << 10;
+/// So many are summed at once, and stay in a processor's cache meanwhile.
+const SUMMED_PAGES: u64 = 64;
 
 /// Has holes for the pages that are as in the base image, until a process needs them.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub struct HeapFile {
     /// The pages that are as in the base image.
     pub(super) as_base: PageSet,
     file: Option<File>,
-    /// Those of them that are in the file, once that is sealed or whole.
+    /// Those of them that are in the file, once that is sealed or on a disk.
     filled: Mutex<Option<PageSet>>,
 }
 
@@ -37,22 +37,31 @@ impl HeapFile {
         })
     }
 
-    /// One that is never written again, for a file that can't be sealed.
-    pub(super) fn whole(folded: Folded, engine: &Engine) -> io::Result<Arc<Self>> {
-        let whole = Self::new(folded);
-        whole.fill(engine, &whole.as_base)?;
-        whole.file().set_len(whole.bytes())?;
-        *whole.filled.lock().unwrap_or_else(PoisonError::into_inner) = Some(whole.as_base.clone());
-        Ok(whole)
+    /// One that is never written again, for a file that can't be sealed. Made of a process, it has all pages that a fork
+    /// of the zygote lacks; those of the base image only if it `is_whole`.
+    pub(super) fn on_disk(
+        folded: Folded,
+        engine: &Engine,
+        is_whole: bool,
+    ) -> io::Result<Arc<Self>> {
+        let made = Self::new(folded);
+        let filled = match is_whole {
+            true => made.as_base.clone(),
+            false => PageSet::new(),
+        };
+        made.fill(engine, &filled)?;
+        made.file().set_len(made.header.file_bytes())?;
+        *made.filled.lock().unwrap_or_else(PoisonError::into_inner) = Some(filled);
+        Ok(made)
     }
 
     pub(super) fn file(&self) -> &File {
         self.file.as_ref().expect("it is taken only at the end")
     }
 
-    /// Its length.
+    /// How much room it takes beside the base image.
     pub fn bytes(&self) -> u64 {
-        self.header.file_bytes()
+        self.pages() * PAGE as u64
     }
 
     /// How many pages it has beside those of the base image.
@@ -92,17 +101,24 @@ impl HeapFile {
         Ok(())
     }
 
-    /// A checksum for each part of a whole one. It blocks.
+    /// A checksum for each part of what it has beside the base image. It blocks.
     ///
     /// # Errors
     /// When it can't be read.
     pub fn checksums(&self) -> io::Result<Vec<u32>> {
-        let bytes = self.bytes();
-        let parts = bytes.div_ceil(SUMMED_BYTES) as usize;
-        cores::map(parts, |buffer: &mut Vec<u8>, part| {
-            let start = part as u64 * SUMMED_BYTES;
-            buffer.resize(SUMMED_BYTES.min(bytes - start) as usize, 0);
-            self.file().read_exact_at(buffer, start)?;
+        let offsets = self
+            .header
+            .places_of(&self.header.in_file().difference(&self.as_base));
+        let parts = offsets.chunks(SUMMED_PAGES);
+        cores::map(parts.len(), |buffer: &mut Vec<u8>, part| {
+            buffer.resize(parts[part].count() as usize * PAGE, 0);
+            let mut rest = &mut buffer[..];
+            for range in parts[part].ranges() {
+                let these = rest.split_off_mut(..(range.end - range.start) as usize * PAGE);
+                let these = these.expect("there is room for all");
+                self.file()
+                    .read_exact_at(these, range.start * PAGE as u64)?;
+            }
             Ok(crc32fast::hash(buffer))
         })
     }

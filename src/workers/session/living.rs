@@ -3,6 +3,7 @@ use std::sync::OnceLock;
 use process_image::capture::{KnownPages, Parent};
 use process_image::{Backing, MappingTable, PageSet, ProcessMemory, StateId};
 
+use super::seen::Seen;
 use crate::workers::guard::Guard;
 use crate::workers::line::Line;
 use crate::workers::memory;
@@ -11,8 +12,12 @@ use crate::workers::memory;
 pub struct Living {
     pub line: Guard<Line>,
     pub memory: ProcessMemory,
+    /// Where it has had a run.
+    pub seen: Option<Seen>,
     pub table: MappingTable,
     pub present: PageSet,
+    /// Those that have been the base image's all along.
+    pub as_base: PageSet,
     pub backing: Backing,
     /// What was read of it when it was a run.
     pub known: KnownPages,

@@ -1,11 +1,12 @@
 //! Sessions: lines of processes, one after the other the same JavaScript world.
 //!
 //! A session is a process that waits. A run is a fork of it; when the run is kept, the fork is the
-//! session from then on and the process before it ends; when not, the fork is killed and nothing has
+//! session from then on and the process before it ends, or is made a copy for the next; when not, the fork is killed and nothing has
 //! happened. What a kept run changed is a [`Delta`](process_image::Delta), read from outside while both processes wait.
 //!
 //! * `entry`: a process that has become an image; `living`: one that waits in a state; `heap_file`: what it maps.
 //! * `ahead`: the fork that waits for the next run; `attempt`: a run that is not kept yet.
+//! * `spare`: the process before a small run, which stands in for that fork.
 //! * `burden`: what its runs pay for pages that are in no file; `renewal`: the same state, mapped anew.
 //! * `seen`: whether a process waits.
 //! * `capture`: what a run changed, within bounds; `capture_thread`: where that is found out.
@@ -26,12 +27,14 @@ mod living;
 mod refused;
 mod renewal;
 mod seen;
+mod spare;
 
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use process_image::capture::CatchUp;
 use process_image::{ImageHeader, PageSet, Shadow, StateId};
 use tokio_util::sync::CancellationToken;
 use worker_protocol::{Done, ToWorker};
@@ -130,6 +133,11 @@ impl Session {
     /// How many pages its state has.
     pub fn pages(&self) -> u64 {
         self.living.present.count()
+    }
+
+    /// How many of them are not the base image's.
+    pub fn changed_pages(&self) -> u64 {
+        self.pages() - self.living.as_base.count()
     }
 
     /// How many pages of memory it takes beside its [file](Self::file).
@@ -256,7 +264,7 @@ impl Session {
         };
         // It may be the session from here on, whose forks have the share that it has.
         priority.set(Share::Even);
-        // A fork's clock begins with it, so this is the run alone. Of one that is dead it is known until it is reaped.
+        // This is the run alone. Of one that is dead it is known until it is reaped.
         let cpu = ready.child.get().child.process().cpu_time();
         let outcome = match heard {
             Heard::Outcome(outcome) => outcome,
@@ -271,7 +279,7 @@ impl Session {
             duration: started.elapsed(),
             cpu,
         };
-        let successor = match &ended.outcome {
+        let mut successor = match &ended.outcome {
             Outcome::Done(done) if run::is_kept(frame, done) => {
                 self.capture(ready, limits.memory_bytes_max).await
             }
@@ -280,13 +288,15 @@ impl Session {
                 Err(Refused::NotDone)
             }
         };
-        match &successor {
+        match &mut successor {
             Ok(successor) => {
                 // It waits by now, so its clock stands still.
                 ended.cpu = successor.living.line.process().cpu_time();
                 let is_idle = |done: &Done| done.paused.as_ref().is_some_and(|it| it.is_idle);
                 // A program that has nothing to do is about to leave its process.
-                if !matches!(&ended.outcome, Outcome::Done(done) if is_idle(done)) {
+                if matches!(&ended.outcome, Outcome::Done(done) if is_idle(done)) {
+                    successor.catch_up = None;
+                } else if successor.catch_up.is_none() {
                     self.undecided = Some(self.fork_ahead(&successor.living));
                 }
             }
@@ -351,6 +361,21 @@ impl Session {
             return;
         }
         self.next = Some(self.fork_ahead(&self.living));
+    }
+
+    /// Deals with the process `before` a run that is kept: it takes the next run, or ends.
+    fn succeed(&mut self, before: Arc<Living>, catch_up: Option<CatchUp>) {
+        let Some(catch_up) = catch_up else {
+            self.leaving = Some(Leaving::new(before));
+            return;
+        };
+        let Ok(before) = Arc::try_unwrap(before) else {
+            // Somebody still reads it, and it ends after that.
+            return self.prepare();
+        };
+        let (after, supply) = (self.living.clone(), self.workers.supply().clone());
+        let bytes_max = self.limits.page_table_bytes_max;
+        self.next = Some(spare::prepare((before, catch_up), after, supply, bytes_max));
     }
 
     fn fork_ahead(&self, living: &Arc<Living>) -> Preparing {

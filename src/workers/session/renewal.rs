@@ -64,7 +64,9 @@ impl Session {
     ) -> Result<Arc<HeapFile>, SessionError> {
         let folded = self.folded(file, Extents::LARGE, is_wanted).await?;
         let engine = Arc::clone(self.engine());
-        blocking(move || HeapFile::whole(folded, &engine).map_err(SessionError::Entry)).await
+        let is_whole = self.limits.verify;
+        blocking(move || HeapFile::on_disk(folded, &engine, is_whole).map_err(SessionError::Entry))
+            .await
     }
 
     async fn folded(
@@ -75,7 +77,7 @@ impl Session {
     ) -> Result<Folded, SessionError> {
         let (living, engine, state) = (self.living.clone(), self.engine().clone(), self.state);
         blocking(move || {
-            let base = (engine.base(), engine.base_bytes());
+            let base = (engine.base().engine(), living.as_base.clone());
             let (process, out) = (living.as_parent(state), (file, extents));
             let folded =
                 Folded::of_process(process, base, out, Instant::now() + TIMEOUT, is_wanted);

@@ -36,8 +36,8 @@ const FORK_FLAGS: usize = (libc::CLONE_PARENT | libc::SIGCHLD) as usize;
 static SEGMENT_START: AtomicUsize = AtomicUsize::new(0);
 static SEGMENT_END: AtomicUsize = AtomicUsize::new(0);
 
-/// Sends `reply` and waits for orders to fork; returns in the children only, with the reply that the
-/// parent sent, which is theirs to give up.
+/// Sends `reply` and waits for orders; returns in the children and in a process that is to go on, with the
+/// reply that was sent, which is theirs to give up.
 pub fn rest(reply: &[u8]) {
     THREAD_POINTER.store(thread_pointer(), Ordering::Relaxed);
     // SAFETY: this is V8's thread, no lock of libc is held, the flags share nothing, and this process

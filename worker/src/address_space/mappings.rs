@@ -10,11 +10,11 @@ use core::ptr;
 use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::layout::{
-    ABILITIES_AT, ARENA_START, MAPS_FILES, PAGE, REGION_END, REGION_START, TABLE_BYTES,
+    ABILITIES_AT, ARENA_START, GOES_ON, MAPS_FILES, PAGE, REGION_END, REGION_START, TABLE_BYTES,
     TABLE_ENTRIES_MAX, TABLE_HEADER_BYTES, TABLE_START, pages,
 };
 use super::table::{Entry, Refused, Table};
-use crate::arch::{syscall, zero_pages};
+use crate::arch::{syscall, touch, zero_pages};
 
 /// What stands before the table's entries, for the node to read.
 #[repr(C)]
@@ -69,9 +69,12 @@ pub(super) fn with_table<T>(body: impl FnOnce(&mut Table<'_>) -> T) -> T {
             unsafe { syscall(libc::SYS_exit_group, [70, 0, 0, 0, 0, 0]) };
         }
         // SAFETY: just mapped, and the lock is held.
-        unsafe { (*(TABLE_START as *mut TableHeader)).abilities = MAPS_FILES };
+        unsafe { (*(TABLE_START as *mut TableHeader)).abilities = MAPS_FILES | GOES_ON };
         STATE.started.store(true, Ordering::Relaxed);
     }
+    // By this the node knows that the kernel may have other mappings, even where the table ends as it was.
+    // SAFETY: mapped above.
+    unsafe { touch(TABLE_START) };
     let first = TABLE_START + TABLE_HEADER_BYTES;
     // SAFETY: the memory was mapped above, a header and entries of zeros are valid, and the lock makes
     // these the only references.
@@ -242,7 +245,7 @@ const IN_PLACE_BYTES_MAX: usize = 256 << 10;
 pub unsafe fn drop_writable(pages: core::ops::Range<usize>) {
     if !pages.is_empty() {
         // SAFETY: the caller's promise.
-        unsafe { zero_pages(pages.start, pages.len(), PRIVATE) };
+        unsafe { zero_pages(pages.start, pages.len(), PRIVATE, TABLE_START) };
     }
 }
 

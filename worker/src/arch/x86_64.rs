@@ -1,7 +1,7 @@
 use core::arch::{asm, naked_asm};
 
-use worker_protocol::fd;
 use worker_protocol::layout::{ENTRY_STACK_BYTES, ENTRY_STACK_START};
+use worker_protocol::{ORDER_TO_GO_ON, fd};
 
 /// What a CPU must have: the instructions of x86-64-v3 that V8 and simdutf are pinned to.
 pub const BASELINE: &str = "x86-64-v3";
@@ -16,15 +16,17 @@ pub const V8_BASELINE_FLAGS: &str = "--no-enable-avx-vnni --no-enable-avx-vnni-i
 pub const SIMDUTF_IMPLEMENTATION: &core::ffi::CStr = c"SIMDUTF_FORCE_IMPLEMENTATION=haswell";
 
 /// Gives up pages so that they read as zeros, also where they are a file's, whose bytes `MADV_DONTNEED` brings back:
-/// there they are mapped anew with `flags`, or wiped where they are too few to be worth a mapping.
+/// there they are mapped anew with `flags`, which [touches](touch) `told`, or wiped where they are too few to be worth a
+/// mapping.
 ///
 /// What backs memory is no part of a state, so the way that was taken must leave no trace: no stack is used, and
 /// all ways end with the same registers.
 ///
 /// # Safety
-/// Whole pages, one at least, that can be read and written and whose contents nobody needs.
-pub unsafe fn zero_pages(start: usize, bytes: usize, flags: usize) {
-    // SAFETY: the caller's promise; nothing outside of the range is touched.
+/// Whole pages, one at least, that can be read and written and whose contents nobody needs; and a byte that can be
+/// written.
+pub unsafe fn zero_pages(start: usize, bytes: usize, flags: usize, told: usize) {
+    // SAFETY: the caller's promise; nothing outside of the range changes.
     unsafe {
         asm!(
             "mov edx, {dontneed}",
@@ -47,6 +49,7 @@ pub unsafe fn zero_pages(start: usize, bytes: usize, flags: usize) {
             "3:",
             "cmp rsi, {mapped_min}",
             "jb 4f",
+            "lock or byte ptr [{told}], 0",
             "mov edx, {read_write}",
             "mov eax, {mmap}",
             "syscall",
@@ -67,6 +70,7 @@ pub unsafe fn zero_pages(start: usize, bytes: usize, flags: usize) {
             mmap = const libc::SYS_mmap,
             read_write = const libc::PROT_READ | libc::PROT_WRITE,
             mapped_min = const 32 << 10,
+            told = in(reg) told,
             inout("rdi") start => _,
             in("rsi") bytes,
             in("r10") flags,
@@ -79,6 +83,16 @@ pub unsafe fn zero_pages(start: usize, bytes: usize, flags: usize) {
             options(nostack),
         );
     }
+}
+
+/// Makes a byte's page this process's own, and changes nothing in it.
+///
+/// # Safety
+/// It can be written.
+#[inline(always)]
+pub unsafe fn touch(byte: usize) {
+    // SAFETY: the caller's promise. A compiler would leave out what changes nothing.
+    unsafe { asm!("lock or byte ptr [{}], 0", in(reg) byte, options(nostack)) };
 }
 
 /// The parts of [`BASELINE`] that this CPU lacks.
@@ -172,9 +186,9 @@ static BYTES: [u8; 256] = {
     bytes
 };
 
-/// Waits: sends `reply` over the channel, then forks with `clone_flags` at each one-byte order on the
-/// socket `orders`. Returns in the children only, which end with the node; ends the process when a socket
-/// ends.
+/// Waits: sends `reply` over the channel, then forks with `clone_flags` at each order on the socket
+/// `orders`. Returns in the children, which end with the node, and in the process itself at the order to go
+/// on; ends the process when a socket ends.
 ///
 /// From the last byte of the reply on the process writes no memory at all, neither its stack nor a
 /// buffer: an order is received without being copied (`MSG_TRUNC` into no bytes). So a node that has
@@ -211,6 +225,7 @@ pub unsafe extern "C" fn park(
         "mov [r8], rsp",
         "2:",
         "mov rsp, [r8]",
+        "mov rbp, r8",
         "mov ebx, edi",
         "mov r12, rsi",
         "lea r13, [rip + {bytes}]",
@@ -256,6 +271,10 @@ pub unsafe extern "C" fn park(
         "je 4b",
         "test rax, rax",
         "jle 5f",
+        // The node has made this process another one, which may have waited at another depth.
+        "cmp rax, {go_on}",
+        "cmove rsp, [rbp]",
+        "je 6f",
         // clone(flags, 0, 0, 0, 0): fork without libc's handlers.
         "mov eax, 56",
         "mov rdi, r12",
@@ -305,6 +324,7 @@ pub unsafe extern "C" fn park(
         "ret",
         bytes = sym BYTES,
         channel = const fd::CHANNEL,
+        go_on = const ORDER_TO_GO_ON.len(),
         entry_stack = const ENTRY_STACK_START,
         entry_stack_bytes = const ENTRY_STACK_BYTES,
     )

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Page, StateReader};
+use super::{Page, StateReader, decode};
 use crate::names::Name;
 use crate::proto::{CommitRecord, IdempotencyRecord, ImageRecord, LeftHeapRecord, SessionRecord};
 use crate::state::machine::blocking;
@@ -93,6 +93,37 @@ impl StateReader {
     /// The disk's.
     pub async fn commit(&self, heap: &[u8]) -> Result<Option<CommitRecord>, StoreError> {
         self.record(table::commit(heap)).await
+    }
+
+    /// The commit that made a heap and those before it, the newest first and at most so many. They end before one that
+    /// has an image, or is missing.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub async fn commits_since_image(
+        &self,
+        heap: &[u8],
+        limit: usize,
+    ) -> Result<Vec<CommitRecord>, StoreError> {
+        let (store, mut key) = (Arc::clone(&self.0.store), table::commit(heap));
+        // To go to another thread takes longer than to read a row, so it is done once for all.
+        blocking(move || {
+            let mut commits = Vec::new();
+            while commits.len() < limit
+                && let Some(value) = store.get(&key)?
+            {
+                let commit: CommitRecord = decode(&key, value)?;
+                let is_last =
+                    commit.parent.is_empty() || store.get(&table::image(&commit.parent))?.is_some();
+                key = table::commit(&commit.parent);
+                commits.push(commit);
+                if is_last {
+                    break;
+                }
+            }
+            Ok(commits)
+        })
+        .await
     }
 
     /// The heaps from one to another, both included, in the order of their names; at most so many.

@@ -64,7 +64,7 @@ async fn rule_23_nobody_can_change_a_file_that_is_mapped() {
     let (engine, file) = (session.engine(), Engine::heap_file().expect("a file"));
     let folded = Folded::of_process(
         session.living.as_parent(session.state()),
-        (engine.base(), engine.base_bytes()),
+        (engine.id(), session.living.as_base.clone()),
         (file.try_clone().expect("a file"), EVERYTHING),
         Instant::now() + Duration::from_secs(60),
         || true,
@@ -96,7 +96,7 @@ async fn a_small_run_does_not_carry_the_heap_even_after_one_that_read_it() {
     renew(&mut session).await;
     assert_eq!(session.renewal_due(), None);
     let file_pages = session.file().expect("it is mapped").pages();
-    assert!(file_pages + session.anonymous_pages() >= session.pages());
+    assert!(file_pages >= session.changed_pages());
     assert_eq!(
         keep(&mut session, "b[1 << 25] = 3; b.indexOf(2)").await.0,
         "-1"

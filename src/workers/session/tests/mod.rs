@@ -8,6 +8,7 @@ mod mapped;
 mod memory;
 mod programs;
 mod rules;
+mod spare;
 mod twins;
 
 use std::os::fd::AsFd;

@@ -1,6 +1,7 @@
 //! Twins: two sessions run the same random program; one of them is moved to fresh processes again and
 //! again. What they say must be equal to the byte.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -157,10 +158,28 @@ async fn run_both(stays: &mut Moving, moves: &mut Moving, code: &str, number: u6
     assert_eq!(seen, moved, "run {number}: {code}");
     if seen.refused.is_none() {
         // So both are the same state, in every byte of their memory.
-        let same = stays.deltas.last() == moves.deltas.last();
-        assert!(same, "deltas differ: run {number}: {code}");
+        let [ours, theirs] = [stays, moves].map(|it| &it.deltas.last().expect("it is kept").1);
+        assert!(
+            ours == theirs,
+            "run {number}: {code}: {}",
+            difference(ours, theirs)
+        );
     }
     seen
+}
+
+/// The first words that two deltas change in other ways.
+fn difference(ours: &Delta, theirs: &Delta) -> String {
+    let words = |delta: &Delta| -> BTreeSet<(u64, u64)> {
+        let words = delta.pages().flat_map(|(page, bytes)| {
+            let words = bytes.as_chunks().0.iter().map(|it| u64::from_le_bytes(*it));
+            (page << 12..).step_by(8).zip(words)
+        });
+        words.filter(|(_, xor)| *xor != 0).collect()
+    };
+    let (ours, theirs) = (words(ours), words(theirs));
+    let first: Vec<_> = ours.symmetric_difference(&theirs).take(12).collect();
+    format!("the deltas differ, (address, XOR): {first:x?}")
 }
 
 struct Count {

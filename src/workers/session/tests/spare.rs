@@ -1,0 +1,192 @@
+//! Two processes that take turns. The whole memory is compared after each run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use process_image::StateId;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio_util::sync::CancellationToken;
+
+use super::{keep, open, renew, request, said, workers};
+use crate::workers::line::LineChild;
+use crate::workers::session::Session;
+use crate::workers::{Nobody, Outcome, Reproducible, VirtualClock, run};
+
+/// Runs small code until the next run is that of a spare, and tells its process.
+async fn until_spare(session: &mut Session) -> Pid {
+    for _ in 0..20 {
+        let before = session.living.line.process().pid();
+        keep(session, "0").await;
+        let ready = session.take_ready().await.expect("a process");
+        let next = ready.child.process().pid();
+        session.next = Some(tokio::spawn(async { Ok(ready) }));
+        if next == before {
+            return next;
+        }
+    }
+    panic!("each run has a fork");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn small_runs_need_few_processes_also_beside_a_file() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    keep(&mut session, "var b = new Uint8Array(2 << 20).fill(1)").await;
+    for is_mapped in [false, true] {
+        if is_mapped {
+            renew(&mut session).await;
+        }
+        keep(&mut session, "var n = 0").await;
+        let mut processes = BTreeSet::new();
+        for n in 1..=60 {
+            let said = keep(&mut session, "b[++n << 14]++; n").await.0;
+            assert_eq!(said, n.to_string());
+            processes.insert(session.pid());
+        }
+        assert!(processes.len() <= 20, "{processes:?}");
+    }
+    let sum = keep(&mut session, "b.reduce((a, b) => a + b) - b.length").await;
+    assert_eq!(sum.0, "120");
+    session.close().await;
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_spare_is_given_up_and_may_die_as_a_fork() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    keep(&mut session, "var n = 1").await;
+    for (code, timeout_ms) in [("n = 2", 60_000), ("n = 3; for (;;);", 200)] {
+        until_spare(&mut session).await;
+        let mut request = request(code);
+        request.limits.timeout = Duration::from_millis(timeout_ms);
+        let attempt = session.run(request, &Nobody, CancellationToken::new());
+        let outcome = attempt.await.expect("a process").abort().outcome;
+        assert!(matches!(outcome, Outcome::TimedOut) || said(&outcome) == "2");
+        assert_eq!(keep(&mut session, "n").await.0, "1");
+    }
+    // While it waits for its frame,
+    let spare = until_spare(&mut session).await;
+    kill_process(spare, Signal::KILL).expect("it lives");
+    let ready = session.next.take().expect("prepared").await;
+    let ready = ready.expect("no panic").expect("a process");
+    while !ready.child.get().child.is_closed() {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    session.next = Some(tokio::spawn(async { Ok(ready) }));
+    assert_eq!(keep(&mut session, "++n").await.0, "2");
+
+    // and before it is one.
+    until_spare(&mut session).await;
+    let before = session.living.line.process().pid();
+    let attempt = session.run(request("++n"), &Nobody, CancellationToken::new());
+    let attempt = attempt.await.expect("a process");
+    kill_process(before, Signal::KILL).expect("it lives");
+    let stat = format!("/proc/{}/stat", before.as_raw_nonzero());
+    while !std::fs::read_to_string(&stat)
+        .expect("it is held")
+        .contains(") Z ")
+    {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    attempt.commit(StateId([9; 32])).expect("it can be kept");
+    assert_eq!(keep(&mut session, "n").await.0, "3");
+    session.close().await;
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_is_not_charged_for_those_that_its_process_has_had() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    let spin = "function spin(n) { let x = 0; for (let i = 0; i < n; i++) x = x + i | 0; return x & 1 } spin(1e6)";
+    keep(&mut session, spin).await;
+    let mut used = BTreeMap::<i32, Duration>::new();
+    let mut compared = 0;
+    for round in 0..12 {
+        let is_long = round % 4 < 2;
+        let code = if is_long { "spin(1e8)" } else { "0" };
+        let attempt = session.run(request(code), &Nobody, CancellationToken::new());
+        let ended = attempt
+            .await
+            .expect("a process")
+            .commit(StateId([round; 32]));
+        let cpu = ended.expect("it can be kept").cpu;
+        if let Some(long) = used.insert(session.pid(), cpu).filter(|_| !is_long) {
+            assert!(cpu < long, "{cpu:?} after {long:?}");
+            compared += 1;
+        }
+    }
+    assert!(compared > 0, "each run had a fork");
+    session.close().await;
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_spare_leaves_the_same_deltas_as_a_fork() {
+    let workers = workers().await;
+    let mut all = Vec::new();
+    for is_forked in [false, true] {
+        let mut session = open(&workers).await;
+        let (mut deltas, mut processes) = (Vec::new(), BTreeSet::new());
+        for round in 0..12 {
+            if is_forked {
+                drop(session.take_ready().await);
+            }
+            let mut request = request("var all = [...globalThis.all ?? [], Math.random()]; all");
+            request.reproducible = Some(Reproducible {
+                seed: [round; 32],
+                clock: VirtualClock {
+                    realtime_ns: 1_770_000_000_000_000_000,
+                    step_ns: 1_000,
+                },
+            });
+            let attempt = session.run(request, &Nobody, CancellationToken::new());
+            let attempt = attempt.await.expect("a process");
+            deltas.push(attempt.encoded().expect("it can be kept").1);
+            attempt.commit(StateId([round; 32])).expect("it is kept");
+            processes.insert(session.pid());
+        }
+        assert_eq!(processes.len() == deltas.len(), is_forked);
+        all.push(deltas);
+        session.close().await;
+    }
+    assert_eq!(all[0], all[1]);
+    workers.shutdown().await;
+}
+
+/// The one run opens the buffer's pages, and the next one writes to them.
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_24_a_spare_does_not_follow_a_run_that_changed_a_mapping() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    let code = "var b = new ArrayBuffer(0, { maxByteLength: 1 << 20 }); 0";
+    keep(&mut session, code).await;
+    until_spare(&mut session).await;
+    keep(&mut session, "b.resize(1 << 16)").await;
+    let code = "new Uint8Array(b).fill(7).at(-1)";
+    assert_eq!(keep(&mut session, code).await.0, "7");
+    session.close().await;
+    workers.shutdown().await;
+}
+
+/// As an answer does that comes when the code has ended.
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_25_what_a_process_has_not_read_does_not_reach_a_later_run() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    keep(&mut session, "var n = 1").await;
+    until_spare(&mut session).await;
+    let mut child = session.take_ready().await.expect("a process").child;
+    for code in ["++n", "'never read'"] {
+        let frame = run::frame(request(code));
+        let sent = child.get_mut().child.send(&frame).await;
+        sent.expect("there is room");
+    }
+    let answer = child.get_mut().child.receive().await;
+    assert!(answer.expect("it answers").is_some());
+    let line = child.try_map(LineChild::into_line);
+    assert!(!line.expect("it waits").get().can_go_on());
+    session.close().await;
+    workers.shutdown().await;
+}

@@ -194,7 +194,10 @@ impl Proposer {
         command: &Command,
         deadline: Instant,
     ) -> Attempt {
-        if leader == member.node {
+        if self.0.stop.is_cancelled() {
+            // Raft takes nothing more, and would log who asks as an error.
+            Attempt::Unreachable
+        } else if leader == member.node {
             Attempt::here(&member.raft, &self.0.terms, command.clone()).await
         } else {
             self.lane(leader)

@@ -7,11 +7,14 @@ use worker_protocol::layout::TABLE_START;
 use super::{Encoded, KnownPages};
 use crate::layout::PAGE;
 use crate::page_set::PageSet;
-use crate::process::{ProcessMemory, Scan};
+use crate::process::{Backing, ProcessMemory, Scan};
 
 /// Pages that two processes no longer share are compared after each run of either, written or not. With so many that
 /// a run has left as they were, a fork is cheaper: it shares all again.
 const IDLE_PAGES_MAX: u64 = 96;
+
+/// A process with entries for more pages that a fork would be rid of is no spare: each look at it goes over them.
+const SHED_PAGES_MAX: u64 = 1024;
 
 /// What the parent of a run lacks to be the same process.
 #[derive(Debug)]
@@ -21,12 +24,13 @@ pub struct CatchUp {
 }
 
 impl CatchUp {
-    /// For a run with this scan and this delta, in a worker that tells when it changes a mapping. Nothing where it has,
+    /// For a parent with this backing and a run with this scan and delta, in a worker that tells when it changes a mapping. Nothing where it has,
     /// or where a fork would cost less.
-    pub fn of(scan: &Scan, encoded: &Encoded) -> Option<Self> {
+    pub fn of(parent: &Backing, scan: &Scan, encoded: &Encoded) -> Option<Self> {
         let (apart, changed) = (scan.unshared.count(), encoded.changed.count());
         let is_small = apart + encoded.dropped.count() <= KnownPages::PAGES_MAX as u64
-            && apart - changed + encoded.dropped.count() <= IDLE_PAGES_MAX;
+            && apart - changed + encoded.dropped.count() <= IDLE_PAGES_MAX
+            && parent.shed_pages <= SHED_PAGES_MAX;
         let has_same_mappings = !scan.unshared.contains((TABLE_START / PAGE) as u64);
         (is_small && has_same_mappings).then(|| Self {
             changed: encoded.changed.clone(),
@@ -69,7 +73,7 @@ mod tests {
             known: KnownPages::default(),
         };
         let present = unshared.clone();
-        CatchUp::of(&Scan { present, unshared }, &encoded).is_some()
+        CatchUp::of(&Backing::default(), &Scan { present, unshared }, &encoded).is_some()
     }
 
     #[test]

@@ -25,6 +25,8 @@ pub struct Backing {
     pub anonymous_pages: u64,
     /// How many pages of the file it has read in pieces that were written: a fork copies their entries too.
     pub carried_pages: u64,
+    /// How many it has read in the other pieces: a fork is rid of their entries.
+    pub shed_pages: u64,
 }
 
 impl ProcessMemory {
@@ -93,6 +95,7 @@ impl ProcessMemory {
         if !mapped.is_empty() {
             backing.written = scan.present.intersection(&mapped);
             backing.carried_pages = read.intersection(&pieces(&backing.written)).count();
+            backing.shed_pages = read.count() - backing.carried_pages;
             // Who gives up its copy of a page has the file's again: a change without a write.
             let reverted = written_before.difference(&backing.written);
             scan.unshared = scan.unshared.union(&reverted.intersection(&mapped));

@@ -90,7 +90,7 @@ pub fn successor(
         }
     }
     let can_go_on = engine.goes_on() && parent.line.get().can_go_on();
-    let catch_up = CatchUp::of(&scan, &encoded).filter(|_| can_go_on);
+    let catch_up = CatchUp::of(&parent.backing, &scan, &encoded).filter(|_| can_go_on);
     let present = parent
         .present
         .difference(&encoded.dropped)

@@ -101,8 +101,11 @@ async fn a_small_run_does_not_carry_the_heap_even_after_one_that_read_it() {
         keep(&mut session, "b[1 << 25] = 3; b.indexOf(2)").await.0,
         "-1"
     );
-    assert_eq!(keep(&mut session, "b[0] + b[1 << 25]").await.0, "4");
-    assert!(mb(&session) + 48 < grown, "{} of {grown} MB", mb(&session));
+    // The process that has read it does not come back as a spare either.
+    for _ in 0..4 {
+        assert_eq!(keep(&mut session, "b[0] + b[1 << 25]").await.0, "4");
+        assert!(mb(&session) + 48 < grown, "{} of {grown} MB", mb(&session));
+    }
     session.close().await;
     workers.shutdown().await;
 }

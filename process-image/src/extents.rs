@@ -106,5 +106,7 @@ mod tests {
             let rank = header.in_file().rank(page).expect("it has a place");
             assert_eq!(header.offset_of(page), Some((1 + rank) * PAGE as u64));
         }
+        let places = header.places_of(&set(&[1, 2, 13, 100, 201]));
+        assert_eq!(places, PageSet::from_iter([2, 3, 12, 13, 16]));
     }
 }

@@ -24,8 +24,8 @@ pub struct CatchUp {
 }
 
 impl CatchUp {
-    /// For a parent with this backing and a run with this scan and delta, in a worker that tells when it changes a mapping. Nothing where it has,
-    /// or where a fork would cost less.
+    /// For a parent with this backing and a run with this scan and delta, in a worker that tells when it changes a
+    /// mapping. Nothing where it has, or where a fork would cost less.
     pub fn of(parent: &Backing, scan: &Scan, encoded: &Encoded) -> Option<Self> {
         let (apart, changed) = (scan.unshared.count(), encoded.changed.count());
         let is_small = apart + encoded.dropped.count() <= KnownPages::PAGES_MAX as u64

@@ -1,8 +1,9 @@
 //! Sessions: lines of processes, one after the other the same JavaScript world.
 //!
 //! A session is a process that waits. A run is a fork of it; when the run is kept, the fork is the
-//! session from then on and the process before it ends, or is made a copy for the next; when not, the fork is killed and nothing has
-//! happened. What a kept run changed is a [`Delta`](process_image::Delta), read from outside while both processes wait.
+//! session from then on and the process before it ends, or is made a copy for the next; when not, the
+//! fork is killed and nothing has happened. What a kept run changed is a [`Delta`](process_image::Delta),
+//! read from outside while both processes wait.
 //!
 //! * `entry`: a process that has become an image; `living`: one that waits in a state; `heap_file`: what it maps.
 //! * `ahead`: the fork that waits for the next run; `attempt`: a run that is not kept yet.

@@ -120,6 +120,35 @@ async fn a_heap_that_has_made_room_goes_on_from_the_disk_unless_that_has_changed
     assert_eq!(figure(&node, FROM_FILE).await, 1);
 }
 
+/// Without the comparison of all memory, as in production: only then is the base image left out of the file.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_heap_with_a_long_history_goes_on_from_the_cache_and_from_its_commits() {
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let flags = ["--sessions-warm-max", "1", "--verify-states=false"];
+    let node = node_in(directory.path(), &flags).await;
+    run(
+        &node,
+        "s",
+        "var n = 0, b = new Uint8Array(2 << 20).fill(1); 0",
+    )
+    .await;
+    for _ in 0..300 {
+        run(&node, "s", "b[++n << 12]++").await;
+    }
+    run(&node, "other", "1").await;
+    let cached = async || figure(&node, "cache_bytes").await > 0;
+    wait_until("the heap to be cached", Duration::from_secs(60), cached).await;
+    assert!(figure(&node, "cache_bytes").await < 8 << 20);
+    let code = "[n, b.reduce((a, b) => a + b) - b.length].join()";
+    assert_eq!(said(&node, "s", code).await, "'300,300'");
+    assert_eq!(figure(&node, FROM_FILE).await, 1);
+    node.signal(Signal::KILL);
+    node.ended().await;
+
+    let node = node_in(directory.path(), &flags).await;
+    assert_eq!(said(&node, "s", code).await, "'300,300'");
+}
+
 /// The signal is what the kernel sends when a disk does not give a page.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_whose_file_fails_a_run_is_opened_anew() {

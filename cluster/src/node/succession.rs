@@ -5,7 +5,6 @@
 //! asked first, so a refusal that lies takes no leader from its majority; nor anything from reads (`raft/vacancy.rs`).
 
 use std::collections::BTreeSet;
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,7 +12,6 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::VoteRequest;
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::core::{Core, MemberParts};
@@ -82,11 +80,8 @@ impl Succession<'_> {
     }
 
     async fn is_refused(&self) -> bool {
-        let other = self.core.peers.find(self.leader.node);
-        match other.filter(|_| self.leader.node != self.member.node) {
-            Some(leader) => refuses(&leader.address, self.heartbeat()).await,
-            None => false,
-        }
+        let (peers, leader) = (&self.core.peers, self.leader.node);
+        leader != self.member.node && peers.is_port_closed(leader, self.heartbeat()).await
     }
 
     /// Each of these sets has to have a majority for a leader.
@@ -146,29 +141,5 @@ impl Succession<'_> {
             }
         }
         false
-    }
-}
-
-/// Whether the machine at an address says in time that nobody listens there.
-async fn refuses(address: &str, patience: Duration) -> bool {
-    let connected = timeout(patience, TcpStream::connect(address)).await;
-    matches!(connected, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::net::TcpSocket;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn who_listens_and_says_nothing_does_not_refuse() {
-        let patience = Duration::from_secs(60);
-        let socket = TcpSocket::new_v4().expect("a socket");
-        socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-        let address = socket.local_addr().expect("bound").to_string();
-        assert!(refuses(&address, patience).await);
-        let _listener = socket.listen(1).expect("it listens");
-        assert!(!refuses(&address, patience).await);
     }
 }

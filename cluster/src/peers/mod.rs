@@ -12,6 +12,7 @@ mod handshake;
 mod identity;
 mod limits;
 mod listen;
+mod port;
 mod refusal;
 mod secret;
 mod seen;

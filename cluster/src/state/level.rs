@@ -28,6 +28,9 @@ pub const PACKS: u32 = 7;
 /// From this level on a task takes steps, waits without a node, and gets signals.
 pub const PROGRAMS: u32 = 7;
 
+/// From this level on a recent claim can be said to have lapsed.
+pub const CLAIMS_LAPSE: u32 = 7;
+
 /// The level of a command; 0 is the first. One for an owner other than `admin` is of [`OWNERS`].
 pub(crate) fn level_of(kind: &Kind) -> u32 {
     match kind {
@@ -37,6 +40,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::CancelTask(command) if command.grace_ms > 0 || !command.report.is_empty() => PROGRAMS,
         Kind::CommitHeap(command) if !command.packs.is_empty() => PACKS,
         Kind::PutPackage(_) => PACKS,
+        Kind::ClaimSession(command) if command.lapsed_fence > 0 => CLAIMS_LAPSE,
         Kind::PutKey(_) | Kind::DeleteKey(_) | Kind::HandOver(_) => OWNERS,
         Kind::TaskCallsOut(_) => CALLS_OUT,
         Kind::CreateSession(command) if !command.allow_net.is_empty() => CALLS_OUT,

@@ -26,7 +26,9 @@ pub use self::apply::{
 };
 pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
-pub use self::level::{CALLS_OUT, KEEPS_LEFT, LEVEL, OWNERS, PACKS, PROGRAMS, TELLS_ATTEMPTS};
+pub use self::level::{
+    CALLS_OUT, CLAIMS_LAPSE, KEEPS_LEFT, LEVEL, OWNERS, PACKS, PROGRAMS, TELLS_ATTEMPTS,
+};
 pub(crate) use self::level::{FORGETS_HEAPS, level_of};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;

@@ -1,6 +1,6 @@
 //! Sessions: JavaScript worlds that live from run to run, on whichever node.
 //!
-//! * `owner`: who runs a session; a claim through the cluster, with a fence.
+//! * `owner`: who runs a session; a claim through the cluster, with a fence; `closed`: claims of the dead.
 //! * `turn`: one run in a state, alone in its session, from the queue to its end; `attempt`: from there to the commit.
 //! * `standing`: whether a session was reset or deleted under a run.
 //! * `commit`: what a run changed goes into the cluster's history, before its process takes over.
@@ -20,6 +20,7 @@
 
 mod attempt;
 mod beginning;
+mod closed;
 mod commit;
 mod compare;
 mod counted;
@@ -90,6 +91,7 @@ struct Inner {
     scratch: PathBuf,
     room: Room,
     warm: Warm,
+    closed_ports: closed::ClosedPorts,
     heap_cache: Arc<HeapCache>,
     /// The log's index of the last commit that this node made.
     committed: AtomicU64,
@@ -134,6 +136,7 @@ impl Sessions {
             ),
             room: Room::new(config.memory_bytes),
             warm: Warm::new(config),
+            closed_ports: closed::ClosedPorts::default(),
             committed: AtomicU64::new(0),
             under_way: Arc::new(Semaphore::new(runs_max)),
             figures,

@@ -11,7 +11,7 @@ use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::forward_request::Call;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ClaimSession, ForwardRequest, IsWarm, Reason, SessionRecord};
-use cluster::state::is_name;
+use cluster::state::{CLAIMS_LAPSE, is_name};
 
 use super::{CLAIM_TIMEOUT, Error, Inner, SessionOwner, Sessions, Target};
 use crate::service::engines;
@@ -19,6 +19,8 @@ use crate::workers::{EngineId, Workers};
 
 /// How long another node may take to tell of a session of its own.
 const ASKED_MAX: Duration = Duration::from_millis(500);
+/// How long a machine may take to refuse a connection.
+const REFUSAL_MAX: Duration = Duration::from_millis(100);
 
 impl Sessions {
     /// Who runs what a target names; a session that nobody runs is claimed for this node, and made where there
@@ -47,7 +49,13 @@ impl Sessions {
             }
             _ => {}
         }
-        inner.claim(name, principal).await
+        let (owner, index) = inner.claim(name, principal, None).await?;
+        if owner != SessionOwner::Here
+            && let Some(fence) = inner.lapsed_fence(name, index).await?
+        {
+            return Ok(inner.claim(name, principal, Some(fence)).await?.0);
+        }
+        Ok(owner)
     }
 
     /// Waits until this node's state has all that was acknowledged anywhere before: what it knew of owners
@@ -94,7 +102,25 @@ impl Inner {
         })
     }
 
-    async fn claim(&self, name: &Name, principal: &str) -> Result<SessionOwner, Error> {
+    /// The fence of the claim that has kept a session at `index` of the log, if its node is dead.
+    async fn lapsed_fence(&self, name: &Name, index: u64) -> Result<Option<u64>, Error> {
+        let Some(record) = self.find(name).await? else {
+            return Ok(None);
+        };
+        let peers = self.cluster.peers();
+        let has_lapsed = self.cluster.state().all_know(CLAIMS_LAPSE)
+            && peers.is_port_closed(record.owner_node, REFUSAL_MAX).await
+            && self.closed_ports.found(&record, index);
+        Ok(has_lapsed.then_some(record.fence))
+    }
+
+    /// Who has the session after a claim, and where that is in the log.
+    async fn claim(
+        &self,
+        name: &Name,
+        principal: &str,
+        lapsed_fence: Option<u64>,
+    ) -> Result<(SessionOwner, u64), Error> {
         self.register_engine().await?;
         let mut session_id = [0; 16];
         getrandom::fill(&mut session_id).expect("the kernel has random bytes");
@@ -104,6 +130,7 @@ impl Inner {
             incarnation: self.cluster.incarnation(),
             engine_id: self.engines.own().id().0.to_vec(),
             session_id: session_id.to_vec(),
+            lapsed_fence: lapsed_fence.unwrap_or_default(),
         };
         let deadline = Instant::now() + CLAIM_TIMEOUT;
         let writer = Writer {
@@ -115,17 +142,18 @@ impl Inner {
             .propose(Kind::ClaimSession(claim), writer, deadline);
         let committed = committed.await?;
         self.applied(committed.index).await?;
-        match committed.reply.outcome {
+        let owner = match committed.reply.outcome {
             Some(Outcome::SessionClaimed(_)) => {
                 self.figures.claimed();
-                Ok(SessionOwner::Here)
+                SessionOwner::Here
             }
             Some(Outcome::Refused(refused)) => match refused.reason() {
-                Reason::ClaimedRecently => Ok(SessionOwner::There(refused.actual)),
-                _ => Err(Error::refused(&refused, name.plain())),
+                Reason::ClaimedRecently => SessionOwner::There(refused.actual),
+                _ => return Err(Error::refused(&refused, name.plain())),
             },
-            _ => Err(Error::Record),
-        }
+            _ => return Err(Error::Record),
+        };
+        Ok((owner, committed.index))
     }
 
     /// Whether a process of a session waits on another node, if that one says so soon.

@@ -202,6 +202,15 @@ async fn count_through(fault: Fault) {
     fleet.same_state().await;
 }
 
+/// The last entry of the log that a node has applied.
+async fn applied(fleet: &Fleet, index: usize) -> u64 {
+    let status = fleet.status().await;
+    let mut nodes = status["nodes"].as_array().expect("a list").iter();
+    let node = nodes.find(|it| it["name"] == fleet.members[index].name.as_str());
+    let applied = node.and_then(|it| it["applied_index"].as_u64());
+    applied.unwrap_or_else(|| panic!("{status}"))
+}
+
 fn wires(fleet: &Fleet) -> &Wires {
     fleet.wires.as_ref().expect("it has wires")
 }
@@ -209,6 +218,23 @@ fn wires(fleet: &Fleet) -> &Wires {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_owner_is_killed_and_the_count_is_right() {
     count_through(Fault::OwnerKilled).await;
+}
+
+/// Else a claim would be refused every 50 ms until 2 s are over, and each is an entry of the log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_dies_right_after_it_has_taken_a_session_does_not_keep_it() {
+    let mut fleet = Fleet::of_three().await;
+    let leader = fleet.leader().await;
+    let owner = (leader + 1) % 3;
+    // What the first session of a cluster needs is done before.
+    run(&fleet, leader, "first", INCREMENT).await;
+    let before = applied(&fleet, leader).await;
+    run(&fleet, owner, "s", INCREMENT).await;
+    fleet.kill(owner);
+    let body = json!({"code": INCREMENT, "session": "s", "idempotency_key": "second"});
+    assert_eq!(until_answered(&fleet, leader, &body).await["result"], 2);
+    let entries = applied(&fleet, leader).await - before;
+    assert!(entries < 16, "{entries} entries");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

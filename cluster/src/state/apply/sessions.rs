@@ -6,7 +6,7 @@
 //! | | no session of the name; engine not allowed | NOT_FOUND or WRONG_STATE |
 //! | | no session of the name | a session at the engine's base image; the fence is the log index |
 //! | | the claimer's already | the same fence |
-//! | | another's, who lives and claimed it less than 2 s ago | CLAIMED_RECENTLY, `actual` = that node |
+//! | | another's, who lives and claimed it less than 2 s ago, not under `lapsed_fence` | CLAIMED_RECENTLY, `actual` = that node |
 //! | | another's | the claimer's; the fence is the log index |
 //! | | its engine is retired | WRONG_STATE |
 //! | CreateSession | a session of the name, or of the id | EXISTS |
@@ -30,7 +30,8 @@ use crate::names::Name;
 use crate::proto::{self, CommitRecord, EngineState, LeftBy, Reason, SessionRecord};
 use crate::state::table;
 
-/// Within this time after a claim only the end of the owner's life lets another node claim, in ms.
+/// Within this time after a claim another node gets a session only from the dead, in ms: two nodes that can't reach each
+/// other would take it in turns, and keep no run.
 const CLAIM_PERIOD_MS: u64 = 2000;
 
 pub(super) fn claim<V: View>(
@@ -77,6 +78,7 @@ pub(super) fn claim<V: View>(
         let recent = context.time_ms.abs_diff(record.claimed_ms) < CLAIM_PERIOD_MS;
         if recent
             && record.fence > 0
+            && record.fence != command.lapsed_fence
             && nodes::lives(rows, record.owner_node, record.owner_incarnation)?
         {
             return refuse_as(Reason::ClaimedRecently, record.owner_node);

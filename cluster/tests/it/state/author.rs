@@ -66,6 +66,7 @@ impl Author {
         let level = match &kind {
             Kind::TaskStep(_) | Kind::TellTask(_) | Kind::PutPackage(_) => 7,
             Kind::CommitHeap(commit) if commit.step.is_some() => 7,
+            Kind::ClaimSession(claim) if claim.lapsed_fence > 0 => 7,
             Kind::CancelTask(cancel) if cancel.grace_ms > 0 => 7,
             _ if !owner.is_empty() => 6,
             Kind::PutKey(_) => 6,
@@ -336,6 +337,10 @@ pub fn prelude() -> Vec<Kind> {
         Kind::TaskStep(step(6, PROGRAM_ASSIGNED, None)),
         cancel(6, 60_000),
         package(0, 0, 1 << 20),
+        Kind::ClaimSession(proto::ClaimSession {
+            lapsed_fence: CLAIMED,
+            ..claim(0, 2)
+        }),
     ]
 }
 

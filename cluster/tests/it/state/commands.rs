@@ -40,6 +40,7 @@ pub fn claim(session: u64, node: u64) -> proto::ClaimSession {
         incarnation: 1,
         engine_id: id(0),
         session_id: id(session),
+        lapsed_fence: 0,
     }
 }
 

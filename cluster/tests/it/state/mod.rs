@@ -1,6 +1,7 @@
 //! The state: what entries make of it is the same on all nodes, and never changes its form.
 
 pub mod author;
+mod claims;
 mod commands;
 mod golden;
 mod levels;

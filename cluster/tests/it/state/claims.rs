@@ -1,0 +1,48 @@
+//! A claim keeps a session for a while, unless it is said to have lapsed.
+
+use cluster::command::Command;
+use cluster::proto::{self, command::Kind};
+use cluster::state::CLAIMS_LAPSE;
+use cluster::types::{Entry, EntryPayload};
+
+use super::author::{Author, log_id};
+use super::commands::{claim, id};
+use super::stage::Stage;
+
+/// Later than all that the author writes.
+const BEGUN_MS: u64 = 1_800_000_000_000;
+
+/// The node that has the session after a claim, and its fence.
+async fn claimed(stage: &mut Stage, node: u64, after_ms: u64, lapsed_fence: u64) -> (u64, u64) {
+    let command = proto::Command {
+        time_ms: BEGUN_MS + after_ms,
+        level: CLAIMS_LAPSE,
+        kind: Some(Kind::ClaimSession(proto::ClaimSession {
+            lapsed_fence,
+            ..claim(0, node)
+        })),
+        ..proto::Command::default()
+    };
+    let entry = Entry {
+        log_id: log_id(stage.next()),
+        payload: EntryPayload::Normal(Command::encode(&command)),
+    };
+    stage.apply(vec![entry]).await;
+    let record = stage.reader.session(&id(0)).await.expect("the disk works");
+    let record = record.expect("the first claim makes it");
+    (record.owner_node, record.fence)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_two_that_find_a_node_dead_the_first_gets_its_session() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut stage = Stage::open(directory.path()).unwrap();
+    // Three nodes that live, and an engine.
+    stage.apply(Author { seed: 1 }.entries(0..13)).await;
+    assert_eq!(claimed(&mut stage, 1, 0, 0).await, (1, 13));
+    assert_eq!(claimed(&mut stage, 2, 10, 0).await, (1, 13));
+    assert_eq!(claimed(&mut stage, 2, 20, 13).await, (2, 15));
+    assert_eq!(claimed(&mut stage, 3, 30, 13).await, (2, 15));
+    assert_eq!(claimed(&mut stage, 3, 2019, 0).await, (2, 15));
+    assert_eq!(claimed(&mut stage, 3, 2020, 0).await, (3, 18));
+}

@@ -42,6 +42,11 @@ impl Priority {
         }
     }
 
+    /// For the thread that asks, which works for one run after the other.
+    pub fn of_this_thread() -> Self {
+        Self::new(rustix::thread::gettid(), true)
+    }
+
     /// Gives it such a share. Without rights a low priority is for good, so who lives on only has longer turns, and others
     /// go before it.
     pub fn set(&mut self, share: Share) {

@@ -35,6 +35,14 @@ impl Seat {
         }
     }
 
+    /// Lets what has come for others go first, where its owner comes after them. The runtime looks at its sockets when it
+    /// has nothing else to do, and a crowd's runs hand over to each other.
+    pub async fn give_way(&self) {
+        if self.share() == Share::Rest {
+            tokio::task::yield_now().await;
+        }
+    }
+
     /// Its code calls another host, so most of its time will need no processor.
     pub fn calls_out(&self) {
         if let Sits::Here(place) = &mut *self.state() {

@@ -45,6 +45,7 @@ pub(super) async fn in_turn(
         return;
     }
     record.seat.take(place);
+    record.seat.give_way().await;
     let end = match program {
         None => Box::pin(run_and_keep(&guard, turn, run, given, &limits)).await,
         Some(begins) => program::drive(&guard, turn, run, given, limits, *begins).await,
@@ -97,6 +98,7 @@ async fn keep(
         workspace,
         ..
     } = guard;
+    record.seat.give_way().await;
     let attempt = match ran {
         Ran::Ended(attempt) => attempt,
         Ran::Refused { end, position } => {
@@ -148,7 +150,9 @@ async fn keep(
         let error = sessions::Error::Propose(ProposeError::Unknown);
         inner.finish(record, Error::lost(error, record.called_out()));
     };
-    match attempt.commit(kept, &mut unknown).await? {
+    let kept = attempt.commit(kept, &mut unknown).await?;
+    record.seat.give_way().await;
+    match kept {
         Kept::Now(position) => Ok(End {
             duration: Some(duration),
             position: Some(position),

@@ -5,6 +5,8 @@ use std::thread;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use crate::workers::priority::{Priority, Share};
+
 type Job = Box<dyn FnOnce() + Send>;
 
 /// The thread that looks at what a run has left behind, and ends when this is dropped.
@@ -13,7 +15,7 @@ type Job = Box<dyn FnOnce() + Send>;
 /// back meanwhile: half of the time that a small run's capture takes.
 #[derive(Debug)]
 pub struct CaptureThread {
-    jobs: SyncSender<Job>,
+    jobs: SyncSender<(Share, Job)>,
 }
 
 impl CaptureThread {
@@ -23,20 +25,28 @@ impl CaptureThread {
     /// When the kernel gives no thread.
     pub fn start() -> io::Result<Self> {
         // Without room: a job is taken at once or not at all.
-        let (jobs, taken) = sync_channel::<Job>(0);
+        let (jobs, taken) = sync_channel::<(Share, Job)>(0);
         let runtime = Handle::current();
         thread::Builder::new()
             .name("capture".to_owned())
             .spawn(move || {
                 let _entered = runtime.enter();
-                taken.into_iter().for_each(|job| job());
+                let mut priority = Priority::of_this_thread();
+                for (share, job) in taken {
+                    priority.set(share);
+                    job();
+                }
             })?;
         Ok(Self { jobs })
     }
 
-    /// Does something that blocks, and gives its result; then the rest, for which nobody waits. It is done here, or on a
-    /// thread of the runtime while this one is busy.
-    pub async fn run<T, Rest>(&self, job: impl FnOnce() -> (T, Rest) + Send + 'static) -> T
+    /// Does something that blocks, and gives its result; then the rest, for which nobody waits. It is done here, with
+    /// the share of the run that it is for, or on a thread of the runtime while this one is busy.
+    pub async fn run<T, Rest>(
+        &self,
+        share: Share,
+        job: impl FnOnce() -> (T, Rest) + Send + 'static,
+    ) -> T
     where
         T: Send + 'static,
         Rest: FnOnce(),
@@ -47,8 +57,8 @@ impl CaptureThread {
             drop(done.send(result));
             rest();
         });
-        if let Err(TrySendError::Full(job) | TrySendError::Disconnected(job)) =
-            self.jobs.try_send(job)
+        if let Err(TrySendError::Full((_, job)) | TrySendError::Disconnected((_, job))) =
+            self.jobs.try_send((share, job))
         {
             drop(tokio::task::spawn_blocking(job));
         }
@@ -71,14 +81,16 @@ mod tests {
     async fn one_thread_does_it_and_others_while_it_is_busy() {
         let thread = CaptureThread::start().expect("a thread");
         // It may not have begun to listen.
-        while thread.run(thread_name).await.as_deref() != Some("capture") {
+        while thread.run(Share::Even, thread_name).await.as_deref() != Some("capture") {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         let (end, ended) = mpsc::channel::<()>();
         let here = || thread::current().id();
-        let busy = thread.run(move || ((ended.recv().is_err(), here()), || {}));
+        let busy = thread.run(Share::Even, move || {
+            ((ended.recv().is_err(), here()), || {})
+        });
         let other = async {
-            let other = thread.run(move || (here(), || {})).await;
+            let other = thread.run(Share::Even, move || (here(), || {})).await;
             drop(end);
             other
         };
@@ -86,5 +98,27 @@ mod tests {
         let ((was_busy, one), other) = tokio::join!(busy, other);
         assert!(was_busy);
         assert_ne!(one, other);
+    }
+
+    #[tokio::test]
+    async fn it_has_the_share_of_each_run_and_the_runtime_keeps_its_own() {
+        const BATCH: &str = "3";
+        let seen = || {
+            let stat = std::fs::read_to_string("/proc/thread-self/stat").expect("it lives");
+            let (_, fields) = stat.rsplit_once(')').expect("a name");
+            let is_batch = fields.split(' ').nth(39) == Some(BATCH);
+            ((thread_name().0, is_batch), || {})
+        };
+        let thread = CaptureThread::start().expect("a thread");
+        for share in [Share::Rest, Share::Even] {
+            loop {
+                let (name, is_batch) = thread.run(share, seen).await;
+                let is_here = name.as_deref() == Some("capture");
+                assert_eq!(is_batch, is_here && share == Share::Rest);
+                if is_here {
+                    break;
+                }
+            }
+        }
     }
 }

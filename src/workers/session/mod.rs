@@ -240,7 +240,8 @@ impl Session {
         let started = Instant::now();
         let pid = ready.child.process().pid();
         let mut priority = Priority::new(pid, true);
-        priority.set(outside.worked(Duration::ZERO));
+        let share = outside.worked(Duration::ZERO);
+        priority.set(share);
         let leaving = self.leaving.take();
         let heard = tokio::select! {
             biased;
@@ -282,7 +283,7 @@ impl Session {
         };
         let mut successor = match &ended.outcome {
             Outcome::Done(done) if run::is_kept(frame, done) => {
-                self.capture(ready, limits.memory_bytes_max).await
+                self.capture(ready, limits.memory_bytes_max, share).await
             }
             _ => {
                 drop(ready);
@@ -312,7 +313,12 @@ impl Session {
         Ok((ended, successor))
     }
 
-    async fn capture(&self, ready: Ready, memory_bytes_max: u64) -> Result<Successor, Refused> {
+    async fn capture(
+        &self,
+        ready: Ready,
+        memory_bytes_max: u64,
+        share: Share,
+    ) -> Result<Successor, Refused> {
         let parent = self.living.clone();
         let (engine, state, limits) = (Arc::clone(self.engine()), self.state, self.limits);
         let shadow = self.shadow.clone();
@@ -330,7 +336,7 @@ impl Session {
             };
             (successor, rest)
         };
-        self.workers.captures().run(captured).await
+        self.workers.captures().run(share, captured).await
     }
 
     /// A fork that waits for a frame: the one made ahead, or another.

@@ -119,9 +119,6 @@ def code(client, times):
 def kill(client, victim_url, pid, role, name):
     """The next run through a node that lives, in a session of the victim or, where that leads, of its own."""
     (Client(victim_url) if role == "owner" else client).run("var n = 1", name)
-    if role == "owner":
-        # A claim holds for 2 s against other nodes.
-        time.sleep(2)
     os.kill(int(pid), signal.SIGKILL)
     ms, reply = client.run("++n", name, idempotency_key=name)
     if reply["result"] != 2:

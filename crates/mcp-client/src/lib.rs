@@ -1,0 +1,1 @@
+//! Connections to other MCP servers, whose tools code can call.

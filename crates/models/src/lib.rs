@@ -1,0 +1,1 @@
+//! Clients for the language model protocols that coding agents use.

@@ -79,6 +79,7 @@ mod tests {
                 ask: RunAction::Run as i32,
                 keep_garbage: false,
                 secret_names: Vec::new(),
+                features_json: String::new(),
                 files: None,
                 program: None,
             })),

@@ -11,7 +11,7 @@ use worker_protocol::{BodyChunk, Call};
 
 use super::call_guard::CallGuard;
 use super::exchange::{ByteMeter, CallInput, CallOutput, Exchange};
-use super::host_call::{StartedCall, host_call};
+use super::host_call::StartedCall;
 use super::queue::CallQueue;
 use super::{CallContext, CallLog, CallLogEntry, Egress, FailureCode};
 
@@ -147,10 +147,10 @@ impl RunCalls {
             ),
             to_run,
         };
-        let operation = host_call(call.operation);
         let (egress, call_context) = (self.egress.clone(), self.call_context.clone());
         // The record of a call that is aborted in the queue still names its target.
         if self.queue.is_full() {
+            let operation = call_context.operations.get(call.operation);
             operation.record_target(&call.request, &step);
         }
         let queued = self.queue.join();
@@ -171,6 +171,7 @@ impl RunCalls {
                     answered.await;
                 }
             };
+            let operation = call_context.operations.get(call.operation);
             let answering = operation.start(StartedCall {
                 egress: &egress,
                 context: &call_context,
@@ -253,6 +254,7 @@ mod tests {
             before_calls: None,
             may_call: None,
             journal: None,
+            operations: crate::Operations::default(),
         };
         #[expect(
             clippy::disallowed_methods,

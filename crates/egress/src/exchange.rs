@@ -193,6 +193,12 @@ impl CallOutput {
         self.send(to_worker::Frame::Answer(Answer { id, reply, piece })) && goes_on
     }
 
+    /// Answers the call with one complete body, which counts towards the run's limit on bytes received.
+    pub fn answer_whole(&self, body: &[u8]) {
+        let head = serde_json::json!({"has_body": true});
+        self.answer(&head, Some((body, Some(CallEnd::Well {}))));
+    }
+
     /// Answers the call with an error.
     pub fn fail(&self, error: Failure) {
         self.step.failed(error.code);

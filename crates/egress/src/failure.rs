@@ -42,6 +42,20 @@ pub enum FailureCode {
     NotRecorded,
     /// The node does not know the operation, because it is older than the engine.
     UnknownOperation,
+    /// The operation is an optional feature that this run does not have.
+    NotConfigured,
+    /// The run may not use the tool or its server.
+    ToolDenied,
+    /// No server or tool has that name.
+    ToolNotFound,
+    /// The arguments do not match the tool's schema, so nothing was sent.
+    InvalidArguments,
+    /// The tool's server could not be started or reached, or gave no valid result.
+    ToolServerFailed,
+    /// The call needs an approval and the run cannot wait for one, so nothing was sent.
+    ApprovalRequired,
+    /// An approver denied the call, so nothing was sent.
+    ApprovalDenied,
 }
 
 impl FailureCode {
@@ -66,6 +80,13 @@ impl FailureCode {
             Self::OutcomeUnknown => "outcome_unknown",
             Self::NotRecorded => "not_recorded",
             Self::UnknownOperation => "unknown_operation",
+            Self::NotConfigured => "not_configured",
+            Self::ToolDenied => "tool_denied",
+            Self::ToolNotFound => "tool_not_found",
+            Self::InvalidArguments => "invalid_arguments",
+            Self::ToolServerFailed => "tool_server_failed",
+            Self::ApprovalRequired => "approval_required",
+            Self::ApprovalDenied => "approval_denied",
         }
     }
 }

@@ -162,10 +162,10 @@ impl StoredJournal {
 }
 
 /// The key that matches a call to a recorded one. Headers are ignored because they may contain the current time.
-fn target(call: &Call) -> (i32, Option<Value>, Option<Value>) {
+fn target(call: &Call) -> (i32, [Option<Value>; 3]) {
     let mut request: Value = serde_json::from_str(&call.request).unwrap_or_default();
-    let mut field = |name| request.get_mut(name).map(Value::take);
-    (call.operation, field("method"), field("url"))
+    let field = |name| request.get_mut(name).map(Value::take);
+    (call.operation, ["method", "url", "name"].map(field))
 }
 
 impl CallReplayer {

@@ -39,7 +39,9 @@ pub use egress::{Egress, EgressError};
 pub use exchange::{BODY_CHUNK_BYTES_MAX, CallEnd, CallInput, CallOutput, Exchange};
 pub use failure::{Failure, FailureCode};
 use futures::future::{BoxFuture, Shared};
-pub use host_call::{CallShape, Effect, HostCall, ReplyHead, StartedCall, Verdict, host_call};
+pub use host_call::{
+    ApprovalSubject, CallShape, Effect, HostCall, Operations, ReplyHead, StartedCall, Verdict,
+};
 pub use journal::{CallJournal, CorruptJournal, StoredJournal};
 pub use metrics::EgressMetrics;
 pub use single::{CallFactory, SingleCall};
@@ -65,6 +67,8 @@ pub struct CallContext {
     pub may_call: Option<MayCall>,
     /// The journal of replies, if the run may be committed.
     pub journal: Option<Arc<CallJournal>>,
+    /// The implementations of the run's operations.
+    pub operations: Operations,
 }
 
 impl CallContext {
@@ -76,6 +80,14 @@ impl CallContext {
         if call_log::is_safe(method) {
             return Ok(());
         }
+        self.before_side_effect(step).await
+    }
+
+    /// Must be called before a call that is unsafe to repeat is sent. Awaits `before_calls` and marks the side effect.
+    ///
+    /// # Errors
+    /// `before_calls` failed, so the call must not be sent.
+    pub async fn before_side_effect(&self, step: &CallLogEntry) -> Result<(), Failure> {
         if let Some(before) = &self.before_calls {
             before.clone().await?;
         }

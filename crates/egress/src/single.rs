@@ -12,12 +12,16 @@ use super::calls::RunCalls;
 use super::net::OutgoingRequest;
 use super::policy::Policy;
 use super::secrets::Secrets;
-use super::{CallContext, CallLog, CallShape, Effect, Egress, ReplyHead, host_call};
+use super::{
+    ApprovalSubject, CallContext, CallLog, CallShape, Effect, Egress, HostCall, Operations,
+    ReplyHead,
+};
 
 /// Creates calls that share one run's byte limits and queue.
 pub struct CallFactory {
     calls: RunCalls,
     policy: Arc<Policy>,
+    operations: Operations,
     /// Maximum number of open and queued calls.
     pub open_max: usize,
     /// Maximum number of calls that run at once.
@@ -42,6 +46,7 @@ impl CallFactory {
     pub fn new(egress: Egress, call_context: CallContext) -> Self {
         Self {
             policy: Arc::clone(&call_context.policy),
+            operations: call_context.operations.clone(),
             open_max: egress.limits().run_calls_max * super::queue::CALLS_PER_SLOT,
             concurrent_max: egress.limits().run_calls_max,
             secrets: egress.secret_names(),
@@ -51,7 +56,18 @@ impl CallFactory {
 
     /// The side effects that a call may have; `None` if the call is known to be safe to repeat.
     pub fn effect(&self, operation: i32, request: &str) -> Option<Effect> {
-        host_call(operation).effect(&self.policy, request)
+        self.host_call(operation).effect(&self.policy, request)
+    }
+
+    /// What a person must approve before a call is sent; `None` if the call needs no approval.
+    pub fn approval(&self, operation: i32, request: &str, body: &[u8]) -> Option<ApprovalSubject> {
+        self.host_call(operation)
+            .approval(&self.policy, request, body)
+    }
+
+    /// The run's implementation of an operation.
+    pub fn host_call(&self, operation: i32) -> &dyn HostCall {
+        self.operations.get(operation)
     }
 
     /// The names of the secrets that a call needs, whether or not this node has them.
@@ -82,7 +98,7 @@ impl SingleCall {
         from_code: &mut mpsc::Receiver<CallMessage>,
         wants: impl Fn(Frame),
     ) -> Answer {
-        let (id, shape) = (self.call.id, host_call(self.call.operation).shape());
+        let (id, shape) = (self.call.id, CallShape::of(self.call.operation));
         self.calls.start(std::mem::take(&mut self.call));
         let mut answer = loop {
             match self.next(from_code).await {

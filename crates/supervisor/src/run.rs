@@ -81,6 +81,7 @@ pub fn frame(request: RunRequest) -> ToWorker {
             // A read-only request is never committed, so collecting garbage would be wasted.
             keep_garbage: request.ask != RunAction::Run,
             secret_names: request.secret_names,
+            features_json: request.features_json,
             files: request.files,
             program: request.program,
         })),

@@ -23,6 +23,8 @@ pub struct RunRequest {
     pub ask: RunAction,
     /// Names of the secrets that the code may use.
     pub secret_names: Vec<String>,
+    /// The run's optional features; see [`worker_protocol::Run::features_json`].
+    pub features_json: String,
     /// The node's file services for this run. With `None`, files exist only in the worker's memory.
     pub files: Option<RunFileSettings>,
     /// Set for a durable program, which may pause.

@@ -127,6 +127,7 @@ fn request(code: &str) -> RunRequest {
         reproducible: None,
         ask: RunAction::Run,
         secret_names: Vec::new(),
+        features_json: String::new(),
         program: None,
         files: None,
     }

@@ -16,6 +16,12 @@ pub enum Operation {
     WebSocket = 2,
     /// A wait for a signal by a durable program.
     Signal = 3,
+    /// A call to a tool of another MCP server, or a search among those tools.
+    Tool = 4,
+    /// A command that runs in a sandbox on the node.
+    Command = 5,
+    /// A request by an agent's loop, such as a model call. The request names the action.
+    Agent = 6,
 }
 
 /// Starts a host call.

@@ -22,6 +22,8 @@ pub enum Topic {
     /// Used by the run that prepares an import: first to get the request, then to submit the bytes. The node rejects
     /// this topic from any other run.
     Preparing = 7,
+    /// List the tools of other MCP servers.
+    Tools = 8,
 }
 
 /// A blocking call from the code to the node.

@@ -60,6 +60,9 @@ pub struct Run {
     /// Set if the run is a durable program, which may pause.
     #[prost(message, optional, boxed, tag = "12")]
     pub program: Option<Box<super::SliceSettings>>,
+    /// The run's optional features, as a JSON object from a feature's name to its settings. Empty if it has none.
+    #[prost(string, tag = "13")]
+    pub features_json: String,
 }
 
 impl Run {

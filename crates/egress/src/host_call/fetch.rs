@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use url::Position;
 use worker_protocol::Answer;
 
-use super::{CallShape, Effect, HostCall, StartedCall, Verdict};
+use super::{Effect, HostCall, StartedCall, Verdict};
 use crate::CallLogEntry;
 use crate::net::OutgoingRequest;
 use crate::policy::Policy;
@@ -22,10 +22,6 @@ const OUTAGE_MS_MAX: u64 = 600_000;
 pub(super) struct Fetch;
 
 impl HostCall for Fetch {
-    fn shape(&self) -> CallShape {
-        CallShape::Request
-    }
-
     fn effect(&self, policy: &Policy, request: &str) -> Option<Effect> {
         let Ok(OutgoingRequest {
             method,
@@ -58,7 +54,7 @@ impl HostCall for Fetch {
         }
     }
 
-    fn start<'a>(&self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
+    fn start<'a>(&'a self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
         let net = call.egress.net();
         Box::pin(net.fetch(call.context, call.request, call.exchange, call.entry))
     }

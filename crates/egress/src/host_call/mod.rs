@@ -5,6 +5,7 @@
 
 mod fetch;
 mod other;
+mod provided;
 
 use common::config::Effects;
 use futures::future::BoxFuture;
@@ -12,22 +13,31 @@ use serde_json::Value;
 use worker_protocol::{Answer, Operation};
 
 pub use self::fetch::ReplyHead;
+use self::provided::NotConfigured;
+pub use self::provided::Operations;
 use crate::policy::Policy;
 use crate::{CallContext, CallLogEntry, Egress, Exchange};
 
 /// One kind of host call. `request` is always the script's JSON request, which may be malformed.
-pub trait HostCall: Sync {
-    /// How the call exchanges data with the script.
-    fn shape(&self) -> CallShape;
-
+pub trait HostCall: Send + Sync {
     /// The side effects that the call may have. Returns `None` only if the call is known to be safe to repeat.
     fn effect(&self, policy: &Policy, request: &str) -> Option<Effect>;
+
+    /// Returns what a person must approve before the call is sent, or `None` if the call needs no approval.
+    fn approval(&self, _policy: &Policy, _request: &str, _body: &[u8]) -> Option<ApprovalSubject> {
+        None
+    }
 
     /// Names the call's target in its log entry, for a call that is queued and may never start.
     fn record_target(&self, _request: &str, _entry: &CallLogEntry) {}
 
     /// Performs the call. The reply or failure goes to the script through the exchange.
-    fn start<'a>(&self, call: StartedCall<'a>) -> BoxFuture<'a, ()>;
+    fn start<'a>(&'a self, call: StartedCall<'a>) -> BoxFuture<'a, ()>;
+
+    /// Answers a blocking call, which must have no side effects. The default reply is an empty object.
+    fn describe<'a>(&'a self, _request: &'a str) -> BoxFuture<'a, Value> {
+        Box::pin(async { serde_json::json!({}) })
+    }
 
     /// Judges the answer to a repeat of a call whose first answer was lost. The original is `age_ms` old.
     fn recover(&self, _repeat: &Answer, _age_ms: u64) -> Verdict {
@@ -40,13 +50,19 @@ pub trait HostCall: Sync {
     }
 }
 
-/// Returns the implementation of an operation. `operation` is the number on the wire: a newer engine or node may use
-/// one that this node does not know.
-pub fn host_call(operation: i32) -> &'static dyn HostCall {
+/// Returns the implementation of an operation that is not in a run's [`Operations`].
+fn built_in(operation: i32) -> &'static dyn HostCall {
     match Operation::try_from(operation).unwrap_or(Operation::Unknown) {
         Operation::Fetch => &fetch::Fetch,
         Operation::WebSocket => &other::WebSocket,
         Operation::Signal => &other::Signal,
+        Operation::Tool => {
+            &NotConfigured("this node has no MCP servers; start it with --mcp-servers")
+        }
+        Operation::Command => {
+            &NotConfigured("commands are disabled on this node; start it with --allow-commands")
+        }
+        Operation::Agent => &NotConfigured("only an agent's own task may make this call"),
         Operation::Unknown => &other::Unsupported,
     }
 }
@@ -60,6 +76,28 @@ pub enum CallShape {
     Connection,
     /// A single answer without a body.
     Answer,
+}
+
+impl CallShape {
+    /// The shape of an operation, given its number on the wire.
+    pub fn of(operation: i32) -> Self {
+        match Operation::try_from(operation).unwrap_or(Operation::Unknown) {
+            Operation::Fetch | Operation::Tool | Operation::Command | Operation::Agent => {
+                Self::Request
+            }
+            Operation::WebSocket => Self::Connection,
+            Operation::Signal | Operation::Unknown => Self::Answer,
+        }
+    }
+}
+
+/// A call as an approver sees it. The node derives it from the request that it will send.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ApprovalSubject {
+    /// What is called, such as `github.delete_repository`.
+    pub tool: String,
+    /// The arguments of the call.
+    pub arguments: Value,
 }
 
 /// A call that has passed the limits and may be sent.
@@ -89,7 +127,8 @@ pub struct Effect {
 }
 
 impl Effect {
-    fn unrepeatable(what: &str) -> Self {
+    /// A call that may be sent, and that only a person may repeat.
+    pub fn unrepeatable(what: &str) -> Self {
         Self {
             what: what.to_owned(),
             is_idempotent: false,
@@ -124,7 +163,7 @@ mod tests {
         let policy = egress
             .policy(std::iter::empty())
             .expect("there is no host list to reject");
-        host_call(operation).effect(&policy, request)
+        built_in(operation).effect(&policy, request)
     }
 
     const GET: &str = r#"{"method":"GET","url":"http://a.example/","headers":[]}"#;

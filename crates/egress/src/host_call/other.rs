@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 
-use super::{CallShape, Effect, HostCall, StartedCall};
+use super::{Effect, HostCall, StartedCall};
 use crate::policy::Policy;
 use crate::{Failure, FailureCode};
 
@@ -10,15 +10,11 @@ use crate::{Failure, FailureCode};
 pub(super) struct WebSocket;
 
 impl HostCall for WebSocket {
-    fn shape(&self) -> CallShape {
-        CallShape::Connection
-    }
-
     fn effect(&self, _: &Policy, _: &str) -> Option<Effect> {
         Some(Effect::unrepeatable("WebSocket"))
     }
 
-    fn start<'a>(&self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
+    fn start<'a>(&'a self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
         let net = call.egress.net();
         Box::pin(net.web_socket(call.context, call.request, call.exchange, call.entry))
     }
@@ -28,15 +24,11 @@ impl HostCall for WebSocket {
 pub(super) struct Signal;
 
 impl HostCall for Signal {
-    fn shape(&self) -> CallShape {
-        CallShape::Answer
-    }
-
     fn effect(&self, _: &Policy, _: &str) -> Option<Effect> {
         None
     }
 
-    fn start<'a>(&self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
+    fn start<'a>(&'a self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
         Unsupported.start(call)
     }
 }
@@ -45,15 +37,11 @@ impl HostCall for Signal {
 pub(super) struct Unsupported;
 
 impl HostCall for Unsupported {
-    fn shape(&self) -> CallShape {
-        CallShape::Answer
-    }
-
     fn effect(&self, _: &Policy, _: &str) -> Option<Effect> {
         Some(Effect::unrepeatable("an unknown host call"))
     }
 
-    fn start<'a>(&self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
+    fn start<'a>(&'a self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
         let message = "this node does not support the operation because it is older than the session's engine; upgrade the node";
         let failure = Failure::new(FailureCode::UnknownOperation, message);
         call.exchange.to_run.fail(failure);

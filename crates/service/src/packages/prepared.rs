@@ -143,6 +143,7 @@ async fn prepare(job: Job, workers: &Workers, limits: RunLimits) -> Option<Vec<u
         reproducible: None,
         ask: RunAction::Run,
         secret_names: Vec::new(),
+        features_json: String::new(),
         files: Some(job.workspace.sibling().terms(false).await),
         program: None,
     };

@@ -181,6 +181,7 @@ impl Runs {
             reproducible: None,
             ask: RunAction::Run,
             secret_names: self.inner.egress.secret_names(),
+            features_json: guard.record.context.features_json.clone(),
             program: None,
             files: None,
         };

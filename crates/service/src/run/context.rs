@@ -7,7 +7,7 @@ use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, Stored
 
 use super::limits::Limits;
 use super::runs::Inner;
-use super::{Error, ExecutionRequest};
+use super::{Error, ExecutionRequest, RunScope};
 use crate::quotas::MeteredRun;
 use crate::sessions::Turn;
 use crate::workspace::Workspace;
@@ -19,6 +19,8 @@ pub(super) struct RunContext {
     pub calls: CallMode,
     /// The log of the code's host calls.
     pub call_log: Arc<CallLog>,
+    /// The optional features that are announced to the worker.
+    pub features_json: String,
     /// The execution's files. They live only as long as the future that drives it, while the context is retained.
     pub workspace: Weak<Workspace>,
 }
@@ -40,10 +42,14 @@ impl RunContext {
         limits: Limits,
         workspace: &Arc<Workspace>,
     ) -> Result<Self, Error> {
-        let host_lists = (turn.map_or(&[][..], Turn::allow_net).iter())
-            .chain(request.program.iter().flat_map(|it| &it.allow_net))
-            .chain(&request.allow_net);
-        let policy = node.egress.policy(host_lists.map(Vec::as_slice))?;
+        let scope = RunScope {
+            request,
+            turn,
+            workspace,
+        };
+        let policy = node.egress.policy(scope.host_lists())?;
+        let features = node.feature_providers.features_of(&scope)?;
+        let features_json = features.to_json();
         let call_log = Arc::default();
         let calls = match &request.told {
             Some(journal) => CallMode::Repeated(StoredJournal::decode(journal)?),
@@ -56,6 +62,7 @@ impl RunContext {
                     journal: turn.map(|_| node.egress.new_journal()),
                     before_calls: node.before_calls(request.task.as_ref()),
                     may_call: None,
+                    operations: features.operations,
                 },
             ),
         };
@@ -63,6 +70,7 @@ impl RunContext {
             limits,
             calls,
             call_log,
+            features_json,
             workspace: Arc::downgrade(workspace),
         })
     }

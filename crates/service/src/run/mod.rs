@@ -11,6 +11,7 @@ mod error;
 mod events;
 mod execution;
 mod execution_error;
+mod features;
 #[cfg(test)]
 mod golden_test;
 mod id;
@@ -34,6 +35,7 @@ mod types;
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};
 pub use execution_error::{ExecutionError, NOT_REPEATED, task_failure};
+pub use features::{FeatureProvider, RunFeatures, RunScope};
 pub use id::{ExecutionId, MalformedId};
 pub use limits::default_limits;
 pub use outcome::is_permanent_error;

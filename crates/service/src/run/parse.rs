@@ -56,6 +56,7 @@ impl Runs {
             reproducible: None,
             ask: RunAction::Run,
             secret_names: Vec::new(),
+            features_json: String::new(),
             program: None,
             files: None,
         };

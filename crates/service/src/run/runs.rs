@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use tracing::Span;
 
 use super::admission::{Admission, ReleasedRunLimits};
+use super::features::FeatureProviders;
 use super::limits::Limits;
 use super::output::Cursor;
 use super::record::{ExecutionEnd, ExecutionRecord};
@@ -40,6 +41,7 @@ pub(super) struct Inner {
     /// Egress for the code's external calls.
     pub(super) egress: Egress,
     pub(super) workspaces: Workspaces,
+    pub(super) feature_providers: FeatureProviders,
     /// `None` when running standalone, without a node.
     pub(super) cluster: Option<Cluster>,
     pub(super) config: RunConfig,
@@ -95,6 +97,7 @@ impl Runs {
             quotas,
             egress,
             workspaces,
+            feature_providers: FeatureProviders::default(),
             cluster,
             registry: Registry::new(&config),
             workers,

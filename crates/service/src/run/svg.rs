@@ -89,6 +89,7 @@ impl FinishGuard {
             reproducible: None,
             ask: RunAction::RenderSvg,
             secret_names: Vec::new(),
+            features_json: String::new(),
             program: None,
             files: None,
         };

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage::BlobId;
 use tokio::task::spawn_blocking;
-use worker_protocol::{BlockingCall, Packing, RunFileSettings, Topic};
+use worker_protocol::{BlockingCall, Operation, Packing, RunFileSettings, Topic};
 
 use super::staged::StagedPacks;
 use super::{
@@ -170,6 +170,15 @@ impl Workspace {
                 installed.await.map(|reply| (reply, Bytes::new()))
             }
             Topic::Prepared => Ok((json!({}), self.packages.prepared(question.request, self))),
+            Topic::Tools => {
+                match call_context.map(|it| it.operations.get(Operation::Tool.into())) {
+                    Some(tools) => {
+                        let listed = tools.describe(&question.request).await;
+                        Ok((listed, Bytes::new()))
+                    }
+                    None => Ok((json!({}), Bytes::new())),
+                }
+            }
             Topic::Pause | Topic::Preparing | Topic::Unknown => Err(Failure::io(
                 "this node does not support the operation because it is older than the session's engine; upgrade the \
                  node",

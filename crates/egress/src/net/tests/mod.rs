@@ -120,6 +120,7 @@ impl Caller {
                 before_calls: None,
                 may_call: None,
                 journal: None,
+                operations: crate::Operations::default(),
             },
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cluster::proto::{LetterKind, TaskAsk, TaskProgram};
 use common::config::OnUnknown;
 use common::util::clock::now_ms;
-use egress::{FailureCode, ReplyHead, Verdict, host_call};
+use egress::{FailureCode, ReplyHead, Verdict};
 use futures::future::join_all;
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -135,7 +135,9 @@ impl Recovery<'_> {
             ))
         };
         if let Some(supplied) = supplied.filter(|supplied| **supplied != "again") {
-            return match host_call(call.operation).supplied_reply(supplied) {
+            let table = self.pending_calls.table();
+            let operation = table.call_factory.host_call(call.operation);
+            return match operation.supplied_reply(supplied) {
                 Some((reply, body)) => {
                     CallResolution::Answered(complete_answer(call.id, &reply, body))
                 }
@@ -202,7 +204,11 @@ impl Recovery<'_> {
             let head = answer.as_ref().map(ReplyHead::of).unwrap_or_default();
             let age_ms = now_ms().saturating_sub(sent_ms);
             let verdict = answer.as_ref().map_or(Verdict::RetryLater, |answer| {
-                host_call(call.operation).recover(answer, age_ms)
+                let table = self.pending_calls.table();
+                table
+                    .call_factory
+                    .host_call(call.operation)
+                    .recover(answer, age_ms)
             });
             if verdict != Verdict::ServerError || !may_retry {
                 return (answer, verdict);

@@ -1,6 +1,6 @@
 //! The program state that a commit stores beside the heap. This is a stored format: serialized names must not change.
 
-use egress::{CallShape, Effect, Failure, FailureCode, host_call};
+use egress::{CallShape, Effect, Failure, FailureCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use worker_protocol::{Answer, BodyChunk, Call};
@@ -161,7 +161,7 @@ impl CallIdempotencyKey {
 impl OpenCall {
     /// Whether the call is a connection, which cannot move to another node.
     pub fn is_connection(&self) -> bool {
-        host_call(self.operation).shape() == CallShape::Connection
+        CallShape::of(self.operation) == CallShape::Connection
     }
 
     /// Builds the call to send, adding the idempotency key unless the code has set that header itself.

@@ -117,6 +117,7 @@ impl Inner {
             reproducible: None,
             ask: RunAction::Globals,
             secret_names: Vec::new(),
+            features_json: String::new(),
             program: None,
             files: None,
         };

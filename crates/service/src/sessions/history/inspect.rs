@@ -86,6 +86,7 @@ impl Sessions {
             reproducible: None,
             ask: RunAction::Run,
             secret_names: Vec::new(),
+            features_json: String::new(),
             program: None,
             files,
         };

@@ -75,6 +75,7 @@ pub fn request(code: &str) -> RunRequest {
         reproducible: None,
         ask: RunAction::Run,
         secret_names: Vec::new(),
+        features_json: String::new(),
         program: None,
         files: None,
     }

@@ -8,9 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use common::config::ProgramsConfig;
 use common::util::clock::now_ms;
-use egress::{
-    CallFactory, CallLog, CallShape, FailureCode, REQUEST_BYTES_MAX, SingleCall, host_call,
-};
+use egress::{CallFactory, CallLog, CallShape, FailureCode, REQUEST_BYTES_MAX, SingleCall};
 use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
@@ -137,7 +135,7 @@ impl CallHandler for PendingCalls {
 impl PendingCallTable {
     fn begin(&mut self, call: Call) -> Result<(), ProtocolViolation> {
         let (id, in_pieces) = (call.id, call.sends_pieces);
-        let streams_body = in_pieces && host_call(call.operation).shape() == CallShape::Request;
+        let streams_body = in_pieces && CallShape::of(call.operation) == CallShape::Request;
         let body_bytes = call.body.as_ref().map_or(0, Vec::len);
         if self.open.contains_key(&id)
             || call.request.len() > REQUEST_BYTES_MAX

@@ -237,6 +237,7 @@ impl Matcher<'_> {
             reproducible: None,
             ask: RunAction::Run,
             secret_names: Vec::new(),
+            features_json: String::new(),
             files: None,
             program: None,
         }

@@ -53,6 +53,7 @@ impl Isolate<'_, '_, '_> {
         fresh_pages::begin_run();
         let hides_input = self.prelude.start_run(self.scope, run);
         self.prelude.set_secret_names(self.scope, &run.secret_names);
+        self.prelude.set_features(self.scope, &run.features_json);
         let done = self.evaluator(|evaluator| {
             if run.ask() == RunAction::Globals {
                 return evaluator.globals();

@@ -43,6 +43,6 @@ pub static FILES: &[(&str, &str)] = files! {
     "sockets/event_parser" "sockets/event_connection" "sockets/event_source"
     "modules/resolve" "modules/builtins" "modules/require" "modules/import" "modules/commonjs"
     "modules/node_globals" "modules/preload"
-    "run/random" "run/start" "run/files" "time/durations" "run/program" "run/signals"
+    "run/random" "run/start" "run/features" "run/files" "time/durations" "run/program" "run/signals"
     "run/render" "run/describe_error" "run/globals" "run/waits" "run/warm_up"
 };

@@ -38,6 +38,7 @@ pub struct Prelude {
     ears: CallCallbacks,
     start_run: v8::Global<v8::Function>,
     set_secret_names: v8::Global<v8::Function>,
+    set_features: v8::Global<v8::Function>,
     set_hidden_input: v8::Global<v8::Function>,
     warm_up: v8::Global<v8::Function>,
     run_timers: v8::Global<v8::Function>,
@@ -156,6 +157,7 @@ impl Prelude {
             ears: CallCallbacks::new(function),
             start_run: function("startRun"),
             set_secret_names: function("setSecretNames"),
+            set_features: function("setFeatures"),
             set_hidden_input: function("setHiddenInput"),
             warm_up: function("warmUp"),
             run_timers: function("runTimers"),
@@ -238,6 +240,17 @@ impl Prelude {
             .collect();
         let names = v8::Array::new_with_elements(scope, &names.unwrap_or_default());
         Self::call(scope, &self.set_secret_names, &[names.into()]);
+    }
+
+    /// Passes the run's optional features to the prelude, unless they are the same as in the previous run.
+    pub fn set_features(&self, scope: &mut v8::PinScope<'_, '_>, json: &str) {
+        if !self.shared.update_features(json) {
+            return;
+        }
+        v8::scope!(let scope, scope);
+        v8::tc_scope!(let scope, scope);
+        let json = v8::String::new(scope, json).unwrap_or(v8::String::empty(scope));
+        Self::call(scope, &self.set_features, &[json.into()]);
     }
 
     /// Assigns the request's input to the session's own `input` binding, once that has been made writable.

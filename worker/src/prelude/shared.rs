@@ -25,7 +25,9 @@ const PROGRAM: usize = UNTIDY + 1;
 const TIMEOUT_MS: usize = PROGRAM + 1;
 /// The [`LoopFlag`]s, which only JavaScript writes.
 const LOOP_FLAGS: usize = TIMEOUT_MS + 1;
-const WORDS: usize = LOOP_FLAGS + 1;
+/// A hash of the optional features that the prelude knows of. JavaScript does not read it.
+const FEATURES: usize = LOOP_FLAGS + 1;
+const WORDS: usize = FEATURES + 1;
 
 const WORD: usize = size_of::<i32>();
 
@@ -99,19 +101,28 @@ impl SharedWords {
 
     /// Records the secret names, and returns whether they differ from the previous ones.
     pub fn update_secret_names(&self, names: &[String]) -> bool {
-        // A variant of FNV-1a. The hash must be the same in every process, and 0 for an empty list.
         let bytes = names.iter().flat_map(|name| name.bytes().chain([0]));
+        self.update_hash(SECRETS, bytes)
+    }
+
+    /// Records the optional features, and returns whether they differ from the previous ones.
+    pub fn update_features(&self, json: &str) -> bool {
+        self.update_hash(FEATURES, json.bytes())
+    }
+
+    fn update_hash(&self, index: usize, bytes: impl Iterator<Item = u8>) -> bool {
+        // A variant of FNV-1a. The hash must be the same in every process, and 0 for no bytes.
         let hash = bytes.fold(0_u32, |hash, byte| {
             (hash ^ u32::from(byte) ^ 0x9dc5).wrapping_mul(0x0100_0193)
         });
         let hash = (hash as i32).to_ne_bytes();
-        let known = self.word(SECRETS);
+        let known = self.word(index);
         let are_other = known
             .iter()
             .zip(hash)
             .any(|(cell, byte)| cell.get() != byte);
         if are_other {
-            self.set(SECRETS, i32::from_ne_bytes(hash));
+            self.set(index, i32::from_ne_bytes(hash));
         }
         are_other
     }

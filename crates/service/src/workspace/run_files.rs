@@ -192,6 +192,20 @@ impl Workspace {
         }
     }
 
+    /// Lists the tools of other MCP servers. A replayed run gets the list that the original run got.
+    async fn list_tools(&self, question: &BlockingCall, calls: Option<&CallContext>) -> Value {
+        let key = format!("tools {}", question.request);
+        let Some(calls) = calls else {
+            return self.recorded_response(&key).unwrap_or_else(|| json!({}));
+        };
+        let tools = calls.operations.get(Operation::Tool.into());
+        let listed = tools.describe(&question.request).await;
+        if listed.get("names").is_some() {
+            self.record_response(key, listed.clone());
+        }
+        listed
+    }
+
     async fn read_pack(
         self: &Arc<Self>,
         question: &BlockingCall,

@@ -1,0 +1,122 @@
+// Sends tool requests to the node, which checks every name, right and argument.
+
+const { abortable, closeCall, features, openCall } = internal;
+const { Error, JSONParse, JSONStringify, Promise, RegExp, TypeError, define } = internal.primordials;
+const { DOMException, TextDecoder, TextEncoder } = globalThis;
+
+// Its number in `worker-protocol`.
+const TOOL = 4;
+// The node's limit for a request, less room for the tool's name.
+const ARGUMENTS_BYTES_MAX = 4 * 1024 * 1024 - 4096;
+const NAME_CHARS_MAX = 512;
+
+/** @typedef {{ code: string, message: string }} Failure */
+/** @typedef {{ signal?: AbortSignal }} Options */
+
+/**
+ * @param {Failure} failure
+ * @param {string} [tool]
+ * @returns {Error}
+ */
+const toolError = ({ code, message }, tool) => {
+  const isDenied = code === "approval_denied";
+  const error = isDenied ? new DOMException(message, "NotAllowedError") : new Error(message);
+  if (!isDenied) define(error, "name", "ToolError");
+  define(error, "code", code, true);
+  if (tool !== undefined) define(error, "tool", tool, true);
+  return error;
+};
+
+/**
+ * @param {{ name?: string, [field: string]: unknown }} request
+ * @param {Options} [options]
+ * @returns {Promise<{ failure?: Failure, body?: Uint8Array }>}
+ */
+const exchange = (request, options) =>
+  new Promise((resolve, reject) => {
+    const stopListening = abortable(options, (reason) => {
+      closeCall(call);
+      reject(reason);
+    });
+    /** @param {unknown} failure @param {unknown} [body] */
+    const settle = (failure, body) => {
+      stopListening();
+      resolve({ failure: /** @type {Failure | undefined} */ (failure), body: /** @type {Uint8Array} */ (body) });
+    };
+    const listener = {
+      what: "tool call",
+      target: request.name === undefined ? "tool search" : `tool ${request.name}`,
+      isBackground: false,
+      /** @param {{ error?: Failure }} reply */
+      answered: (reply) => {
+        if (reply.error !== undefined) settle(reply.error);
+      },
+      /** The node sends the whole body with its reply. @param {unknown} body @param {{ error?: unknown } | undefined} end */
+      came: (body, end) => settle(end?.error, body),
+      /** @param {Error} reason */
+      ended: (reason) => {
+        stopListening();
+        reject(reason);
+      },
+    };
+    const call = openCall(TOOL, request, undefined, listener);
+  });
+
+/**
+ * Errors are created after the `await`, so that their stack shows the caller's line.
+ * @param {{ name?: string, [field: string]: unknown }} request
+ * @param {Options} [options]
+ * @returns {Promise<any>}
+ */
+const send = async (request, options) => {
+  const { failure, body } = await exchange(request, options);
+  if (failure !== undefined) throw toolError(failure, request.name);
+  return JSONParse(new TextDecoder().decode(body));
+};
+
+/** The spelling by which names are compared. @param {string} name @returns {string} */
+const normalize = (name) => name.replaceAll(/[^\w*]/g, "_");
+
+/** @param {string} name @returns {boolean} */
+const needsApproval = (name) =>
+  (features().tools?.approve ?? []).some((pattern) =>
+    new RegExp(`^${normalize(pattern).replaceAll("*", ".*")}(_|$)`).test(normalize(name)));
+
+/**
+ * Copies the arguments as JSON, so that later changes by the caller have no effect.
+ * @param {string} name
+ * @param {unknown} values
+ * @returns {unknown}
+ */
+const copyArguments = (name, values) => {
+  const json = JSONStringify(values ?? {}, (key, value) => {
+    if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer || value instanceof Blob) {
+      throw new TypeError(`${name}: the argument "${key}" is binary data, which JSON cannot hold; encode it, for example as base64`);
+    }
+    return typeof value === "string" ? value.toWellFormed() : value;
+  }) ?? "null";
+  if (json.length * 3 > ARGUMENTS_BYTES_MAX && new TextEncoder().encode(json).length > ARGUMENTS_BYTES_MAX) {
+    const message = `${name}: the arguments exceed the limit of 4 MiB, so nothing was sent`;
+    throw toolError({ code: "bytes_sent_limit", message }, name);
+  }
+  return JSONParse(json);
+};
+
+/**
+ * Calls a tool and returns its `CallToolResult`.
+ * @param {string} fullName `server.tool`
+ * @param {unknown} values
+ * @param {Options} [options]
+ * @returns {Promise<any>}
+ */
+exports.callTool = async (fullName, values, options) => {
+  const name = fullName.slice(0, NAME_CHARS_MAX);
+  const request = { name, arguments: copyArguments(name, values) };
+  // An approver should not be asked about a call that cannot be sent.
+  if (needsApproval(name)) await send({ ...request, action: "check" }, options);
+  return await send(request, options);
+};
+
+exports.normalize = normalize;
+exports.send = send;
+exports.toolError = toolError;

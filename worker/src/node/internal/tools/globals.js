@@ -1,0 +1,109 @@
+// The globals `tools`, `searchTools` and `ALL_TOOLS`. The worker knows only the names of the servers, so `tools` is a
+// proxy: any name gives a function, and the node reports a wrong one together with the nearest right one.
+
+const { callTool, normalize, send, toolError } = require("internal:tools/call");
+const { unwrap } = require("internal:tools/result");
+const { RUN, features } = internal;
+const { ObjectFreeze, TypeError } = internal.primordials;
+const { Proxy, console } = globalThis;
+const { shared } = host;
+
+// Its number in `worker-protocol`.
+const TOOLS_TOPIC = 8;
+const FLAT_PREFIX = "mcp__";
+// Names that `await`, `JSON.stringify` and test libraries look up on any object.
+const PROBED_NAMES = ["then", "toJSON", "constructor", "$$typeof", "asymmetricMatch"];
+
+/** @typedef {(values?: unknown, options?: { signal?: AbortSignal }) => Promise<unknown>} ToolFunction */
+
+/** @returns {string[]} */
+const servers = () => features().tools?.servers ?? [];
+
+/** @param {string | symbol} key @returns {key is string} */
+const isName = (key) => typeof key === "string" && !PROBED_NAMES.includes(key) && !(key in Object.prototype);
+
+/** @param {string[]} [warnings] */
+const warn = (warnings = []) => {
+  for (const warning of warnings) console.warn(warning);
+};
+
+/**
+ * Asks the node for the full names of the tools. Nothing else runs until the servers have listed them.
+ * @param {string} [server] all servers by default
+ * @returns {string[]}
+ */
+const listNames = (server) => {
+  const { reply } = require("internal:ask").ask(TOOLS_TOPIC, { server });
+  if (reply.error !== undefined) throw toolError(reply.error);
+  warn(reply.warnings);
+  return reply.names ?? [];
+};
+
+/** @param {string} name @returns {ToolFunction} */
+const toolFunction = (name) => async (values, options) => unwrap(name, await callTool(name, values, options));
+
+/**
+ * A read-only object whose properties are computed.
+ * @param {object} target
+ * @param {() => string[]} keys
+ * @param {(key: string) => unknown} valueFor
+ * @returns {object}
+ */
+const computed = (target, keys, valueFor) =>
+  new Proxy(target, {
+    get: (_, key) => (isName(key) ? valueFor(key) : Reflect.get(Object.prototype, key)),
+    has: (_, key) => isName(key) && keys().some((known) => normalize(known) === normalize(key)),
+    ownKeys: keys,
+    getOwnPropertyDescriptor: (_, key) =>
+      isName(key) ? { value: valueFor(key), enumerable: true, configurable: true } : undefined,
+    defineProperty: () => {
+      throw new TypeError("`tools` is read-only; to use the name for something else, declare it with `const` or `let`");
+    },
+    preventExtensions: () => false,
+  });
+
+/** @param {string} name `mcp__server__tool` @returns {ToolFunction} */
+const flatFunction = (name) => {
+  const rest = name.slice(FLAT_PREFIX.length);
+  // A server's name may itself contain two underscores.
+  const server = servers().find((known) => normalize(rest).startsWith(`${normalize(known)}__`));
+  const fullName = server === undefined ? rest.replace("__", ".") : `${server}.${rest.slice(server.length + 2)}`;
+  return (values, options) => callTool(fullName, values, options);
+};
+
+/** @param {string} key @returns {unknown} */
+const member = (key) => {
+  if (key.startsWith(FLAT_PREFIX)) return flatFunction(key);
+  const known = servers();
+  const server = known.includes(key) ? key : known.find((name) => normalize(name) === normalize(key));
+  if (server !== undefined) {
+    const keys = () => listNames(server).map((name) => name.slice(server.length + 1));
+    return computed({}, keys, (tool) => toolFunction(`${server}.${tool}`));
+  }
+  if (key.includes(".")) return toolFunction(key);
+  // Either a wrong server or a tool without its server.
+  return computed(toolFunction(key), () => [], (tool) => toolFunction(`${key}.${tool}`));
+};
+
+exports.tools = computed({}, () => [...servers()], member);
+
+/**
+ * @param {string} query
+ * @param {{ limit?: number, signal?: AbortSignal }} [options]
+ * @returns {Promise<{ name: string, signature: string }[]>}
+ */
+exports.searchTools = async (query, options) => {
+  if (typeof query !== "string") throw new TypeError("searchTools: the query must be a string");
+  const found = await send({ action: "search", query: query.slice(0, 1000).toWellFormed(), limit: options?.limit }, options);
+  warn(found.warnings);
+  return found.tools;
+};
+
+/** @type {{ run: number, names: readonly string[] } | undefined} */
+let listed;
+Object.defineProperty(exports, "ALL_TOOLS", {
+  get: () => {
+    if (listed?.run !== shared[RUN]) listed = { run: shared[RUN], names: ObjectFreeze(listNames()) };
+    return listed.names;
+  },
+});

@@ -34,6 +34,8 @@ with_limits! {
         heap: Option<String>,
         /// Comma-separated hosts that the code may reach, among those the node allows. An empty value allows none.
         allow_net: Option<String>,
+        /// Comma-separated MCP servers and tools that the code may call. An empty value allows none.
+        allow_tools: Option<String>,
         /// Comma-separated files and directories to return in the response.
         return_files: Option<String>,
         /// Makes retries safe. Equivalent to the `Idempotency-Key` header.
@@ -178,6 +180,7 @@ fn source(
         session: options.session,
         heap: options.heap,
         allow_net: options.allow_net.as_deref().map(split_commas),
+        allow_tools: options.allow_tools.as_deref().map(split_commas),
         idempotency_key: options.idempotency_key,
         ..limits.into()
     })

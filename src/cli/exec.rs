@@ -121,6 +121,8 @@ async fn local(
         target: None,
         limits,
         allow_net: None,
+        allow_tools: None,
+        role: None,
         replies_of: None,
         told: None,
         files: (!files.given.is_empty()).then(|| Arc::new(files)),

@@ -68,6 +68,10 @@ with_limits! {
         /// all that the node allows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub allow_net: Option<Vec<String>>,
+        /// Limits the code to these MCP servers and tools, such as `github` or `slack.post_*`. Defaults to all, or to
+        /// none if `allow_net` is set.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub allow_tools: Option<Vec<String>>,
         /// The heap of an earlier run whose recorded replies answer this run's external calls, so that nothing is sent.
         /// `mcp-v8 session migrate` uses this to replay runs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -143,6 +147,9 @@ pub enum ValidationError {
     /// An entry of `allow_net` is malformed.
     #[error("`allow_net`: {0}")]
     AllowNet(#[from] HostError),
+    /// `allow_tools` is malformed.
+    #[error("`allow_tools`: {0}")]
+    AllowTools(#[from] service::run::ToolListError),
 }
 
 impl CallerError for ValidationError {
@@ -160,6 +167,7 @@ impl CallerError for ValidationError {
             Self::Deadline(_) => "deadline",
             Self::Owner(_) => "owner",
             Self::AllowNet(_) => "allow_net",
+            Self::AllowTools(_) => "allow_tools",
         })
     }
 }
@@ -208,6 +216,7 @@ impl ExecutionRequestBody {
             (timeout_ms, None) => timeout_ms,
             (None, Some(seconds)) => Some(seconds.saturating_mul(1000)),
         };
+        service::run::Allowlists::check_tools(self.allow_tools.as_deref())?;
         let has_files = !self.files.is_empty() || !self.return_files.is_empty();
         let files = RunFileRequest {
             given: self.files,
@@ -225,6 +234,8 @@ impl ExecutionRequestBody {
                 ..limits
             },
             allow_net: self.allow_net,
+            allow_tools: self.allow_tools,
+            role: Some(caller.role),
             replies_of: self.replies_of.map(|heap| heap.parse()).transpose()?,
             told: None,
             idempotency_key: self.idempotency_key,

@@ -58,6 +58,9 @@ with_limits! {
         /// Narrows the hosts that the node allows, in `--allow-net` syntax; `[]` for none. Default: all allowed hosts.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub allow_net: Option<Vec<String>>,
+        /// Limits the code to these MCP servers and tools, such as `github`. Default: all, or none with `allow_net`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub allow_tools: Option<Vec<String>>,
         /// Earliest start time (RFC 3339). Excludes `delay_ms` and `cron`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(format = DateTime)]
@@ -125,6 +128,7 @@ impl NewTaskBody {
             session: self.session,
             heap: self.heap,
             allow_net: self.allow_net,
+            allow_tools: self.allow_tools,
             idempotency_key: self.idempotency_key,
             ..limits.into()
         };

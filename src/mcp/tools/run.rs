@@ -9,7 +9,9 @@ use futures::StreamExt;
 use rmcp::model::CallToolResult;
 use serde_json::value::to_raw_value;
 use service::executions::Executions;
-use service::run::{Event, Execution, ExecutionId, ExecutionRequest, Language, LimitOverrides};
+use service::run::{
+    Allowlists, Event, Execution, ExecutionId, ExecutionRequest, Language, LimitOverrides,
+};
 use service::workspace::RunFileRequest;
 
 /// The arguments that run_js and execution_start have, but task_create does not.
@@ -19,7 +21,7 @@ use super::arguments::{ArgumentError, Arguments, wrong_type};
 use super::definitions::WAIT_MS_MAX;
 use super::{ToolError, reply};
 use crate::mcp::console::CallNotifier;
-use crate::wire::target;
+use crate::wire::{ValidationError, target};
 
 /// Runs code and waits until it finishes or `wait_ms` elapses.
 pub(super) async fn run_js(
@@ -137,6 +139,8 @@ pub(super) fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, Too
     let (session, heap) = (arguments.text("session")?, arguments.text("heap")?);
     let target = target(&arguments.caller, session, heap)?;
     let allow_net = arguments.texts("allow_net")?;
+    let allow_tools = arguments.texts("allow_tools")?;
+    Allowlists::check_tools(allow_tools.as_deref()).map_err(ValidationError::from)?;
     let idempotency_key = arguments.text("idempotency_key")?;
     arguments.finish()?;
     Ok(ExecutionRequest {
@@ -146,6 +150,8 @@ pub(super) fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, Too
         target,
         limits,
         allow_net,
+        allow_tools,
+        role: Some(arguments.caller.role),
         replies_of: None,
         told: None,
         files: None,

@@ -1,6 +1,7 @@
 //! Optional features of runs, such as tool calls and commands. Each is a [`FeatureProvider`] that is registered once
 //! with [`Runs::register`] and decides for every run what that run gets.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use egress::{HostCall, Operations};
@@ -18,6 +19,11 @@ pub trait FeatureProvider: Send + Sync {
     /// # Errors
     /// The request is invalid for this feature. The execution does not start.
     fn provide(&self, run: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error>;
+
+    /// What this node can do thanks to the feature, such as `mcp:github`. The leader assigns tasks by these names.
+    fn capabilities(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// What a provider may know about a run.
@@ -83,6 +89,20 @@ impl FeatureProviders {
 }
 
 impl Runs {
+    /// The capabilities of all optional features, sorted.
+    pub fn capabilities(&self) -> Vec<String> {
+        let providers = self.inner.feature_providers.0.read();
+        let providers = providers.unwrap_or_else(PoisonError::into_inner);
+        let names: BTreeSet<_> = providers.iter().flat_map(|it| it.capabilities()).collect();
+        names.into_iter().collect()
+    }
+
+    /// Whether any optional feature is registered.
+    pub fn has_features(&self) -> bool {
+        let providers = self.inner.feature_providers.0.read();
+        !providers.unwrap_or_else(PoisonError::into_inner).is_empty()
+    }
+
     /// Registers an optional feature, before the node accepts runs. A provider that refers to [`Runs`], directly or
     /// through another service, must do so weakly.
     pub fn register(&self, provider: Arc<dyn FeatureProvider>) {

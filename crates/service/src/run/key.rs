@@ -63,6 +63,10 @@ pub(super) fn of(
             hash.update(host);
         }
     }
+    if let Some(tools) = &request.allow_tools {
+        hash.update(b"allow_tools");
+        hash.update(serde_json::to_vec(tools).expect("plain data serializes to JSON"));
+    }
     if let Some(files) = &request.files {
         hash.update(serde_json::to_vec(files).expect("plain data serializes to JSON"));
     }
@@ -93,6 +97,8 @@ mod tests {
             target: None,
             limits: LimitOverrides::default(),
             allow_net: None,
+            allow_tools: None,
+            role: None,
             replies_of: None,
             told: None,
             files: None,
@@ -157,6 +163,8 @@ mod tests {
             target: None,
             limits: LimitOverrides::default(),
             allow_net: None,
+            allow_tools: None,
+            role: None,
             replies_of: None,
             told: None,
             files: None,

@@ -5,6 +5,7 @@
 
 mod accept;
 mod admission;
+mod allowlists;
 mod context;
 mod drive;
 mod error;
@@ -32,6 +33,7 @@ mod stateful;
 mod svg;
 mod types;
 
+pub use allowlists::{Allowlists, ToolListError};
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};
 pub use execution_error::{ExecutionError, NOT_REPEATED, task_failure};

@@ -141,10 +141,12 @@ impl Runs {
         self.limits(request).map(|_| ())
     }
 
-    /// Whether code on this node can have external effects, through the network or a writable mount. All nodes of a
-    /// cluster should have the same rules.
+    /// Whether code on this node can have external effects, through the network, a writable mount or an optional
+    /// feature. All nodes of a cluster should have the same rules.
     pub fn may_call_out(&self) -> bool {
-        self.inner.egress.is_open() || self.inner.workspaces.has_writable_mount()
+        self.inner.egress.is_open()
+            || self.inner.workspaces.has_writable_mount()
+            || self.has_features()
     }
 
     /// The names of the secrets available to code on this node.

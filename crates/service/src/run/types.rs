@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use common::caller::{Owner, Principal};
+use common::caller::{Owner, Principal, Role};
 pub use common::config::LimitOverrides;
 use common::util::raw_json;
 use schemars::JsonSchema;
@@ -33,6 +33,9 @@ pub struct ExecutionRequest {
     /// Restricts the run to these hosts, among those that the node allows. Defaults to all allowed hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_net: Option<Vec<String>>,
+    /// Restricts the run to these MCP servers and tools. Defaults to all, or to none if `allow_net` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_tools: Option<Vec<String>>,
     /// Replays the call journal of the run that produced this heap, instead of making real calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replies_of: Option<HeapId>,
@@ -50,6 +53,9 @@ pub struct ExecutionRequest {
     pub only_found: bool,
     /// The identity of the caller.
     pub principal: Principal,
+    /// The caller's role, if it is known. Read it with [`Self::role`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
     /// The owner of everything that the run creates.
     #[serde(default, skip_serializing_if = "Owner::is_admin")]
     pub owner: Owner,
@@ -59,6 +65,18 @@ pub struct ExecutionRequest {
     /// The task that the run belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<TaskFence>,
+}
+
+impl ExecutionRequest {
+    /// The role that decides which optional features the run may use. Older nodes and tasks do not record one.
+    pub fn role(&self) -> Role {
+        match self.role {
+            Some(role) => role,
+            // There is no principal only if authentication is off.
+            None if self.principal.is_empty() => Role::Admin,
+            None => Role::User,
+        }
+    }
 }
 
 /// The status of an execution. Every status except `queued` and `running` is final.

@@ -166,8 +166,11 @@ impl Tasks {
 
 /// Hashes a request, to detect that an idempotency key is reused for a different one.
 fn digest(new: &NewTask) -> [u8; 32] {
+    // The role is not part of what was asked, and older nodes do not hash it.
+    let mut request = new.request.clone();
+    request.role = None;
     let asked = (
-        &new.request,
+        &request,
         &new.when,
         new.retries,
         (new.backoff_ms, new.backoff_ms_max),

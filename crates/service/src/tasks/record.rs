@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cluster::names::Name;
 use cluster::proto::{CreateTask, NodeRecord, TaskRecord, TaskState};
 use cluster::state::{CODE_BYTES_MAX, TASK_INPUT_BYTES_MAX, TASK_REQUEST_BYTES_MAX};
-use common::caller::{Owner, Principal};
+use common::caller::{Owner, Principal, Role};
 use common::util::code_summary::summary;
 use common::util::raw_json;
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,10 @@ pub(super) struct TaskOptions {
     limits: LimitOverrides,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     allow_net: Option<Vec<String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    allow_tools: Option<Vec<String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    role: Option<Role>,
     /// The summary of the code, if the code itself is in a blob.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     summary: String,
@@ -62,6 +66,8 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         language: request.language.into(),
         limits: request.limits,
         allow_net: request.allow_net,
+        allow_tools: request.allow_tools,
+        role: request.role,
         resumes: request.program,
         summary: match fits {
             true => String::new(),
@@ -141,6 +147,8 @@ pub(super) fn request(
         target,
         limits: options.limits,
         allow_net: options.allow_net,
+        allow_tools: options.allow_tools,
+        role: options.role,
         replies_of: None,
         told: None,
         files: None,
@@ -295,6 +303,8 @@ mod tests {
                     ..LimitOverrides::default()
                 },
                 allow_net: None,
+                allow_tools: None,
+                role: None,
                 replies_of: None,
                 told: None,
                 files: None,

@@ -199,6 +199,7 @@ impl Tasks {
             limits: given.limits.unwrap_or_default(),
             idempotency_key: key,
             principal: caller.principal.clone(),
+            role: Some(caller.role),
             owner: caller.owner.clone(),
             program: Some(Box::new(ProgramStart {
                 step: Some(taken.heap),

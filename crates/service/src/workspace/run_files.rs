@@ -170,15 +170,7 @@ impl Workspace {
                 installed.await.map(|reply| (reply, Bytes::new()))
             }
             Topic::Prepared => Ok((json!({}), self.packages.prepared(question.request, self))),
-            Topic::Tools => {
-                match call_context.map(|it| it.operations.get(Operation::Tool.into())) {
-                    Some(tools) => {
-                        let listed = tools.describe(&question.request).await;
-                        Ok((listed, Bytes::new()))
-                    }
-                    None => Ok((json!({}), Bytes::new())),
-                }
-            }
+            Topic::Tools => Ok((self.list_tools(&question, call_context).await, Bytes::new())),
             Topic::Pause | Topic::Preparing | Topic::Unknown => Err(Failure::io(
                 "this node does not support the operation because it is older than the session's engine; upgrade the \
                  node",

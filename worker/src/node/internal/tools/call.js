@@ -21,7 +21,8 @@ const NAME_CHARS_MAX = 512;
 const toolError = ({ code, message }, tool) => {
   const isDenied = code === "approval_denied";
   const error = isDenied ? new DOMException(message, "NotAllowedError") : new Error(message);
-  if (!isDenied) define(error, "name", "ToolError");
+  if (isDenied) define(error, "cause", { code });
+  else define(error, "name", "ToolError");
   define(error, "code", code, true);
   if (tool !== undefined) define(error, "tool", tool, true);
   return error;

@@ -19,6 +19,8 @@ pub struct HttpConfig {
     pub allowed_origins: Vec<String>,
     /// Maximum size of a request body, in bytes.
     pub body_bytes_max: usize,
+    /// Whether the web console is served at `/ui`.
+    pub serves_console: bool,
 }
 
 impl HttpConfig {
@@ -38,6 +40,7 @@ impl Default for HttpConfig {
             allowed_origins: Vec::new(),
             // Enough for 16 MiB of base64-encoded `files` plus the rest of the request.
             body_bytes_max: 24 << 20,
+            serves_console: true,
         }
     }
 }

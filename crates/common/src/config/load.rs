@@ -90,6 +90,7 @@ fn http(settings: &Settings) -> Result<HttpConfig, Error> {
         allowed_origins: names("allowed-origins", settings.allowed_origins.as_deref())?,
         body_bytes_max: usize::try_from(body_bytes_max)
             .expect("the range check ensures that it fits"),
+        serves_console: !settings.no_ui.unwrap_or(false),
     })
 }
 

@@ -72,6 +72,16 @@ settings! {
     /// Clients send the whole tool list to their model in every conversation, so a shorter list saves tokens.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Listening")]
     mcp_tools: Vec<String>,
+    /// Do not serve the web console at /ui
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        help_heading = "Listening"
+    )]
+    no_ui: bool,
 
     /// Authenticate callers with these methods, comma-separated: off, keys, tokens
     /// [default: tokens if JWT_SECRET, --oauth-issuer or --jwks-url is set, otherwise off]

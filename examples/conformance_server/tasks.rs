@@ -82,6 +82,7 @@ pub async fn call(
 fn task(code: &str, input: serde_json::Value, output_bytes: Option<u64>) -> NewTask {
     let input = to_raw_value(&input).expect("a JSON value is serializable");
     NewTask {
+        requires: Vec::new(),
         labels: BTreeMap::new(),
         ..NewTask::once(ExecutionRequest {
             code: code.to_owned(),

@@ -60,6 +60,8 @@ pub async fn record_request(
             belongs_to: caller.map(|caller| caller.owner.clone()),
             session: named.session.or(noted.session),
             heap: noted.heap,
+            approval: noted.approval,
+            decision: noted.decision,
             ..named
         },
         outcome,

@@ -67,11 +67,11 @@ impl ToolCallAudit {
 fn target(tool: &str, arguments: &JsonObject) -> Target {
     let text = |name| Some(arguments.get(name)?.as_str()?.to_owned());
     Target {
-        belongs_to: None,
         session: text("session"),
         tag: text("name").filter(|_| tool.starts_with("tag_")),
         task: text("task_id"),
         execution: text("execution_id"),
         heap: text("heap"),
+        ..Target::default()
     }
 }

@@ -133,6 +133,7 @@ impl NewTaskBody {
             ..limits.into()
         };
         Ok(NewTask {
+            requires: Vec::new(),
             request: request.into_request(caller)?,
             when,
             retries: self.retries.unwrap_or(0),

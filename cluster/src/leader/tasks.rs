@@ -45,6 +45,16 @@ struct CandidateNode {
     is_full: bool,
     /// The names of the secrets configured on the node.
     secrets: Arc<[String]>,
+    /// The optional features that the node offers.
+    capabilities: Arc<[String]>,
+}
+
+/// How much of what a task needs is missing on a node. The fields are in order of importance, and less is better.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Shortfall {
+    required: usize,
+    secrets: usize,
+    preferred: usize,
 }
 
 /// A constraint on where a task may run.
@@ -68,10 +78,21 @@ impl CandidateNode {
         u64::from(self.tasks + self.others) * 1000 / u64::from(self.slots.max(1))
     }
 
-    /// How many of the secrets used by the task's durable program are missing on this node.
-    fn missing_secrets(&self, task: &TaskRecord) -> usize {
-        let used = task.program.iter().flat_map(|it| &it.secrets);
-        used.filter(|name| !self.secrets.contains(name)).count()
+    /// Whether the node takes tasks that store state, now or once it has a free slot.
+    fn is_able(&self) -> bool {
+        self.slots > 0 && !self.is_full
+    }
+
+    fn shortfall(&self, task: &TaskRecord) -> Shortfall {
+        let missing = |needed: &[String], present: &[String]| {
+            needed.iter().filter(|it| !present.contains(it)).count()
+        };
+        let secrets = task.program.as_ref().map_or(&[][..], |it| &it.secrets);
+        Shortfall {
+            required: missing(&task.requires, &self.capabilities),
+            secrets: missing(secrets, &self.secrets),
+            preferred: missing(&task.prefers, &self.capabilities),
+        }
     }
 
     fn accepts(&self, placement: Placement) -> bool {
@@ -143,13 +164,15 @@ impl Assignments {
                 && let Some(session) = state.session_by_name(&Name::from_stored(&name)).await?
             {
                 let owner = (session.owner_node, session.owner_incarnation);
-                // If the session's node accepts no tasks or has a full disk, assign the task elsewhere. The assignee
-                // then forwards the run to that node or takes the session over.
+                // If the session's node accepts no tasks, has a full disk or lacks a required capability, assign the task
+                // elsewhere. The assignee then forwards the run to that node or takes the session over.
                 let stays = is_alive(owner).is_some_and(|node| !node.draining)
                     && takers
                         .iter()
                         .find(|taker| taker.life == owner)
-                        .is_none_or(|taker| taker.slots > 0 && !taker.is_full);
+                        .is_none_or(|taker| {
+                            taker.is_able() && taker.shortfall(&task).required == 0
+                        });
                 if stays {
                     placement = Placement::There(owner);
                 }
@@ -201,8 +224,10 @@ impl Assignments {
                 self.note_next_due(waiting.run_at_ms);
                 break;
             }
-            // If all nodes have the same secrets, the record does not affect placement, so skip reading it.
-            let are_alike = takers.windows(2).all(|it| it[0].secrets == it[1].secrets);
+            // If all nodes are configured alike, the record does not affect placement, so skip reading it.
+            let are_alike = takers.windows(2).all(|it| {
+                it[0].secrets == it[1].secrets && it[0].capabilities == it[1].capabilities
+            });
             let record = match are_alike {
                 true => None,
                 false => state.task(&waiting.id).await?,
@@ -240,16 +265,19 @@ impl Assignments {
         }
     }
 
-    /// Assigns the task to the least loaded eligible node. A durable program is limited to the nodes that lack the
-    /// fewest of its secrets, and waits for a free slot on one of them.
+    /// Assigns the task to the least loaded eligible node. The task is limited to the nodes with the smallest
+    /// [`Shortfall`], and waits for a free slot on one of them.
+    ///
+    /// If no node has a required capability, the assignee returns the task unstarted, with the reason and a delay. Left
+    /// unassigned, such tasks would stay at the head of the queue and block the others.
     fn assign(&mut self, task: &TaskRecord, placement: Placement, takers: &mut [CandidateNode]) {
-        let able = takers.iter().filter(|it| it.slots > 0 && !it.is_full);
-        let lacks_max = able
-            .map(|it| it.missing_secrets(task))
-            .min()
-            .unwrap_or(usize::MAX);
+        let able = takers.iter().filter(|it| it.is_able());
+        let least = match placement {
+            Placement::There(_) => None,
+            _ => able.map(|it| it.shortfall(task)).min(),
+        };
         let fits = |taker: &&mut CandidateNode| {
-            taker.accepts(placement) && taker.missing_secrets(task) <= lacks_max
+            taker.accepts(placement) && least.is_none_or(|least| taker.shortfall(task) <= least)
         };
         let free = takers.iter_mut().filter(fits);
         let Some(taker) = free.min_by_key(|taker| (taker.load(), taker.life)) else {
@@ -285,6 +313,7 @@ fn candidate_nodes(
             others: load.runs.saturating_sub(tasks),
             is_full: load.disk == DiskLevel::Full,
             secrets: load.secrets,
+            capabilities: load.capabilities,
         })
     };
     let live = nodes.iter().filter(|node| node.alive && !node.draining);
@@ -330,6 +359,7 @@ mod tests {
             others,
             is_full: false,
             secrets: Arc::default(),
+            capabilities: Arc::default(),
         }
     }
 
@@ -399,6 +429,33 @@ mod tests {
         );
         takers[1].slots = 0;
         assert_eq!(tasks_after(&mut takers), [1, 1]);
+    }
+
+    #[test]
+    fn required_capabilities_outrank_preferred_ones() {
+        let mut takers = [
+            candidate(1, 9, 0, 0),
+            candidate(2, 9, 0, 3),
+            candidate(3, 1, 0, 5),
+        ];
+        takers[1].capabilities = ["mcp:a".to_owned(), "mcp:b".to_owned()].into();
+        takers[2].capabilities = ["commands".to_owned()].into();
+        let mut task = TaskRecord {
+            prefers: vec!["mcp:a".to_owned(), "mcp:b".to_owned()],
+            ..TaskRecord::default()
+        };
+        let mut tasks_after = |task: &TaskRecord| {
+            Assignments::default().assign(task, Placement::Anywhere, &mut takers);
+            takers.each_ref().map(|it| it.tasks)
+        };
+        assert_eq!(tasks_after(&task), [0, 1, 0]);
+        task.requires = vec!["commands".to_owned()];
+        assert_eq!(tasks_after(&task), [0, 1, 1]);
+        assert_eq!(
+            tasks_after(&task),
+            [0, 1, 1],
+            "the task waits for a free slot"
+        );
     }
 
     #[test]

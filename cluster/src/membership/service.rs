@@ -246,6 +246,7 @@ impl Peer for PeerService {
             runs: report.load,
             disk: DiskLevel::from_number(report.disk),
             secrets: report.secrets.into(),
+            capabilities: report.capabilities.into(),
         };
         let (node, incarnation) = (report.node, report.incarnation);
         let liveness = &self.core.liveness;

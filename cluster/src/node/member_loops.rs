@@ -212,6 +212,7 @@ async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
         load: load.runs,
         disk: load.disk as u32,
         secrets: load.secrets.to_vec(),
+        capabilities: load.capabilities.to_vec(),
         sessions,
         uses,
     };

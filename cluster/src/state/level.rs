@@ -6,7 +6,7 @@ use crate::proto::{self};
 /// The highest feature level that this binary can apply. Any change to how commands are applied, even a single new
 /// field, needs a new level. A command carries its level and is proposed only once all members have reported support
 /// for it. A node that receives a command above its own level stops instead of diverging.
-pub const LEVEL: u32 = 7;
+pub const LEVEL: u32 = 8;
 
 /// First level at which a retried task releases the heap created by its previous attempt.
 pub(crate) const HEAP_RELEASE_LEVEL: u32 = 3;
@@ -32,10 +32,30 @@ pub const PROGRAMS: u32 = 7;
 /// First level at which a session claim can declare that a recent claim has lapsed.
 pub const LAPSED_CLAIMS_LEVEL: u32 = 7;
 
+/// First level at which a call can wait for an approval, and a task can have files and require capabilities.
+pub const APPROVALS: u32 = 8;
+
+/// First level at which sessions and tasks have tool allowlists.
+pub const TOOLS: u32 = 8;
+
+/// First level at which runs can be shell commands.
+pub const COMMANDS: u32 = 8;
+
 /// Returns the level that a command requires, or 0 for the base level. A command for an owner other than `admin` also
 /// requires [`OWNERS`], which this function does not check.
 pub(crate) fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::DecideApproval(_) => APPROVALS,
+        Kind::TaskStep(step) if has_approvals_or_requirements(step) => APPROVALS,
+        Kind::CommitHeap(proto::CommitHeap {
+            step: Some(step), ..
+        }) if has_approvals_or_requirements(step) => APPROVALS,
+        Kind::CreateTask(task)
+            if task.has_files || !task.requires.is_empty() || !task.prefers.is_empty() =>
+        {
+            APPROVALS
+        }
+        Kind::CreateSession(command) if !command.allow_tools.is_empty() => TOOLS,
         Kind::TaskStep(_) | Kind::TellTask(_) => PROGRAMS,
         Kind::CommitHeap(command) if command.step.is_some() => PROGRAMS,
         Kind::CreateTask(command) if command.deadline_ms > 0 || command.skips_overlap => PROGRAMS,
@@ -60,6 +80,10 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::CommitHeap(command) if records_failed_attempt(command) => ATTEMPT_HISTORY_LEVEL,
         _ => 0,
     }
+}
+
+fn has_approvals_or_requirements(step: &proto::TaskStep) -> bool {
+    !step.approvals.is_empty() || !step.requires.is_empty()
 }
 
 fn records_failed_attempt(command: &proto::CommitHeap) -> bool {

@@ -21,20 +21,21 @@ mod table;
 mod task_queue;
 
 pub use self::apply::{
-    CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX, PACKS_MAX,
-    REPLY_BYTES_MAX, REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX,
-    TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, are_labels, is_name,
+    APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, CAPABILITIES_MAX, CODE_BYTES_MAX,
+    DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX, PACKS_MAX, REPLY_BYTES_MAX,
+    REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX, TASK_INPUT_BYTES_MAX,
+    TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, are_labels, is_name, open_approvals,
 };
 pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
 pub use self::level::{
-    ATTEMPT_HISTORY_LEVEL, EGRESS_LEVEL, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS, PACKS,
-    PREVIOUS_HEAPS_LEVEL, PROGRAMS,
+    APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS,
+    PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, TOOLS,
 };
 pub(crate) use self::level::{HEAP_RELEASE_LEVEL, level_of};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
-pub use self::reader::{LiveTask, PAGE_ROWS_MAX, Page, StateReader};
+pub use self::reader::{LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, StateReader};
 pub(crate) use self::snapshot::read_snapshot;
 pub use self::snapshot_file::{SnapshotFile, SnapshotWriter};
 pub use self::store::{CompactionStats, OpenError, SnapshotFault, StoreError};

@@ -72,11 +72,13 @@ pub enum Table {
     Packages = 29,
     /// Packages by the index of the log entry that last stored them.
     PackageAges = 30,
+    /// The task of each open approval, oldest first.
+    OpenApprovals = 31,
 }
 
 impl Table {
     /// All tables, in numeric order.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::Meta,
         Self::Nodes,
         Self::NodeNames,
@@ -107,6 +109,7 @@ impl Table {
         Self::OwnerTasks,
         Self::Packages,
         Self::PackageAges,
+        Self::OpenApprovals,
     ];
 
     /// Returns the table that a key belongs to, or `None` if this version has no such table.
@@ -279,6 +282,11 @@ pub(super) fn newest_task(created_ms: u64, id: &str) -> Bytes {
 /// A task's key in the index of unfinished tasks.
 pub(super) fn live_task(state: u8, run_at_ms: u64, id: &str) -> Bytes {
     Table::LiveTasks.key(&[&[state], &run_at_ms.to_be_bytes(), id.as_bytes()])
+}
+
+/// An approval's key in the index of open approvals. A log entry changes one task, so the key is unique.
+pub(super) fn open_approval(index: u64, call: u32) -> Bytes {
+    Table::OpenApprovals.key(&[&index.to_be_bytes(), &call.to_be_bytes()])
 }
 
 /// The prefix of the tasks of an owner.

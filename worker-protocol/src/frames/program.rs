@@ -54,6 +54,10 @@ pub struct Paused {
     /// A node of 0.2.0 ignores this field, and the worker closes these calls when it resumes.
     #[prost(uint32, repeated, tag = "4")]
     pub withdrawn_signals: Vec<u32>,
+    /// The program could make progress without a timer or a further frame. The node needs this to park a program that
+    /// is not idle only because of calls that wait for approval.
+    #[prost(bool, tag = "5")]
+    pub has_local_work: bool,
 }
 
 /// Asks the program to pause as soon as none of its code is running, because a call is waiting for a checkpoint.

@@ -40,6 +40,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             timer_ms: (next_ms >= 0.0).then(|| (now_ms + next_ms).ceil() as u64),
             has_result: false,
             withdrawn_signals: Vec::new(),
+            has_local_work: left.waiters || left.deliverable_signal,
         })
     }
 

@@ -104,7 +104,9 @@ impl<'s> Evaluator<'_, 's, '_> {
                 let settled = result.filter(|_| paused.has_result);
                 paused.has_result =
                     settled.is_some_and(|it| self.render(it, run, &mut done).is_ok());
-                paused.is_idle &= self.pause(result, stripped);
+                let has_handled_all = self.pause(result, stripped);
+                paused.is_idle &= has_handled_all;
+                paused.has_local_work |= !has_handled_all;
                 done.paused = Some(Box::new(paused));
                 self.prelude.end_files(self.scope, files, &mut done);
                 return done;

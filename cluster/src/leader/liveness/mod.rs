@@ -56,6 +56,8 @@ pub struct Load {
     pub disk: DiskLevel,
     /// The names of the secrets configured on the node.
     pub secrets: Arc<[String]>,
+    /// The optional features that the node offers to tasks, such as `commands` or `mcp:github`.
+    pub capabilities: Arc<[String]>,
 }
 
 impl Liveness {
@@ -254,6 +256,7 @@ mod tests {
             runs: 1,
             disk: DiskLevel::Low,
             secrets: ["PAY".to_owned()].into(),
+            capabilities: Arc::default(),
         };
         let start = Instant::now();
         liveness.report(2, 20, load.clone(), Vec::new(), start);

@@ -78,5 +78,6 @@ fn requires_archiving(kind: &Kind) -> bool {
             | Kind::TaskCallsOut(_)
             | Kind::TaskStep(_)
             | Kind::TellTask(_)
+            | Kind::DecideApproval(_)
     )
 }

@@ -26,6 +26,8 @@ pub const TASK_REQUEST_BYTES_MAX: usize = 32 * 1024;
 pub const TASK_OPTIONS_BYTES_MAX: usize = 2 * 1024;
 /// Maximum number of labels on a task.
 pub const LABELS_MAX: usize = 16;
+/// Maximum number of capabilities that a task requires, and of those that it prefers.
+pub const CAPABILITIES_MAX: usize = 64;
 /// Maximum size of a task's inline report, in bytes.
 pub const REPORT_BYTES_MAX: usize = 32 * 1024;
 /// Maximum number of packs that one commit references. Keeps its row below the snapshot format's row limit.
@@ -56,6 +58,11 @@ pub(super) fn host_lists(lists: &[crate::proto::HostList]) -> bool {
     let hosts = lists.iter().flat_map(|list| &list.hosts);
     let fit = hosts.clone().all(|host| text(host));
     fit && hosts.map(|host| host.len() + 8).sum::<usize>() + 8 * lists.len() <= HOST_LISTS_BYTES_MAX
+}
+
+/// Validates the capabilities that a task requires or prefers.
+pub(super) fn capabilities(names: &[String]) -> bool {
+    names.len() <= CAPABILITIES_MAX && names.iter().all(|it| name(it))
 }
 
 /// Validates the number of labels and their names and values.

@@ -7,6 +7,7 @@
 //! Each kind of record has a file with the commands that affect it. Commands validate before they write, and any writes
 //! of a rejected command are discarded.
 
+mod approvals;
 mod attempts;
 mod blobs;
 mod commits;
@@ -34,9 +35,10 @@ mod transaction;
 use bytes::Bytes;
 use prost::Message as _;
 
+pub use self::approvals::{APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, open_approvals};
 pub use self::limits::{
-    CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX, PACKS_MAX,
-    REPLY_BYTES_MAX, REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX,
+    CAPABILITIES_MAX, CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX,
+    PACKS_MAX, REPLY_BYTES_MAX, REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX,
     TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, labels as are_labels,
     name as is_name,
 };
@@ -250,6 +252,7 @@ fn dispatch<V: View>(
         Kind::FinishTask(command) => tasks::finish(rows, context, command, &[]),
         Kind::TaskStep(command) => programs::step(rows, context, command, None),
         Kind::TellTask(command) => inbox::deliver(rows, context, command),
+        Kind::DecideApproval(command) => approvals::decide(rows, context, command),
         Kind::TaskCallsOut(command) => tasks::mark_called_out(rows, context, &command),
         Kind::CancelTask(command) => tasks::cancel(rows, context, &command),
         Kind::DeleteTask(command) => tasks::delete(rows, context, &command),

@@ -18,8 +18,8 @@ use prost::Message as _;
 
 use super::task_rows::update;
 use super::{
-    Abort, Context, Outcome, StoreError, Transaction, View, done, engines, garbage, inbox, refuse,
-    require,
+    Abort, Context, Outcome, StoreError, Transaction, View, approvals, done, engines, garbage,
+    inbox, limits, refuse, require,
 };
 use crate::proto::{
     self, EngineState, LetterKind, Reason, SessionRecord, TaskProgram, TaskRecord, TaskState,
@@ -81,6 +81,12 @@ pub(super) fn step<V: View>(
         .collect();
     inbox::release_blobs(rows, context, &read)?;
     inbox::set_asks(&mut program, &mut task.signals, step.asks, context);
+    approvals::replace(&mut program, step.approvals, context);
+    for capability in step.requires {
+        if !task.requires.contains(&capability) && task.requires.len() < limits::CAPABILITIES_MAX {
+            task.requires.push(capability);
+        }
+    }
     task.called_out |= step.calls_out;
     let is_answered = |call| {
         program
@@ -171,6 +177,7 @@ fn begin<V: View>(
         session_id,
         session_heap: session.heap_id,
         allow_net: session.allow_net,
+        allow_tools: session.allow_tools,
         ..TaskProgram::default()
     })
 }

@@ -104,7 +104,8 @@ pub(super) fn create<V: View>(
         && limits::random_id(&command.session_id)
         && limits::id(&command.engine_id)
         && command.heap_id.len() <= limits::ID_BYTES_MAX
-        && limits::host_lists(&command.allow_net);
+        && limits::host_lists(&command.allow_net)
+        && limits::host_lists(&command.allow_tools);
     require(fits, Reason::Invalid)?;
     let Some(engine) = engines::get(rows, &command.engine_id)? else {
         return refuse(Reason::NotFound);
@@ -134,6 +135,7 @@ pub(super) fn create<V: View>(
         created_ms: context.time_ms,
         principal: context.principal.to_owned(),
         allow_net: command.allow_net,
+        allow_tools: command.allow_tools,
         ..SessionRecord::default()
     };
     rows.put(key, &record)?;

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 
 use super::{
-    Abort, Context, StoreError, Transaction, View, blobs, garbage, inbox, owners, programs,
+    Abort, Context, StoreError, Transaction, View, approvals, blobs, garbage, inbox, owners,
+    programs,
 };
 use crate::proto::{TaskCounts, TaskRecord, TaskState};
 use crate::state::table;
@@ -131,6 +132,7 @@ pub(super) fn update<V: View>(
     if is_live(before.state()) && !is_live(record.state()) {
         garbage::release(rows, &record.parent_heap, context.time_ms)?;
     }
+    approvals::update_index(rows, before, record)?;
     rows.delete(&index_key(before))?;
     rows.put_bytes(index_key(record), Bytes::new())?;
     if record.owner.is_empty() {

@@ -82,6 +82,8 @@ pub(super) fn create<V: View>(
         && bytes <= limits::TASK_REQUEST_BYTES_MAX
         && command.options.len() <= limits::TASK_OPTIONS_BYTES_MAX
         && limits::labels(&command.labels)
+        && limits::capabilities(&command.requires)
+        && limits::capabilities(&command.prefers)
         && limits::optional_blob_hash(&command.request_blob)
         && limits::text(&command.cron)
         && limits::text(&command.time_zone)
@@ -152,6 +154,8 @@ pub(super) fn create<V: View>(
         parent_heap: command.parent_heap,
         deadline_ms: command.deadline_ms,
         skips_overlap: command.skips_overlap,
+        requires: command.requires,
+        prefers: command.prefers,
         owner: context.owner.to_owned(),
         ..TaskRecord::default()
     };

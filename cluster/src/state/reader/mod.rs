@@ -12,7 +12,7 @@ use bytes::Bytes;
 use prost::Message;
 use tokio::sync::watch;
 
-pub use self::tasks::LiveTask;
+pub use self::tasks::{LiveTask, OpenApproval};
 use super::callers::CallerKeys;
 use super::hash::StateHash;
 use super::machine::blocking;

@@ -21,6 +21,17 @@ pub struct LiveTask {
     pub id: String,
 }
 
+/// An entry in the index of open approvals.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenApproval {
+    /// The log index at which the approval was requested.
+    pub index: u64,
+    /// The number of the call in its program.
+    pub call: u32,
+    /// The task id.
+    pub task: String,
+}
+
 impl StateReader {
     /// Looks up a task by id.
     ///
@@ -105,6 +116,35 @@ impl StateReader {
                 })
             };
             Ok(page.rows.iter().filter_map(live).collect())
+        })
+        .await
+    }
+
+    /// Lists the open approvals of all tasks, oldest first, starting after the given log index and call number.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read.
+    pub async fn open_approvals(
+        &self,
+        after: Option<(u64, u32)>,
+        limit: usize,
+    ) -> Result<Page<OpenApproval>, StoreError> {
+        let store = Arc::clone(&self.0.store);
+        let after = after.map(|(index, call)| table::open_approval(index, call));
+        blocking(move || {
+            let page = rows(&store, Table::OpenApprovals.key(&[]), after, limit)?;
+            let entry = |(key, task): &(Bytes, Bytes)| {
+                let (index, call) = table::time_of(key)?;
+                Some(OpenApproval {
+                    index,
+                    call: u32::from_be_bytes(call.try_into().ok()?),
+                    task: std::str::from_utf8(task).ok()?.to_owned(),
+                })
+            };
+            Ok(Page {
+                rows: page.rows.iter().filter_map(entry).collect(),
+                more: page.more,
+            })
         })
         .await
     }

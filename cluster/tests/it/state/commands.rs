@@ -85,6 +85,7 @@ pub fn create_session(session: u64, heap: u64) -> proto::CreateSession {
         heap_id: if heap == 0 { Vec::new() } else { id(heap) },
         engine_id: id(0),
         allow_net: Vec::new(),
+        allow_tools: Vec::new(),
     }
 }
 
@@ -179,6 +180,36 @@ pub fn step(task: u64, fence: u64, wake_ms: Option<u64>) -> proto::TaskStep {
         losses_max: 16,
         calls_out: true,
         ..proto::TaskStep::default()
+    }
+}
+
+/// Builds a step in which each of `calls` needs an approval.
+pub fn approval_step(task: u64, fence: u64, calls: &[u32]) -> proto::TaskStep {
+    let approval = |call: &u32| proto::TaskApproval {
+        call: *call,
+        tool: "a.delete".to_owned(),
+        arguments: "{}".to_owned(),
+        digest: hash(0),
+        ..proto::TaskApproval::default()
+    };
+    proto::TaskStep {
+        id: format!("task-{task}"),
+        fence,
+        approvals: calls.iter().map(approval).collect(),
+        requires: vec!["mcp:a".to_owned()],
+        losses_max: 16,
+        ..proto::TaskStep::default()
+    }
+}
+
+pub fn decide(task: u64, index: u64, call: u32) -> proto::DecideApproval {
+    proto::DecideApproval {
+        id: format!("task-{task}"),
+        index,
+        call,
+        approve: true,
+        reason: "checked".to_owned(),
+        outcome: String::new(),
     }
 }
 

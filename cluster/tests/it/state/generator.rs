@@ -8,8 +8,9 @@ use cluster::proto::{self, EngineState, Origin};
 use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
 use super::commands::{
-    assign, branch, cancel, claim, commit, commit_step, create, create_scheduled, create_session,
-    failure, finish, fire, hash, id, inbox_message, package, register, step, up,
+    approval_step, assign, branch, cancel, claim, commit, commit_step, create, create_scheduled,
+    create_session, decide, failure, finish, fire, hash, id, inbox_message, package, register,
+    step, up,
 };
 use crate::rng::SeededRng;
 
@@ -19,6 +20,7 @@ const ASSIGNED: u64 = 17;
 const ASSIGNED_AGAIN: u64 = 40;
 const TO_BE_RETRIED: u64 = 48;
 const PROGRAM_ASSIGNED: u64 = 59;
+pub const APPROVALS_ASSIGNED: u64 = 68;
 /// The id of a task that is owned by `eve` instead of `admin`.
 const EVE_TASK_ID: &str = "task-of-eve";
 /// Number of recent proposals that remain unsettled and may be resent.
@@ -64,6 +66,9 @@ impl LogGenerator {
             _ => "",
         };
         let level = match &kind {
+            Kind::DecideApproval(_) => 8,
+            Kind::CreateTask(task) if !task.requires.is_empty() => 8,
+            Kind::CommitHeap(commit) if commit.step.iter().any(|it| !it.approvals.is_empty()) => 8,
             Kind::TaskStep(_) | Kind::TellTask(_) | Kind::PutPackage(_) => 7,
             Kind::CommitHeap(commit) if commit.step.is_some() => 7,
             Kind::ClaimSession(claim) if claim.lapsed_fence > 0 => 7,
@@ -341,6 +346,15 @@ pub fn prelude() -> Vec<Kind> {
             lapsed_fence: CLAIMED,
             ..claim(0, 2)
         }),
+        Kind::CreateTask(proto::CreateTask {
+            requires: vec!["commands".to_owned()],
+            prefers: vec!["mcp:a".to_owned()],
+            has_files: true,
+            ..create(7)
+        }),
+        Kind::AssignTask(assign(7, 2, 1)),
+        commit_step(approval_step(7, APPROVALS_ASSIGNED, &[1, 2]), 21, 0),
+        Kind::DecideApproval(decide(7, APPROVALS_ASSIGNED + 1, 1)),
     ]
 }
 

@@ -81,6 +81,12 @@ pub struct Target {
     /// The heap's hash, or a prefix of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heap: Option<String>,
+    /// The approval that the request decides.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub approval: Option<String>,
+    /// The requested decision: `approve` or `deny`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decision: Option<&'static str>,
 }
 
 impl Target {
@@ -89,7 +95,7 @@ impl Target {
         *self == Self::default()
     }
 
-    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 5] {
+    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 6] {
         let Self {
             belongs_to: _,
             session,
@@ -97,8 +103,10 @@ impl Target {
             task,
             execution,
             heap,
+            approval,
+            decision: _,
         } = self;
-        [session, tag, task, execution, heap]
+        [session, tag, task, execution, heap, approval]
     }
 }
 

@@ -32,6 +32,13 @@ impl AuditNote {
         *self.noted.lock().unwrap_or_else(PoisonError::into_inner) = noted;
     }
 
+    /// Records the decision that the request makes about an approval.
+    pub fn record_decision(&self, approval: &str, approves: bool) {
+        let (target, _) = &mut *self.noted.lock().unwrap_or_else(PoisonError::into_inner);
+        target.approval = Some(approval.to_owned());
+        target.decision = Some(if approves { "approve" } else { "deny" });
+    }
+
     /// Takes the recorded target and code.
     pub fn take(self) -> (Target, Option<Code>) {
         std::mem::take(&mut *self.noted.lock().unwrap_or_else(PoisonError::into_inner))

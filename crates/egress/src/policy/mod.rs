@@ -4,6 +4,7 @@
 //! so that DNS cannot lead to an address that no rule allows. This module performs no I/O.
 
 mod address;
+mod approval;
 mod denied;
 mod destination;
 mod path;
@@ -12,11 +13,13 @@ mod rules;
 
 use std::sync::Arc;
 
+use axum::http::HeaderMap;
 pub use common::config::HostError as PolicyError;
 use common::config::{Effects, HostEntry, NetConfig, NetRule};
 use common::util::hex;
 use sha2::{Digest as _, Sha256};
 
+use self::approval::ApprovalRules;
 pub use self::destination::Destination;
 pub use self::permit::Permit;
 use self::rules::Rules;
@@ -29,6 +32,7 @@ const LISTED_MAX: usize = 1000;
 #[derive(Clone, Debug)]
 pub struct Policy {
     node: Arc<Rules>,
+    approvals: Arc<ApprovalRules>,
     /// The restrictions of sessions and requests. Each of them must also allow a request.
     restrictions: Vec<Arc<Rules>>,
     fingerprint: Arc<str>,
@@ -46,6 +50,7 @@ impl Policy {
     pub fn new(config: &NetConfig) -> Self {
         Self {
             node: Arc::new(Rules::new(&config.rules)),
+            approvals: Arc::new(ApprovalRules::new(&config.rules)),
             restrictions: Vec::new(),
             fingerprint: fingerprint(config).into(),
         }
@@ -97,6 +102,27 @@ impl Policy {
         let effects =
             (!super::call_log::is_safe(method)).then(|| self.node.effects(to, method, path));
         effects.filter(|effects| !effects.safe)
+    }
+
+    /// Whether any rule has `approve = true`.
+    pub fn has_approval_rules(&self) -> bool {
+        !self.approvals.is_empty()
+    }
+
+    /// Whether a rule with `approve = true` lists the host, whatever its ports, methods and paths.
+    pub fn has_approval_rule(&self, to: &Destination) -> bool {
+        self.approvals.list_host(to)
+    }
+
+    /// Whether a person must approve a request before it is sent.
+    pub fn needs_approval(
+        &self,
+        to: &Destination,
+        method: &str,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> bool {
+        self.has_approval_rules() && self.approvals.match_request(to, method, path, headers)
     }
 
     /// A short hash of the node's normalized rules and of its secrets' names and hosts. It is equal on all nodes with

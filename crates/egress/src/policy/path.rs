@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use percent_encoding::percent_decode_str;
 
-const DECODE_PASSES_MAX: usize = 4;
+pub(super) const DECODE_PASSES_MAX: usize = 4;
 
 /// A path prefix in canonical form: unreserved characters are decoded, and other escapes use uppercase hex digits.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,7 +64,7 @@ fn canonical(path: &str) -> String {
 
 /// Whether a server could find a `.` or `..` segment in the path after decoding it one or more times. A path with
 /// implausibly many layers of encoding also counts.
-fn may_traverse(path: &str) -> bool {
+pub(super) fn may_traverse(path: &str) -> bool {
     let mut path = Cow::Borrowed(path);
     for _ in 0..DECODE_PASSES_MAX {
         let parts = path.split(['/', '\\']);

@@ -122,7 +122,7 @@ fn has_port(entry: &HostEntry, port: u16) -> bool {
 
 impl AllowedAddresses {
     /// Adds the addresses that a host entry allows. Returns whether the entry matches the host.
-    fn add(&mut self, to: &Destination, hosts: &Hosts, private: bool) -> bool {
+    pub(super) fn add(&mut self, to: &Destination, hosts: &Hosts, private: bool) -> bool {
         let name = match (&to.host, to.address()) {
             (Host::Domain(name), _) => name,
             (_, address) => return address.is_some_and(|it| self.add_for_address(it, hosts)),
@@ -202,8 +202,9 @@ pub fn normalized_lines(rules: &[NetRule]) -> BTreeSet<String> {
         for entry in &rule.hosts {
             // Listed addresses are always allowed, so `private` makes no difference to them.
             let private = rule.private && !matches!(entry.hosts, Hosts::Network(_));
+            let approve = if rule.approve { " approve" } else { "" };
             lines.insert(format!(
-                "{entry} {methods:?} {paths:?} {private} {:?}",
+                "{entry} {methods:?} {paths:?} {private} {:?}{approve}",
                 rule.effects
             ));
         }

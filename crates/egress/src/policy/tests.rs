@@ -16,6 +16,7 @@ fn rule(hosts: &[&str]) -> NetRule {
         methods: Vec::new(),
         paths: Vec::new(),
         private: false,
+        approve: false,
         effects: common::config::Effects::default(),
     }
 }

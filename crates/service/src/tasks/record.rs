@@ -104,6 +104,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         backoff_ms_max: new.backoff_ms_max,
         deadline_ms: new.deadline_ms,
         skips_overlap: new.skips_overlap,
+        requires: new.requires,
         ..CreateTask::default()
     };
     (command, long)
@@ -293,6 +294,7 @@ mod tests {
         NewTask {
             deadline_ms: 0,
             skips_overlap: false,
+            requires: Vec::new(),
             request: ExecutionRequest {
                 code,
                 language: Language::TypeScript,

@@ -31,6 +31,8 @@ pub struct NewTask {
     pub deadline_ms: u64,
     /// Whether a schedule skips a due time while its previous task is unfinished.
     pub skips_overlap: bool,
+    /// The capabilities that a node must have to run the task, besides those that follow from the request.
+    pub requires: Vec<String>,
 }
 
 impl NewTask {
@@ -45,6 +47,7 @@ impl NewTask {
             labels: BTreeMap::new(),
             deadline_ms: 0,
             skips_overlap: false,
+            requires: Vec::new(),
         }
     }
 }

@@ -65,6 +65,8 @@ pub struct NetRule {
     pub private: bool,
     /// How to treat requests that may have side effects.
     pub effects: super::Effects,
+    /// Whether each request needs a person's approval. This overrides `effects` and all other matching rules.
+    pub approve: bool,
 }
 
 impl NetRule {
@@ -76,6 +78,7 @@ impl NetRule {
             methods: Vec::new(),
             paths: Vec::new(),
             private: false,
+            approve: false,
             effects: super::Effects::default(),
         }
     }

@@ -26,6 +26,7 @@ pub struct NetTable {
     safe: bool,
     idempotency: Option<Idempotency>,
     unknown: Option<OnUnknown>,
+    approve: bool,
 }
 
 /// A `[secrets.NAME]` table, which defines a secret.
@@ -92,6 +93,7 @@ impl NetTable {
             methods: self.methods.iter().map(|it| it.to_uppercase()).collect(),
             paths: self.paths.clone(),
             private: self.private,
+            approve: self.approve,
             effects: Effects {
                 safe: self.safe,
                 idempotency: self.idempotency.clone(),

@@ -112,6 +112,7 @@ impl Sessions {
             heap_id: HeapId::to_record(heap),
             engine_id,
             allow_net,
+            allow_tools: Vec::new(),
         });
         self.write(caller, create, &name, heap, deadline).await?;
         self.info_after_write(&name, None, deadline).await

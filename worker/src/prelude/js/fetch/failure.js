@@ -1,6 +1,8 @@
-// Why there is no response: always a TypeError that says "fetch failed", and the reason in its `cause`.
+// Why there is no response: a TypeError that says "fetch failed", and the reason in its `cause`. An approver's denial
+// is a NotAllowedError instead, so that libraries do not retry it as a network error.
 
 const { Error, TypeError, define } = internal.primordials;
+const { DOMException } = globalThis;
 
 /** @param {unknown} cause */
 const fetchFailed = (cause) => new TypeError("fetch failed", { __proto__: null, cause });
@@ -17,6 +19,7 @@ const toldFailure = ({ code, host: place, message }) => {
   const cause = new Error(message);
   define(cause, "code", code, true);
   if (place !== undefined) define(cause, "host", place, true);
+  if (code === "approval_denied") return new DOMException(message, { __proto__: null, name: "NotAllowedError", cause });
   return fetchFailed(cause);
 };
 

@@ -48,6 +48,7 @@ impl Config {
             cluster: ClusterConfig::new(&settings)?,
             http,
             mcp: McpConfig::new(&settings)?,
+            models: super::ModelsConfig::new(&settings),
             net,
             packages: PackagesConfig::new(&settings)?,
             access,

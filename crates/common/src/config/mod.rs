@@ -11,6 +11,7 @@ mod http;
 mod limits;
 mod load;
 mod mcp;
+mod models;
 mod net;
 mod packages;
 mod range;
@@ -42,6 +43,7 @@ pub use limits::tasks::TasksConfig;
 pub use limits::workspace::{Mount, WorkspaceConfig};
 pub use limits::{Bound, LimitOverrides, PerLimit, capacity};
 pub use mcp::McpConfig;
+pub use models::{ModelOptions, ModelsConfig, Price, Prices, ProviderConfig};
 pub use net::effects::{Effects, Idempotency, OnUnknown};
 pub use net::error::NetError;
 pub use net::host_error::HostError;
@@ -78,6 +80,8 @@ pub struct Config {
     pub access: AccessConfig,
     /// The tools offered to MCP clients.
     pub mcp: McpConfig,
+    /// The language models that agents use.
+    pub models: ModelsConfig,
     /// Network access for user code.
     pub net: NetConfig,
     /// Package installation, or `None` if no packages are allowed.

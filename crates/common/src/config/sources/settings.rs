@@ -605,6 +605,14 @@ settings! {
     #[arg(long, value_name = "MIB", help_heading = "Tasks")]
     task_reply_mb: u64,
 
+    /// Use this model for agents that name none, such as claude-sonnet-5-6 or chat/qwen3
+    /// [default: the default model of the first provider that has a key]
+    #[arg(long, value_name = "MODEL", help_heading = "Agents")]
+    default_model: String,
+    /// The `[models]` table of the configuration file.
+    #[arg(skip)]
+    models: crate::config::ModelsConfig,
+
     /// Run code in the engine from this file, as written by `mcp-v8 engine --save` [default: the built-in engine]
     ///
     /// Sessions created by another engine of the cluster continue to run in that engine.

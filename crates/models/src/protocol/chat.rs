@@ -1,0 +1,234 @@
+//! Chat Completions, with tolerance for the ways in which local and compatible servers depart from it.
+
+use std::num::NonZeroU32;
+
+use serde_json::{Map, Value, json};
+
+use super::json::{Json, object};
+use super::turns::{Turn, non_blank, turns};
+use super::{
+    Decoder, Progress, REPLY_BYTES_MAX, append, cut_off, items, local_id, openai_usage,
+    parse_arguments, text, too_large,
+};
+use crate::{
+    AssistantMessage, Delta, Model, ModelError, NativeTurn, OnDelta, RawJson, Reply, Request,
+    StopReason, ToolCall, Usage,
+};
+
+const CALLS_MAX: usize = 1024;
+
+pub(super) fn request<'a>(model: &'a Model, request: &Request<'a>) -> Json<'a> {
+    let tools = request.tools.iter().map(|tool| {
+        let function = object! {
+            "name": tool.name.as_str(),
+            "description": tool.description.as_str(),
+            "parameters": &tool.input_schema,
+        };
+        object! {"type": "function", "function": function}
+    });
+    let has_tools = !request.tools.is_empty();
+    let system = non_blank(request.system).map(|it| object! {"role": "system", "content": it});
+    let conversation = turns(model, request.messages)
+        .into_iter()
+        .flat_map(messages);
+    object! {
+        "model": model.id(),
+        "stream": true,
+        "stream_options": object! {"include_usage": true},
+        // More servers understand this field than its successor, `max_completion_tokens`.
+        "max_tokens": model.options.output_tokens.map(NonZeroU32::get),
+        "reasoning_effort": model.options.effort.as_deref(),
+        "tools": has_tools.then(|| tools.collect::<Json>()),
+        "tool_choice": (has_tools && request.text_only).then_some("none"),
+        "messages": system.into_iter().chain(conversation).collect::<Json>(),
+    }
+}
+
+fn messages(turn: Turn<'_>) -> Vec<Json<'_>> {
+    match turn {
+        Turn::User { results, texts } => {
+            let results = results.into_iter().map(|result| {
+                object! {"role": "tool", "tool_call_id": result.id, "content": result.text}
+            });
+            // Many chat templates reject consecutive user messages.
+            let text = (!texts.is_empty())
+                .then(|| object! {"role": "user", "content": texts.join("\n\n")});
+            results.chain(text).collect()
+        }
+        Turn::Native(messages) => messages.iter().map(Json::Raw).collect(),
+        Turn::Foreign { text, calls } => {
+            let has_calls = !calls.is_empty();
+            let calls = calls.into_iter().map(|call| {
+                let function = object! {"name": call.name(), "arguments": call.input_text()};
+                object! {"id": call.id, "type": "function", "function": function}
+            });
+            vec![object! {
+                "role": "assistant",
+                "content": text.unwrap_or_default(),
+                "tool_calls": has_calls.then(|| calls.collect::<Json>()),
+            }]
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct ChatDecoder {
+    /// The assistant message without its tool calls.
+    message: Map<String, Value>,
+    calls: Vec<PartialCall>,
+    finish_reason: Option<String>,
+    usage: Usage,
+}
+
+#[derive(Default)]
+struct PartialCall {
+    index: Option<u64>,
+    id: String,
+    name: String,
+    arguments: String,
+    /// Unknown fields, such as `extra_content` with Google's thought signature.
+    extra: Map<String, Value>,
+}
+
+impl ChatDecoder {
+    fn apply_call(&mut self, delta: &Value) -> Result<(), ModelError> {
+        let (index, id) = (delta["index"].as_u64(), text(delta, "id"));
+        let name = text(&delta["function"], "name");
+        // Some servers omit the index, or give every call the same one. A new id or a second name then starts a call.
+        let position = self.calls.iter().rposition(|call| call.index == index);
+        let position = position.filter(|position| {
+            let call = &self.calls[*position];
+            match id {
+                "" => index.is_some() || name.is_empty(),
+                id => call.id.is_empty() || call.id == id,
+            }
+        });
+        let position = position.unwrap_or(self.calls.len());
+        if position == CALLS_MAX {
+            return Err(too_large());
+        }
+        if position == self.calls.len() {
+            self.calls.push(PartialCall {
+                index,
+                ..PartialCall::default()
+            });
+        }
+        let call = &mut self.calls[position];
+        for (field, value) in [(&mut call.id, id), (&mut call.name, name)] {
+            if !value.is_empty() {
+                value.clone_into(field);
+            }
+        }
+        match &delta["function"]["arguments"] {
+            Value::String(more) => call.arguments.push_str(more),
+            object @ Value::Object(_) => call.arguments = object.to_string(),
+            _ => {}
+        }
+        for (key, value) in delta.as_object().into_iter().flatten() {
+            if !["index", "id", "type", "function"].contains(&key.as_str()) && !value.is_null() {
+                call.extra.insert(key.clone(), value.clone());
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Decoder for ChatDecoder {
+    fn event(&mut self, event: &Value, on_delta: &mut OnDelta<'_>) -> Result<Progress, ModelError> {
+        let choice = &event["choices"][0];
+        for (key, value) in choice["delta"].as_object().into_iter().flatten() {
+            match (key.as_str(), value) {
+                ("role", _) | (_, Value::Null) => {}
+                (_, Value::String(more)) if more.is_empty() => {}
+                ("tool_calls", calls) => {
+                    items(calls).iter().try_for_each(|it| self.apply_call(it))?
+                }
+                ("content" | "refusal", Value::String(more)) => {
+                    append(&mut self.message, key, more);
+                    on_delta(Delta::Text(more));
+                }
+                ("reasoning_content" | "reasoning", Value::String(more)) => {
+                    append(&mut self.message, key, more);
+                    on_delta(Delta::Thinking(more));
+                }
+                _ => match (self.message.get_mut(key), value) {
+                    (Some(Value::Array(all)), Value::Array(more)) => all.extend_from_slice(more),
+                    _ => drop(self.message.insert(key.clone(), value.clone())),
+                },
+            }
+        }
+        if let Some(reason) = non_blank(text(choice, "finish_reason")) {
+            self.finish_reason = Some(reason.to_owned());
+        }
+        if let usage @ Value::Object(_) = &event["usage"] {
+            self.usage = openai_usage(
+                &usage["prompt_tokens"],
+                &usage["prompt_tokens_details"],
+                &usage["completion_tokens"],
+            );
+        }
+        // The usage follows the finish reason.
+        Ok(Progress::Streaming)
+    }
+
+    fn finish(self: Box<Self>, model: &Model) -> Result<Reply, ModelError> {
+        let mut native = Value::Object(self.message);
+        let stop = match self.finish_reason.as_deref().ok_or_else(cut_off)? {
+            "length" => StopReason::OutputLimit,
+            "content_filter" => StopReason::Refusal,
+            "error" => return Err(cut_off()),
+            _ if native["refusal"].is_string() => StopReason::Refusal,
+            // Some servers report `stop` despite tool calls.
+            _ if !self.calls.is_empty() => StopReason::ToolUse,
+            _ => StopReason::EndTurn,
+        };
+        let mut message = AssistantMessage {
+            text: [text(&native, "content"), text(&native, "refusal")].concat(),
+            ..AssistantMessage::default()
+        };
+        native["role"] = "assistant".into();
+        if native["content"].is_null() {
+            native["content"] = "".into();
+        }
+        if stop == StopReason::ToolUse {
+            let calls = self.calls.into_iter();
+            native["tool_calls"] = calls.map(|it| it.finish(&mut message.tool_calls)).collect();
+        }
+        let native = RawJson::new(&native);
+        if native.get().len() > REPLY_BYTES_MAX {
+            return Err(too_large());
+        }
+        message.native = (!message.is_empty()).then(|| NativeTurn {
+            model: model.name.clone(),
+            blocks: vec![native],
+        });
+        Ok(Reply {
+            message,
+            stop,
+            usage: self.usage,
+        })
+    }
+}
+
+impl PartialCall {
+    /// Appends the call to `calls`, and returns the form in which it is sent back.
+    fn finish(self, calls: &mut Vec<ToolCall>) -> Value {
+        let id = match self.id.is_empty() || calls.iter().any(|call| call.id == self.id) {
+            true => local_id(calls.len()),
+            false => self.id,
+        };
+        let input = parse_arguments(&self.arguments);
+        // Servers parse earlier arguments for their chat template, so malformed ones would fail every later request.
+        let arguments = non_blank(&self.arguments).filter(|_| input.is_object());
+        let mut native = Value::Object(self.extra);
+        native["id"] = id.as_str().into();
+        native["type"] = "function".into();
+        native["function"] = json!({"name": self.name, "arguments": arguments.unwrap_or("{}")});
+        calls.push(ToolCall {
+            id,
+            name: self.name,
+            input,
+        });
+        native
+    }
+}

@@ -17,6 +17,8 @@ mod metrics;
 mod model;
 mod protocol;
 mod provider;
+#[cfg(test)]
+mod tests;
 mod transport;
 
 pub use client::{Models, StartError};

@@ -20,6 +20,8 @@ pub struct Extents {
     pub pages_min: u64,
     /// Minimum number of pages in all extents combined.
     pub together_min: u64,
+    /// Whether an extent may span absent pages without limit, and so be mostly empty.
+    pub allows_sparse: bool,
 }
 
 impl Extents {
@@ -27,15 +29,23 @@ impl Extents {
     pub const LARGE: Self = Self {
         pages_min: 32,
         together_min: 256,
+        allows_sparse: false,
+    };
+    /// For the base image of stateless runs. Its heap has many gaps that no run touches, and an extent for each
+    /// part between them would add two mappings to every fork.
+    pub const BASE_IMAGE: Self = Self {
+        allows_sparse: true,
+        ..Self::LARGE
     };
     /// Maps nothing, so all pages are read.
     pub const NONE: Self = Self {
         pages_min: u64::MAX,
         together_min: u64::MAX,
+        allows_sparse: false,
     };
 
-    /// Selects the extents and lays out the file for them. An extent is writable arena memory with at least half of its
-    /// pages present. It excludes the `shared` pages, which all processes of the engine have in common.
+    /// Selects the extents and lays out the file for them. An extent is writable arena memory, normally with at least
+    /// half of its pages present. It excludes the `shared` pages, which all processes of the engine have in common.
     pub(crate) fn lay_out(self, header: ImageHeader, shared: &PageSet) -> ImageHeader {
         let mut writable = PageSet::new();
         for it in header.table().mappings() {
@@ -50,12 +60,14 @@ impl Extents {
             let found = empty
                 .ranges()
                 .binary_search_by_key(&gap.start, |it| it.start);
-            gap.end - gap.start <= GAP_PAGES_MAX && found.is_ok_and(|at| empty.ranges()[at] == gap)
+            (self.allows_sparse || gap.end - gap.start <= GAP_PAGES_MAX)
+                && found.is_ok_and(|at| empty.ranges()[at] == gap)
         });
         let worthy = near.filter_map(|ranges| {
             let extent = ranges[0].start..ranges[ranges.len() - 1].end;
             let pages: u64 = ranges.iter().map(|it| it.end - it.start).sum();
-            (pages >= self.pages_min && 2 * pages >= extent.end - extent.start).then_some(extent)
+            let is_dense = 2 * pages >= extent.end - extent.start;
+            (pages >= self.pages_min && (is_dense || self.allows_sparse)).then_some(extent)
         });
         let mut mapped = PageSet::new();
         worthy
@@ -96,7 +108,15 @@ mod tests {
         let extents = Extents {
             pages_min: 2,
             together_min: 0,
+            allows_sparse: false,
         };
+        let sparse = Extents {
+            allows_sparse: true,
+            ..extents
+        };
+        let sparse = sparse.lay_out(header.clone(), &set(&[4]));
+        let expected = [0..4, 5..8, 9..11, 13..202].into_iter().flatten();
+        assert_eq!(*sparse.mapped(), set(&expected.collect::<Vec<_>>()));
         let header = extents.lay_out(header, &set(&[4]));
         assert_eq!(
             *header.mapped(),

@@ -26,7 +26,7 @@ pub fn pages(worker: &Path, image: &[u8], mut scratch: File) -> io::Result<PageS
     let variables = program::variables(&std::fs::read(worker)?);
     let bounds = base::bounds(variables.ok_or(io::ErrorKind::InvalidData)?);
     let header = ImageHeader::read(&mut &*image, &bounds, u64::MAX).map_err(io::Error::other)?;
-    let laid_out = Extents::LARGE.lay_out(header.clone(), &PageSet::new());
+    let laid_out = Extents::BASE_IMAGE.lay_out(header.clone(), &PageSet::new());
     let mapped = laid_out.mapped().intersection(header.present());
     scratch.write_all(&image.repeat(2))?;
     let mut steps = plan(&header, InitialMemory::Program);

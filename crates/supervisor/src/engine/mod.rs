@@ -293,7 +293,7 @@ impl Engine {
     pub(super) fn mapped_base(&self) -> io::Result<(File, Vec<u8>)> {
         let out = (
             sealable_file("mcp-v8-base-image", MemfdFlags::empty())?,
-            Extents::LARGE,
+            Extents::BASE_IMAGE,
         );
         let FoldedState { header, file, .. } =
             FoldedState::of_image((&self.base, &self.base_bytes), out)?;

@@ -144,6 +144,7 @@ pub async fn run_and_commit(session: &mut Session, code: &str) -> (String, usize
 pub const EVERYTHING: Extents = Extents {
     pages_min: 1,
     together_min: 1,
+    allows_sparse: false,
 };
 
 /// Remaps a session's heap from a file.

@@ -177,6 +177,9 @@ pub enum Error {
     /// Invalid package settings.
     #[error(transparent)]
     Packages(#[from] super::PackagesError),
+    /// Invalid settings for shell commands.
+    #[error(transparent)]
+    Commands(#[from] super::CommandsError),
     /// Invalid cluster settings.
     #[error(transparent)]
     Cluster(#[from] ClusterError),

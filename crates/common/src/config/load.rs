@@ -39,6 +39,7 @@ impl Config {
         let delay = Range("stop-delay-secs", 0, 3600, "seconds")
             .check(settings.stop_delay_secs.unwrap_or(0))?;
         Ok(Self {
+            commands: super::CommandsConfig::new(&settings, &run.workspace, &net.secrets)?,
             tasks: TasksConfig::new(&settings, run.runs_max)?,
             run,
             sessions: SessionsConfig::new(&settings, machine)?,

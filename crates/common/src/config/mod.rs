@@ -6,6 +6,7 @@
 
 mod auth;
 mod cluster;
+mod commands;
 mod error;
 mod http;
 mod limits;
@@ -31,6 +32,7 @@ pub use cluster::backup::BackupConfig;
 pub use cluster::blobs::{BlobsConfig, BucketConfig, S3Durability};
 pub use cluster::data_directory::{default_directory, is_own_directory, temporary_directory};
 pub use cluster::error::ClusterError;
+pub use commands::{CommandLimits, CommandsConfig, CommandsError};
 pub use error::Error;
 pub use http::HttpConfig;
 pub use limits::hazards::{Hazard, hazards};
@@ -86,6 +88,8 @@ pub struct Config {
     pub net: NetConfig,
     /// Package installation, or `None` if no packages are allowed.
     pub packages: Option<PackagesConfig>,
+    /// Shell commands, or `None` if they are disabled.
+    pub commands: Option<CommandsConfig>,
     /// The engine file for new sessions, or `None` for the built-in engine.
     pub engine_file: Option<PathBuf>,
     /// How strictly the sandbox is enforced.

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde::Deserialize;
 
 use crate::config::auth::quotas::QuotaTable;
+use crate::config::commands::CommandsTable;
 use crate::config::net::tables::{NetTable, SecretTable};
 use crate::config::{AuthMethod, LogFormat, S3Durability, SandboxMode};
 
@@ -432,6 +433,23 @@ settings! {
     /// Mount this directory as `/mnt/projects`; the same as --mount projects=DIR
     #[arg(long, value_name = "DIR", help_heading = "Files")]
     projects_path: String,
+
+    /// Allow shell commands on a session's files, confined by bubblewrap
+    ///
+    /// The `[commands]` table of the configuration file sets their roles, paths, environment, network access and
+    /// limits. The node does not start if it cannot confine commands.
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        help_heading = "Shell commands"
+    )]
+    allow_commands: bool,
+    /// The `[commands]` table of the configuration file.
+    #[arg(skip)]
+    commands: CommandsTable,
 
     /// Allow code to reach these hosts, comma-separated: names, *.NAME, addresses, networks, localhost or public, each
     /// with an optional :PORT

@@ -10,7 +10,7 @@ use crate::config::Error;
 /// Minimum Jaro-Winkler similarity between an unknown key and a suggestion.
 const SIMILARITY_MIN: f64 = 0.8;
 /// Maximum number of valid keys to list if none is similar. All tables are within this limit, but not the top level.
-const LISTED_KEYS_MAX: usize = 16;
+const LISTED_KEYS_MAX: usize = 24;
 
 /// Converts `source` to [`Error::UnknownKey`]. Returns `None` if it is another kind of error.
 ///

@@ -7,6 +7,7 @@
 //! * `fork_pool`: the loop that owns the zygote and keeps a pool of pre-forked processes.
 //! * `child`: one forked process and its channel.
 //! * [`session`]: chains of processes that carry JavaScript state from one run to the next.
+//! * [`namespaces`]: starts the sandbox of a shell command, which needs `unsafe`.
 //! * `priority`: CPU scheduling of workers and node threads.
 //! * `host`: the host interface available to a run; `call_router`: routes host calls and their replies.
 //! * `run`: drives a run from request frame to outcome, and enforces its deadline and memory limit.
@@ -18,6 +19,7 @@ mod error;
 mod fork_pool;
 mod handle;
 mod host;
+pub mod namespaces;
 mod process;
 mod run;
 pub mod session;

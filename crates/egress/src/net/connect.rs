@@ -78,6 +78,19 @@ impl Connector {
         .await
     }
 
+    /// Opens a stream on which the caller speaks TLS or HTTP itself.
+    ///
+    /// # Errors
+    /// The address is denied; DNS, TCP or the proxy fails; or the connect timeout expires.
+    pub async fn open_tunnel(
+        &self,
+        to: &Destination,
+        permit: &Permit,
+    ) -> Result<Transport, Failure> {
+        let route = self.with_timeout(to, self.route(to, permit, true)).await?;
+        Ok(route.wire)
+    }
+
     async fn with_timeout<T>(
         &self,
         to: &Destination,

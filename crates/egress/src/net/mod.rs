@@ -2,7 +2,7 @@
 //!
 //! * `fetch`, `web_socket`: the two operations available to scripts. `get`: the node's own downloads.
 //! * `request`: validates a script's request. `upload`, `download`: stream the bodies in chunks.
-//! * `messages`: WebSocket messages.
+//! * `messages`: WebSocket messages. `tunnel`: raw connections for the proxy of shell commands.
 //! * `connect`, built on `tls` and `sockets`: opens a connection to an address that the policy allows.
 //! * `connection`, `pool`: send a request on a connection, and keep idle connections for reuse.
 //! * `decode`: decompresses bodies. `fault`: converts errors into the failures that scripts see.
@@ -19,6 +19,7 @@ mod pool;
 mod request;
 mod sockets;
 mod tls;
+mod tunnel;
 mod upload;
 mod web_socket;
 

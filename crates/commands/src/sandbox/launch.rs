@@ -1,0 +1,331 @@
+//! Builds bubblewrap's command line for one command, and starts it. Everything here blocks.
+
+use std::ffi::{CStr, CString, OsStr};
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::FileExt as _;
+
+use common::config::CommandLimits;
+use rustix::fs::{MemfdFlags, fchown, memfd_create};
+use rustix::pipe::{PipeFlags, pipe_with};
+use rustix::process::{Gid, Resource, Uid};
+use supervisor::namespaces::{self, Plan, Started};
+
+use super::cgroup::Cgroup;
+use super::error::{SpawnError, TOO_LONG};
+use super::layout::{HOME, generated_files};
+use super::types::{CommandSpec, ExtraMount, WORKSPACE};
+use super::{BUBBLEWRAP_PROCESSES, Shared, proxy};
+
+/// Where the command's directories are staged for bubblewrap. Every system has this directory, and commands never see
+/// the host's contents of it, so covering it hides nothing.
+const STAGE: &CStr = c"/sys";
+/// The writable directories that share the sized tmpfs.
+const TEMPORARY_DIRECTORIES: [&str; 3] = ["/tmp", "/dev/shm", HOME];
+/// The tmpfs holds one file for this many bytes of its size. Empty files use kernel memory but no space.
+const TMP_BYTES_PER_FILE: u64 = 4096;
+const OPEN_FILES_MAX: u64 = 8192;
+/// Commands yield the CPU to the node, whose heartbeats must not be late.
+const NICE: i32 = 10;
+/// Bubblewrap accepts 9,000 arguments, and a variable needs three.
+const ARGUMENTS_MAX: usize = 8000;
+/// The kernel's limit on one argument or variable.
+const STRING_BYTES_MAX: usize = 128 << 10;
+
+/// The options that confine the command. The network namespace already exists.
+const CONFINEMENT: &[&str] = &[
+    "--unshare-user",
+    "--disable-userns",
+    "--unshare-pid",
+    "--unshare-ipc",
+    "--unshare-uts",
+    "--unshare-cgroup-try",
+    "--hostname",
+    "sandbox",
+    "--cap-drop",
+    "ALL",
+    "--new-session",
+    "--die-with-parent",
+];
+
+/// A sandbox in which bubblewrap is about to execute the command.
+pub(super) struct Launched {
+    pub started: Started,
+    pub streams: Streams,
+    /// Bubblewrap's JSON status lines.
+    pub status: File,
+}
+
+/// The node's ends of the command's standard streams.
+pub(super) struct Streams {
+    pub stdin: OwnedFd,
+    pub stdout: OwnedFd,
+    pub stderr: OwnedFd,
+}
+
+/// Starts bubblewrap. The calling thread must outlive it.
+pub(super) fn launch(
+    shared: &Shared,
+    spec: &CommandSpec,
+    cgroup: Option<&Cgroup>,
+) -> Result<Launched, SpawnError> {
+    validate(spec)?;
+    let mut builder = Builder::default();
+    let streams = builder
+        .add_streams(shared.host_ids)
+        .map_err(SpawnError::setup)?;
+    let (options_reader, options_writer) = pipe().map_err(SpawnError::setup)?;
+    let options_descriptor = builder.pass(options_reader);
+    let status = builder
+        .add_options(shared, spec)
+        .map_err(SpawnError::setup)?;
+
+    let mut argv = vec![c_string(&shared.bubblewrap)?];
+    let rest = [
+        "--args",
+        options_descriptor.as_str(),
+        "--",
+        spec.program.as_str(),
+    ];
+    let arguments = spec.args.iter().map(String::as_str);
+    for argument in CONFINEMENT.iter().copied().chain(rest).chain(arguments) {
+        argv.push(c_string(argument)?);
+    }
+    let limits = &shared.config.limits;
+    let files = limits.tmp_bytes / TMP_BYTES_PER_FILE;
+    let scratch_options = format!("size={},nr_inodes={files},mode=755", limits.tmp_bytes);
+    let descriptors: Vec<_> = builder.descriptors.iter().map(|it| it.as_fd()).collect();
+    let started = namespaces::start(&Plan {
+        argv: &argv,
+        descriptors: &descriptors,
+        host_ids: shared.host_ids,
+        scratch: STAGE,
+        scratch_options: &c_string(scratch_options)?,
+        directories: &builder.directories,
+        binds: &builder.binds,
+        listen_port: (!shared.config.allow_net.is_empty()).then_some(proxy::PORT),
+        rlimits: &rlimits(limits, cgroup.is_some()),
+        nice: NICE,
+    })?;
+    drop(builder.descriptors);
+
+    // Bubblewrap waits for its options, so these settings are in place before it starts another process.
+    let pid = started.init.pid();
+    let oom_score = format!("/proc/{}/oom_score_adj", pid.as_raw_nonzero());
+    std::fs::write(oom_score, "1000").map_err(SpawnError::setup)?;
+    if let Some(cgroup) = cgroup {
+        cgroup.add(pid).map_err(SpawnError::setup)?;
+    }
+    match File::from(options_writer).write_all(&builder.options) {
+        // If bubblewrap has exited, its error message explains why.
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(SpawnError::setup(error)),
+        _ => Ok(Launched {
+            started,
+            streams,
+            status,
+        }),
+    }
+}
+
+/// NUL separates bubblewrap's options, so a value that contained one could add options.
+fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
+    let guests = spec.extra_mounts.iter().map(|mount| &mount.guest);
+    let variables = spec.env.iter().flat_map(|(name, value)| [name, value]);
+    let texts = || [&spec.program, &spec.cwd].into_iter().chain(&spec.args);
+    let is_too_long =
+        |(name, value): (&String, &String)| name.len() + value.len() + 2 > STRING_BYTES_MAX;
+    let reason = if texts()
+        .chain(variables)
+        .chain(guests)
+        .any(|text| text.contains('\0'))
+    {
+        NUL
+    } else if spec
+        .env
+        .keys()
+        .any(|name| name.is_empty() || name.contains('='))
+    {
+        "the name of an environment variable is empty or contains `=`"
+    } else if !spec.cwd.starts_with('/') {
+        "its working directory is not an absolute path"
+    } else if spec.args.len() + 3 * spec.env.len() > ARGUMENTS_MAX
+        || spec.env.iter().any(is_too_long)
+    {
+        TOO_LONG
+    } else {
+        return Ok(());
+    };
+    Err(SpawnError::Invalid { reason })
+}
+
+const NUL: &str = "an argument, a path or an environment variable contains a NUL character";
+
+/// The kernel's limits are slightly above the configured ones, so that the watchdog sees the excess and can name it.
+fn rlimits(limits: &CommandLimits, has_cgroup: bool) -> Vec<(Resource, u64)> {
+    let mut rlimits = vec![
+        (Resource::Nproc, limits.processes + BUBBLEWRAP_PROCESSES + 1),
+        (Resource::Fsize, limits.disk_bytes + (1 << 20)),
+        (Resource::Nofile, OPEN_FILES_MAX),
+        (Resource::Core, 0),
+    ];
+    if !has_cgroup {
+        // This also counts memory that is reserved but never used, such as thread stacks, so it needs a wide margin.
+        rlimits.push((Resource::Data, 2 * limits.memory_bytes + (2 << 30)));
+    }
+    rlimits
+}
+
+/// Collects bubblewrap's options, and the descriptors and staged directories that they refer to.
+#[derive(Default)]
+struct Builder {
+    /// Options, each terminated by NUL.
+    options: Vec<u8>,
+    descriptors: Vec<OwnedFd>,
+    directories: Vec<CString>,
+    binds: Vec<(CString, CString)>,
+}
+
+impl Builder {
+    fn add_streams(&mut self, host_ids: Option<(u32, u32)>) -> io::Result<Streams> {
+        let ((input, stdin), (stdout, output), (stderr, errors)) = (pipe()?, pipe()?, pipe()?);
+        for end in [input, output, errors] {
+            if let Some((user, group)) = host_ids {
+                // Opening `/dev/stdout` checks the pipe's owner.
+                fchown(&end, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)))?;
+            }
+            self.pass(end);
+        }
+        Ok(Streams {
+            stdin,
+            stdout,
+            stderr,
+        })
+    }
+
+    /// Returns the pipe on which bubblewrap reports its status.
+    fn add_options(&mut self, shared: &Shared, spec: &CommandSpec) -> io::Result<File> {
+        let (status, status_writer) = pipe()?;
+        let descriptor = self.pass(status_writer);
+        self.add(["--json-status-fd", &descriptor]);
+        for filter in &shared.seccomp_filters {
+            let descriptor = self.pass(memory_file(filter)?);
+            self.add(["--add-seccomp-fd", &descriptor]);
+        }
+        self.add(["--proc", "/proc", "--dev", "/dev"]);
+        for directory in TEMPORARY_DIRECTORIES {
+            let staged = self.stage()?;
+            self.add(["--bind", &staged, directory]);
+        }
+        for (path, contents) in generated_files() {
+            let descriptor = self.pass(memory_file(contents.as_bytes())?);
+            self.add(["--perms", "0644", "--file", &descriptor, path]);
+        }
+        self.add(&shared.layout.options);
+        let workspace = ExtraMount {
+            host: spec.workspace.clone(),
+            guest: WORKSPACE.to_owned(),
+            is_writable: true,
+        };
+        let mounts = shared.layout.mounts.iter().chain(&spec.extra_mounts);
+        for mount in [&workspace].into_iter().chain(mounts) {
+            self.add_mount(mount)?;
+        }
+        // The first two have no size limit. In `/proc`, the command could lower its OOM score.
+        for directory in ["/", "/dev", "/proc"] {
+            self.add(["--remount-ro", directory]);
+        }
+        // Bubblewrap itself has an empty environment: `LD_PRELOAD` would run code before the confinement.
+        for (name, value) in shared.base_environment.iter().chain(&spec.env) {
+            self.add(["--setenv", name, value]);
+        }
+        self.add(["--chdir", &spec.cwd]);
+        Ok(status.into())
+    }
+
+    fn add_mount(&mut self, mount: &ExtraMount) -> io::Result<()> {
+        let staged = self.stage()?;
+        let host = std::path::absolute(&mount.host)?;
+        let host = CString::new(host.as_os_str().as_bytes())?;
+        self.binds.push((host, CString::new(staged.as_str())?));
+        let option = if mount.is_writable {
+            "--bind"
+        } else {
+            "--ro-bind"
+        };
+        self.add([option, &staged, &mount.guest]);
+        Ok(())
+    }
+
+    fn add(&mut self, options: impl IntoIterator<Item = impl AsRef<OsStr>>) {
+        for option in options {
+            self.options.extend_from_slice(option.as_ref().as_bytes());
+            self.options.push(0);
+        }
+    }
+
+    /// Passes a descriptor to bubblewrap, and returns its number there.
+    fn pass(&mut self, descriptor: OwnedFd) -> String {
+        self.descriptors.push(descriptor);
+        (self.descriptors.len() - 1).to_string()
+    }
+
+    /// Adds a directory to the tmpfs, and returns its path.
+    fn stage(&mut self) -> io::Result<String> {
+        let path = format!("{}/{}", STAGE.to_string_lossy(), self.directories.len());
+        self.directories.push(CString::new(path.as_str())?);
+        Ok(path)
+    }
+}
+
+fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
+    Ok(pipe_with(PipeFlags::CLOEXEC)?)
+}
+
+fn memory_file(contents: &[u8]) -> io::Result<OwnedFd> {
+    let file = File::from(memfd_create("bubblewrap", MemfdFlags::CLOEXEC)?);
+    file.write_all_at(contents, 0)?;
+    Ok(file.into())
+}
+
+fn c_string(text: impl AsRef<OsStr>) -> Result<CString, SpawnError> {
+    CString::new(text.as_ref().as_bytes()).map_err(|_| SpawnError::Invalid { reason: NUL })
+}
+
+/// Whether bubblewrap, which has exited, executed the command. It reports an exit code only in that case.
+pub(super) fn was_executed(status: &File) -> bool {
+    let reports = read_available(status);
+    let mut reports = serde_json::Deserializer::from_str(&reports).into_iter::<serde_json::Value>();
+    reports.any(|report| report.is_ok_and(|report| report.get("exit-code").is_some()))
+}
+
+/// Explains why bubblewrap did not execute the command. Its message is the only source of the cause.
+pub(super) fn failure(spec: &CommandSpec, stderr: OwnedFd) -> SpawnError {
+    let message = read_available(&stderr.into());
+    let message = message.trim();
+    let program = spec.program.clone();
+    if message.starts_with("bwrap: Can't chdir") {
+        let cwd = spec.cwd.clone();
+        SpawnError::NoWorkingDirectory { cwd }
+    } else if message.is_empty() {
+        SpawnError::setup("bubblewrap exited without a message")
+    } else if !message.starts_with("bwrap: execvp") {
+        SpawnError::setup(message)
+    } else if message.ends_with("No such file or directory") {
+        SpawnError::NotFound { program }
+    } else if message.ends_with("Argument list too long") {
+        SpawnError::Invalid { reason: TOO_LONG }
+    } else {
+        SpawnError::NotExecutable { program }
+    }
+}
+
+/// Reads what a pipe contains now. Waiting for its end could block on a copy that another child has not yet closed.
+fn read_available(pipe: &File) -> String {
+    let length = rustix::io::ioctl_fionread(pipe).unwrap_or(0);
+    let mut bytes = Vec::new();
+    // After an error, the part that was read is still the best explanation.
+    let _ = pipe.take(length).read_to_end(&mut bytes);
+    String::from_utf8_lossy(&bytes).into_owned()
+}

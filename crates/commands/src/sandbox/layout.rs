@@ -1,0 +1,191 @@
+//! The host paths that commands see, and the check that none of them exposes the node's data.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use common::config::CommandsConfig;
+use supervisor::namespaces::INNER_ID;
+
+use super::error::StartError;
+use super::types::ExtraMount;
+
+/// The home directory. It is empty when a command starts.
+pub(super) const HOME: &str = "/home/user";
+
+/// The system's programs, and the parts of `/etc` that they need. Missing entries are skipped. The rest of `/etc`
+/// stays hidden, because it holds the host's configuration and credentials.
+const SYSTEM_PATHS: &[&str] = &[
+    "/usr",
+    "/bin",
+    "/sbin",
+    "/lib",
+    "/lib32",
+    "/lib64",
+    "/etc/alternatives",
+    "/etc/ld.so.cache",
+    "/etc/os-release",
+    "/etc/ssl/certs",
+    "/etc/ssl/cert.pem",
+    "/etc/ssl/openssl.cnf",
+    "/etc/ca-certificates/extracted",
+    "/etc/pki/ca-trust",
+    "/etc/pki/tls/certs",
+    "/etc/pki/tls/cert.pem",
+];
+
+/// The kernel's views of the host. The sandbox has its own `/proc` and `/dev`, and no `/sys`.
+const KERNEL_PATHS: [&str; 2] = ["/proc", "/sys"];
+
+/// The part of the file system that is the same for all commands.
+#[derive(Debug)]
+pub(super) struct Layout {
+    /// Bubblewrap's options for the read-only paths.
+    pub options: Vec<OsString>,
+    /// The directories under `/mnt`.
+    pub mounts: Vec<ExtraMount>,
+}
+
+impl Layout {
+    /// Resolves all visible paths, so that a symbolic link that changes later cannot redirect them.
+    pub fn new(config: &CommandsConfig, data_directory: &Path) -> Result<Self, StartError> {
+        let private = PrivatePaths::new(config, data_directory);
+        let mut options = Vec::<OsString>::new();
+        for path in SYSTEM_PATHS.iter().map(Path::new) {
+            if let Ok(target) = path.read_link() {
+                // A link costs less than a mount, and exposes nothing.
+                options.extend(["--symlink".into(), target.into(), path.into()]);
+            } else if path.exists() {
+                options.extend(["--ro-bind".into(), private.check(path)?.into(), path.into()]);
+            }
+        }
+        for path in &config.read_only_paths {
+            options.extend(["--ro-bind".into(), private.check(path)?.into(), path.into()]);
+        }
+        let mounts = config.mounts.iter().map(|mount| {
+            Ok(ExtraMount {
+                host: private.check(&mount.directory)?,
+                guest: format!("/mnt/{}", mount.name),
+                is_writable: mount.is_writable,
+            })
+        });
+        let mounts = mounts.collect::<Result<_, StartError>>()?;
+        Ok(Self { options, mounts })
+    }
+}
+
+/// The resolved paths that commands must not see, each with a description for the error.
+struct PrivatePaths(Vec<(PathBuf, &'static str)>);
+
+impl PrivatePaths {
+    fn new(config: &CommandsConfig, data_directory: &Path) -> Self {
+        let mut paths = vec![(resolve(data_directory), "the node's data directory")];
+        // `-` means standard output.
+        let files = config
+            .private_paths
+            .iter()
+            .filter(|path| *path != Path::new("-"));
+        paths.extend(files.map(|path| (resolve(path), "the node's secrets or stored data")));
+        paths.extend(KERNEL_PATHS.map(|path| (path.into(), "the host's processes and devices")));
+        Self(paths)
+    }
+
+    /// Returns the resolved `path`, unless it contains a private path or is inside one.
+    fn check(&self, path: &Path) -> Result<PathBuf, StartError> {
+        let resolved = path.canonicalize().map_err(|cause| StartError::Path {
+            path: path.to_owned(),
+            cause,
+        })?;
+        let overlaps =
+            |private: &Path| private.starts_with(&resolved) || resolved.starts_with(private);
+        match self.0.iter().find(|(private, _)| overlaps(private)) {
+            None => Ok(resolved),
+            Some((private, what)) => Err(StartError::Exposed {
+                visible: path.to_owned(),
+                private: private.clone(),
+                what,
+            }),
+        }
+    }
+}
+
+/// Resolves the longest part of `path` that exists. A backup directory, for example, is created later.
+fn resolve(path: &Path) -> PathBuf {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let resolved = path.ancestors().find_map(|ancestor| {
+        let rest = path.strip_prefix(ancestor).ok()?.components();
+        Some(
+            ancestor
+                .canonicalize()
+                .ok()?
+                .components()
+                .chain(rest)
+                .collect(),
+        )
+    });
+    resolved.unwrap_or(path)
+}
+
+/// Files that replace the host's, as pairs of a path and the contents.
+pub(super) fn generated_files() -> [(&'static str, String); 3] {
+    let passwd = format!(
+        "user:x:{INNER_ID}:{INNER_ID}::{HOME}:/bin/bash\nnobody:x:65534:65534::/:/bin/false\n"
+    );
+    let hosts = "127.0.0.1 localhost sandbox\n::1 ip6-localhost\n";
+    [
+        ("/etc/passwd", passwd),
+        (
+            "/etc/group",
+            format!("user:x:{INNER_ID}:\nnogroup:x:65534:\n"),
+        ),
+        ("/etc/hosts", hosts.to_owned()),
+    ]
+}
+
+/// The variables that every command starts with. None comes from the node's environment.
+pub(super) fn base_environment(config: &CommandsConfig) -> BTreeMap<String, String> {
+    let path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+    let mut variables = vec![
+        ("PATH", path),
+        ("HOME", HOME),
+        ("USER", "user"),
+        ("LANG", "C.UTF-8"),
+        ("TERM", "dumb"),
+    ];
+    let proxy = format!("http://127.0.0.1:{}", super::proxy::PORT);
+    if !config.allow_net.is_empty() {
+        let names = ["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"];
+        variables.extend(names.map(|name| (name, proxy.as_str())));
+        // Servers that the command starts are reached directly.
+        variables.extend(["NO_PROXY", "no_proxy"].map(|name| (name, "localhost,127.0.0.1,::1")));
+    }
+    let owned = variables
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value.to_owned()));
+    owned.chain(config.env.clone()).collect()
+}
+
+/// Returns the absolute path of bubblewrap.
+pub(super) fn find_bubblewrap(configured: Option<&Path>) -> Result<PathBuf, StartError> {
+    let candidates = match configured {
+        Some(path) => vec![path.to_owned()],
+        None => {
+            let search_path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin".into());
+            let directories = std::env::split_paths(&search_path);
+            let absolute = directories.filter(|directory| directory.is_absolute());
+            absolute.map(|directory| directory.join("bwrap")).collect()
+        }
+    };
+    let is_executable = |path: &PathBuf| {
+        let metadata = path.metadata();
+        metadata.is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+    };
+    let found = candidates.into_iter().find(is_executable);
+    found
+        .map(|path| resolve(&path))
+        .ok_or_else(|| StartError::BubblewrapMissing {
+            searched: configured
+                .map_or("`bwrap` in PATH".to_owned(), |it| it.display().to_string()),
+        })
+}

@@ -1,0 +1,168 @@
+//! Confines shell commands with bubblewrap. `DESIGN.md` explains the mechanism.
+//!
+//! * `layout`: the visible paths and the environment. `seccomp`: the system call filters.
+//! * `launch`: bubblewrap's command line. `running`: a command's thread and handle.
+//! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
+//! * `proxy`: the only way out of the network namespace.
+
+mod cgroup;
+mod disk;
+mod error;
+mod launch;
+mod layout;
+mod processes;
+mod proxy;
+mod running;
+mod seccomp;
+mod types;
+mod watchdog;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use common::config::{CommandsConfig, NetConfig, NetRule};
+use egress::Egress;
+use egress::policy::Policy;
+use tempfile::TempDir;
+
+use self::cgroup::CgroupTree;
+pub use self::error::{SpawnError, StartError};
+use self::layout::Layout;
+use self::proxy::Proxy;
+pub use self::running::RunningCommand;
+pub use self::types::{
+    BeforeConnect, CommandSpec, Exit, ExtraMount, Finished, LimitExceeded, WORKSPACE,
+};
+
+/// Bubblewrap keeps one process outside the command's PID namespace, and one as its init.
+const BUBBLEWRAP_PROCESSES: u64 = 2;
+
+/// Starts confined commands. Cheap to clone.
+#[derive(Clone)]
+pub struct Sandbox(Arc<Shared>);
+
+/// What all commands of a node have in common.
+struct Shared {
+    config: CommandsConfig,
+    bubblewrap: PathBuf,
+    /// The user and group of commands, if the node is root.
+    host_ids: Option<(u32, u32)>,
+    layout: Layout,
+    base_environment: BTreeMap<String, String>,
+    seccomp_filters: Vec<Vec<u8>>,
+    cgroups: Option<CgroupTree>,
+    egress: Egress,
+    policy: Arc<Policy>,
+}
+
+impl Sandbox {
+    /// Checks the configuration, and runs a trial command in a temporary directory inside `data_directory`.
+    ///
+    /// # Errors
+    /// Commands cannot be confined on this host, or would see the node's data. The message names the remedy.
+    pub async fn start(
+        config: CommandsConfig,
+        data_directory: &Path,
+        egress: Egress,
+    ) -> Result<Self, StartError> {
+        let bubblewrap = layout::find_bubblewrap(config.bubblewrap.as_deref())?;
+        let layout = Layout::new(&config, data_directory)?;
+        let cgroups = CgroupTree::find(config.cgroup.as_deref())?;
+        let seccomp_filters = seccomp::compile(cgroups.is_some());
+        let net = NetConfig {
+            rules: config.allow_net.iter().cloned().map(NetRule::of).collect(),
+            ..NetConfig::default()
+        };
+        let is_root = rustix::process::geteuid().is_root();
+        let sandbox = Self(Arc::new(Shared {
+            bubblewrap,
+            host_ids: is_root.then_some((config.user_id, config.group_id)),
+            layout,
+            base_environment: layout::base_environment(&config),
+            seccomp_filters: seccomp_filters.map_err(|it| StartError::Seccomp(it.to_string()))?,
+            cgroups,
+            egress,
+            policy: Arc::new(Policy::new(&net)),
+            config,
+        }));
+        let probed = sandbox.probe(data_directory).await;
+        probed.map_err(|error| StartError::of_probe(error, is_root))?;
+        tracing::info!(
+            bubblewrap = %sandbox.0.bubblewrap.display(),
+            approximate_limits = sandbox.approximate_limits().join(" "),
+            "shell commands are enabled"
+        );
+        Ok(sandbox)
+    }
+
+    /// The settings for commands.
+    pub fn config(&self) -> &CommandsConfig {
+        &self.0.config
+    }
+
+    /// The user and group that must own the files of a checkout, or `None` if those are the node's own.
+    pub fn file_owner(&self) -> Option<(u32, u32)> {
+        self.0.host_ids
+    }
+
+    /// Whether commands can change a host directory, which makes them unsafe to repeat.
+    pub fn has_writable_mount(&self) -> bool {
+        self.0.config.has_writable_mount()
+    }
+
+    /// The variables that every command starts with.
+    pub fn base_environment(&self) -> &BTreeMap<String, String> {
+        &self.0.base_environment
+    }
+
+    /// The limits that are enforced by periodic measurement, so that a command can exceed them briefly.
+    pub fn approximate_limits(&self) -> &'static [&'static str] {
+        match self.0.cgroups {
+            Some(_) => &["disk-mb"],
+            None => &["memory-mb", "disk-mb"],
+        }
+    }
+
+    /// Starts a command, and returns when its program has been executed.
+    ///
+    /// # Errors
+    /// The program or the working directory does not exist, the command is invalid, or the node lacks resources.
+    pub async fn spawn(&self, spec: CommandSpec) -> Result<RunningCommand, SpawnError> {
+        let mut policy = Arc::clone(&self.0.policy);
+        for hosts in &spec.host_lists {
+            policy = policy.narrowed(hosts)?;
+        }
+        let proxy = Proxy::new(self.0.egress.clone(), policy, spec.before_connect.clone());
+        RunningCommand::start(Arc::clone(&self.0), spec, proxy).await
+    }
+
+    /// Creates an empty directory in `parent` that a command can use as its workspace.
+    ///
+    /// # Errors
+    /// The directory cannot be created, or given to the user of commands.
+    pub fn temporary_workspace(&self, parent: &Path) -> io::Result<TempDir> {
+        let directory = TempDir::with_prefix_in("workspace-", parent)?;
+        if let Some((user, group)) = self.file_owner() {
+            std::os::unix::fs::chown(directory.path(), Some(user), Some(group))?;
+        }
+        Ok(directory)
+    }
+
+    async fn probe(&self, data_directory: &Path) -> Result<(), SpawnError> {
+        let workspace = self.temporary_workspace(data_directory);
+        let workspace = workspace.map_err(|error| SpawnError::Setup {
+            cause: format!("cannot create a directory for a trial command: {error}"),
+            step: Some(supervisor::namespaces::Step::User),
+        })?;
+        let args = vec!["-c".to_owned(), "exit 0".to_owned()];
+        let spec = CommandSpec::new("bash", args, workspace.path().to_owned());
+        match self.spawn(spec).await?.wait().await.exit {
+            Exit::Code(0) => Ok(()),
+            other => Err(SpawnError::setup(format!(
+                "a trial command ended with {other:?}"
+            ))),
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! The HTTP proxy through which a command reaches the hosts in `[commands] allow-net`.
+//!
+//! The listening socket is in the command's network namespace, and the node connects from its own. The proxy tunnels
+//! `CONNECT` requests and forwards plain HTTP. It inserts no secrets, and does not look inside a tunnel.
+
+use std::convert::Infallible;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use egress::policy::{Destination, Policy};
+use egress::{Egress, Failure, FailureCode};
+use futures::future::BoxFuture;
+use http_body_util::{Either, Full};
+use hyper::body::Incoming;
+use hyper::header::{CONNECTION, HOST, HeaderValue, PROXY_AUTHORIZATION};
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode, Uri, client, server};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::OnceCell;
+use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
+use url::Url;
+
+use super::types::BeforeConnect;
+
+/// The proxy's port inside the sandbox. It is above the ephemeral range, and unlikely to be a test server's.
+pub(super) const PORT: u16 = 61_080;
+/// Maximum open connections of one command. Further connections wait.
+const CONNECTIONS_MAX: usize = 128;
+const HEAD_BYTES_MAX: usize = 64 << 10;
+const DENIALS_MAX: usize = 8;
+/// The pause after a failed `accept`, which usually means that the node is out of descriptors.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+type Body = Either<Incoming, Full<Bytes>>;
+/// Work that continues after the response's head: a tunnel, or the connection that delivers the body.
+type Transfer = BoxFuture<'static, ()>;
+
+/// The proxy of one command.
+pub(super) struct Proxy {
+    egress: Egress,
+    /// `[commands] allow-net`, narrowed by the session and the request.
+    policy: Arc<Policy>,
+    before_connect: Option<BeforeConnect>,
+    recorded: OnceCell<()>,
+    denials: Mutex<Vec<String>>,
+}
+
+impl Proxy {
+    pub fn new(egress: Egress, policy: Arc<Policy>, before_connect: Option<BeforeConnect>) -> Self {
+        Self {
+            egress,
+            policy,
+            before_connect,
+            recorded: OnceCell::new(),
+            denials: Mutex::default(),
+        }
+    }
+
+    /// Serves connections until the returned handle is dropped, which also closes them.
+    pub fn serve(self, listener: OwnedFd) -> io::Result<(Arc<Self>, AbortOnDropHandle<()>)> {
+        let listener = TcpListener::from_std(listener.into())?;
+        let proxy = Arc::new(self);
+        let task = tokio::spawn(Arc::clone(&proxy).accept(listener));
+        Ok((proxy, AbortOnDropHandle::new(task)))
+    }
+
+    /// The distinct reasons for which requests have failed.
+    pub fn denials(&self) -> Vec<String> {
+        self.denials
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    async fn accept(self: Arc<Self>, listener: TcpListener) {
+        let mut connections = JoinSet::new();
+        loop {
+            if connections.len() >= CONNECTIONS_MAX {
+                connections.join_next().await;
+            }
+            match listener.accept().await {
+                Ok((stream, _)) => drop(connections.spawn(Arc::clone(&self).handle(stream))),
+                Err(_) => tokio::time::sleep(ACCEPT_RETRY).await,
+            }
+        }
+    }
+
+    async fn handle(self: Arc<Self>, stream: TcpStream) {
+        // If this fails, the connection is only slower.
+        let _ = stream.set_nodelay(true);
+        // HTTP/1 handles one request at a time, so a new transfer replaces a finished one.
+        let current = Arc::new(Mutex::new(None));
+        let service = service_fn(|request| {
+            let (proxy, current) = (Arc::clone(&self), Arc::clone(&current));
+            Box::pin(async move {
+                let start = move |transfer: Transfer| {
+                    let task = AbortOnDropHandle::new(tokio::spawn(transfer));
+                    *current.lock().unwrap_or_else(PoisonError::into_inner) = Some(task);
+                };
+                let response = proxy.respond(request, start).await;
+                Ok::<_, Infallible>(response.unwrap_or_else(|failure| proxy.refuse(&failure)))
+            })
+        });
+        let mut builder = server::conn::http1::Builder::new();
+        builder.max_buf_size(HEAD_BYTES_MAX);
+        let connection = builder.serve_connection(TokioIo::new(stream), service);
+        if connection.with_upgrades().await.is_ok() {
+            let transfer = current
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .take();
+            if let Some(transfer) = transfer {
+                drop(transfer.await);
+            }
+        }
+    }
+
+    async fn respond(
+        &self,
+        mut request: Request<Incoming>,
+        start: impl FnOnce(Transfer) + Send,
+    ) -> Result<Response<Body>, Failure> {
+        let to = destination(request.method(), request.uri()).ok_or_else(|| {
+            let message = "the proxy accepts only CONNECT HOST:PORT and absolute http:// URLs";
+            Failure::new(FailureCode::InvalidRequest, message)
+        })?;
+        let mut upstream = Box::pin(self.connect(&to)).await?;
+        if request.method() == Method::CONNECT {
+            let upgrade = hyper::upgrade::on(&mut request);
+            start(Box::pin(async move {
+                if let Ok(client) = upgrade.await {
+                    // The command sees an error as a closed connection.
+                    let _ = copy_bidirectional(&mut TokioIo::new(client), &mut upstream).await;
+                }
+            }));
+            return Ok(Response::new(Either::Right(Full::default())));
+        }
+        let lost = |error: hyper::Error| {
+            let message = format!("the connection to {to} failed: {error}");
+            Failure::new(FailureCode::ConnectionLost, message)
+        };
+        let handshake = client::conn::http1::handshake(TokioIo::new(upstream)).await;
+        let (mut sender, connection) = handshake.map_err(lost)?;
+        start(Box::pin(async move { drop(connection.await) }));
+        to_origin_form(&mut request, &to);
+        let response = sender.send_request(request).await.map_err(lost)?;
+        Ok(response.map(Either::Left))
+    }
+
+    async fn connect(
+        &self,
+        to: &Destination,
+    ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Failure> {
+        let denied = |why: &str| {
+            let message = format!("commands may not reach {to}: {why}");
+            Failure::new(FailureCode::NetworkDenied, message)
+        };
+        let permit = self.policy.permit(to, Method::CONNECT.as_str(), "/").map_err(|_| {
+            denied("it must be in `allow-net` of [commands], and in any `allow_net` of the session or request")
+        })?;
+        if let Some(before_connect) = &self.before_connect {
+            self.recorded.get_or_try_init(|| before_connect()).await?;
+        }
+        let opened = self.egress.net().open_tunnel(to, &permit).await;
+        // The messages of denied addresses name the settings of `fetch`.
+        opened.map_err(|failure| match failure.code {
+            FailureCode::NetworkDenied => denied(
+                "its address is not allowed; `allow-net` of [commands] must list a private address or its network, \
+                 and must name the host if the node uses a proxy itself",
+            ),
+            _ => failure,
+        })
+    }
+
+    fn refuse(&self, failure: &Failure) -> Response<Body> {
+        let mut denials = self.denials.lock().unwrap_or_else(PoisonError::into_inner);
+        if denials.len() < DENIALS_MAX && !denials.contains(&failure.message) {
+            denials.push(failure.message.clone());
+        }
+        let body = Full::from(format!("{}\n", failure.message));
+        let mut response = Response::new(Either::Right(body));
+        *response.status_mut() = match failure.code {
+            FailureCode::NetworkDenied => StatusCode::FORBIDDEN,
+            FailureCode::InvalidRequest => StatusCode::BAD_REQUEST,
+            _ => StatusCode::BAD_GATEWAY,
+        };
+        response
+    }
+}
+
+fn destination(method: &Method, uri: &Uri) -> Option<Destination> {
+    let scheme = match (method == Method::CONNECT, uri.scheme_str()) {
+        (true, None) if uri.port().is_some() => "https",
+        (false, Some("http")) => "http",
+        _ => return None,
+    };
+    let authority = uri.authority().filter(|it| it.as_str().len() <= 512)?;
+    Destination::of(&Url::parse(&format!("{scheme}://{authority}")).ok()?)
+}
+
+/// Rewrites a proxy request for the server. `Host` is replaced, so that it names the host that was checked.
+fn to_origin_form(request: &mut Request<Incoming>, to: &Destination) {
+    let path = request.uri().path_and_query().cloned();
+    *request.uri_mut() = path.map(Uri::from).unwrap_or_default();
+    let headers = request.headers_mut();
+    headers.remove(PROXY_AUTHORIZATION);
+    headers.remove("proxy-connection");
+    headers.remove(HOST);
+    headers.extend(
+        HeaderValue::try_from(to.to_string())
+            .ok()
+            .map(|host| (HOST, host)),
+    );
+    headers.insert(CONNECTION, HeaderValue::from_static("close"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accepts_only_proxy_requests() {
+        for (method, target, expected) in [
+            (Method::CONNECT, "Example.com:443", Some("example.com")),
+            (Method::CONNECT, "[::1]:22", Some("[::1]:22")),
+            (Method::CONNECT, "example.com", None),
+            (Method::GET, "http://a.test@b.test:81/x", Some("b.test:81")),
+            (Method::GET, "http://0x7f000002/", Some("127.0.0.2")),
+            (Method::GET, "https://example.com/", None),
+            (Method::GET, "/index.html", None),
+        ] {
+            let to = destination(&method, &target.parse().unwrap());
+            assert_eq!(to.map(|to| to.to_string()).as_deref(), expected, "{target}");
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! A running command: the thread that starts, watches and reaps it, and the caller's handle.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::Signal;
+use supervisor::namespaces::{Init, Started};
+use tokio::net::unix::pipe;
+use tokio::sync::{oneshot, watch};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::Shared;
+use super::disk::DiskMeter;
+use super::error::SpawnError;
+use super::launch::{self, Launched, Streams};
+use super::processes::ProcessTable;
+use super::proxy::Proxy;
+use super::types::{CommandSpec, Exit, Finished};
+use super::watchdog::{PERIOD, Watchdog};
+
+/// How often the thread checks whether bubblewrap has executed the command. An exit wakes it immediately.
+const START_POLL: Duration = Duration::from_millis(2);
+/// Maximum time for bubblewrap to set up the sandbox. It exceeds this only if a mount hangs.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A command that has started. Dropping it kills all its processes.
+pub struct RunningCommand {
+    /// The command's standard input. Drop it to signal the end of the input.
+    pub stdin: Option<pipe::Sender>,
+    /// The command's standard output. It ends when the command does.
+    pub stdout: Option<pipe::Receiver>,
+    /// The command's standard error. It ends when the command does.
+    pub stderr: Option<pipe::Receiver>,
+    control: KillOnDrop,
+    exit: watch::Receiver<Option<Exit>>,
+    proxy: Option<(Arc<Proxy>, AbortOnDropHandle<()>)>,
+}
+
+/// The state that the handle and the thread share.
+struct Control {
+    init: Init,
+    processes: ProcessTable,
+    /// Bit N is set if the node has sent signal N.
+    sent_signals: AtomicU64,
+    cpu_micros: AtomicU64,
+}
+
+/// The thread keeps its own reference until it has reaped the command, so dropping this one never blocks.
+struct KillOnDrop(Arc<Control>);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        self.0.init.kill();
+    }
+}
+
+/// What the thread hands to the caller once the command has been executed.
+struct Handles {
+    control: KillOnDrop,
+    streams: Streams,
+    listener: Option<OwnedFd>,
+    exit: watch::Receiver<Option<Exit>>,
+}
+
+type HandlesSender = oneshot::Sender<Result<Handles, SpawnError>>;
+
+impl RunningCommand {
+    /// Starts the command on a thread of its own. The kernel kills the command if that thread, or the node, exits.
+    pub(super) async fn start(
+        shared: Arc<Shared>,
+        spec: CommandSpec,
+        proxy: Proxy,
+    ) -> Result<Self, SpawnError> {
+        let (sender, handles) = oneshot::channel();
+        let thread = std::thread::Builder::new().name("command".to_owned());
+        let spawned = thread.spawn(move || {
+            let mut sender = Some(sender);
+            if let (Err(error), Some(sender)) = (supervise(&shared, &spec, &mut sender), sender) {
+                drop(sender.send(Err(error)));
+            }
+        });
+        spawned.map_err(SpawnError::setup)?;
+        let handles = handles.await.map_err(SpawnError::setup)??;
+        Self::new(handles, proxy).map_err(SpawnError::setup)
+    }
+
+    fn new(handles: Handles, proxy: Proxy) -> io::Result<Self> {
+        let serving = handles.listener.map(|listener| proxy.serve(listener));
+        Ok(Self {
+            stdin: Some(pipe::Sender::from_owned_fd(handles.streams.stdin)?),
+            stdout: Some(pipe::Receiver::from_owned_fd(handles.streams.stdout)?),
+            stderr: Some(pipe::Receiver::from_owned_fd(handles.streams.stderr)?),
+            control: handles.control,
+            exit: handles.exit,
+            proxy: serving.transpose()?,
+        })
+    }
+
+    /// Sends a signal to the command's first process. Signal 0 and real-time signals are ignored.
+    pub fn signal(&self, number: i32) {
+        let control = &self.control.0;
+        match Signal::from_named_raw(number) {
+            Some(Signal::KILL) => self.kill(),
+            Some(signal) => {
+                control.sent_signals.fetch_or(1 << number, Ordering::SeqCst);
+                control.processes.signal_main(signal);
+            }
+            None => {}
+        }
+    }
+
+    /// Kills all the command's processes. [`Self::wait`] returns when they have exited.
+    pub fn kill(&self) {
+        self.control.0.init.kill();
+    }
+
+    /// The CPU time of all processes, as last measured.
+    pub fn cpu_time(&self) -> Duration {
+        Duration::from_micros(self.control.0.cpu_micros.load(Ordering::Relaxed))
+    }
+
+    /// Waits until all the command's processes have exited. This is cancel safe, and may be repeated.
+    pub async fn wait(&self) -> Finished {
+        let mut receiver = self.exit.clone();
+        let exit = receiver
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|exit| *exit);
+        let proxy = self.proxy.as_ref().map(|(proxy, _)| proxy);
+        Finished {
+            // If the thread panicked, the kernel has killed the command.
+            exit: exit.unwrap_or(Exit::Signal(libc::SIGKILL)),
+            cpu_time: self.cpu_time(),
+            denied_connections: proxy.map(|proxy| proxy.denials()).unwrap_or_default(),
+        }
+    }
+}
+
+/// Runs one command to its end. Takes `sender` as soon as the command has been executed.
+fn supervise(
+    shared: &Shared,
+    spec: &CommandSpec,
+    sender: &mut Option<HandlesSender>,
+) -> Result<(), SpawnError> {
+    let limits = &shared.config.limits;
+    let disk = DiskMeter::new(&spec.workspace).map_err(SpawnError::setup)?;
+    let cgroup = shared.cgroups.as_ref().map(|tree| tree.create(limits));
+    let cgroup = cgroup.transpose().map_err(SpawnError::setup)?;
+    let Launched {
+        started,
+        streams,
+        status,
+    } = launch::launch(shared, spec, cgroup.as_ref())?;
+    let Started {
+        init,
+        proc_directory,
+        scratch,
+        listener,
+    } = started;
+    let control = Arc::new(Control {
+        init,
+        processes: ProcessTable::new(proc_directory),
+        sent_signals: AtomicU64::new(0),
+        cpu_micros: AtomicU64::new(0),
+    });
+    let mut watchdog = Watchdog::new(limits, cgroup.as_ref(), &control.processes, &scratch, disk);
+    if !control.wait_until_executing()? && !launch::was_executed(&status) {
+        return Err(launch::failure(spec, streams.stderr));
+    }
+    let (exit_sender, exit) = watch::channel(None);
+    let handles = Handles {
+        control: KillOnDrop(Arc::clone(&control)),
+        streams,
+        listener,
+        exit,
+    };
+    if let Some(sender) = sender.take() {
+        // If the caller has given up, dropping the handles kills the command.
+        drop(sender.send(Ok(handles)));
+    }
+    exit_sender.send_replace(Some(control.watch(&mut watchdog)));
+    Ok(())
+}
+
+impl Control {
+    /// Returns `false` if bubblewrap exits first, either because it failed or because the command was short.
+    fn wait_until_executing(&self) -> Result<bool, SpawnError> {
+        let deadline = Instant::now() + START_TIMEOUT;
+        while !self.exits_within(START_POLL) {
+            if self.processes.is_executing() {
+                return Ok(true);
+            }
+            if Instant::now() > deadline {
+                return Err(SpawnError::setup(
+                    "bubblewrap did not start the command in time",
+                ));
+            }
+        }
+        Ok(false)
+    }
+
+    /// Enforces the limits until the command has ended, and reaps it.
+    fn watch(&self, watchdog: &mut Watchdog<'_>) -> Exit {
+        let mut exceeded = None;
+        while exceeded.is_none() && !self.exits_within(PERIOD) {
+            exceeded = watchdog.check();
+            self.publish_cpu_time(watchdog);
+        }
+        if exceeded.is_some() {
+            self.init.kill();
+        }
+        let code = self.init.wait();
+        let exceeded = exceeded.or_else(|| watchdog.check_finally());
+        self.publish_cpu_time(watchdog);
+        match (exceeded, code) {
+            (Some(limit), _) => Exit::Limit(limit),
+            (None, None) => Exit::Signal(libc::SIGKILL),
+            // Bubblewrap reports a signal as a shell does.
+            (None, Some(code)) if self.has_sent(code - 128) => Exit::Signal(code - 128),
+            (None, Some(code)) => Exit::Code(code),
+        }
+    }
+
+    fn has_sent(&self, signal: i32) -> bool {
+        (1..64).contains(&signal) && self.sent_signals.load(Ordering::SeqCst) & (1 << signal) != 0
+    }
+
+    fn publish_cpu_time(&self, watchdog: &Watchdog<'_>) {
+        let micros = u64::try_from(watchdog.cpu_time().as_micros()).unwrap_or(u64::MAX);
+        self.cpu_micros.store(micros, Ordering::Relaxed);
+    }
+
+    fn exits_within(&self, timeout: Duration) -> bool {
+        let pidfd = self.init.pidfd();
+        let timeout = Timespec::try_from(timeout).unwrap_or_default();
+        poll(&mut [PollFd::new(&pidfd, PollFlags::IN)], Some(&timeout)) == Ok(1)
+    }
+}

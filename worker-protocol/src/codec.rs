@@ -71,6 +71,7 @@ mod tests {
                 code: "1 + 2".into(),
                 language: Language::Auto as i32,
                 input_json: Some("null".into()),
+                shell_script: None,
                 limits: Some(Limits {
                     heap_bytes: 64 << 20,
                     ..Limits::default()

@@ -207,6 +207,12 @@ codes! {
     RangeNotSatisfiable: "range_not_satisfiable", 416, -32602, "Range not satisfiable", before: InvalidRequest;
     /// The file is too large for the session's workspace or for a response; nothing was changed.
     WorkspaceFull: "workspace_full", 507, -32602, "The file does not fit", before: DiskFull;
+    /// The node does not run commands, because it was started without `--allow-commands`.
+    CommandsOff: "commands_off", 409, -32602, "Commands are disabled on this node", before: SessionsOff;
+    /// A command ended with a non-zero exit code, or could not be started.
+    CommandFailed: "command_failed", 200, -32603, "The command failed", before: ScriptError;
+    /// A command exceeded a limit on memory, processes, disk or output; it changed no files.
+    CommandLimit: "command_limit", 200, -32603, "The command exceeded a limit", before: ScriptError;
 }
 
 impl ErrorCode {

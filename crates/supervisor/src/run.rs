@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use futures::future::FusedFuture as _;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
-use worker_protocol::{Fatal, FatalKind, Limits, Run, ToWorker, from_worker, to_worker};
+use worker_protocol::{Fatal, FatalKind, Language, Limits, Run, ToWorker, from_worker, to_worker};
 
 use super::call_router::CallRouter;
 use super::{OomCause, Outcome, RunAction, RunHost, RunLimits, RunRequest, timeout_report};
@@ -59,10 +59,15 @@ pub fn frame(request: RunRequest) -> ToWorker {
         }
     };
     let limits = request.limits;
+    let (code, shell_script) = match request.language {
+        Language::Bash => (String::new(), Some(request.code)),
+        Language::Auto | Language::JavaScript | Language::TypeScript => (request.code, None),
+    };
     ToWorker {
         frame: Some(to_worker::Frame::Run(Run {
             seed,
-            code: request.code,
+            code,
+            shell_script,
             language: request.language as i32,
             input_json: request.input_json,
             limits: Some(Limits {

@@ -24,6 +24,8 @@ pub enum Topic {
     Preparing = 7,
     /// List the tools of other MCP servers.
     Tools = 8,
+    /// Start, feed, poll or kill a command.
+    Command = 9,
 }
 
 /// A blocking call from the code to the node.
@@ -101,6 +103,9 @@ pub struct RunAttachments {
     /// The first few paths of the files that the code wrote and that [`RunFileSettings::wanted`] does not cover.
     #[prost(string, repeated, tag = "5")]
     pub discarded: Vec<String>,
+    /// How [`super::Run::shell_script`] ended, as JSON. An engine without commands leaves it unset.
+    #[prost(string, optional, tag = "6")]
+    pub script_outcome: Option<String>,
 }
 
 /// A `File` that is the result of a run.

@@ -10,6 +10,8 @@ pub enum Language {
     JavaScript = 1,
     /// TypeScript: types are removed before the run.
     TypeScript = 2,
+    /// A bash script, which is sent as [`Run::shell_script`].
+    Bash = 3,
 }
 
 /// The action that a [`Run`] frame requests.
@@ -39,6 +41,9 @@ pub struct Run {
     /// The global `input`, as JSON; `None` leaves it undefined.
     #[prost(string, optional, tag = "5")]
     pub input_json: Option<String>,
+    /// A script for bash. It is separate from `code`, which an older engine would evaluate as JavaScript.
+    #[prost(string, optional, tag = "14")]
+    pub shell_script: Option<String>,
     /// The run's limits. The node enforces the timeout.
     #[prost(message, optional, tag = "6")]
     pub limits: Option<Limits>,

@@ -92,6 +92,11 @@ impl<'s> Evaluator<'_, 's, '_> {
         if !self.prelude.begin_files(self.scope, files, &mut done) {
             return done;
         }
+        if let Some(script) = &run.shell_script {
+            Prelude::run_shell_script(self.scope, script, &mut done);
+            self.prelude.end_files(self.scope, files, &mut done);
+            return done;
+        }
         let mut stripped = None;
         let settled = match run.program.as_deref() {
             Some(terms) if terms.resumes => self.resume(terms, &mut stripped),

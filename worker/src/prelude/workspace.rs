@@ -25,6 +25,12 @@ impl Prelude {
         is_done
     }
 
+    /// Runs the script of a `bash` run and stores its outcome in `done`.
+    pub fn run_shell_script(scope: &mut v8::PinScope<'_, '_>, script: &str, done: &mut Done) {
+        done.handed.get_or_insert_default().script_outcome =
+            call_with_text(scope, "runShellScript", script);
+    }
+
     /// Answers the run's file query, and moves contents that should not stay in memory to the node.
     pub fn end_files(
         &self,

@@ -10,6 +10,7 @@ exports.STORE_PACK = 2;
 exports.MOUNT = 3;
 exports.PACKAGE = 4;
 exports.PREPARING = 7;
+exports.COMMAND = 9;
 
 const UNHEARD = { code: "EIO", message: "the node that runs this code is older than its engine: update it" };
 

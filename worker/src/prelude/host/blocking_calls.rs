@@ -1,8 +1,9 @@
 //! Host functions with which `node/internal/ask.js` makes blocking calls to the node.
 
-use worker_protocol::BlockingCall;
+use worker_protocol::{BlockingCall, Topic};
 
 use crate::blocking_calls;
+use crate::run_state::State;
 
 /// `askNode(topic, request, parts, target)`: makes a blocking call and returns `[reply, bytes]`. `request` and `reply`
 /// are JSON, and the typed arrays in `parts` are concatenated as the request body. If the reply's payload fits into
@@ -12,8 +13,13 @@ pub fn ask_node(
     arguments: v8::FunctionCallbackArguments<'_>,
     mut result: v8::ReturnValue<'_, v8::Value>,
 ) {
+    let topic = arguments.get(0).int32_value(scope).unwrap_or_default();
+    // A command may take minutes, and the output so far must not wait for it.
+    if topic == Topic::Command as i32 {
+        State::current().console.borrow_mut().flush();
+    }
     let told = blocking_calls::ask(BlockingCall {
-        topic: arguments.get(0).int32_value(scope).unwrap_or_default(),
+        topic,
         request: arguments.get(1).to_rust_string_lossy(scope),
         body: concatenate_views(scope, arguments.get(2)),
     });

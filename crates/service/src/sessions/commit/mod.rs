@@ -271,11 +271,17 @@ fn language_name(language: Language) -> &'static str {
         Language::Auto => "auto",
         Language::JavaScript => "javascript",
         Language::TypeScript => "typescript",
+        Language::Bash => "bash",
     }
 }
 
 /// Parses the name that the API uses for a language.
 pub(super) fn language_of(name: &str) -> Option<Language> {
-    let all = [Language::Auto, Language::JavaScript, Language::TypeScript];
+    let all = [
+        Language::Auto,
+        Language::JavaScript,
+        Language::TypeScript,
+        Language::Bash,
+    ];
     all.into_iter().find(|it| language_name(*it) == name)
 }

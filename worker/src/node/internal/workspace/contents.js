@@ -256,6 +256,7 @@ const share = (contents, packed) => {
   contents.size = packed.at(-1)?.end ?? 0;
   hold(contents, bytes);
 };
+exports.share = share;
 
 /**
  * Contents that the node has.

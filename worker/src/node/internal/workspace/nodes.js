@@ -19,17 +19,20 @@ let count = 0;
 let lastNumber = 0;
 let changes = 0;
 let changesOfNames = 0;
+let touches = 0;
 
 /**
  * `entries`, `parent` and `name` are those of a directory, `target` is that of a symbolic link, `contents` those of a
  * file. `links` counts the names that lead here, with a directory's own `.` and the `..` of those in it, and `opened`
  * the descriptors. Without any the node is gone. `change` tells one state of its contents from all others.
+ * `touched` is the value of `touches` when the node was created, or when its mode, times or names last changed.
  * `tag` is the name of contents that came from outside, and `mounted` the path below /mnt of what is not ours.
  * `archive` is the package that it came with, which is told of each change.
  * @typedef {object} Node
  * @property {number} number
  * @property {number} mode
  * @property {number} change
+ * @property {number} touched
  * @property {number} links
  * @property {number} opened
  * @property {number} user
@@ -53,7 +56,7 @@ let changesOfNames = 0;
 const uncounted = (mode, entries, target, contents) => {
   const ms = now();
   return {
-    number: ++lastNumber, mode, change: 0, links: 0, opened: 0, user: USER, group: USER,
+    number: ++lastNumber, mode, change: 0, touched: ++touches, links: 0, opened: 0, user: USER, group: USER,
     readMs: ms, writtenMs: ms, changedMs: ms, madeMs: ms, entries, parent: null, name: "", target, contents,
     tag: null, mounted: null, archive: null,
   };
@@ -75,7 +78,10 @@ exports.makeFile = (mode) => {
 exports.makeLink = (target) => make(LINK | 0o777, null, target, null);
 
 /** Its mode, owner or names have changed. @param {Node} node */
-exports.touch = (node) => void (node.changedMs = now());
+exports.touch = (node) => {
+  node.touched = ++touches;
+  node.changedMs = now();
+};
 
 /** What is in it has changed. @param {Node} node */
 exports.touchContents = (node) => {
@@ -91,6 +97,9 @@ exports.tagOf = ({ change, changedMs, number, tag }) => tag ?? `${number}-${chan
 
 /** How often something in a file or a directory has changed. */
 exports.changes = () => changes;
+
+/** How often a node was created or touched. */
+exports.touches = () => touches;
 
 /** How often a directory has got a name, or lost one. */
 exports.changesOfNames = () => changesOfNames;

@@ -126,6 +126,13 @@ const clear = (directory) => {
   }
 };
 
+/** Removes a name, with everything below it. @param {Place} place */
+exports.removeEntry = (place) => {
+  if (place.node.entries !== null) clear(place.node);
+  remove(place);
+  release(place.node);
+};
+
 /** Removes a directory with all that is in it. @param {string} path */
 exports.removeAll = (path) => {
   const { node } = find(path, NAME);

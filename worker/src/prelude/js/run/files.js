@@ -19,6 +19,9 @@ internal.findFiles = (json) => JSONStringify(requireBuiltin("internal:workspace/
 internal.discardedFiles = (query) =>
   requireBuiltin("internal:workspace/discarded").discardedPaths(query === "" ? [] : JSONParse(query).paths);
 
+/** @param {string} script */
+internal.runShellScript = (script) => JSONStringify(requireBuiltin("internal:commands/shell").runScript(script));
+
 internal.tidyFiles = () => {
   requireBuiltin("internal:workspace").tidy();
   shared[UNTIDY] = 0;

@@ -1,0 +1,143 @@
+// A command that runs on the node, controlled through blocking calls. The requests are `Request` in
+// `crates/service/src/commands/protocol.rs`.
+
+const { COMMAND, ask } = require("internal:ask");
+const { apply } = require("internal:commands/apply");
+const { currentVersion, describe, isCurrent } = require("internal:commands/describe");
+const { cwd } = require("internal:cwd");
+// Creates the standard directories.
+require("internal:workspace");
+
+/**
+ * @typedef {object} CommandOptions
+ * @property {string} file
+ * @property {string[]} args
+ * @property {string} [cwd]
+ * @property {Record<string, string>} [env] added to the environment that the operator has configured
+ *
+ * @typedef {{ code: string, message: string }} CommandError
+ * @typedef {{ code: number | null, signal: number | null, error: CommandError | undefined }} CommandEnd
+ * @typedef {{ output: boolean, drain: boolean }} Interest the events to wait for besides the end of the command
+ */
+
+/** Maximum size of one write to a command's standard input. */
+const INPUT_CHUNK_BYTES = 2 ** 20;
+/** More than the number of checkouts that a session uses at once. */
+const CHECKOUTS_MAX = 8;
+
+/**
+ * The workspace version that each recently used checkout holds, by the token that the node issued for that state.
+ * @type {Map<string, import("./describe").Version>}
+ */
+const checkouts = new Map();
+let lastId = 0;
+
+/** @param {object} request @param {Uint8Array | Uint8Array[]} [body] */
+const call = (request, body) => {
+  const answer = ask(COMMAND, request, body);
+  if (answer.reply.error !== undefined) throw answer.reply.error;
+  return answer;
+};
+
+/** @param {string} token @param {import("./describe").Version} version */
+const remember = (token, version) => {
+  checkouts.set(token, version);
+  if (checkouts.size > CHECKOUTS_MAX) checkouts.delete(checkouts.keys().next().value);
+};
+
+/** The end of a command that could not run or finish. @param {any} error @returns {CommandEnd} */
+exports.failure = (error) => ({
+  code: null,
+  signal: null,
+  error: { code: error?.code ?? "EIO", message: String(error?.message ?? error?.text ?? error) },
+});
+
+/** @param {Uint8Array} bytes */
+exports.splitInput = (bytes) => {
+  const chunks = [];
+  for (let at = 0; at < bytes.length; at += INPUT_CHUNK_BYTES) chunks.push(bytes.subarray(at, at + INPUT_CHUNK_BYTES));
+  return chunks;
+};
+
+/** Every method except `close` throws a `CommandError` on failure. */
+exports.RemoteCommand = class {
+  id = ++lastId;
+  /** The workspace version that the command started with. */
+  #version = currentVersion();
+  #command;
+
+  /** @param {CommandOptions} options */
+  constructor({ file, args, cwd: directory = ".", env = {} }) {
+    /** @param {unknown} value */
+    const text = (value) => String(value).toWellFormed();
+    this.#command = {
+      program: text(file),
+      args: args.map(text),
+      cwd: text(directory.startsWith("/") ? directory : `${cwd()}/${directory}`),
+      env: Object.entries(env).map((variable) => variable.map(text)),
+    };
+  }
+
+  /**
+   * Starts the command on the current files. Returns `undefined` if it must wait for other commands of the run, and
+   * otherwise an object with an `end` if the program could not be started.
+   * @param {boolean} isSync the code cannot let other commands finish first
+   * @returns {{ end: CommandEnd | undefined } | undefined}
+   */
+  start(isSync) {
+    const { id } = this;
+    const opened = call({ open: { id, command: this.#command, is_sync: isSync, checkouts: [...checkouts.keys()] } }).reply;
+    if (opened.is_busy) return undefined;
+    const since = checkouts.get(opened.checkout);
+    checkouts.delete(opened.checkout);
+    const { tree, body } = describe(opened.is_replay ? currentVersion() : since);
+    this.#version = currentVersion();
+    return { end: this.#finish(call({ start: { id, tree } }, body).reply.end) };
+  }
+
+  /** Sends input. Call it only after the previous input has drained. @param {Uint8Array} bytes */
+  write(bytes) {
+    call({ write: { id: this.id } }, bytes);
+  }
+
+  endInput() {
+    call({ end_input: { id: this.id } });
+  }
+
+  /** @param {number} signal */
+  kill(signal) {
+    call({ kill: { id: this.id, signal } });
+  }
+
+  /**
+   * Collects the command's events. If it has ended, its file changes are applied.
+   * @param {Interest} interest
+   * @param {number | null} waitMs how long to wait for an event; `null` waits without a limit
+   * @returns {{ output: [fd: number, bytes: Uint8Array][], isDrained: boolean, end: CommandEnd | undefined }}
+   */
+  poll(interest, waitMs) {
+    const { reply, bytes } = call({ poll: { id: this.id, interest, wait_ms: waitMs } });
+    let at = 0;
+    const output = reply.output.map(([fd, length]) => [fd, bytes.subarray(at, (at += length))]);
+    return { output, isDrained: reply.is_drained, end: this.#finish(reply.end) };
+  }
+
+  /** Kills the command if it is still running, and discards its changes. */
+  close() {
+    ask(COMMAND, { close: { id: this.id } });
+  }
+
+  /** @param {any} end @returns {CommandEnd | undefined} */
+  #finish(end) {
+    if (end === null) return undefined;
+    const wasCurrent = isCurrent(this.#version);
+    try {
+      const isExact = end.changes === null || apply(end.changes);
+      // If the workspace changed while the command ran, the checkout still lacks those changes.
+      if (isExact && end.checkout !== null) remember(end.checkout, wasCurrent ? currentVersion() : this.#version);
+    } catch (error) {
+      return exports.failure(error);
+    }
+    return { code: end.code, signal: end.signal, error: end.failure ?? undefined };
+  }
+};

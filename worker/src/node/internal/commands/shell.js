@@ -24,7 +24,7 @@ const ALL_NAMES = [..."ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_"].m
 // The wrapper is one line, so that bash reports the script's own line numbers.
 const WRAPPER = [
   "exec 199>&2 2>&1",
-  "__mcpv8_report() { local __mcpv8_name",
+  "__mcpv8_report() { local - __mcpv8_name; set +eu",
   `builtin printf '\\0%s\\0' "\${PWD-}"`,
   `for __mcpv8_name in ${ALL_NAMES}`,
   `do if [[ \${!__mcpv8_name@a} == *x* ]]; then builtin printf '%s=%s\\0' "$__mcpv8_name" "\${!__mcpv8_name-}"; fi; done`,

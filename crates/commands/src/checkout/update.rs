@@ -1,0 +1,235 @@
+//! Brings a checkout up to date with the tree that a worker has described. The worker is not trusted.
+
+use std::collections::{HashMap, HashSet};
+use std::iter::Peekable;
+use std::os::unix::fs::FileExt as _;
+use std::{io, slice};
+
+use bytes::Bytes;
+use rustix::fs::Mode;
+
+use super::contents::TagHasher;
+use super::directory::Directory;
+use super::index::{Children, Indexed, IndexedDirectory, IndexedFile, PERMISSIONS, Status};
+use super::tree::{DEPTH_MAX, Entry, EntryKind, Extent, FILE_BYTES_MAX, FileEntry, Tree};
+use super::{CheckoutError, Job, WORKSPACE};
+
+/// A sibling of the workspace that briefly holds an extra name for each file with hard links. The other names are
+/// created from it, so that no path has to be resolved.
+const LINKS_DIRECTORY: &str = "links";
+
+struct Updater<'a, 'j> {
+    job: &'a mut Job<'j>,
+    root: &'a Directory,
+    entries: Peekable<slice::Iter<'a, Entry>>,
+    packs: &'a [String],
+    body: &'a Bytes,
+    links: Option<Directory>,
+    link_groups: HashMap<u64, IndexedFile>,
+    written_bytes: u64,
+}
+
+/// Applies `tree` to the checkout in `root`. Returns the number of bytes written.
+pub(super) fn update(
+    job: &mut Job<'_>,
+    root: &Directory,
+    index: &mut Children,
+    tree: &Tree,
+    body: &Bytes,
+) -> Result<u64, CheckoutError> {
+    let is_workspace = |entry: &Entry| {
+        entry.name == WORKSPACE && matches!(entry.kind, EntryKind::Directory { .. })
+    };
+    if tree.entries.iter().any(|it| it.depth == 0 && !is_workspace(it)) {
+        return Err(CheckoutError::Malformed("its root is not the workspace"));
+    }
+    let mut updater = Updater {
+        job,
+        root,
+        entries: tree.entries.iter().peekable(),
+        packs: &tree.packs,
+        body,
+        links: None,
+        link_groups: HashMap::new(),
+        written_bytes: 0,
+    };
+    updater.children(root, index, 0, false)?;
+    if updater.entries.next().is_some() || index.is_empty() {
+        return Err(CheckoutError::Malformed("an entry has no parent directory"));
+    }
+    if updater.links.is_some() {
+        root.remove(LINKS_DIRECTORY)?;
+    }
+    Ok(updater.written_bytes)
+}
+
+impl Updater<'_, '_> {
+    fn children(
+        &mut self,
+        directory: &Directory,
+        index: &mut Children,
+        depth: usize,
+        is_complete: bool,
+    ) -> Result<(), CheckoutError> {
+        let mut listed = HashSet::new();
+        while let Some(entry) = self.entries.next_if(|entry| entry.depth == depth) {
+            self.job.check_cancelled()?;
+            let name = entry.name.as_str();
+            if matches!(name, "" | "." | "..") || name.contains(['/', '\0']) {
+                return Err(CheckoutError::Malformed("a name is invalid"));
+            }
+            if depth > DEPTH_MAX {
+                return Err(CheckoutError::TooDeep);
+            }
+            listed.insert(name);
+            let known = index.remove(name).unwrap_or_default();
+            let updated = self.entry(directory, entry, known)?;
+            index.insert(name.to_owned(), updated);
+        }
+        if is_complete {
+            let is_stale = |name: &String, known: &mut Indexed| {
+                !matches!(known, Indexed::Cache) && !listed.contains(name.as_str())
+            };
+            for (name, _) in index.extract_if(.., is_stale) {
+                directory.remove(name.as_str())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn entry(&mut self, parent: &Directory, entry: &Entry, known: Indexed) -> Result<Indexed, CheckoutError> {
+        let name = entry.name.as_str();
+        match (&entry.kind, known) {
+            (EntryKind::Unchanged {}, Indexed::Absent | Indexed::Cache) | (EntryKind::Removed {}, _) => {
+                Err(CheckoutError::Malformed("it does not match the checkout"))
+            }
+            (EntryKind::Unchanged {}, known) => Ok(known),
+            (&EntryKind::Directory { mode, is_complete }, known) => {
+                let (mut directory, mut indexed) = match known {
+                    Indexed::Directory(indexed) => {
+                        let current_mode = status(parent, name)?.mode;
+                        (parent.open_directory(name, current_mode)?, indexed)
+                    }
+                    known => {
+                        clear(parent, name, &known)?;
+                        let directory = parent.create_directory(name)?;
+                        self.set_owner(parent, name)?;
+                        (directory, IndexedDirectory::default())
+                    }
+                };
+                if indexed.mode.replace(mode & PERMISSIONS) != indexed.mode {
+                    directory.set_final_mode(mode & PERMISSIONS);
+                }
+                self.children(&directory, &mut indexed.children, entry.depth + 1, is_complete)?;
+                Ok(Indexed::Directory(indexed))
+            }
+            (EntryKind::File(file), Indexed::File(known))
+                if file.tag.as_ref() == Some(&known.tag)
+                    && file.link_group.is_none()
+                    && !known.status.has_other_names =>
+            {
+                Ok(Indexed::File(update_attributes(parent, name, file, known)?))
+            }
+            (EntryKind::File(file), known) => {
+                clear(parent, name, &known)?;
+                Ok(Indexed::File(self.write_file(parent, name, file)?))
+            }
+            (EntryKind::HardLink { group }, known) => {
+                let (Some(links), Some(file)) = (&self.links, self.link_groups.get(group)) else {
+                    return Err(CheckoutError::Malformed("a hard link has no file"));
+                };
+                clear(parent, name, &known)?;
+                links.link(&group.to_string(), parent, name)?;
+                Ok(Indexed::File(file.clone()))
+            }
+            (EntryKind::Symlink { target }, known) => {
+                clear(parent, name, &known)?;
+                parent.create_symlink(name, target)?;
+                self.set_owner(parent, name)?;
+                Ok(Indexed::Symlink {
+                    target: target.clone(),
+                })
+            }
+        }
+    }
+
+    fn write_file(&mut self, parent: &Directory, name: &str, entry: &FileEntry) -> Result<IndexedFile, CheckoutError> {
+        let extents = entry.extents.as_ref().filter(|_| entry.size <= FILE_BYTES_MAX);
+        let extents = extents.ok_or(CheckoutError::Malformed("a file has no valid contents"))?;
+        let file = parent.create_file(name)?;
+        let mut hasher = TagHasher::default();
+        let mut end = 0;
+        for extent in extents {
+            self.job.check_cancelled()?;
+            let &(start, length, ..) = extent;
+            if start < end || start.saturating_add(length as u64) > entry.size {
+                return Err(CheckoutError::Malformed("an extent is out of order"));
+            }
+            self.written_bytes += length as u64;
+            self.job.check_bytes(self.written_bytes)?;
+            let bytes = self.read(extent)?;
+            file.write_all_at(&bytes, start)?;
+            hasher.update(start, &bytes);
+            end = start + length as u64;
+        }
+        if end < entry.size {
+            file.set_len(entry.size)?;
+        }
+        rustix::fs::fchmod(&file, Mode::from_raw_mode(entry.mode & PERMISSIONS)).map_err(io::Error::from)?;
+        self.set_owner(parent, name)?;
+        parent.set_modified(name, entry.modified_ms)?;
+        if let Some(group) = entry.link_group {
+            let links = match &self.links {
+                Some(links) => links,
+                None => self.links.insert(self.root.create_directory(LINKS_DIRECTORY)?),
+            };
+            parent.link(name, links, &group.to_string())?;
+        }
+        let indexed = IndexedFile {
+            status: status(parent, name)?,
+            tag: hasher.finish(entry.size),
+        };
+        self.link_groups.extend(entry.link_group.map(|group| (group, indexed.clone())));
+        Ok(indexed)
+    }
+
+    fn read(&mut self, &(_, length, pack, offset): &Extent) -> Result<Bytes, CheckoutError> {
+        let bytes = match pack.map(|pack| self.packs.get(pack)) {
+            Some(Some(pack)) => Some(self.job.packs.read(pack, offset, length)?),
+            Some(None) => None,
+            None => (self.body.get(offset..offset.saturating_add(length))).map(|it| self.body.slice_ref(it)),
+        };
+        (bytes.filter(|bytes| bytes.len() == length)).ok_or(CheckoutError::Malformed("an extent is out of range"))
+    }
+
+    fn set_owner(&self, parent: &Directory, name: &str) -> io::Result<()> {
+        let owner = self.job.settings.file_owner;
+        owner.map_or(Ok(()), |owner| parent.set_owner(name, owner))
+    }
+}
+
+fn update_attributes(
+    parent: &Directory,
+    name: &str,
+    entry: &FileEntry,
+    mut known: IndexedFile,
+) -> io::Result<IndexedFile> {
+    let mode = entry.mode & PERMISSIONS;
+    if (known.status.mode, known.status.modified_ms) != (mode, entry.modified_ms) {
+        parent.set_mode(name, mode)?;
+        parent.set_modified(name, entry.modified_ms)?;
+        known.status = status(parent, name)?;
+    }
+    Ok(known)
+}
+
+fn clear(parent: &Directory, name: &str, known: &Indexed) -> io::Result<()> {
+    match known {
+        Indexed::Absent => Ok(()),
+        _ => parent.remove(name),
+    }
+}
+
+fn status(parent: &Directory, name: &str) -> io::Result<Status> {
+    parent.status(name)?.ok_or(io::ErrorKind::NotFound.into())
+}

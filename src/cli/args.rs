@@ -173,6 +173,14 @@ pub struct ExecArgs {
     /// registry
     #[arg(long, value_name = "FILE", conflicts_with = "server")]
     pub net_ca: Option<std::path::PathBuf>,
+    /// Allow the code to call the MCP servers in these JSON files, comma-separated
+    #[arg(
+        long,
+        value_name = "FILE",
+        value_delimiter = ',',
+        conflicts_with = "server"
+    )]
+    pub mcp_servers: Option<Vec<std::path::PathBuf>>,
     #[command(flatten)]
     pub packages: super::package_args::PackageArgs,
     /// Read the network, secret and package settings from this server configuration file

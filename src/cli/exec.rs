@@ -11,6 +11,7 @@ use common::config::{Config, Machine, Settings};
 use common::hint::Reader;
 use egress::Egress;
 use futures::StreamExt as _;
+use mcp_client::McpServers;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use service::packages::Packages;
@@ -88,6 +89,7 @@ async fn local(
         sandbox: Some(args.sandbox),
         mount: args.mount.clone(),
         net_ca: args.net_ca.clone(),
+        mcp_servers: args.mcp_servers.clone(),
         allow_packages: args.packages.allow_packages.clone(),
         npm_registry: args.packages.npm_registry.clone(),
         npmrc: args.packages.npmrc.clone(),
@@ -99,7 +101,8 @@ async fn local(
         Ok(config) => config,
         Err(error) => return Ok(usage_error(&error)),
     };
-    for warning in config.packages.iter().flat_map(|it| &it.warnings) {
+    let package_warnings = config.packages.iter().flat_map(|it| &it.warnings);
+    for warning in package_warnings.chain(&config.tools.warnings) {
         eprintln!("mcp-v8: {warning}");
     }
     let options = Options::new(config.run.runs_ready, config.sandbox);
@@ -108,6 +111,7 @@ async fn local(
         .await
         .context("cannot start V8")?;
     let egress = Egress::new(&config.net)?;
+    let mcp_servers = McpServers::new(&config, &egress)?;
     let packages = Packages::new(&config, &egress, None);
     let runs = Runs::standalone(workers.clone(), egress, packages, config.run);
     let files = RunFileRequest {
@@ -167,8 +171,19 @@ async fn local(
         }
     };
     workers.shutdown().await;
+    mcp_servers.close().await;
+    print_server_failures(&mcp_servers);
     let json = serde_json::to_vec(&ExecutionBody::from(*execution))?;
     print_end(&json, args.json, Report::parse(&json)?, is_module)
+}
+
+/// Prints the standard error of each MCP server that failed, which no admin command can show after a local run.
+fn print_server_failures(servers: &McpServers) {
+    for server in servers.status().iter().filter(|it| it.failures > 0) {
+        for line in &server.stderr {
+            eprintln!("mcp-v8: MCP server {}: {line}", server.name);
+        }
+    }
 }
 
 /// Runs the code on a server, which cancels the execution if this process disconnects.

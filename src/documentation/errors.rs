@@ -45,6 +45,13 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::InvalidRequest => {
             "`field` and `detail` identify the problem; [api.md](api.md) lists all fields."
         }
+        ErrorCode::ProjectNotFound => "`GET /api/projects` lists the [projects](projects.md).",
+        ErrorCode::ProjectTooLarge => {
+            "Add large files to `.gitignore`, or raise `project-mb` in `[agents]`."
+        }
+        ErrorCode::ProjectConflict => {
+            "`detail` names the files; download the diff and merge it with `git apply --3way`."
+        }
         ErrorCode::InvalidJson => "`line` and `column` give the position.",
         ErrorCode::UnsupportedMediaType => "Add `-H 'Content-Type: application/json'`.",
         ErrorCode::BodyTooLarge => {

@@ -65,6 +65,7 @@ impl Node {
         }
         metrics::register(|registry| services.tasks.metrics().register(registry))?;
         metrics::register(|registry| services.egress.metrics().register(registry))?;
+        metrics::register(|registry| services.mcp_servers.metrics().register(registry))?;
         let keep = services.config.backup.clone();
         let node = Self {
             archive,
@@ -90,6 +91,7 @@ impl Node {
         if let Some(schedule) = self.schedule {
             schedule.close().await;
         }
+        services.mcp_servers.close().await;
         services.engines.close().await;
         if let Some(archive) = self.archive {
             archive.close().await;
@@ -139,6 +141,9 @@ fn log_startup(config: &Config, workers: &Workers) {
             reason = layer.detail,
             "a sandbox layer is not active"
         );
+    }
+    for warning in &config.tools.warnings {
+        tracing::warn!("{warning}");
     }
     for hazard in hazards() {
         tracing::warn!(

@@ -213,6 +213,12 @@ codes! {
     CommandFailed: "command_failed", 200, -32603, "The command failed", before: ScriptError;
     /// A command exceeded a limit on memory, processes, disk or output; it changed no files.
     CommandLimit: "command_limit", 200, -32603, "The command exceeded a limit", before: ScriptError;
+    /// The projects directory has no project with that name.
+    ProjectNotFound: "project_not_found", 404, -32602, "Project not found", before: SessionNotFound;
+    /// The project, or a change to it, exceeds the size limit; nothing was copied or written.
+    ProjectTooLarge: "project_too_large", 413, -32602, "The project is too large", before: BodyTooLarge;
+    /// The changes cannot be applied to the project's current files; nothing was written.
+    ProjectConflict: "project_conflict", 409, -32602, "The changes conflict with the project", before: HeapMismatch;
 }
 
 impl ErrorCode {

@@ -92,6 +92,11 @@ impl Egress {
         self.0.secrets.names()
     }
 
+    /// The secrets.
+    pub fn secrets(&self) -> &Arc<Secrets> {
+        &self.0.secrets
+    }
+
     /// Reloads the values of the secrets.
     pub fn reload_secrets(&self) {
         self.0.secrets.reload();

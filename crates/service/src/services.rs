@@ -8,6 +8,7 @@ use common::audit::Audit;
 use common::caller::Caller;
 use common::config::Config;
 use egress::Egress;
+use mcp_client::McpServers;
 use supervisor::{Options, Workers};
 use tokio_util::sync::CancellationToken;
 
@@ -42,6 +43,8 @@ pub struct Services {
     pub workers: Workers,
     /// Egress: the network access of user code.
     pub egress: Egress,
+    /// The MCP servers that user code may call.
+    pub mcp_servers: McpServers,
     /// This node's handle to its cluster.
     pub cluster: Cluster,
     /// Blob storage.
@@ -102,6 +105,7 @@ impl Services {
         let access = Access::new(&config.access, &cluster).map_err(std::io::Error::other)?;
         let audit = config.access.audit.as_ref().map(Audit::open).transpose()?;
         let audit = audit.map(|audit| audit.with_node(cluster.name().as_str()));
+        let mcp_servers = McpServers::new(&config, &egress).map_err(std::io::Error::other)?;
         let quotas = Quotas::new(config.access.quotas.clone());
         let (here, elsewhere) = (quotas.clone(), quotas.clone());
         let stored = quotas.clone();
@@ -166,6 +170,7 @@ impl Services {
             audit,
             config,
             egress,
+            mcp_servers,
             workers,
             cluster,
             blobs,

@@ -11,6 +11,7 @@
 //! * `priority`: CPU scheduling of workers and node threads.
 //! * `host`: the host interface available to a run; `call_router`: routes host calls and their replies.
 //! * `run`: drives a run from request frame to outcome, and enforces its deadline and memory limit.
+//! * `tethered`: other programs, in process groups that cannot outlive the node.
 //! * `timeout_report`: asks a run that has timed out where its code is.
 
 mod call_router;
@@ -23,6 +24,7 @@ pub mod namespaces;
 mod process;
 mod run;
 pub mod session;
+mod tethered;
 mod timeout_report;
 mod types;
 mod zygote;
@@ -37,6 +39,7 @@ pub use host::{
 };
 pub use process::priority::{SchedulingClass, request_low_latency};
 pub use process_image::EngineId;
+pub use tethered::TetheredProcess;
 pub use types::{
     DeterministicInputs, FinishedRun, OomCause, Options, Outcome, ProbeOutcome, RunLimits,
     RunRequest, SandboxMode, SandboxReport, Stats,

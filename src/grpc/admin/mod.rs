@@ -1,6 +1,7 @@
 //! The admin gRPC service. A call that is meant for the leader or for a specific node is relayed there in one hop.
 
 mod convert;
+mod mcp_servers;
 mod relay;
 
 use std::time::{Duration, Instant};
@@ -311,6 +312,15 @@ impl Admin for AdminService {
             ended.map_err(|error| Status::deadline_exceeded(error.to_string()))?;
         }
         Ok(Response::new(SetEngineReply { id }))
+    }
+
+    async fn list_mcp_servers(
+        &self,
+        request: Request<cluster::proto::ListMcpServersRequest>,
+    ) -> Reply<cluster::proto::ListMcpServersReply> {
+        here_or_relay!(self, request, Destination::Named, list_mcp_servers);
+        let reply = mcp_servers::list(&self.services.mcp_servers, request.start).await;
+        Ok(Response::new(reply))
     }
 
     async fn create_key(&self, request: Request<CreateKeyRequest>) -> Reply<CreateKeyReply> {

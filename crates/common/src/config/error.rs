@@ -174,6 +174,9 @@ pub enum Error {
     /// Invalid network rules or secrets.
     #[error(transparent)]
     Net(#[from] NetError),
+    /// Invalid settings for MCP servers or their tools.
+    #[error(transparent)]
+    Tools(#[from] super::ToolsError),
     /// Invalid package settings.
     #[error(transparent)]
     Packages(#[from] super::PackagesError),

@@ -12,7 +12,7 @@ use super::{
 
 impl Config {
     /// Applies the defaults and validates all settings.
-    pub fn new(settings: Settings, machine: &Machine) -> Result<Self, Error> {
+    pub fn new(mut settings: Settings, machine: &Machine) -> Result<Self, Error> {
         let http = http(&settings)?;
         let run = run(&settings, machine)?;
         let body_bytes_max = number(http.body_bytes_max);
@@ -27,12 +27,20 @@ impl Config {
             });
         }
         let access = AccessConfig::new(&settings)?;
+        let tools = super::ToolsConfig::new(&settings)?;
+        for (name, secret) in settings.secrets.iter_mut().flatten() {
+            secret.is_for_mcp_server = tools.uses_secret(name);
+        }
         let net = NetConfig::new(&settings)?;
         let is_for_all = !access.is_on() && !http.is_off() && !http.bind_host.is_loopback();
         if is_for_all && !net.secrets.is_empty() && !access.allow_anonymous {
             return Err(Error::SecretsForAll {
                 address: http.bind_host,
             });
+        }
+        if is_for_all && !tools.servers.is_empty() && !access.allow_anonymous {
+            let address = http.bind_host;
+            return Err(super::ToolsError::OpenToAll { address }.into());
         }
         let drain = Range("drain-timeout-secs", 0, DAY, "seconds")
             .check(settings.drain_timeout_secs.unwrap_or(25))?;
@@ -50,6 +58,7 @@ impl Config {
             http,
             mcp: McpConfig::new(&settings)?,
             models: super::ModelsConfig::new(&settings),
+            tools,
             net,
             packages: PackagesConfig::new(&settings)?,
             access,

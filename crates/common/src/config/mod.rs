@@ -17,6 +17,7 @@ mod net;
 mod packages;
 mod range;
 mod sources;
+mod tools;
 mod traces;
 
 use std::path::PathBuf;
@@ -57,6 +58,11 @@ pub use packages::npmrc::Credential;
 pub use packages::{PackagesConfig, PackagesError, is_package_name};
 use serde::Deserialize;
 pub use sources::settings::Settings;
+pub use tools::error::{ServerProblem, ToolsError};
+pub use tools::pattern::ToolPattern;
+pub use tools::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport, StdioServer};
+pub use tools::variables::Template;
+pub use tools::{Approver, SafeTools, ToolLimits, ToolsConfig};
 pub use traces::TracesConfig;
 
 /// The complete configuration. It is built and validated at startup and never changes afterwards.
@@ -84,6 +90,8 @@ pub struct Config {
     pub mcp: McpConfig,
     /// The language models that agents use.
     pub models: ModelsConfig,
+    /// The MCP servers that user code may call, and the rules for those calls.
+    pub tools: ToolsConfig,
     /// Network access for user code.
     pub net: NetConfig,
     /// Package installation, or `None` if no packages are allowed.

@@ -1,17 +1,19 @@
 //! The HTTP client for the CLI and for fetching token keys. Requests of user code go through `egress::net` instead,
 //! which connects only to addresses that it has checked.
 //!
-//! Each request has its own HTTP/1.1 connection, so none is ever repeated because of a stale one. `https://` requests
-//! use the proxy of the environment; `http://` requests always connect directly.
+//! Except with a [`PersistentClient`], each request has its own HTTP/1.1 connection, so none fails because of a stale
+//! one. `https://` requests use the proxy of the environment; `http://` requests always connect directly.
 
 use std::error::Error as StdError;
 use std::io;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
@@ -21,7 +23,7 @@ use hyper_rustls::{HttpsConnector, MaybeHttpsStream};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio::task::spawn_blocking;
@@ -37,6 +39,8 @@ use crate::util::error_chain::error_chain;
 
 /// Covers name resolution, the TCP connection, the proxy's tunnel and the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an idle connection is reused. Many servers close theirs after 5 s, which would fail a request in flight.
+const KEEP_ALIVE: Duration = Duration::from_secs(4);
 
 /// A TCP connection to the server, or a tunnel through a proxy that may itself use TLS.
 type Transport = MaybeHttpsStream<TokioIo<TcpStream>>;
@@ -95,34 +99,29 @@ impl HttpClient {
     /// # Errors
     /// There is no connection, or no response.
     pub async fn send(&self, request: Request<Body>) -> Result<Response<Incoming>, HttpError> {
-        let secure = match request.uri().scheme() == Some(&Scheme::HTTPS) {
-            true => Some((self.tls().await?, self.proxy_for(request.uri())?)),
-            false => None,
-        };
-        let connector = service_fn(move |uri| {
-            let connecting = timeout(CONNECT_TIMEOUT, connect(uri, secure.clone()));
-            let timed_out = |_| {
-                let seconds = CONNECT_TIMEOUT.as_secs();
-                Err(ConnectError::Unreachable(format!(
-                    "timed out after {seconds} s"
-                )))
-            };
-            connecting
-                .map(move |result| result.unwrap_or_else(timed_out))
-                .boxed()
-        });
         let client = Client::builder(TokioExecutor::new())
             .pool_max_idle_per_host(0)
-            .build(connector);
-        client.request(request).await.map_err(|error| {
-            match error
-                .source()
-                .and_then(|it| it.downcast_ref::<ConnectError>())
-            {
-                Some(error) => HttpError::Connect(error.clone()),
-                None => HttpError::Exchange(error_chain(error.source().unwrap_or(&error))),
-            }
-        })
+            .build(self.connector(request.uri()).await?);
+        client.request(request).await.map_err(request_error)
+    }
+
+    /// Creates a client for the origin of `uri` that reuses its connections.
+    ///
+    /// # Errors
+    /// TLS or the proxy cannot be set up.
+    pub async fn persistent(&self, uri: &Uri) -> Result<PersistentClient, ConnectError> {
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(KEEP_ALIVE)
+            .build(self.connector(uri).await?);
+        Ok(PersistentClient(client))
+    }
+
+    async fn connector(&self, uri: &Uri) -> Result<Connector, ConnectError> {
+        Ok(Connector(match uri.scheme() == Some(&Scheme::HTTPS) {
+            true => Some((self.tls().await?, self.proxy_for(uri)?)),
+            false => None,
+        }))
     }
 
     async fn tls(&self) -> Result<Arc<ClientConfig>, ConnectError> {
@@ -144,6 +143,58 @@ impl HttpClient {
             .proxies
             .select(true, &host, uri.port_u16().unwrap_or(443));
         proxy.map_err(|error| ConnectError::Proxy(error.to_string()))
+    }
+}
+
+/// Sends requests to one origin over reused connections. A request that may have been received is never repeated.
+#[derive(Clone)]
+pub struct PersistentClient(Client<Connector, Body>);
+
+impl PersistentClient {
+    /// Sends a request with an absolute URI, and returns when the response headers have arrived.
+    ///
+    /// # Errors
+    /// There is no connection, or no response.
+    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Incoming>, HttpError> {
+        let response = self.0.request(request.map(Body::from)).await;
+        response.map_err(request_error)
+    }
+}
+
+/// Opens connections, with the TLS settings and proxy of an `https://` origin.
+#[derive(Clone)]
+struct Connector(Option<(Arc<ClientConfig>, Option<Proxy>)>);
+
+impl tower::Service<Uri> for Connector {
+    type Response = MaybeHttpsStream<Transport>;
+    type Error = ConnectError;
+    type Future = BoxFuture<'static, Result<Self::Response, ConnectError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let connecting = timeout(CONNECT_TIMEOUT, connect(uri, self.0.clone()));
+        let timed_out = |_| {
+            let seconds = CONNECT_TIMEOUT.as_secs();
+            Err(ConnectError::Unreachable(format!(
+                "timed out after {seconds} s"
+            )))
+        };
+        connecting
+            .map(move |result| result.unwrap_or_else(timed_out))
+            .boxed()
+    }
+}
+
+fn request_error(error: hyper_util::client::legacy::Error) -> HttpError {
+    match error
+        .source()
+        .and_then(|it| it.downcast_ref::<ConnectError>())
+    {
+        Some(error) => HttpError::Connect(error.clone()),
+        None => HttpError::Exchange(error_chain(error.source().unwrap_or(&error))),
     }
 }
 

@@ -6,6 +6,7 @@
 //! * `placeholder`: the placeholder format; `forms`: the encodings in which a host may echo a value.
 
 mod aws4;
+mod by_name;
 mod fill;
 mod forms;
 mod placeholder;

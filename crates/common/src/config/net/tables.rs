@@ -44,6 +44,9 @@ pub struct SecretTable {
     sign: Option<Signature>,
     #[serde(alias = "key-id")]
     key_id: Option<String>,
+    /// Whether an MCP server's settings refer to the secret, which then needs no `hosts`.
+    #[serde(skip)]
+    pub(in crate::config) is_for_mcp_server: bool,
 }
 
 /// A request signing scheme.
@@ -129,7 +132,10 @@ impl SecretTable {
             (None, None, Some(value)) => SecretSource::Value(value.clone()),
             _ => return Err(NetError::SecretSource { table: table() }),
         };
-        let hosts = hosts(&table(), &self.hosts)?;
+        let hosts = match self.is_for_mcp_server && self.hosts.is_empty() {
+            true => Vec::new(),
+            false => hosts(&table(), &self.hosts)?,
+        };
         if hosts.iter().any(|entry| entry.hosts == Hosts::Public) {
             return Err(NetError::SecretForAll { table: table() });
         }

@@ -28,13 +28,16 @@ impl Settings {
         toml::from_str(&text).map_err(|source| redacted_parse_error(path, &text, source))
     }
 
-    /// Keeps only the network and package settings. If given, `allow_net` overrides the file's `allow-net`.
+    /// Keeps only the network, MCP server and package settings. If given, `allow_net` overrides the file's `allow-net`.
     #[must_use]
     pub fn network_settings_only(self, allow_net: Option<Vec<String>>) -> Self {
         Self {
             allow_net: allow_net.or(self.allow_net),
             net: self.net,
             secrets: self.secrets,
+            mcp_servers: self.mcp_servers,
+            mcp_server_tables: self.mcp_server_tables,
+            tools: self.tools,
             net_ca: self.net_ca,
             net_run_calls_max: self.net_run_calls_max,
             net_calls_max: self.net_calls_max,
@@ -54,8 +57,8 @@ impl Settings {
     }
 }
 
-/// Converts a TOML error. These errors quote the offending line, so any error after the first occurrence of "secret" is
-/// redacted.
+/// Converts a TOML error. These errors quote the offending line, so any error after the first occurrence of "secret" or
+/// "mcp_servers" is redacted.
 fn redacted_parse_error(path: &Path, text: &str, source: toml::de::Error) -> Error {
     if let Some(error) = super::unknown_key::error(path, text, &source) {
         return error;
@@ -71,7 +74,8 @@ fn redacted_parse_error(path: &Path, text: &str, source: toml::de::Error) -> Err
         let line = line_at(span.start);
         return Error::NotAList { path, line };
     }
-    let secrets = text.find("secret").unwrap_or(text.len());
+    let mentions = ["secret", "mcp_servers"].map(|word| text.find(word));
+    let secrets = mentions.into_iter().flatten().min().unwrap_or(text.len());
     let end = source.span().map_or(text.len(), |span| span.end);
     if end <= secrets {
         let source = Box::new(source);

@@ -9,6 +9,8 @@ use serde::Deserialize;
 use crate::config::auth::quotas::QuotaTable;
 use crate::config::commands::CommandsTable;
 use crate::config::net::tables::{NetTable, SecretTable};
+use crate::config::tools::ToolsTable;
+use crate::config::tools::server_table::ServerTable;
 use crate::config::{AuthMethod, LogFormat, S3Durability, SandboxMode};
 
 /// Generates the `Settings` struct and `Settings::or`, which must cover every field.
@@ -494,6 +496,20 @@ settings! {
     /// `mcp-v8 session migrate` replays a session's code and answers its calls from these records without sending them.
     #[arg(long, value_name = "MIB", help_heading = "Network access")]
     replies_kept_mb: u64,
+
+    /// Allow code to call the MCP servers in these JSON files, comma-separated
+    ///
+    /// The files of Claude, VS Code, Cursor and Gemini CLI work unchanged. Servers can also be `[mcp_servers.NAME]`
+    /// tables in the configuration file, whose `[tools]` table sets limits and approval rules.
+    #[arg(long, value_name = "FILE", value_delimiter = ',', help_heading = "MCP servers")]
+    mcp_servers: Vec<PathBuf>,
+    /// The `[mcp_servers.NAME]` tables of the configuration file.
+    #[arg(skip)]
+    #[serde(rename = "mcp_servers")]
+    mcp_server_tables: BTreeMap<String, ServerTable>,
+    /// The `[tools]` table of the configuration file.
+    #[arg(skip)]
+    tools: ToolsTable,
 
     /// Allow code to import these npm packages, comma-separated: lodash, @acme/*, or * for all [default: none]
     ///

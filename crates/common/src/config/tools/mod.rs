@@ -1,0 +1,287 @@
+//! Settings for the tools of other MCP servers: the servers themselves, and the rules of the `[tools]` table.
+
+pub(super) mod error;
+mod json_file;
+pub(super) mod pattern;
+pub(super) mod server;
+pub(super) mod server_table;
+#[cfg(test)]
+mod tests;
+pub(super) mod variables;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Deserialize;
+use url::Url;
+
+use self::error::ToolsError;
+use self::pattern::ToolPattern;
+use self::server::ServerConfig;
+use self::variables::Variables;
+use super::Settings;
+use crate::caller::{Caller, Owner, Principal, Role};
+
+/// The configured MCP servers, and the rules for calls to their tools.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ToolsConfig {
+    /// The enabled servers, sorted by name.
+    pub servers: Vec<Arc<ServerConfig>>,
+    /// The tools that have no side effects.
+    pub safe: SafeTools,
+    /// The tools whose calls wait for approval.
+    pub approve: Vec<ToolPattern>,
+    /// Who may decide on approvals.
+    pub approvers: Vec<Approver>,
+    /// Whether an MCP client may approve the calls of its own runs.
+    pub approve_in_client: bool,
+    /// The URL that is notified of each new approval request.
+    pub webhook: Option<Url>,
+    /// Limits on calls and connections.
+    pub limits: ToolLimits,
+    /// Problems that do not prevent startup, to be logged.
+    pub warnings: Vec<String>,
+}
+
+/// The tools that have no side effects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SafeTools {
+    /// The tools that their servers annotate with `readOnlyHint`.
+    Hinted,
+    /// The tools that match a pattern.
+    Listed(Vec<ToolPattern>),
+}
+
+/// An entry of `approvers`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Approver {
+    /// `role:NAME`: every caller with at least this role.
+    Role(Role),
+    /// `owner:NAME`: every member of this owner, except viewers.
+    Owner(Owner),
+    /// An API key's name or a token's subject.
+    Principal(String),
+}
+
+/// Limits on tool calls and on connections to MCP servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ToolLimits {
+    /// Maximum tool calls of one run.
+    pub run_calls_max: usize,
+    /// Maximum duration of a call, unless its server sets another.
+    pub call_timeout: Duration,
+    /// Maximum time for a server to start and list its tools, unless the server sets another.
+    pub start_timeout: Duration,
+    /// Maximum size of a call's arguments, as JSON.
+    pub arguments_bytes_max: usize,
+    /// Maximum size of a message from a server.
+    pub result_bytes_max: usize,
+    /// Maximum processes and connections on this node.
+    pub connections_max: usize,
+    /// How long an unused process or connection is kept.
+    pub idle_timeout: Duration,
+}
+
+/// The `[tools]` table of the configuration file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct ToolsTable {
+    safe: Option<SafeValue>,
+    approve: Vec<String>,
+    approvers: Option<Vec<String>>,
+    approve_in_client: bool,
+    webhook: Option<String>,
+    run_calls_max: Option<u64>,
+    timeout_secs: Option<u64>,
+    start_timeout_secs: Option<u64>,
+    arguments_mb: Option<u64>,
+    result_mb: Option<u64>,
+    connections_max: Option<u64>,
+    idle_secs: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(untagged, expecting = "expected \"hints\" or a list of patterns")]
+enum SafeValue {
+    Keyword(String),
+    Patterns(Vec<String>),
+}
+
+/// The longest timeout that can be configured, in seconds.
+const TIMEOUT_SECS_MAX: u64 = 86_400;
+
+impl Default for ToolsConfig {
+    /// No servers, and the default rules.
+    fn default() -> Self {
+        Self::from_table(&ToolsTable::default(), Vec::new(), Vec::new())
+            .expect("the defaults are valid")
+    }
+}
+
+impl ToolsConfig {
+    /// Reads the servers' files, expands their variables from the environment, and validates the result.
+    pub(super) fn new(settings: &Settings) -> Result<Self, ToolsError> {
+        Self::with_environment(settings, &|name| std::env::var(name).ok())
+    }
+
+    fn with_environment(
+        settings: &Settings,
+        environment: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Self, ToolsError> {
+        let secrets = settings.secrets.iter().flatten();
+        let variables = Variables {
+            environment,
+            secrets: secrets.map(|(name, _)| name.as_str()).collect(),
+            workspace: std::env::current_dir().unwrap_or_default(),
+        };
+        let (mut servers, mut warnings) = (Vec::new(), Vec::new());
+        for (name, table) in settings.mcp_server_tables.iter().flatten() {
+            servers.extend(table.server(name, &variables)?);
+        }
+        for path in settings.mcp_servers.iter().flatten() {
+            servers.extend(json_file::read(path, &variables, &mut warnings)?);
+        }
+        servers.sort_by_key(|server| pattern::normalize(&server.name));
+        for pair in servers.windows(2) {
+            if pattern::normalize(&pair[0].name) == pattern::normalize(&pair[1].name) {
+                let name = pair[1].name.clone();
+                return Err(ToolsError::DuplicateServer { name });
+            }
+        }
+        let table = settings.tools.clone().unwrap_or_default();
+        Self::from_table(&table, servers, warnings)
+    }
+
+    fn from_table(
+        table: &ToolsTable,
+        servers: Vec<ServerConfig>,
+        mut warnings: Vec<String>,
+    ) -> Result<Self, ToolsError> {
+        // Nodes may share their rules and have different servers, so a pattern without a server is not an error.
+        let mut patterns = |key: &'static str, texts: &[String]| {
+            let mut patterns = Vec::new();
+            for text in texts {
+                let pattern = ToolPattern::parse(text).ok_or_else(|| ToolsError::Pattern {
+                    key,
+                    pattern: text.clone(),
+                })?;
+                if !servers.iter().any(|it| pattern.matches_server(&it.name)) {
+                    warnings.push(format!(
+                        "`{key}` in [tools] has the pattern {text:?}, which matches no MCP server of this node"
+                    ));
+                }
+                patterns.push(pattern);
+            }
+            Ok::<_, ToolsError>(patterns)
+        };
+        let safe = match &table.safe {
+            None => SafeTools::Listed(Vec::new()),
+            Some(SafeValue::Patterns(texts)) => SafeTools::Listed(patterns("safe", texts)?),
+            Some(SafeValue::Keyword(word)) if word == "hints" => SafeTools::Hinted,
+            Some(SafeValue::Keyword(_)) => return Err(ToolsError::Safe),
+        };
+        let approve = patterns("approve", &table.approve)?;
+        let approvers = match &table.approvers {
+            None => vec![Approver::Role(Role::Admin)],
+            Some(texts) if texts.is_empty() => return Err(ToolsError::NoApprovers),
+            Some(texts) => {
+                let approvers = texts.iter().map(|text| Approver::parse(text));
+                approvers.collect::<Result<_, _>>()?
+            }
+        };
+        let webhook = table.webhook.as_deref();
+        let webhook = webhook.map(|text| http_url(text).ok_or(ToolsError::Webhook));
+        Ok(Self {
+            servers: servers.into_iter().map(Arc::new).collect(),
+            safe,
+            approve,
+            approvers,
+            approve_in_client: table.approve_in_client,
+            webhook: webhook.transpose()?,
+            limits: table.limits()?,
+            warnings,
+        })
+    }
+
+    /// The server with exactly this name.
+    pub fn server(&self, name: &str) -> Option<&Arc<ServerConfig>> {
+        self.servers.iter().find(|server| server.name == name)
+    }
+
+    /// Whether a call has no side effects. A call that needs approval is never safe. `is_read_only` is the tool's
+    /// `readOnlyHint` annotation.
+    pub fn is_safe(&self, server: &str, tool: &str, is_read_only: bool) -> bool {
+        let is_declared_safe = match &self.safe {
+            SafeTools::Hinted => is_read_only,
+            SafeTools::Listed(patterns) => patterns.iter().any(|it| it.matches(server, tool)),
+        };
+        is_declared_safe && !self.needs_approval(server, tool)
+    }
+
+    /// Whether a call must wait for approval.
+    pub fn needs_approval(&self, server: &str, tool: &str) -> bool {
+        self.approve.iter().any(|it| it.matches(server, tool))
+    }
+
+    /// Whether `approvers` includes the caller.
+    pub fn is_approver(&self, caller: &Caller) -> bool {
+        self.approvers.iter().any(|approver| match approver {
+            Approver::Role(role) => caller.role >= *role,
+            Approver::Owner(owner) => caller.owner == *owner && caller.role >= Role::User,
+            Approver::Principal(name) => *caller.principal == **name,
+        })
+    }
+
+    /// Whether the caller may decide on a call of a run that `author` started. Without authentication, all callers
+    /// have the same empty principal, so the author cannot be excluded.
+    pub fn may_approve(&self, caller: &Caller, author: &Principal) -> bool {
+        let is_author = !author.is_empty() && caller.principal == *author;
+        !is_author && self.is_approver(caller)
+    }
+
+    /// Whether a server's settings refer to the named secret.
+    pub(super) fn uses_secret(&self, name: &str) -> bool {
+        let mut secrets = self.servers.iter().flat_map(|it| it.secret_names());
+        secrets.any(|secret| secret == name)
+    }
+}
+
+impl Approver {
+    fn parse(text: &str) -> Result<Self, ToolsError> {
+        let approver = match text.split_once(':') {
+            Some(("role", role)) => Role::from_text(role).map(Self::Role),
+            Some(("owner", owner)) => owner.parse().ok().map(Self::Owner),
+            _ => (!text.is_empty()).then(|| Self::Principal(text.to_owned())),
+        };
+        approver.ok_or_else(|| ToolsError::Approver {
+            entry: text.to_owned(),
+        })
+    }
+}
+
+impl ToolsTable {
+    fn limits(&self) -> Result<ToolLimits, ToolsError> {
+        let check = |key, value: Option<u64>, default, max| match value.unwrap_or(default) {
+            value if (1..=max).contains(&value) => Ok(value),
+            value => Err(ToolsError::OutOfRange { key, value, max }),
+        };
+        let count = |key, value, default, max| check(key, value, default, max).map(|n| n as usize);
+        let seconds = |key, value, default| {
+            check(key, value, default, TIMEOUT_SECS_MAX).map(Duration::from_secs)
+        };
+        Ok(ToolLimits {
+            run_calls_max: count("run-calls-max", self.run_calls_max, 10_000, 10_000_000)?,
+            call_timeout: seconds("timeout-secs", self.timeout_secs, 60)?,
+            start_timeout: seconds("start-timeout-secs", self.start_timeout_secs, 60)?,
+            arguments_bytes_max: count("arguments-mb", self.arguments_mb, 4, 64)? << 20,
+            result_bytes_max: count("result-mb", self.result_mb, 8, 64)? << 20,
+            connections_max: count("connections-max", self.connections_max, 64, 65_536)?,
+            idle_timeout: seconds("idle-secs", self.idle_secs, 600)?,
+        })
+    }
+}
+
+fn http_url(text: &str) -> Option<Url> {
+    let url = Url::parse(text).ok()?;
+    matches!(url.scheme(), "http" | "https").then_some(url)
+}

@@ -1,0 +1,52 @@
+//! Patterns that select tools, such as `github.search_*`.
+
+/// Selects tools by server and tool name. `*` matches any text, and a pattern without a dot selects whole servers.
+///
+/// Code may write a hyphen in a name as an underscore, so a pattern treats the two as equal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ToolPattern {
+    server: String,
+    tool: String,
+}
+
+impl ToolPattern {
+    /// Parses `SERVER` or `SERVER.TOOL`. Returns `None` if a part is empty.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (server, tool) = text.split_once('.').unwrap_or((text, "*"));
+        (!server.is_empty() && !tool.is_empty()).then(|| Self {
+            server: server.to_owned(),
+            tool: tool.to_owned(),
+        })
+    }
+
+    /// Whether the pattern selects this tool.
+    pub fn matches(&self, server: &str, tool: &str) -> bool {
+        self.matches_server(server) && glob_matches(&self.tool, tool)
+    }
+
+    /// Whether the pattern can select tools of this server.
+    pub fn matches_server(&self, server: &str) -> bool {
+        glob_matches(&self.server, server)
+    }
+}
+
+/// Replaces hyphens with underscores.
+pub(super) fn normalize(name: &str) -> String {
+    name.replace('-', "_")
+}
+
+/// Whether `name` matches `glob`, in which `*` stands for any text.
+pub(super) fn glob_matches(glob: &str, name: &str) -> bool {
+    let (glob, name) = (normalize(glob), normalize(name));
+    let Some((prefix, rest)) = glob.split_once('*') else {
+        return glob == name;
+    };
+    let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = name.strip_prefix(prefix);
+    let Some(inner) = inner.and_then(|inner| inner.strip_suffix(suffix)) else {
+        return false;
+    };
+    let mut parts = middle.split('*');
+    let remainder = parts.try_fold(inner, |text, part| Some(text.split_once(part)?.1));
+    remainder.is_some()
+}

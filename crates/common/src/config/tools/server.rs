@@ -1,0 +1,120 @@
+//! The validated configuration of one MCP server.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::pattern::glob_matches;
+use super::variables::Template;
+use crate::caller::{Owner, Role};
+
+/// An MCP server whose tools code may call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerConfig {
+    /// The name in code and in patterns. It consists of ASCII letters, digits, `_` and `-`.
+    pub name: String,
+    /// How to reach the server.
+    pub transport: ServerTransport,
+    /// Which callers share a process or connection.
+    pub sharing: ServerSharing,
+    /// The roles that may use the server, or `None` for all.
+    pub roles: Option<Vec<Role>>,
+    /// The owners that may use the server, or `None` for all.
+    pub owners: Option<Vec<Owner>>,
+    /// Globs for the tools to offer, or `None` for all.
+    pub include_tools: Option<Vec<String>>,
+    /// Globs for the tools to hide. They override `include_tools`.
+    pub exclude_tools: Vec<String>,
+    /// Overrides the default time limit for starting the server.
+    pub start_timeout: Option<Duration>,
+    /// Overrides the default time limit for a call.
+    pub call_timeout: Option<Duration>,
+}
+
+/// How to reach an MCP server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ServerTransport {
+    /// A child process that speaks MCP on its standard input and output.
+    Stdio(StdioServer),
+    /// Streamable HTTP.
+    Http(HttpServer),
+}
+
+/// The command line of a stdio server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StdioServer {
+    /// The program: a path, or a name to look up in `PATH`.
+    pub command: String,
+    /// The arguments.
+    pub args: Vec<Template>,
+    /// Environment variables. A later entry overrides an earlier one.
+    pub env: Vec<(String, Template)>,
+    /// The working directory, or `None` for the node's.
+    pub cwd: Option<PathBuf>,
+}
+
+/// The address of an HTTP server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HttpServer {
+    /// The MCP endpoint. It may contain credentials.
+    pub url: Template,
+    /// Headers for every request.
+    pub headers: Vec<(String, Template)>,
+}
+
+/// Which callers share a server's process or connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServerSharing {
+    /// All callers on a node share one.
+    Shared,
+    /// Each owner has its own.
+    PerOwner,
+    /// Each session has its own.
+    PerSession,
+}
+
+impl ServerSharing {
+    /// The name in status reports.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Shared => "shared",
+            Self::PerOwner => "owner",
+            Self::PerSession => "session",
+        }
+    }
+}
+
+impl ServerTransport {
+    /// The name in status reports.
+    pub fn as_str(&self) -> &'static str {
+        match self {
+            Self::Stdio(_) => "stdio",
+            Self::Http(_) => "http",
+        }
+    }
+}
+
+impl ServerConfig {
+    /// Whether a caller passes both `roles` and `owners`. A role includes the roles below it.
+    pub fn allows(&self, owner: &Owner, role: Role) -> bool {
+        let roles = self.roles.as_ref();
+        let owners = self.owners.as_ref();
+        roles.is_none_or(|roles| roles.iter().any(|needed| role >= *needed))
+            && owners.is_none_or(|owners| owners.contains(owner))
+    }
+
+    /// Whether a tool passes the include and exclude lists.
+    pub fn offers(&self, tool: &str) -> bool {
+        let any_matches = |globs: &[String]| globs.iter().any(|glob| glob_matches(glob, tool));
+        self.include_tools.as_deref().is_none_or(any_matches) && !any_matches(&self.exclude_tools)
+    }
+
+    /// The names of the secrets that the server receives.
+    pub fn secret_names(&self) -> Vec<&str> {
+        let (unnamed, named) = match &self.transport {
+            ServerTransport::Stdio(stdio) => (&stdio.args[..], &stdio.env),
+            ServerTransport::Http(http) => (std::slice::from_ref(&http.url), &http.headers),
+        };
+        let templates = unnamed.iter().chain(named.iter().map(|(_, value)| value));
+        templates.flat_map(Template::secret_names).collect()
+    }
+}

@@ -1,0 +1,1 @@
+//! Tests for the settings of MCP servers and their tools.

@@ -1,0 +1,152 @@
+//! Expands the variables in a server's settings.
+//!
+//! Environment variables are expanded at startup. A reference to a secret stays in the [`Template`], because the value
+//! of a secret can change while the node runs.
+
+use std::path::PathBuf;
+
+use super::error::ServerProblem;
+use crate::config::SecretText;
+
+/// A setting that may contain credentials and references to secrets. `Debug` output hides the text.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Template(Vec<Part>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Part {
+    Text(SecretText),
+    Secret(String),
+}
+
+impl Template {
+    /// A template without references.
+    pub fn literal(text: &str) -> Self {
+        let mut template = Self::default();
+        template.push_text(text);
+        template
+    }
+
+    /// The text, with each reference replaced by `secret(name)`.
+    pub fn render(&self, secret: impl Fn(&str) -> SecretText) -> SecretText {
+        let mut text = String::new();
+        for part in &self.0 {
+            match part {
+                Part::Text(part) => text.push_str(part.reveal()),
+                Part::Secret(name) => text.push_str(secret(name).reveal()),
+            }
+        }
+        text.into()
+    }
+
+    pub(super) fn secret_names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().filter_map(|part| match part {
+            Part::Text(_) => None,
+            Part::Secret(name) => Some(name.as_str()),
+        })
+    }
+
+    fn push_text(&mut self, text: &str) {
+        self.0.push(Part::Text(text.to_owned().into()));
+    }
+}
+
+/// The values that variables can refer to.
+#[derive(Clone)]
+pub(super) struct Variables<'a> {
+    /// Looks up an environment variable.
+    pub environment: &'a dyn Fn(&str) -> Option<String>,
+    /// The names of the `[secrets.NAME]` tables.
+    pub secrets: Vec<&'a str>,
+    /// The value of `${workspaceFolder}`.
+    pub workspace: PathBuf,
+}
+
+impl Variables<'_> {
+    /// Expands each `${…}`, or a `$NAME` that is the whole text. Any other `$NAME` may be meant for a shell.
+    pub fn expand(&self, text: &str) -> Result<Template, ServerProblem> {
+        if let Some(name) = text.strip_prefix('$').filter(|name| is_bare_name(name)) {
+            return Ok(Template::literal(&self.require(name)?));
+        }
+        let mut template = Template::default();
+        let mut rest = text;
+        while let Some((before, after)) = rest.split_once("${") {
+            if let Some(before) = before.strip_suffix('$') {
+                template.push_text(&format!("{before}${{"));
+                rest = after;
+                continue;
+            }
+            let (variable, after) = after.split_once('}').ok_or(ServerProblem::Unclosed)?;
+            template.push_text(before);
+            template.0.push(self.resolve(variable)?);
+            rest = after;
+        }
+        template.push_text(rest);
+        Ok(template)
+    }
+
+    /// Expands a header value, in which the last word may also be a `$NAME`, as in `Bearer $TOKEN`.
+    pub fn expand_header(&self, text: &str) -> Result<Template, ServerProblem> {
+        match text.rsplit_once(" $") {
+            Some((scheme, name)) if is_bare_name(name) => {
+                self.expand(&format!("{scheme} ${{{name}}}"))
+            }
+            _ => self.expand(text),
+        }
+    }
+
+    /// Expands a setting that is shown in logs, and so must not refer to a secret.
+    pub fn expand_plain(&self, key: &'static str, text: &str) -> Result<String, ServerProblem> {
+        let template = self.expand(text)?;
+        if template.secret_names().next().is_some() {
+            return Err(ServerProblem::SecretNotAllowed { key });
+        }
+        let text = template.render(|_| String::new().into());
+        Ok(text.reveal().to_owned())
+    }
+
+    /// The value of an environment variable that must be set.
+    pub fn require(&self, name: &str) -> Result<String, ServerProblem> {
+        (self.environment)(name).ok_or_else(|| ServerProblem::UnsetVariable {
+            name: name.to_owned(),
+        })
+    }
+
+    fn resolve(&self, variable: &str) -> Result<Part, ServerProblem> {
+        if let Some(name) = variable.strip_prefix("secret:") {
+            let name = name.to_owned();
+            return match self.secrets.contains(&name.as_str()) {
+                true => Ok(Part::Secret(name)),
+                false => Err(ServerProblem::UnknownSecret { name }),
+            };
+        }
+        if let Some(id) = variable.strip_prefix("input:") {
+            return Err(ServerProblem::Input { id: id.to_owned() });
+        }
+        let text = match variable {
+            "workspaceFolder" => self.workspace.display().to_string(),
+            "workspaceFolderBasename" => {
+                let name = self.workspace.file_name().unwrap_or_default();
+                name.display().to_string()
+            }
+            "userHome" => self.require("HOME")?,
+            "pathSeparator" | "/" => "/".to_owned(),
+            _ => {
+                let name = variable.strip_prefix("env:").unwrap_or(variable);
+                match name.split_once(":-") {
+                    Some((name, default)) => {
+                        let value = (self.environment)(name).filter(|value| !value.is_empty());
+                        value.unwrap_or_else(|| default.to_owned())
+                    }
+                    None => self.require(name)?,
+                }
+            }
+        };
+        Ok(Part::Text(text.into()))
+    }
+}
+
+/// Whether `name` is an upper-case identifier.
+fn is_bare_name(name: &str) -> bool {
+    let is_start = |letter: char| letter.is_ascii_uppercase() || letter == '_';
+    name.starts_with(is_start) && name.chars().all(|it| is_start(it) || it.is_ascii_digit())
+}

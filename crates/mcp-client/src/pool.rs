@@ -1,0 +1,328 @@
+//! The node's connections: one slot for each server and each owner or session that uses it.
+//!
+//! A background task fills a slot, so a slow start continues after the run that caused it has ended.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use common::caller::Owner;
+use common::config::ServerSharing;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::DropGuard;
+
+use crate::connection::Connection;
+use crate::server::Server;
+use crate::{Catalog, ErrorKind, ToolCaller};
+
+/// How long a tool list is used without a notification of a change.
+const LIST_TTL: Duration = Duration::from_secs(60);
+/// How long a server that left a call unanswered has to list its tools before it is replaced.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The delay after the second consecutive failure. It doubles with each further one.
+const BACKOFF_MIN: Duration = Duration::from_millis(250);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+/// A call waits for a restart that is due within this time, and otherwise fails at once.
+const RESTART_WAIT_MAX: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct SlotKey {
+    server: String,
+    owner: Option<Owner>,
+    session: Option<String>,
+}
+
+/// A connection with its tool list.
+#[derive(Clone)]
+pub(crate) struct Ready {
+    pub connection: Arc<Connection>,
+    pub catalog: Arc<Catalog>,
+    listed_at: Instant,
+}
+
+#[derive(Clone)]
+enum SlotState {
+    Starting,
+    /// The tool list of an open connection is being fetched again.
+    Refreshing,
+    Ready(Ready),
+    Failed {
+        reason: String,
+        at: Instant,
+    },
+}
+
+struct Slot {
+    state: watch::Receiver<SlotState>,
+    usage: Arc<Mutex<Usage>>,
+    /// Cancels the task that fills the slot.
+    _task: DropGuard,
+}
+
+/// Shared between a slot and its leases, so the slot is in use while it has other references.
+struct Usage {
+    last_used: Instant,
+    /// Failed starts and exits since the last successful call.
+    failures: u32,
+}
+
+/// Keeps a slot from being evicted.
+pub(crate) struct Lease(Arc<Mutex<Usage>>);
+
+impl Lease {
+    /// Resets the backoff.
+    pub fn record_success(&self) {
+        lock(&self.0).failures = 0;
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        lock(&self.0).last_used = Instant::now();
+    }
+}
+
+/// What a slot's task does first.
+enum Job {
+    Start { delay: Duration },
+    Refresh(Ready),
+}
+
+#[derive(Default)]
+pub(crate) struct Pool(Mutex<HashMap<SlotKey, Slot>>);
+
+impl Pool {
+    /// Returns the caller's connection to `server`, and starts or replaces it if necessary.
+    pub async fn acquire(
+        &self,
+        server: &Arc<Server>,
+        caller: &ToolCaller,
+    ) -> Result<(Ready, Lease), ErrorKind> {
+        let (mut state, lease) = self.prepare(server, SlotKey::new(server, caller))?;
+        let is_settled =
+            |state: &SlotState| matches!(state, SlotState::Ready(_) | SlotState::Failed { .. });
+        let settled = state.wait_for(is_settled).await.map(|state| state.clone());
+        let reason = match settled {
+            Ok(SlotState::Ready(ready)) => return Ok((ready, lease)),
+            Ok(SlotState::Failed { reason, .. }) => reason,
+            _ => "the node is stopping".to_owned(),
+        };
+        Err(ErrorKind::Unavailable { reason })
+    }
+
+    /// Leases the slot, and starts its task unless it is usable or already being filled.
+    fn prepare(
+        &self,
+        server: &Arc<Server>,
+        key: SlotKey,
+    ) -> Result<(watch::Receiver<SlotState>, Lease), ErrorKind> {
+        let mut slots = lock(&self.0);
+        let (job, usage) = match slots.get(&key) {
+            Some(slot) => match slot.next_job()? {
+                Some(job) => (job, Arc::clone(&slot.usage)),
+                None => return Ok(slot.lease()),
+            },
+            None => {
+                let max = server.host.limits.connections_max;
+                if slots.len() >= max {
+                    let evicted = eviction_candidate(&slots);
+                    slots.remove(&evicted.ok_or(ErrorKind::ConnectionsLimit { max })?);
+                }
+                let usage = Usage {
+                    last_used: Instant::now(),
+                    failures: 0,
+                };
+                let delay = Duration::ZERO;
+                (Job::Start { delay }, Arc::new(Mutex::new(usage)))
+            }
+        };
+        let slot = Slot::spawn(Arc::clone(server), job, usage);
+        let leased = slot.lease();
+        slots.insert(key, slot);
+        Ok(leased)
+    }
+
+    /// Closes the connections that have not been used for `idle_timeout`.
+    pub fn close_idle(&self, idle_timeout: Duration) {
+        lock(&self.0).retain(|_, slot| {
+            slot.is_leased() || lock(&slot.usage).last_used.elapsed() < idle_timeout
+        });
+    }
+
+    /// Returns the number of a server's open connections, and whether another is being established.
+    pub fn count(&self, server: &str) -> (usize, bool) {
+        let slots = lock(&self.0);
+        let slots = slots.iter().filter(|(key, _)| key.server == server);
+        let (mut open, mut is_starting) = (0, false);
+        for (_, slot) in slots {
+            open += usize::from(slot.is_open());
+            is_starting |= matches!(*slot.state.borrow(), SlotState::Starting);
+        }
+        (open, is_starting)
+    }
+}
+
+impl SlotKey {
+    fn new(server: &Server, caller: &ToolCaller) -> Self {
+        let (owner, session) = match server.config.sharing {
+            ServerSharing::Shared => (None, None),
+            ServerSharing::PerOwner => (Some(caller.owner.clone()), None),
+            ServerSharing::PerSession => (Some(caller.owner.clone()), caller.session.clone()),
+        };
+        Self {
+            server: server.config.name.clone(),
+            owner,
+            session,
+        }
+    }
+}
+
+impl Slot {
+    fn spawn(server: Arc<Server>, job: Job, usage: Arc<Mutex<Usage>>) -> Self {
+        let (sender, state) = watch::channel(match job {
+            Job::Start { .. } => SlotState::Starting,
+            Job::Refresh(_) => SlotState::Refreshing,
+        });
+        let host = Arc::clone(&server.host);
+        let stop = host.stop.child_token();
+        let filling = Box::pin(async move {
+            sender.send_replace(match fill(&server, job).await {
+                Ok(ready) => SlotState::Ready(ready),
+                Err(reason) => {
+                    server.record_failure(&reason);
+                    let at = Instant::now();
+                    SlotState::Failed { reason, at }
+                }
+            });
+        });
+        host.tasks
+            .spawn(stop.clone().run_until_cancelled_owned(filling));
+        Self {
+            state,
+            usage,
+            _task: stop.drop_guard(),
+        }
+    }
+
+    /// What must happen before the slot can be used. Fails while the server is backing off.
+    fn next_job(&self) -> Result<Option<Job>, ErrorKind> {
+        let state = self.state.borrow();
+        let mut usage = lock(&self.usage);
+        let (reason, failed_at) = match &*state {
+            SlotState::Starting | SlotState::Refreshing => return Ok(None),
+            SlotState::Ready(ready) if ready.connection.is_open() => {
+                return Ok(ready.is_stale().then(|| Job::Refresh(ready.clone())));
+            }
+            SlotState::Ready(_) => ("it keeps exiting", usage.last_used),
+            SlotState::Failed { reason, at } => (reason.as_str(), *at),
+        };
+        let delay = backoff(usage.failures).saturating_sub(failed_at.elapsed());
+        if delay > RESTART_WAIT_MAX {
+            let seconds = delay.as_secs() + 1;
+            let reason = format!("{reason}; the next attempt is possible in {seconds} s");
+            return Err(ErrorKind::Unavailable { reason });
+        }
+        usage.failures = usage.failures.saturating_add(1);
+        Ok(Some(Job::Start { delay }))
+    }
+
+    fn lease(&self) -> (watch::Receiver<SlotState>, Lease) {
+        (self.state.clone(), Lease(Arc::clone(&self.usage)))
+    }
+
+    fn is_leased(&self) -> bool {
+        Arc::strong_count(&self.usage) > 1
+    }
+
+    fn is_open(&self) -> bool {
+        match &*self.state.borrow() {
+            SlotState::Ready(ready) => ready.connection.is_open(),
+            SlotState::Refreshing => true,
+            SlotState::Starting | SlotState::Failed { .. } => false,
+        }
+    }
+}
+
+impl Ready {
+    fn is_stale(&self) -> bool {
+        let connection = &self.connection;
+        connection.is_suspect() || connection.is_list_stale() || self.listed_at.elapsed() > LIST_TTL
+    }
+}
+
+/// The delay before a restart, given the number of earlier restarts that did not lead to a successful call.
+fn backoff(restarts: u32) -> Duration {
+    match restarts.checked_sub(1) {
+        None => Duration::ZERO,
+        Some(doublings) => (BACKOFF_MIN * (1 << doublings.min(16))).min(BACKOFF_MAX),
+    }
+}
+
+/// Chooses an unused slot: one without a connection, or else the oldest of the owner that has the most.
+fn eviction_candidate(slots: &HashMap<SlotKey, Slot>) -> Option<SlotKey> {
+    let mut counts: HashMap<&Option<Owner>, usize> = HashMap::new();
+    for key in slots.keys() {
+        *counts.entry(&key.owner).or_default() += 1;
+    }
+    let unused = slots.iter().filter(|(_, slot)| !slot.is_leased());
+    let candidate = unused.min_by_key(|(key, slot)| {
+        let last_used = lock(&slot.usage).last_used;
+        (slot.is_open(), Reverse(counts[&key.owner]), last_used)
+    });
+    candidate.map(|(key, _)| key.clone())
+}
+
+async fn fill(server: &Arc<Server>, job: Job) -> Result<Ready, String> {
+    let limit = server.start_timeout();
+    match job {
+        Job::Start { delay } => sleep(delay).await,
+        Job::Refresh(mut ready) => {
+            let limit = match ready.connection.is_suspect() {
+                true => PROBE_TIMEOUT,
+                false => limit,
+            };
+            let listed = timeout(limit, ready.connection.list_tools()).await;
+            match listed.unwrap_or_else(|_| Err("it stopped responding".to_owned())) {
+                Ok(catalog) => {
+                    if catalog != *ready.catalog {
+                        ready.catalog = Arc::new(catalog);
+                    }
+                    ready.listed_at = Instant::now();
+                    return Ok(ready);
+                }
+                // The old connection stays open until its calls have ended.
+                Err(reason) => server.record_failure(&reason),
+            }
+        }
+    }
+    let starting = async {
+        let connection = Connection::open(server).await?;
+        Ok::<_, String>(Ready {
+            catalog: Arc::new(connection.list_tools().await?),
+            connection: Arc::new(connection),
+            listed_at: Instant::now(),
+        })
+    };
+    timeout(limit, starting).await.unwrap_or_else(|_| {
+        Err(format!(
+            "it did not list its tools within {limit:?} of starting (`start-timeout-secs`)"
+        ))
+    })
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backoff_doubles_up_to_its_limit() {
+        let delays = [0, 1, 2, 3, 8, u32::MAX].map(|restarts| backoff(restarts).as_millis());
+        assert_eq!(delays, [0, 250, 500, 1000, 30_000, 30_000]);
+    }
+}

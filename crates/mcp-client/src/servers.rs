@@ -1,0 +1,198 @@
+//! The node's MCP servers: access checks, tool lists and calls.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use common::caller::{Owner, Role};
+use common::config::{Config, ServerConfig, ToolsConfig};
+use common::net::authorities::{CaFileError, read_ca_file};
+use common::net::http_client::HttpClient;
+use common::net::proxy::Proxies;
+use egress::Egress;
+use serde_json::{Map, Value};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::pool::Pool;
+use crate::server::{Host, Server};
+use crate::{Catalog, Error, ErrorKind, McpMetrics, ServerStatus, ToolCaller};
+
+/// How often idle connections are looked for.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The MCP servers that code on this node may call. Each starts on first use. Cheap to clone.
+#[derive(Clone)]
+pub struct McpServers(Arc<Inner>);
+
+struct Inner {
+    config: ToolsConfig,
+    servers: Vec<Arc<Server>>,
+    host: Arc<Host>,
+    pool: Arc<Pool>,
+}
+
+impl McpServers {
+    /// Prepares the configured servers without starting any. Must be called on the tokio runtime.
+    ///
+    /// # Errors
+    /// The `--net-ca` file cannot be read.
+    pub fn new(config: &Config, egress: &Egress) -> Result<Self, CaFileError> {
+        let ca_file = config.net.ca_file.as_deref();
+        let roots = ca_file.map(|path| read_ca_file("--net-ca", path));
+        let roots = roots.transpose()?.unwrap_or_default();
+        let host = Arc::new(Host {
+            limits: config.tools.limits,
+            secrets: Arc::clone(egress.secrets()),
+            http: HttpClient::new(Proxies::from_environment(), roots),
+            metrics: McpMetrics::new(),
+            tasks: TaskTracker::new(),
+            stop: CancellationToken::new(),
+        });
+        let servers = config.tools.servers.iter().cloned();
+        let servers = servers.map(|config| Arc::new(Server::new(config, Arc::clone(&host))));
+        let servers: Vec<_> = servers.collect();
+        let pool = Arc::new(Pool::default());
+        if !servers.is_empty() {
+            let closing = close_idle(Arc::clone(&pool), host.limits.idle_timeout);
+            let closing = host.stop.clone().run_until_cancelled_owned(closing);
+            host.tasks.spawn(closing);
+        }
+        Ok(Self(Arc::new(Inner {
+            config: config.tools.clone(),
+            servers,
+            host,
+            pool,
+        })))
+    }
+
+    /// The servers' settings, and the rules and limits of `[tools]`.
+    pub fn config(&self) -> &ToolsConfig {
+        &self.0.config
+    }
+
+    /// The servers whose `roles` and `owners` admit the caller, sorted by name.
+    pub fn allowed<'a>(
+        &'a self,
+        caller: &'a ToolCaller,
+    ) -> impl Iterator<Item = &'a Arc<ServerConfig>> {
+        let servers = self.0.config.servers.iter();
+        servers.filter(|server| server.allows(&caller.owner, caller.role))
+    }
+
+    /// The tools that a server offers to the caller. Starts the server if necessary.
+    ///
+    /// # Errors
+    /// The server is unknown, forbidden or unavailable.
+    pub async fn catalog(&self, caller: &ToolCaller, server: &str) -> Result<Arc<Catalog>, Error> {
+        let acquired = self.0.pool.acquire(self.find(caller, server)?, caller);
+        let (ready, _) = acquired.await.map_err(|kind| error(server, kind))?;
+        Ok(ready.catalog)
+    }
+
+    /// Calls a tool once, and returns its `CallToolResult` as JSON with the server's secrets redacted. Dropping the
+    /// future cancels the call on the server.
+    ///
+    /// # Errors
+    /// There is no result. A tool's own failure is a result with `isError`.
+    pub async fn call(
+        &self,
+        caller: &ToolCaller,
+        server: &str,
+        tool: &str,
+        arguments: Map<String, Value>,
+    ) -> Result<Bytes, Error> {
+        let server = self.find(caller, server)?;
+        let mut meter = CallMeter {
+            server,
+            started: Instant::now(),
+            outcome: "cancelled",
+        };
+        let result = Box::pin(async {
+            let (ready, lease) = self.0.pool.acquire(server, caller).await?;
+            if ready.catalog.get(tool).is_none() {
+                let tool = tool.to_owned();
+                return Err(ErrorKind::UnknownTool { tool });
+            }
+            let result = ready.connection.call(tool, arguments).await?;
+            lease.record_success();
+            Ok(result)
+        });
+        let result = result.await;
+        meter.outcome = result.as_ref().map_or_else(ErrorKind::label, |_| "ok");
+        result.map_err(|kind| error(&server.config.name, kind))
+    }
+
+    /// The state of every server on this node.
+    pub fn status(&self) -> Vec<ServerStatus> {
+        let status = |server: &Arc<Server>| {
+            let (connections, is_starting) = self.0.pool.count(&server.config.name);
+            server.status(connections, is_starting)
+        };
+        self.0.servers.iter().map(status).collect()
+    }
+
+    /// Starts every server for the owner `admin`, so that [`Self::status`] shows whether it works.
+    pub async fn start_all(&self) {
+        let caller = ToolCaller {
+            owner: Owner::default(),
+            role: Role::Admin,
+            session: None,
+        };
+        let servers = self.0.servers.iter();
+        futures::future::join_all(servers.map(|it| self.0.pool.acquire(it, &caller))).await;
+    }
+
+    /// The metrics of all servers.
+    pub fn metrics(&self) -> &McpMetrics {
+        &self.0.host.metrics
+    }
+
+    /// Closes all connections, and waits until all processes have ended.
+    pub async fn close(&self) {
+        let host = &self.0.host;
+        host.stop.cancel();
+        host.tasks.close();
+        host.tasks.wait().await;
+    }
+
+    fn find(&self, caller: &ToolCaller, name: &str) -> Result<&Arc<Server>, Error> {
+        match self.0.servers.iter().find(|it| it.config.name == name) {
+            Some(server) if server.config.allows(&caller.owner, caller.role) => Ok(server),
+            Some(_) => Err(error(name, ErrorKind::Forbidden)),
+            None => Err(error(name, ErrorKind::UnknownServer)),
+        }
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.host.stop.cancel();
+    }
+}
+
+fn error(server: &str, kind: ErrorKind) -> Error {
+    let server = server.to_owned();
+    Error { server, kind }
+}
+
+async fn close_idle(pool: Arc<Pool>, idle_timeout: Duration) {
+    loop {
+        tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
+        pool.close_idle(idle_timeout);
+    }
+}
+
+/// Records a call's metrics on drop, so that cancelled calls are counted too.
+struct CallMeter<'a> {
+    server: &'a Server,
+    started: Instant,
+    outcome: &'static str,
+}
+
+impl Drop for CallMeter<'_> {
+    fn drop(&mut self) {
+        self.server
+            .record_call(self.outcome, self.started.elapsed());
+    }
+}

@@ -193,6 +193,12 @@ pub enum AdminCommand {
     Reclaim,
     /// Count the cluster's sessions, heaps, tasks, tags and blobs
     Contents,
+    /// Show the MCP servers that code may call: their state, tool count and last lines of standard error
+    Servers {
+        /// Start each server first, and exit with code 1 if any fails
+        #[arg(long)]
+        start: bool,
+    },
     /// Show each node's blob copies, including missing, damaged and unneeded ones [default: report without checking]
     Blobs {
         #[command(subcommand)]

@@ -15,6 +15,7 @@ mod perf;
 mod print;
 mod reclaim;
 mod recover;
+mod servers;
 mod status;
 mod survey;
 
@@ -117,6 +118,7 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
         }
         AdminCommand::Reclaim => reclaim::reclaim(&connection, form).await,
         AdminCommand::Contents => contents::contents(&connection, form).await,
+        AdminCommand::Servers { start } => servers::servers(&connection, form, *start).await,
         AdminCommand::Blobs { command } => {
             let looks_after = matches!(command, Some(BlobsCommand::Check));
             blobs::blobs(&connection, form, looks_after).await

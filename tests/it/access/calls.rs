@@ -63,6 +63,7 @@ const TABLE: [(&str, RequiredCredentials); 43] = [
     ("Admin/AddEngine", RequiredCredentials::Secret),
     ("Admin/SetEngine", RequiredCredentials::Secret),
     ("Admin/CreateKey", RequiredCredentials::Secret),
+    ("Admin/ListMcpServers", RequiredCredentials::Secret),
     ("Admin/ListKeys", RequiredCredentials::Secret),
     ("Admin/RevokeKey", RequiredCredentials::Secret),
     ("Backup/Save", RequiredCredentials::Secret),

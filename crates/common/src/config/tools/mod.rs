@@ -273,7 +273,7 @@ impl ToolsTable {
             run_calls_max: count("run-calls-max", self.run_calls_max, 10_000, 10_000_000)?,
             call_timeout: seconds("timeout-secs", self.timeout_secs, 60)?,
             start_timeout: seconds("start-timeout-secs", self.start_timeout_secs, 60)?,
-            arguments_bytes_max: count("arguments-mb", self.arguments_mb, 4, 64)? << 20,
+            arguments_bytes_max: count("arguments-mb", self.arguments_mb, 4, 4)? << 20,
             result_bytes_max: count("result-mb", self.result_mb, 8, 64)? << 20,
             connections_max: count("connections-max", self.connections_max, 64, 65_536)?,
             idle_timeout: seconds("idle-secs", self.idle_secs, 600)?,

@@ -1,5 +1,7 @@
 //! Patterns that select tools, such as `github.search_*`.
 
+use std::fmt;
+
 /// Selects tools by server and tool name. `*` matches any text, and a pattern without a dot selects whole servers.
 ///
 /// Code may write a hyphen in a name as an underscore, so a pattern treats the two as equal.
@@ -27,6 +29,12 @@ impl ToolPattern {
     /// Whether the pattern can select tools of this server.
     pub fn matches_server(&self, server: &str) -> bool {
         glob_matches(&self.server, server)
+    }
+}
+
+impl fmt::Display for ToolPattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.server, self.tool)
     }
 }
 

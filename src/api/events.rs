@@ -23,7 +23,7 @@ pub fn routes() -> OpenApiRouter<Services> {
 }
 
 /// The keep-alive interval. It is shorter than the idle timeout of common load balancers.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
+pub const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// Stream an execution's events.
 ///

@@ -9,15 +9,19 @@ mod about;
 mod access;
 mod audit;
 mod body;
+mod cluster;
+mod console;
 mod disposition;
 mod events;
 mod exec;
 mod execution_files;
 mod executions;
 mod files;
+mod forks;
 mod guard;
 mod health;
 mod input;
+mod live;
 mod observe;
 pub(crate) mod openapi;
 mod owners;
@@ -29,6 +33,7 @@ mod programs;
 mod public_url;
 mod sessions;
 mod tags;
+mod task_events;
 mod tasks;
 
 use std::any::Any;
@@ -54,9 +59,12 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(executions::routes())
         .merge(events::routes())
         .merge(sessions::routes())
+        .merge(forks::routes())
         .merge(files::routes())
         .merge(packages::routes())
         .merge(tasks::routes())
+        .merge(task_events::routes())
+        .merge(cluster::routes())
         .merge(tags::routes())
         .merge(owners::routes())
         .merge(access::routes())
@@ -65,25 +73,32 @@ fn routes() -> OpenApiRouter<Services> {
 }
 
 /// The API routes. Apply [`protect`] after merging them with any other routes.
-pub fn router(services: Services) -> Router {
+pub fn router(services: Services, admin: cluster::AdminHandle) -> Router {
     Router::from(routes())
+        .layer(from_fn_with_state(services.clone(), live::stream_lists))
+        .layer(Extension(admin))
         .layer(DefaultBodyLimit::max(services.config.http.body_bytes_max))
         .method_not_allowed_fallback(no_method)
         .with_state(services)
 }
 
 /// Adds the middleware that every request passes through: request ids and metrics, audit logging, panic recovery, host
-/// and origin checks, authentication, and the 404 fallback.
+/// and origin checks, authentication, and the 404 fallback. Also adds the console, which needs no authentication.
 pub fn protect(
     routes: Router,
     config: &HttpConfig,
     access: &Access,
     audit: Option<Audit>,
 ) -> Router {
-    let guarded = routes
+    let authenticated = routes
         .fallback(no_route)
         .layer(from_fn_with_state(access.clone(), access::check))
-        .layer(Extension(access.clone()))
+        .layer(Extension(access.clone()));
+    let all = match config.serves_console {
+        true => console::with_redirect(authenticated).merge(console::router()),
+        false => authenticated,
+    };
+    let guarded = all
         .layer(from_fn_with_state(Guard::new(config), guard::check))
         .layer(CatchPanicLayer::custom(panicked));
     let written = match audit {

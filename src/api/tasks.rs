@@ -58,6 +58,9 @@ pub struct ListQuery {
     labels: Option<String>,
     /// Return only tasks created by the `cron` task with this id.
     parent: Option<String>,
+    /// Return only tasks that have an open question for a person.
+    #[serde(default)]
+    has_question: bool,
     /// The `next_cursor` of the previous page.
     cursor: Option<String>,
     /// Maximum number of tasks to return: 100 by default, at most 1000.
@@ -169,6 +172,7 @@ pub async fn list(
             .as_deref()
             .map_or(Ok(BTreeMap::new()), labels)?,
         parent: query.parent.as_deref().map(task_id).transpose()?,
+        has_question: query.has_question,
     };
     let after = query.cursor.as_deref().map(str::parse).transpose();
     let after = after.map_err(|error: service::tasks::MalformedTaskCursor| {

@@ -1,6 +1,6 @@
 //! The `--url` and `--json` options that client commands share.
 
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 
 use clap::Args;
 use serde::Serialize;
@@ -51,6 +51,20 @@ impl Server {
                 None => return Ok(None),
             }
         }
+    }
+
+    /// Prints the address of a view in the web console, such as `tasks/ID`, if standard error is a terminal.
+    pub fn print_console_address(&self, view: &str) {
+        if io::stderr().is_terminal() {
+            eprintln!("{}", self.console_address(view));
+        }
+    }
+
+    /// The address of a view in the web console, such as `tasks/ID`.
+    pub fn console_address(&self, view: &str) -> String {
+        let url = self.url.trim_end_matches('/');
+        let scheme = if url.contains("://") { "" } else { "http://" };
+        format!("{scheme}{url}/ui/#/{view}")
     }
 
     /// Prints a response as JSON with `--json`, and otherwise renders it with `text`.

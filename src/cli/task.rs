@@ -189,6 +189,7 @@ pub(super) async fn submit_task(server: &Server, path: &str, json: Bytes) -> any
     for warning in &task.warnings {
         eprintln!("mcp-v8: {warning}");
     }
+    server.print_console_address(&format!("tasks/{}", task.task_id));
     server.print(&task, |task, out| writeln!(out, "{}", task.task_id))
 }
 
@@ -389,7 +390,7 @@ impl Tasks {
                 );
             }
             if task.status.is_final() {
-                self.server.print(&task, write_details)?;
+                self.print_details(&task)?;
                 return Ok(match task.status {
                     TaskStatus::Succeeded => Exit::Completed,
                     _ => Exit::Failed,
@@ -431,7 +432,16 @@ impl Tasks {
         if !reply.status.is_success() {
             return report_refusal(&reply);
         }
-        self.server
-            .print(&parse::<TaskBody>(&reply)?, write_details)
+        self.print_details(&parse(&reply)?)
+    }
+
+    fn print_details(&self, task: &TaskBody) -> anyhow::Result<Exit> {
+        let address = self
+            .server
+            .console_address(&format!("tasks/{}", task.task_id));
+        self.server.print(task, |task, out| {
+            write_details(task, out)?;
+            writeln!(out, "console   {address}")
+        })
     }
 }

@@ -13,8 +13,10 @@ mod deadline;
 mod forward;
 mod tags;
 
+use std::sync::Arc;
+
 use axum::middleware::from_fn_with_state;
-use cluster::proto::admin_server::AdminServer;
+use cluster::proto::admin_server::{Admin, AdminServer};
 use cluster::proto::backup_server::BackupServer;
 use cluster::proto::blobs_server::BlobsServer;
 use cluster::proto::forward_server::ForwardServer;
@@ -31,6 +33,11 @@ use self::backup::BackupService;
 use self::blobs::BlobsService;
 use self::forward::ForwardService;
 use self::tags::TagsService;
+
+/// The admin service, for calls from within this process.
+pub fn admin(services: &Services) -> Arc<dyn Admin> {
+    Arc::new(AdminService::new(services.clone()))
+}
 
 /// The routes of all gRPC services in this crate.
 pub fn routes(services: &Services) -> Routes {

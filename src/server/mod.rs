@@ -82,7 +82,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         .map(|listener| Guests::start(listener, mcp::guests(services.clone())));
     let connections = Connections::default();
     let with_api = |mcp: Router| {
-        let routes = api::router(services.clone()).merge(mcp);
+        let routes = api::router(services.clone(), crate::grpc::admin(services)).merge(mcp);
         api::protect(
             routes,
             &services.config.http,
@@ -93,6 +93,9 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     connections.serve("http", http, || {
         with_api(mcp::http_router(services.clone()))
     })?;
+    if let Some(address) = http_address.filter(|_| services.config.http.serves_console) {
+        log_console_address(address, services.access.public_url());
+    }
     connections.serve("sse", sse, || with_api(mcp::sse_router(services.clone())))?;
     let failed = tokio::select! {
         failure = &mut follow => Some(failure.expect("the cluster watcher does not panic")),
@@ -196,6 +199,17 @@ fn log_data_directory(home: &DataDirectory) {
     match home.is_persistent() {
         true => tracing::info!("data in {path}"),
         false => tracing::info!("data in {path} (temporary: deleted when this node stops)"),
+    }
+}
+
+/// Logs an address of the web console that a browser can open.
+fn log_console_address(address: SocketAddr, public_url: Option<&str>) {
+    match public_url {
+        Some(url) => tracing::info!("console at {url}/ui/"),
+        None if address.ip().is_unspecified() => {
+            tracing::info!("console at http://localhost:{}/ui/", address.port());
+        }
+        None => tracing::info!("console at http://{address}/ui/"),
     }
 }
 

@@ -3,6 +3,7 @@
 //! This module contains only data types and conversions. Each body derives both an OpenAPI schema and a JSON Schema for
 //! MCP, so its doc comments are shown to users.
 
+pub mod diagnosis;
 mod diff;
 mod execution;
 mod file;

@@ -1,11 +1,20 @@
-//! Streaming decompression of gzip files with any number of members (RFC 1952, section 2.2).
+//! Gzip: compression in memory, and streaming decompression of files with any number of members (RFC 1952, section 2.2).
 
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead, Read, Write as _};
 
+use flate2::Compression;
 use flate2::bufread::GzDecoder;
+use flate2::write::GzEncoder;
 
 /// The first two bytes of every gzip member.
 pub const MAGIC: [u8; 2] = [0x1f, 0x8b];
+
+/// Compresses `bytes` into one gzip member.
+pub fn compress_gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    let compressed = encoder.write_all(bytes).and_then(|()| encoder.finish());
+    compressed.expect("writing to a vector cannot fail")
+}
 
 /// Reads all members in order. Like `gzip`, and unlike flate2's `MultiGzDecoder`, it ignores trailing bytes that do not
 /// start a member: BSD tar pads its compressed output with zeros.

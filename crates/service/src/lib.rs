@@ -22,6 +22,7 @@ pub mod tags;
 pub mod tasks;
 pub mod workspace;
 
+pub use gzip::compress_gzip;
 pub use quotas::over_quota::OverQuota;
 pub use readiness::{NodeState, Readiness};
 pub use services::Services;

@@ -234,6 +234,12 @@ pub fn execution_finished(status: &str, duration: Option<Duration>, output_bytes
     METRICS.output_bytes.inc_by(output_bytes);
 }
 
+/// The number of executions that have run on this node, and their total time in workers in microseconds.
+pub fn run_totals() -> (u64, u64) {
+    let duration_us = METRICS.run.get_sample_sum() * 1e6;
+    (METRICS.run.get_sample_count(), duration_us as u64)
+}
+
 /// Records a request that was rejected because the queue was full.
 pub fn execution_refused() {
     METRICS.refused.inc();

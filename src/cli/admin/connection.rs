@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status};
 
 use super::args::ConnectionArgs;
 use super::error::{AdminError, RetryDecision, retry_decision};
+use crate::wire::diagnosis::is_confirmed;
 
 /// The default address of a node's cluster port.
 const ENDPOINT: &str = "127.0.0.1:7000";
@@ -23,8 +24,6 @@ const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum hops when looking for the leader: from a node to the leader it knows, then to a newer one.
 const HOPS_MAX: usize = 2;
-/// A leader that has not heard from a quorum for this long is assumed unable to commit.
-const QUORUM_SILENT_MS_MAX: u64 = 2000;
 /// Delay between retries and between polls.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long a call retries silently before it reports what it is waiting for.
@@ -291,12 +290,6 @@ impl Connection {
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }
-}
-
-/// Whether a node's view of the leader can be trusted. A partitioned leader keeps reporting itself as the leader.
-pub fn is_confirmed(status: &NodeStatusReply) -> bool {
-    let silent = status.quorum_silent_ms;
-    silent.is_none_or(|silent| silent < QUORUM_SILENT_MS_MAX)
 }
 
 /// Addresses a call to `node`, or to the receiving node if the name is empty.

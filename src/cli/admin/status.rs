@@ -1,8 +1,6 @@
 //! `admin status`: collects each node's status and diagnoses problems. It also works without a quorum.
 
-use std::collections::BTreeMap;
-
-use cluster::proto::{AdminMember, NodeStatusReply};
+use cluster::proto::NodeStatusReply;
 use common::util::hex;
 use serde::Serialize;
 
@@ -11,8 +9,9 @@ use super::connection::Connection;
 use super::error::AdminError;
 use super::members::{MemberRow, rows};
 use super::print::{columns, print};
-use super::survey::{StateHash, Survey};
+use super::survey::Survey;
 use crate::cli::Exit;
+use crate::wire::diagnosis::{StateHash, voters};
 
 /// The status of the cluster, based on the nodes that responded.
 #[derive(Serialize)]
@@ -102,145 +101,8 @@ fn summary(survey: &Survey, hashes: &[StateHash]) -> ClusterStatus {
         voters_answering: answering,
         nodes: survey.statuses().map(row).collect(),
         members: rows(survey),
-        problems: problems(survey, hashes),
+        problems: survey.report().problems(hashes),
     }
-}
-
-fn voters(overview: &NodeStatusReply) -> impl Iterator<Item = &AdminMember> {
-    overview.members.iter().filter(|member| member.voter)
-}
-
-fn problems(survey: &Survey, hashes: &[StateHash]) -> Vec<String> {
-    let overview = &survey.overview;
-    let mut problems = Vec::new();
-    for answer in survey.statuses() {
-        problems.extend(problems_of(answer));
-        problems.extend(failing_connections(survey, answer));
-    }
-    for member in overview.members.iter().filter(|member| member.draining) {
-        let name = &member.name;
-        problems.push(format!(
-            "{name} is drained: it accepts no work, even after a restart, until you run `mcp-v8 admin undrain {name}`"
-        ));
-    }
-    let voters: Vec<_> = voters(overview).collect();
-    let silent: Vec<_> = voters
-        .iter()
-        .filter(|voter| survey.status(&voter.name).is_none())
-        .map(|voter| format!("{} ({})", voter.name, voter.address))
-        .collect();
-    let answering = voters.len() - silent.len();
-    let majority = voters.len() / 2 + 1;
-    if !voters.is_empty() && answering < majority {
-        problems.push(format!(
-            "no quorum: {answering} of {} voters answer and {majority} are needed, so no writes can be \
-             committed; start {} of {}",
-            voters.len(),
-            majority - answering,
-            silent.join(", ")
-        ));
-    } else if !silent.is_empty() {
-        problems.push(format!("no answer from {}", silent.join(", ")));
-    }
-    if survey.leader().is_none() && answering >= majority {
-        problems.push("the cluster has no leader; an election takes about a second".to_owned());
-    }
-    if overview.joint {
-        problems.push("a membership change is in progress".to_owned());
-    }
-    if let Some(count @ 1..) = survey.leader().map(|it| it.programs_hindered) {
-        problems.push(format!(
-            "{count} of the waiting tasks cannot resume and will be retried: `mcp-v8 task list --status running` lists \
-             them, and `mcp-v8 task show ID` shows the reason"
-        ));
-    }
-    problems.extend(state_divergence(hashes));
-    problems.extend(net_policy_mismatch(survey));
-    problems
-}
-
-/// The connections from one node that fail although their targets are running.
-fn failing_connections(survey: &Survey, from: &NodeStatusReply) -> Option<String> {
-    let members = from.members.iter();
-    let targets: Vec<_> = members
-        .filter(|to| from.unreachable.contains(&to.node) && survey.status(&to.name).is_some())
-        .map(|to| format!("{} ({})", to.name, to.address))
-        .collect();
-    (!targets.is_empty()).then(|| {
-        format!(
-            "{} cannot connect to {}: check firewalls, routes and --advertise-addr",
-            from.name,
-            targets.join(", ")
-        )
-    })
-}
-
-/// Reports differing network policies. A run can be routed to any node, so all nodes should allow the same access.
-fn net_policy_mismatch(survey: &Survey) -> Option<String> {
-    let reports = survey
-        .statuses()
-        .filter(|answer| !answer.net_policy.is_empty());
-    let groups = groups(reports.map(|answer| (&answer.net_policy[..], &answer.name[..])))?;
-    Some(format!(
-        "the nodes allow different hosts or have different secrets ({groups}): start them with the same \
-         --allow-net and the same tables in the --config file"
-    ))
-}
-
-/// Formats the node names grouped by the value that they reported. Returns `None` if all nodes agree.
-fn groups<'a, T: Ord>(reports: impl Iterator<Item = (T, &'a str)>) -> Option<String> {
-    let mut groups: BTreeMap<T, Vec<&str>> = BTreeMap::new();
-    for (message, name) in reports {
-        groups.entry(message).or_default().push(name);
-    }
-    let groups: Vec<_> = groups.values().map(|names| names.join(", ")).collect();
-    (groups.len() > 1).then(|| groups.join(" against "))
-}
-
-/// The problems that a node reports about itself.
-fn problems_of(answer: &NodeStatusReply) -> Vec<String> {
-    let mut problems = Vec::new();
-    let name = &answer.name;
-    if answer.phase != "member" {
-        let reason = match answer.reason.as_str() {
-            "" => String::new(),
-            reason => format!(": {reason}"),
-        };
-        problems.push(format!("{name} is {}{reason}", answer.phase));
-    }
-    if answer.isolated {
-        problems.push(format!(
-            "{name} is isolated from the leader or from a majority, and runs no sessions until the network is repaired"
-        ));
-    }
-    let disk = match answer.disk.as_str() {
-        "low" => Some("writes are refused while it is the leader"),
-        "full" => Some("it accepts no data until space is freed"),
-        _ => None,
-    };
-    if let Some(reports) = disk {
-        problems.push(format!(
-            "the disk of {name} is {}, with {} MiB free: {reports}; free up space, or lower --disk-free-min-mb",
-            answer.disk,
-            answer.disk_free_bytes >> 20
-        ));
-    }
-    if answer.bucket_fails {
-        problems.push(format!(
-            "{name} cannot write to the bucket, which is {} entries behind the log: {}",
-            answer.bucket_behind_entries, answer.bucket_failure
-        ));
-    }
-    problems
-}
-
-/// Reports diverged state. All nodes must have the same state hash at the same log index.
-fn state_divergence(hashes: &[StateHash]) -> Option<String> {
-    let groups = groups(hashes.iter().map(|hash| (&hash.hash[..], &hash.name[..])))?;
-    Some(format!(
-        "the nodes have different states ({groups}) and will give different answers: stop the node that differs, run \
-         `mcp-v8 admin members replace` for it, and restart it with an empty directory"
-    ))
 }
 
 fn row(answer: &NodeStatusReply) -> NodeRow {
@@ -337,6 +199,8 @@ fn table(status: &ClusterStatus) -> String {
 
 #[cfg(test)]
 mod tests {
+    use cluster::proto::AdminMember;
+
     use super::*;
 
     fn node(name: &str, role: &str) -> NodeStatusReply {
@@ -409,6 +273,7 @@ mod tests {
             assert!(reports.contains(part), "{reports}");
         }
         assert_eq!(reports.len(), 4, "{reports:?}");
-        assert_eq!(state_divergence(&hashes[..1]), None);
+        let agreeing = summary(&Survey::from_statuses(nodes.to_vec()), &hashes[..1]);
+        assert_eq!(agreeing.problems.len(), 3);
     }
 }

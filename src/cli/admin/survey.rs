@@ -7,8 +7,9 @@ use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{AdminMember, NodeStatusReply, StateHashRequest};
 use futures::future::join_all;
 
-use super::connection::{Connection, STATUS_TIMEOUT, is_confirmed, target};
+use super::connection::{Connection, STATUS_TIMEOUT, target};
 use super::error::AdminError;
+use crate::wire::diagnosis::{ClusterReport, StateHash};
 
 /// The statuses of all nodes that responded.
 pub struct Survey {
@@ -24,12 +25,6 @@ struct NodeResponse {
     channel: PeerChannel,
     /// The member to which the endpoint relayed the request; empty if the node was queried directly.
     relayed_to: String,
-}
-
-/// A node's state hash at a log index that all responding members have applied.
-pub struct StateHash {
-    pub name: String,
-    pub hash: Vec<u8>,
 }
 
 impl Survey {
@@ -69,11 +64,17 @@ impl Survey {
         self.answers.values().map(|answer| &answer.status)
     }
 
-    /// The confirmed leader. If several nodes claim to be leader, the one with the highest term wins.
+    /// The responses in the form that the diagnosis takes.
+    pub fn report(&self) -> ClusterReport<'_> {
+        ClusterReport {
+            overview: &self.overview,
+            statuses: self.statuses().collect(),
+        }
+    }
+
+    /// The confirmed leader.
     pub fn leader(&self) -> Option<&NodeStatusReply> {
-        self.statuses()
-            .filter(|status| status.role == "leader" && is_confirmed(status))
-            .max_by_key(|status| status.term)
+        self.report().leader()
     }
 
     /// The status of the named member, if it responded.

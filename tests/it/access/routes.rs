@@ -39,6 +39,7 @@ fn table() -> Vec<Row> {
         plain("GET /api/openapi.json", Readers, Nothing),
         plain("GET /api/me", Readers, Nothing),
         plain("GET /api/owners", Admins, Nothing),
+        plain("GET /api/cluster", Admins, Nothing),
         ("POST /api/exec", Users, Nothing, code()),
         plain("GET /api/executions", Readers, Nothing),
         plain("GET /api/executions/{id}", ItsReaders, Execution),
@@ -63,6 +64,7 @@ fn table() -> Vec<Row> {
         // The session need not exist: each caller sees the reflog of their own namespace.
         plain("GET /api/sessions/{name}/reflog", Readers, Session),
         plain("GET /api/sessions/{name}/packages", ItsReaders, Session),
+        plain("GET /api/sessions/{name}/forks", ItsReaders, Session),
         plain("GET /api/sessions/{name}/diff", ItsReaders, Session),
         plain("GET /api/sessions/{name}/export", ItsReaders, Session),
         plain("GET /api/sessions/{name}/files", ItsReaders, Session),
@@ -97,6 +99,7 @@ fn table() -> Vec<Row> {
         ("POST /api/tasks", Users, Nothing, code()),
         plain("GET /api/tasks/{id}", ItsReaders, Task),
         plain("DELETE /api/tasks/{id}", ItsUsers, Task),
+        plain("GET /api/tasks/{id}/events", ItsReaders, Task),
         plain("GET /api/tasks/{id}/log", ItsReaders, Task),
         plain(
             "GET /api/tasks/{id}/steps",

@@ -403,6 +403,7 @@ impl TaskFilter {
         Ok(self.session.as_ref().is_none_or(|it| it == session.plain())
             && parent.is_none_or(|it| it.as_str() == record.parent)
             && self.labels.iter().all(has)
+            && (!self.has_question || progress::has_question(record)?)
             && match self.status {
                 Some(status) => record::status(record)? == status,
                 None => true,

@@ -65,6 +65,12 @@ impl Progress {
     }
 }
 
+/// Whether the task has an open question for a person.
+pub(super) fn has_question(task: &TaskRecord) -> Result<bool, super::Error> {
+    let mut asks = task.program.iter().flat_map(|program| &program.asks);
+    Ok(asks.any(|ask| !ask.question.is_empty()) && !super::record::status(task)?.is_final())
+}
+
 /// The id of one wait for a signal. It is unique within its task, even across restarts of the task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuestionId {

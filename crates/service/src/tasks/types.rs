@@ -224,6 +224,8 @@ pub struct TaskFilter {
     pub labels: BTreeMap<String, String>,
     /// Only tasks that this schedule created.
     pub parent: Option<TaskId>,
+    /// Only tasks that have an open question for a person.
+    pub has_question: bool,
 }
 
 /// A page of tasks, newest first.

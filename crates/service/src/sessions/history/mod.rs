@@ -2,6 +2,7 @@
 
 pub(super) mod compare;
 pub(super) mod create;
+pub(super) mod forks;
 pub(super) mod inspect;
 pub(super) mod prefix;
 pub(super) mod reach;

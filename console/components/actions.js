@@ -1,0 +1,149 @@
+// Buttons, forms, dialogs and toasts: everything that runs an action and reports its outcome.
+
+import { fill, h, uniqueId } from "../lib/dom.js";
+import { errorNotice, isAbort, notice, showErrorIn } from "./basics.js";
+import { icon } from "./icons.js";
+
+const TOAST_MS = 4000;
+
+/** The shell adds this region to the page. */
+export const toasts = h("div", { class: "toasts", role: "status" });
+
+/** @param {Child} message */
+export function toast(message) {
+  const element = notice("good", message);
+  fill(toasts, element);
+  setTimeout(() => element.remove(), TOAST_MS);
+}
+
+/**
+ * Shows an error until it is dismissed, so that its request id can be copied.
+ * @param {unknown} error
+ */
+export function reportError(error) {
+  if (isAbort(error)) return;
+  const element = errorNotice(error);
+  element.append(button("Dismiss", () => element.remove(), { icon: "close", kind: "quiet icon-only" }));
+  fill(toasts, element);
+}
+
+/**
+ * Returns a function that runs an action unless an earlier one is unfinished. The element is marked as busy instead of
+ * being disabled, which would drop the keyboard focus.
+ * @param {Element} element
+ * @param {(error: unknown) => void} onError
+ */
+function exclusive(element, onError) {
+  return async (/** @type {() => unknown} */ action) => {
+    if (element.hasAttribute("aria-busy")) return;
+    element.setAttribute("aria-busy", "true");
+    try {
+      await action();
+    } catch (error) {
+      onError(error);
+    } finally {
+      element.removeAttribute("aria-busy");
+    }
+  };
+}
+
+/**
+ * @param {string} label
+ * @param {() => unknown} action
+ * @param {{ icon?: import("./icons.js").IconName, kind?: string, title?: string }} [options]
+ */
+export function button(label, action, { icon: iconName, kind = "", title } = {}) {
+  const attributes = { type: "button", class: `button ${kind}`, title: title ?? (kind.includes("icon-only") && label) };
+  const element = h("button", attributes, iconName && icon(iconName), h("span", "", label));
+  const run = exclusive(element, reportError);
+  element.addEventListener("click", () => run(action));
+  return element;
+}
+
+/**
+ * @param {string} label
+ * @param {string} [kind]
+ * @param {string} [value] Passed to the form's action, to tell several buttons apart.
+ */
+export function submitButton(label, kind = "primary", value = "") {
+  return h("button", { type: "submit", class: `button ${kind}`, value }, label);
+}
+
+/**
+ * A form that shows the errors of its action in place.
+ * @param {(choice: string) => unknown} action
+ * @param {Child} fields
+ * @param {Child} buttons
+ */
+export function form(action, fields, buttons) {
+  const errors = h("div", "stack");
+  const element = h("form", "stack", fields, errors, h("div", "actions", buttons));
+  const run = exclusive(element, showErrorIn(errors));
+  element.addEventListener("submit", (event) => {
+    event.preventDefault();
+    fill(errors);
+    run(() => action(event.submitter?.getAttribute("value") ?? ""));
+  });
+  element.addEventListener("keydown", (event) => {
+    // With several submit buttons, a shortcut would choose one of them by accident.
+    const hasOneChoice = element.querySelectorAll("[type=submit]").length === 1;
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && hasOneChoice) element.requestSubmit();
+  });
+  return element;
+}
+
+/**
+ * Opens a modal dialog that closes once its action has succeeded.
+ * @param {{ title: string, content: Child, confirm: string, kind?: string, action: () => unknown }} options
+ */
+export function openDialog({ title, content, confirm, kind, action }) {
+  const titleId = uniqueId();
+  const dialog = h("dialog", { "aria-labelledby": titleId }, h("h2", { id: titleId }, title));
+  const submit = async () => {
+    await action();
+    dialog.close();
+  };
+  dialog.append(form(submit, content, [button("Cancel", () => dialog.close()), submitButton(confirm, kind)]));
+  dialog.addEventListener("close", () => dialog.remove());
+  document.body.append(dialog);
+  dialog.showModal();
+}
+
+/** @param {string} text */
+export async function copyText(text) {
+  if (navigator.clipboard) {
+    await navigator.clipboard.writeText(text);
+    toast("Copied");
+    return;
+  }
+  // The clipboard API does not exist on pages that are served over plain HTTP.
+  const content = h("textarea", { readonly: true, rows: 8, class: "mono", "aria-label": "Text to copy" }, text);
+  openDialog({ title: "Copy this text", content, confirm: "Done", action: () => {} });
+  content.select();
+}
+
+/**
+ * Makes `zone` accept dropped files, and returns a button that picks files with the keyboard.
+ * @param {HTMLElement} zone
+ * @param {(files: File[]) => Promise<void>} receive
+ */
+export function fileDrop(zone, receive) {
+  zone.addEventListener("dragover", (event) => {
+    if (!event.dataTransfer?.types.includes("Files")) return;
+    event.preventDefault();
+    zone.classList.add("dropping");
+  });
+  zone.addEventListener("dragleave", () => zone.classList.remove("dropping"));
+  zone.addEventListener("drop", (event) => {
+    zone.classList.remove("dropping");
+    if (!event.dataTransfer?.files.length) return;
+    event.preventDefault();
+    receive([...event.dataTransfer.files]).catch(reportError);
+  });
+  const input = h("input", { type: "file", multiple: true, hidden: true });
+  input.addEventListener("change", () => {
+    receive([...(input.files ?? [])]).catch(reportError);
+    input.value = "";
+  });
+  return [button("Upload", () => input.click(), { icon: "upload", title: "Choose files, or drop them on this page" }), input];
+}

@@ -1,0 +1,110 @@
+// Highlighted code, the editor, and unified diffs.
+
+import { fill, h } from "../lib/dom.js";
+import { formatCount } from "../lib/format.js";
+import { tokenize } from "../lib/highlight.js";
+import { button } from "./actions.js";
+
+/** Longer text is cut until the reader asks for the rest. */
+const PREVIEW_LINES = 40;
+const PREVIEW_CHARS = 8000;
+
+/**
+ * @param {string} code
+ * @param {string} [language]
+ */
+function highlight(code, language) {
+  if (language === "bash" || language === "text") return code;
+  return tokenize(code).map(({ kind, text }) => (kind === "plain" ? text : h("span", `token-${kind}`, text)));
+}
+
+/**
+ * Preformatted text that shows only its beginning at first.
+ * @param {string} text
+ * @param {string} className
+ * @param {(text: string) => Child} render
+ * @param {number} [lines]
+ */
+export function clipped(text, className, render, lines = PREVIEW_LINES) {
+  const whole = text.replace(/\n$/, "");
+  const start = whole.slice(0, lines * (PREVIEW_CHARS / PREVIEW_LINES)).split("\n", lines).join("\n");
+  const block = h("pre", className, render(start));
+  if (start.length === whole.length) return block;
+  const label = `Show ${formatCount(whole.length - start.length)} more characters`;
+  const more = button(label, () => fill(container, fill(block, render(whole))), { kind: "quiet small" });
+  const container = h("div", "clipped", block, more);
+  return container;
+}
+
+/**
+ * @param {string} code
+ * @param {string} [language]
+ * @param {number} [lines]
+ */
+export function codeBlock(code, language, lines) {
+  return clipped(code, "code", (text) => highlight(text, language), lines);
+}
+
+/**
+ * The hunks of one file's unified diff.
+ * @param {string} patch
+ */
+export function patchBlock(patch) {
+  /** @type {Record<string, string>} */
+  const classes = { "+": "line added", "-": "line removed", "@": "line hunk" };
+  const hunks = patch.slice(Math.max(0, patch.search(/^@@/m)));
+  return clipped(hunks, "patch", (text) => text.split("\n").map((line) => h("span", classes[line[0]] ?? "line", `${line}\n`)), 200);
+}
+
+/**
+ * A code editor: a transparent text area on top of a highlighted copy of its text. The text area provides editing,
+ * undo and accessibility. Tab moves the focus as usual, so that the editor is not a keyboard trap.
+ * @param {{ onInput: (code: string) => void, language: () => string }} options
+ */
+export function editor({ onInput, language }) {
+  const input = h("textarea", { "aria-label": "Code", spellcheck: "false", autocapitalize: "off", autocomplete: "off" });
+  const mirror = h("div", { class: "mirror", "aria-hidden": "true" });
+
+  function refresh() {
+    const lines = [h("div")];
+    const tokens = language() === "bash" ? [{ kind: "plain", text: input.value }] : tokenize(input.value);
+    for (const { kind, text } of tokens) {
+      text.split("\n").forEach((part, index) => {
+        if (index > 0) lines.push(h("div"));
+        lines.at(-1)?.append(kind === "plain" ? part : h("span", `token-${kind}`, part));
+      });
+    }
+    fill(mirror, lines);
+  }
+
+  /** @param {string} text */
+  function insert(text) {
+    // Unlike `setRangeText`, this command can be undone.
+    if (document.execCommand("insertText", false, text)) return;
+    input.setRangeText(text, input.selectionStart, input.selectionEnd, "end");
+    input.dispatchEvent(new Event("input"));
+  }
+
+  input.addEventListener("input", () => {
+    refresh();
+    onInput(input.value);
+  });
+  input.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || event.ctrlKey || event.metaKey || event.isComposing) return;
+    event.preventDefault();
+    const before = input.value.slice(0, input.selectionStart);
+    const line = before.slice(before.lastIndexOf("\n") + 1);
+    insert(`\n${/^\s*/.exec(line)?.[0]}${/[{[(]$/.test(line) ? "  " : ""}`);
+  });
+  return {
+    element: h("div", "editor", h("div", "editor-layers", mirror, input)),
+    input,
+    refresh,
+    /** Replaces the code in a way that can be undone. @param {string} code */
+    replace(code) {
+      input.focus();
+      input.select();
+      insert(code);
+    },
+  };
+}

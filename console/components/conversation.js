@@ -1,0 +1,91 @@
+// An agent's conversation: messages, model turns, and tool calls with their results.
+
+import { fill, h, liveList } from "../lib/dom.js";
+import { badge, disclosure } from "./basics.js";
+import { clipped, codeBlock, patchBlock } from "./code.js";
+import { markdown } from "./markdown.js";
+import { isRecord, preview, valueTree } from "./value.js";
+
+/** The argument that best describes a call, in order of preference. */
+const MAIN_ARGUMENTS = ["command", "pattern", "file_path", "path", "question", "code"];
+
+/** @param {ToolCall} call */
+export function describeCall({ input }) {
+  const main = isRecord(input) && MAIN_ARGUMENTS.map((name) => input[name]).find((value) => typeof value === "string");
+  return main ? main.trim().split("\n")[0].slice(0, 200) : preview(input);
+}
+
+/** @param {ToolCall} call */
+function callInput({ name, input }) {
+  if (typeof input?.code === "string") return codeBlock(input.code);
+  if (typeof input?.command === "string") return codeBlock(input.command, "bash");
+  if (name === "write" && typeof input?.content === "string") return codeBlock(input.content, "text");
+  if (name === "edit" && typeof input?.old_string === "string" && typeof input.new_string === "string") {
+    return patchBlock(`${input.old_string.replace(/^/gm, "-")}\n${input.new_string.replace(/^/gm, "+")}`);
+  }
+  return valueTree(input);
+}
+
+/**
+ * @param {ToolCall} call
+ * @param {HTMLElement} status
+ * @param {HTMLElement} result
+ */
+function callView(call, status, result) {
+  const summary = [h("span", "strong", call.name), h("span", "call-detail", describeCall(call)), status];
+  return disclosure(summary, () => [callInput(call), result], { class: "tool-call" });
+}
+
+export function conversation() {
+  /** Where each call's result goes, by turn and call id. @type {WeakMap<Element, Map<string, HTMLElement[]>>} */
+  const resultSlots = new WeakMap();
+  const list = h("div", "conversation");
+
+  /** @param {AgentEvent} event */
+  function eventView(event) {
+    const attributes = { class: `event ${event.type}`, "data-seq": event.seq, tabindex: -1 };
+    if (event.type === "message") return h("div", attributes, h("p", "label", "Message"), clipped(event.text, "plain", (text) => text));
+    if (event.type !== "turn") {
+      const title = event.type === "compaction" ? "Earlier turns were summarized" : "Note to the model";
+      return h("div", attributes, disclosure(title, () => markdown(event.text)));
+    }
+    /** @type {Map<string, HTMLElement[]>} */
+    const slots = new Map();
+    const calls = (event.tool_calls ?? []).map((call) => {
+      const [status, result] = [h("span", "call-status muted", "…"), h("div")];
+      slots.set(`${event.turn}/${call.id}`, [status, result]);
+      return callView(call, status, result);
+    });
+    const element = h("div", attributes, h("p", "label", `Turn ${event.turn}`), event.text && markdown(event.text), calls);
+    resultSlots.set(element, slots);
+    return element;
+  }
+
+  const showEvents = liveList(list, eventView, (event) => String(event.seq));
+  const draft = h("p", { class: "event draft", hidden: true });
+  return {
+    element: h("div", "conversation", list, draft),
+    /** @param {AgentEvent[]} events */
+    update(events) {
+      showEvents(events.filter((event) => event.type !== "tool_result"));
+      const slots = new Map([...list.children].flatMap((element) => [...(resultSlots.get(element) ?? [])]));
+      for (const event of events) {
+        const [status, result] = (event.type === "tool_result" && slots.get(`${event.turn}/${event.call_id}`)) || [];
+        if (!status || result.hasChildNodes()) continue;
+        fill(status, event.is_error && badge("failed"));
+        fill(result, clipped(event.text || "(no output)", "log", (text) => text));
+      }
+    },
+    /** Shows the part of a response that has streamed so far. @param {string} text */
+    showDraft(text) {
+      draft.hidden = !text;
+      draft.textContent = text;
+    },
+    /** @param {string} seq */
+    scrollTo(seq) {
+      const element = [...list.children].find((child) => child.getAttribute("data-seq") === seq);
+      element?.scrollIntoView({ block: "start" });
+      if (element instanceof HTMLElement) element.focus({ preventScroll: true });
+    },
+  };
+}

@@ -1,0 +1,129 @@
+// The parts of a run's outcome: console output, result, error, calls and returned files.
+
+import { fill, h } from "../lib/dom.js";
+import { saveFile } from "../lib/files.js";
+import { capitalize, formatBytes, formatCount, formatDuration, plural } from "../lib/format.js";
+import { button } from "./actions.js";
+import { disclosure, notice, withCode } from "./basics.js";
+import { clipped } from "./code.js";
+import { table } from "./table.js";
+import { pictureView, valueView } from "./value.js";
+
+/** A live log shows at most this many lines, so that a script that prints without end cannot freeze the page. */
+const LIVE_LINES_MAX = 2000;
+
+/**
+ * @param {string} text
+ * @param {string} level
+ */
+function logLine(text, level) {
+  return h("span", `line level-${level}`, `${text}\n`);
+}
+
+/** @param {string} output */
+function logLines(output) {
+  return output.split("\n").map((line) => {
+    const [prefix = "", level = "log"] = /^\[(INFO|WARN|ERROR)\] /.exec(line) ?? [];
+    return logLine(line.slice(prefix.length), level.toLowerCase());
+  });
+}
+
+/** @param {string} output */
+export function outputBlock(output) {
+  return output && clipped(output, "log", logLines);
+}
+
+/** Console output that grows, and stays scrolled to its end unless the reader has scrolled up. */
+export function liveLog() {
+  const lines = h("pre", { class: "log live", role: "log", "aria-label": "Output", tabindex: 0 });
+  const omission = h("p", { class: "help", hidden: true });
+  /** @type {HTMLElement[]} */
+  let pending = [];
+  let omitted = 0;
+
+  function flush() {
+    const isAtEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 24;
+    omitted += Math.max(0, pending.length - LIVE_LINES_MAX);
+    lines.append(...pending.slice(-LIVE_LINES_MAX));
+    pending = [];
+    for (let excess = lines.childElementCount - LIVE_LINES_MAX; excess > 0; excess--, omitted++) lines.firstElementChild?.remove();
+    omission.hidden = !omitted;
+    omission.textContent = `${formatCount(omitted)} earlier lines are not shown.`;
+    if (isAtEnd) lines.scrollTop = lines.scrollHeight;
+  }
+
+  return {
+    element: h("div", "live-log", omission, lines),
+    /** @type {(text: string, level: string) => void} */
+    append(text, level) {
+      if (pending.push(logLine(text, level)) === 1) requestAnimationFrame(flush);
+    },
+    /** @param {string} output */
+    replace(output) {
+      const all = output ? output.replace(/\n$/, "").split("\n") : [];
+      const isAtEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 24;
+      fill(lines, all.length > 0 && logLines(all.slice(-LIVE_LINES_MAX).join("\n")));
+      omitted = Math.max(0, all.length - LIVE_LINES_MAX);
+      if (isAtEnd) lines.scrollTop = lines.scrollHeight;
+      flush();
+    },
+  };
+}
+
+/** @param {RunError} error */
+function runError({ name, message, stack, line, hint }) {
+  return notice(
+    "bad",
+    h("p", "strong mono", `${name}: ${message}`, line !== undefined && ` (line ${line})`),
+    hint && h("p", "", withCode(capitalize(hint))),
+    stack?.includes("\n") && disclosure("Stack trace", () => h("pre", "text", stack)),
+  );
+}
+
+/** @param {Call[]} calls */
+export function callTable(calls) {
+  return table(
+    "Calls",
+    [
+      { title: "Call", class: "primary mono", cell: (call) => `${call.method} ${call.host}` },
+      { title: "Status", cell: (call) => call.error ?? call.status ?? "ok" },
+      { title: "Time", class: "numeric", cell: (call) => formatDuration(call.duration_ms) },
+      { title: "Received", class: "numeric optional", cell: (call) => formatBytes(call.bytes_received) },
+    ],
+    calls,
+  );
+}
+
+/** @param {Record<string, FileContents>} files */
+function returnedFiles(files) {
+  const buttons = Object.entries(files).map(([name, contents]) => {
+    const data = () => (typeof contents === "string" ? contents : Uint8Array.from(atob(contents.base64), (char) => char.charCodeAt(0)));
+    return button(name, () => saveFile(name, data()), { icon: "download" });
+  });
+  return h("div", "actions", buttons);
+}
+
+/** @param {Outcome} outcome */
+function resultView({ picture, result, result_text }) {
+  if (picture) return pictureView(picture, "The result, an image");
+  // The JSON form of a Map, a Set or an Error is an empty object, so the console's rendering says more.
+  const isLossy = result === undefined || (result_text !== undefined && ["{}", "null"].includes(JSON.stringify(result)));
+  if (!isLossy) return valueView(result);
+  return result_text !== undefined && result_text !== "undefined" && clipped(result_text, "text", (text) => text);
+}
+
+/**
+ * Everything about a finished run except its console output.
+ * @param {Outcome} outcome
+ * @returns {Child}
+ */
+export function outcomeView(outcome) {
+  const { error, warnings = [], calls = [], files } = outcome;
+  return [
+    resultView(outcome),
+    error && runError(error),
+    warnings.map((warning) => notice("warn", withCode(capitalize(warning)))),
+    files && returnedFiles(files),
+    calls.length > 0 && disclosure(plural(calls.length, "call"), () => callTable(calls)),
+  ];
+}

@@ -1,0 +1,117 @@
+// Cards for the things that wait for a person: approvals, questions, and calls whose outcome is unknown.
+
+import { address, ownerOf, path } from "../lib/address.js";
+import { post, randomId } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { shortId } from "../lib/format.js";
+import { button, form, openDialog, submitButton, toast } from "./actions.js";
+import { field, metaItems, timeAgo } from "./basics.js";
+import { choicesOf, schemaControl } from "./schema-form.js";
+import { valueTree } from "./value.js";
+
+/** The signal name under which a task asks for the outcome of a call. */
+const OUTCOME_SIGNAL = "outcome";
+/** A question with at most this many possible answers gets one button for each. */
+const ANSWER_BUTTONS_MAX = 4;
+const RESPONSE_SCHEMA = {
+  type: "object",
+  required: ["status"],
+  properties: { status: { type: "integer", minimum: 200, maximum: 599, default: 200 }, headers: { type: "object" }, body: {} },
+};
+
+/**
+ * @param {string} kind
+ * @param {Child} title
+ * @param {Child[]} context
+ * @param {Child[]} content
+ */
+export function requestCard(kind, title, context, ...content) {
+  const heading = h("header", "", h("div", "meta", h("span", "badge warn", kind), metaItems(...context)), h("h2", "", title));
+  return h("article", "card request", heading, content);
+}
+
+/** @param {string} id */
+function taskLink(id) {
+  return h("a", { href: address("tasks", id) }, `Task ${shortId(id)}`);
+}
+
+/**
+ * The choices for a call that may or may not have taken effect.
+ * @param {{ again: () => Promise<void>, fail: () => Promise<void>, supply: (response: Json) => Promise<void> }} resolve
+ */
+function outcomeForm({ again, fail, supply }) {
+  const enterResponse = () => {
+    const control = schemaControl(RESPONSE_SCHEMA, "The response that the program receives", true);
+    openDialog({ title: "Enter the response", content: control.element, confirm: "Continue the task", action: () => supply(control.read()) });
+  };
+  return form(
+    (choice) => (choice === "again" ? again() : fail()),
+    h("p", "", "The response was lost, so this call may or may not have taken effect. Check the other system before you choose."),
+    [submitButton("Send again", "", "again"), submitButton("Treat as failed", "", "failed"), button("Enter the response…", enterResponse)],
+  );
+}
+
+/** @param {Approval} approval */
+export function approvalCard(approval) {
+  /** @param {{ approve: boolean, reason?: string, outcome?: Json }} decision */
+  async function decide(decision) {
+    await post(path`/api/tasks/${approval.task_id}/approvals/${approval.approval_id}`, decision);
+    toast(approval.kind === "outcome" ? "Resolved" : decision.approve ? "Approved" : "Denied");
+  }
+  const deny = () => {
+    const reason = h("input", { type: "text" });
+    const content = field("Reason (optional)", reason, "The program receives the reason in a NotAllowedError.");
+    const action = () => decide({ approve: false, reason: reason.value || undefined });
+    openDialog({ title: "Deny this call", content, confirm: "Deny", kind: "danger", action });
+  };
+  const controls =
+    approval.kind === "outcome"
+      ? outcomeForm({
+          again: () => decide({ approve: true }),
+          fail: () => decide({ approve: false }),
+          supply: (outcome) => decide({ approve: false, outcome }),
+        })
+      : form(() => decide({ approve: true }), null, [submitButton("Approve"), button("Deny…", deny)]);
+  return requestCard(
+    approval.kind === "outcome" ? "Call in doubt" : "Approval",
+    h("span", "mono", approval.tool),
+    [taskLink(approval.task_id), approval.requested_by && `from ${approval.requested_by}`, timeAgo(approval.requested_at)],
+    h("div", "well", valueTree(approval.arguments, 4)),
+    approval.can_decide ? controls : h("p", "muted", "An approver other than the code's author must decide this."),
+  );
+}
+
+/**
+ * @param {Question} question
+ * @param {Me} me
+ */
+export function questionCard({ task_id, belongs_to, ask }, me) {
+  /** @param {Json} value */
+  async function answer(value) {
+    const query = { question: ask.id, owner: ownerOf({ belongs_to }, me) };
+    await post(path`/api/tasks/${task_id}/signals/${ask.name}`, value ?? null, { query, idempotencyKey: randomId() });
+    toast("Answer sent");
+  }
+  const context = [taskLink(task_id), ask.until && ["expires ", timeAgo(ask.until)]];
+  const readOnly = me.role === "viewer" && h("p", "muted", "Your role cannot answer.");
+  if (ask.name === OUTCOME_SIGNAL && ask.schema?.anyOf?.[0]?.enum?.[0] === "again") {
+    const controls = outcomeForm({ again: () => answer("again"), fail: () => answer("failed"), supply: answer });
+    return requestCard("Call in doubt", ask.question?.replace(/ Answer "again" to send it again.*$/s, ""), context, readOnly || controls);
+  }
+  const title = ask.question ?? ["Waiting for the signal ", h("code", "", ask.name)];
+  return requestCard(ask.question ? "Question" : "Signal", title, context, readOnly || answerForm(ask.schema, answer));
+}
+
+/**
+ * @param {Json} schema
+ * @param {(value: Json) => Promise<void>} answer
+ */
+function answerForm(schema, answer) {
+  const choices = choicesOf(schema);
+  if (choices && choices.length <= ANSWER_BUTTONS_MAX) {
+    const buttons = choices.map((choice, index) => submitButton(choice.label, "", String(index)));
+    return form((index) => answer(choices[Number(index)].value), null, buttons);
+  }
+  const control = schemaControl(schema, "Answer", schema !== undefined);
+  return form(() => answer(control.read()), control.element, submitButton("Send answer"));
+}

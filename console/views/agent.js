@@ -1,0 +1,275 @@
+// One agent: a timeline of its turns, its live conversation, and its changes.
+
+import { button, form, openDialog, submitButton, toast } from "../components/actions.js";
+import { badge, emptyState, field, loading, metaItems, notice, pageHeader, showErrorIn, tabs, withCode } from "../components/basics.js";
+import { patchBlock } from "../components/code.js";
+import { conversation, describeCall } from "../components/conversation.js";
+import { approvalCard, questionCard } from "../components/requests.js";
+import { foldWaits, markSelected, timelineRow } from "../components/timeline.js";
+import { address, ownerOf, path, updateAddress } from "../lib/address.js";
+import { exchange, post, randomId, request } from "../lib/api.js";
+import { fill, h, liveList, liveRegion } from "../lib/dom.js";
+import { capitalize, plural } from "../lib/format.js";
+import { questionsOf } from "../lib/inbox.js";
+import { follow } from "../lib/stream.js";
+import { costOf } from "./agents.js";
+
+/** The number of events that the page shows at first, and adds for each "Earlier events". */
+const EVENTS_PER_PAGE = 200;
+const FILES_SHOWN_MAX = 200;
+
+/**
+ * @param {string} id
+ * @param {string} text
+ */
+export function sendMessage(id, text) {
+  return post(path`/api/agents/${id}/messages`, { text }, { idempotencyKey: randomId() });
+}
+
+/** @param {string} diff A diff in Git's format. */
+function diffView(diff) {
+  const files = diff.split(/^(?=diff --git )/m).filter((part) => part.trim());
+  if (!files.length) return emptyState("file", "No changes", "Files that the agent adds, changes or removes appear here.");
+  const views = files.slice(0, FILES_SHOWN_MAX).map((file) => {
+    const header = file.split(/^@@|^GIT binary patch/m, 1)[0];
+    const name = /^(?:\+\+\+ "?b|--- "?a)\/(.*?)"?\t?$/m.exec(header)?.[1] ?? /^diff --git "?a\/(.*?)"? "?b\//.exec(header)?.[1];
+    const change = /^new file/m.test(header) ? "added" : /^deleted file/m.test(header) ? "removed" : "changed";
+    return h("div", "file-diff", h("header", "row", h("span", "mono grow", name), badge(change)), /^@@/m.test(file) && patchBlock(file));
+  });
+  return [views, files.length > FILES_SHOWN_MAX && h("p", "help", `${plural(files.length - FILES_SHOWN_MAX, "further file")} not shown.`)];
+}
+
+/** @param {AgentEvent[]} events */
+function rowsOf(events) {
+  const rows = events.flatMap(({ seq, type, time, text, turn, tool_calls = [] }) => {
+    const detail = tool_calls.length ? tool_calls.map((call) => `${call.name} ${describeCall(call)}`).join(", ") : text;
+    const row = { key: String(seq), time, detail: detail.slice(0, 200) };
+    if (type === "message") return [{ ...row, title: "Message", tone: "busy" }];
+    return type === "turn" ? [{ ...row, title: `Turn ${turn}`, resumeAt: turn }] : [];
+  });
+  return foldWaits(rows);
+}
+
+/**
+ * The approvals and questions of the tool call that the agent waits for.
+ * @param {View} view
+ */
+function pendingRequests({ signal, me }) {
+  const [approvals, questions] = [h("div", "stack"), h("div", "stack")];
+  const showApprovals = liveList(approvals, approvalCard);
+  const showQuestions = liveList(questions, (/** @type {Question} */ question) => questionCard(question, me));
+  let follower = new AbortController();
+  /** @type {string | undefined} */
+  let followedId;
+  return {
+    elements: [approvals, questions],
+    /** @param {string | undefined} taskId */
+    follow(taskId) {
+      if (taskId === followedId) return;
+      followedId = taskId;
+      follower.abort();
+      follower = new AbortController();
+      showApprovals([]);
+      showQuestions([]);
+      if (!taskId) return;
+      follow(path`/api/tasks/${taskId}/events`, { signal: AbortSignal.any([signal, follower.signal]) }, (name, /** @type {Task} */ task) => {
+        if (name === "output") return;
+        showApprovals(task.waiting?.approvals ?? []);
+        showQuestions(questionsOf(task));
+      }).catch((error) => error.code === "task_not_found" || showErrorIn(questions)(error));
+    },
+  };
+}
+
+/** @param {string} id */
+function composer(id) {
+  const text = h("textarea", { required: true, rows: 2, "aria-label": "Next message", placeholder: "Send a message (Ctrl+Enter)" });
+  const submit = async () => {
+    await sendMessage(id, text.value);
+    text.value = "";
+  };
+  return h("div", "composer", form(submit, text, submitButton("Send")));
+}
+
+/**
+ * @param {Agent} agent
+ * @param {number} turn
+ */
+function openForkDialog({ agent_id }, turn) {
+  const text = h("textarea", { rows: 3, placeholder: "Try it another way" });
+  openDialog({
+    title: `Continue from turn ${turn}`,
+    content: field("Message (optional)", text, "A new agent starts with the conversation, files and variables of that turn. This agent does not change."),
+    confirm: "Fork the agent",
+    async action() {
+      const fork = await post(path`/api/agents/${agent_id}/fork`, { turn, text: text.value || undefined }, { idempotencyKey: randomId() });
+      location.hash = address("agents", fork.agent_id);
+    },
+  });
+}
+
+/**
+ * @param {string} id
+ * @param {{ isActive: boolean, project?: string }} state
+ */
+function agentActions(id, { isActive, project }) {
+  const base = path`/api/agents/${id}`;
+  const remove = () =>
+    openDialog({
+      title: "Delete this agent?",
+      content: h("p", "", "Its conversation and workspace are deleted. Changes that you have not applied are lost."),
+      confirm: "Delete",
+      kind: "danger",
+      async action() {
+        await request(base, { method: "DELETE" });
+        location.hash = address("agents");
+      },
+    });
+  const apply = () =>
+    openDialog({
+      title: `Apply the changes to ${project}?`,
+      content: h("p", "", "The agent's changes are written to the project's directory. Nothing is written if one of those files has changed in the meantime."),
+      confirm: "Apply",
+      action: async () => toast(`Applied ${plural((await post(`${base}/apply`)).files_changed.length, "file")}`),
+    });
+  return [
+    isActive ? button("Stop", () => post(`${base}/cancel`), { icon: "stop" }) : button("Delete", remove, { kind: "quiet" }),
+    project && button("Apply", apply, { icon: "check", kind: "primary" }),
+  ];
+}
+
+/** @param {View} view */
+export async function agentView(view) {
+  const { root, id, query, signal, me } = view;
+  const base = path`/api/agents/${id}`;
+  const canWrite = me.role !== "viewer";
+  const showsChanges = query.get("tab") === "changes";
+  /** @type {Agent} */
+  let agent = await request(base, { signal });
+  /** @type {AgentEvent[]} */
+  let events = [];
+  let eventsMax = EVENTS_PER_PAGE;
+  let draft = "";
+  let selected = query.get("row") ?? "";
+  let needsScroll = selected !== "";
+
+  const summary = h("div", "meta");
+  const actions = h("div", "actions");
+  const state = h("div", { class: "stack", role: "status" });
+  const timeline = h("ol", { class: "timeline", "aria-label": "Timeline" });
+  const changes = h("div", "stack", loading());
+  const chat = conversation();
+  const requests = pendingRequests(view);
+  const scroller = h("div", { class: "stack roomy scroller", tabindex: 0, role: "group", "aria-label": "Conversation" }, chat.element, state, requests.elements);
+  const earlier = button("Earlier events", loadEarlier, { kind: "small" });
+
+  /** @param {string} key */
+  function select(key) {
+    if (showsChanges) return location.assign(address("agents", id, { row: key }));
+    selected = key;
+    updateAddress({ row: key });
+    markSelected(timeline, key);
+    chat.scrollTo(key);
+  }
+
+  const resume = canWrite ? (/** @type {number} */ turn) => openForkDialog(agent, turn) : undefined;
+  const showRows = liveList(timeline, (/** @type {import("../components/timeline.js").TimelineRow} */ row) => timelineRow(row, { select, resume }));
+  const showActions = liveRegion(actions, (/** @type {{ isActive: boolean, project?: string }} */ it) => canWrite && agentActions(id, it));
+  const showSummary = liveRegion(summary, (/** @type {Agent} */ it) => {
+    const origin = it.forked_from && h("a", { href: address("agents", it.forked_from.agent_id) }, `forked at turn ${it.forked_from.turn}`);
+    const workspace = h("a", { href: address("sessions", it.session, { owner: ownerOf({ belongs_to: it.owner }, me), tab: "files" }) }, "Workspace");
+    return [badge(it.status), metaItems(it.project, it.model, plural(it.turns, "turn"), costOf(it), origin, workspace)];
+  });
+  const showState = liveRegion(state, (/** @type {Pick<Agent, "status" | "waiting" | "error">} */ { status, waiting, error }) => [
+    status === "running" && h("p", "working", "Working…"),
+    waiting && !waiting.task_id && notice("warn", withCode(capitalize(waiting.message))),
+    error && notice("bad", withCode(capitalize(error))),
+  ]);
+
+  let isRenderPending = false;
+  function render() {
+    isRenderPending = false;
+    const isAtEnd = scroller.scrollHeight - scroller.scrollTop - scroller.clientHeight < 48;
+    showSummary(agent);
+    showActions({ isActive: agent.status === "running" || Boolean(agent.waiting?.task_id ?? agent.waiting?.until), project: agent.project });
+    showState({ status: agent.status, waiting: agent.waiting, error: agent.error });
+    showRows(rowsOf(events));
+    markSelected(timeline, selected);
+    earlier.hidden = (events[0]?.seq ?? 1) <= 1;
+    chat.update(events);
+    chat.showDraft(draft);
+    if (needsScroll && events.some((event) => String(event.seq) === selected)) {
+      needsScroll = false;
+      chat.scrollTo(selected);
+    } else if (isAtEnd) {
+      scroller.scrollTop = scroller.scrollHeight;
+    }
+  }
+
+  async function loadEarlier() {
+    const first = events[0].seq;
+    const after = Math.max(0, first - 1 - EVENTS_PER_PAGE);
+    /** @type {AgentEvent[]} */
+    const loaded = [];
+    // A page can end early if its events are large.
+    for (let next = after; next !== undefined && next < first - 1; ) {
+      const page = await request(`${base}/log`, { query: { after: next, limit: first - 1 - next }, signal });
+      loaded.push(...page.events);
+      next = page.next_after;
+    }
+    eventsMax += loaded.length;
+    events = [...loaded, ...events];
+    render();
+  }
+
+  let diffVersion = "";
+  const showDiff = liveRegion(changes, diffView);
+  async function loadDiff() {
+    const version = String(events.at(-1)?.heap);
+    if (version === diffVersion) return;
+    diffVersion = version;
+    const diff = await exchange(`${base}/diff`, { signal }, (response) => response.text());
+    if (version === diffVersion) showDiff(diff);
+  }
+
+  /** The agent's totals change with each turn, but the stream sends the agent only when its status changes. */
+  async function refreshTotals() {
+    /** @type {Agent} */
+    const { turns, usage, cost_usd } = await request(base, { signal });
+    if (turns >= agent.turns) agent = { ...agent, turns, usage, cost_usd };
+    render();
+  }
+
+  const pane = showsChanges ? changes : h("div", "card chat", scroller, canWrite && composer(id));
+  root.append(
+    pageHeader(agent.title || "Agent", { parent: ["Agents", address("agents")], summary, actions }),
+    tabs("Parts of the agent", [
+      { label: "Conversation", href: address("agents", id), isCurrent: !showsChanges },
+      { label: "Changes", href: address("agents", id, { tab: "changes" }), isCurrent: showsChanges },
+    ]),
+    h("div", "split agent", h("div", "stack", earlier, timeline), pane),
+  );
+  render();
+  let hasCaughtUp = false;
+  const after = Math.max(0, agent.events - EVENTS_PER_PAGE);
+  const onConnect = () => {
+    draft = "";
+  };
+  await follow(`${base}/events`, { query: { after }, signal, onConnect }, (name, data) => {
+    if (name === "delta") {
+      draft = data.kind === "retry" ? "" : draft + (data.kind === "text" ? data.text : "");
+    } else if (name === "status") {
+      agent = data;
+      hasCaughtUp = true;
+      if (agent.status !== "running") draft = "";
+      requests.follow(agent.waiting?.task_id);
+    } else if (data.seq > (events.at(-1)?.seq ?? 0)) {
+      events = [...events, data].slice(-eventsMax);
+      if (name === "turn") draft = "";
+      if (name === "turn" && hasCaughtUp) refreshTotals().catch(showErrorIn(summary));
+    }
+    if (showsChanges && hasCaughtUp) loadDiff().catch(showErrorIn(changes));
+    if (!isRenderPending) requestAnimationFrame(render);
+    isRenderPending = true;
+  });
+}

@@ -1,0 +1,63 @@
+// The examples that the playground offers. None of them needs the network.
+
+export const EXAMPLES = [
+  {
+    title: "Return a table",
+    text: "The last expression is the result. A list of records becomes a table.",
+    code: `const orders = [
+  { region: "North", amount: 1240 },
+  { region: "South", amount: 860 },
+  { region: "North", amount: 410 },
+  { region: "West", amount: 1975 },
+];
+console.log(\`Grouping \${orders.length} orders\`);
+
+Object.entries(Object.groupBy(orders, (order) => order.region)).map(([region, rows]) => ({
+  region,
+  orders: rows.length,
+  total: rows.reduce((sum, row) => sum + row.amount, 0),
+}));`,
+  },
+  {
+    title: "Stream output",
+    text: "Top-level await works, and each line appears as it is printed.",
+    code: `for (let step = 1; step <= 5; step++) {
+  console.log(\`Step \${step} of 5\`);
+  await new Promise((resolve) => setTimeout(resolve, 400));
+}
+({ finished: true, at: new Date() });`,
+  },
+  {
+    title: "Draw a picture",
+    text: "A result that is an SVG, PNG or JPEG image is shown as one.",
+    code: `const values = [12, 19, 15, 28, 34, 30, 42, 51];
+const bars = values.map((value, index) => {
+  const [x, height] = [24 + index * 52, value * 3];
+  return \`<rect x="\${x}" y="\${180 - height}" width="36" height="\${height}" rx="4"/>\`;
+});
+
+\`<svg xmlns="http://www.w3.org/2000/svg" width="448" height="200" fill="#6366f1">\${bars.join("")}</svg>\`;`,
+  },
+  {
+    title: "Keep state in a session",
+    text: "Variables and files persist. Run it twice, then open the session's history.",
+    session: "demo",
+    code: `import { appendFileSync } from "node:fs";
+
+globalThis.visits = (globalThis.visits ?? 0) + 1;
+appendFileSync("visits.log", \`\${visits} \${new Date().toISOString()}\\n\`);
+({ visits });`,
+  },
+  {
+    title: "Ask a person",
+    text: "A task can wait for days without a process. Its question appears in the inbox.",
+    isTask: true,
+    code: `console.log("Preparing the refund");
+const approved = await signal("refund", {
+  question: "Refund $42 for order 1017?",
+  schema: { type: "boolean" },
+  timeout: "7d",
+});
+approved ? "refunded" : "kept";`,
+  },
+];

@@ -1,0 +1,191 @@
+// The playground: edit code, run it, and watch its output.
+
+import { button, copyText, fileDrop, reportError, toast } from "../components/actions.js";
+import { badge, errorNotice, metaItems, notice, pageHeader, showErrorIn } from "../components/basics.js";
+import { editor } from "../components/code.js";
+import { liveLog, outcomeView } from "../components/outcome.js";
+import { address, path, updateAddress } from "../lib/address.js";
+import { apiUrl, hasCode, post, randomId, request, storedToken } from "../lib/api.js";
+import { fill, h, uniqueId } from "../lib/dom.js";
+import { toBase64, upload } from "../lib/files.js";
+import { formatDuration, plural } from "../lib/format.js";
+import { follow } from "../lib/stream.js";
+import { EXAMPLES } from "./examples.js";
+
+const DRAFT_KEY = "mcp-v8.draft";
+const SUGGESTIONS_MAX = 20;
+
+/**
+ * A shell command that sends the same request. It refers to the key by its variable, so that it is safe to share.
+ * @param {string} url
+ * @param {object} body
+ */
+function curlCommand(url, body) {
+  const quote = (/** @type {string} */ text) => `'${text.replaceAll("'", "'\\''")}'`;
+  const authorization = storedToken() ? ['-H "Authorization: Bearer $MCP_V8_TOKEN"'] : [];
+  return [`curl ${quote(url)}`, ...authorization, "-H 'Content-Type: application/json'", `-d ${quote(JSON.stringify(body))}`].join(" \\\n  ");
+}
+
+/** @param {string} code */
+function saveDraft(code) {
+  try {
+    sessionStorage.setItem(DRAFT_KEY, code);
+  } catch {
+    // The code exceeds the storage quota. An outdated draft would be worse than none.
+    sessionStorage.removeItem(DRAFT_KEY);
+  }
+}
+
+/**
+ * A text field that suggests the sessions whose names start with its value.
+ * @param {string} name
+ * @param {RequestOptions} options
+ */
+function sessionPicker(name, options) {
+  const suggestions = h("datalist", { id: uniqueId() });
+  const input = h("input", { type: "text", list: suggestions.id, value: name, placeholder: "None", autocomplete: "off", spellcheck: "false" });
+  const suggest = async () => {
+    const prefix = input.value;
+    const query = { ...options.query, prefix, limit: SUGGESTIONS_MAX };
+    /** Without suggestions, for example on a stateless node, the field still works. @type {{ sessions: Session[] }} */
+    const page = await request("/api/sessions", { ...options, query }).catch(() => ({ sessions: [] }));
+    if (prefix === input.value) fill(suggestions, page.sessions.map((session) => h("option", { value: session.name })));
+  };
+  input.addEventListener("focus", suggest);
+  input.addEventListener("input", suggest);
+  input.addEventListener("change", () => updateAddress({ session: input.value }));
+  return { input, element: h("label", "inline-field grow", "Session", input, suggestions) };
+}
+
+/** @param {View} view */
+export function playgroundView({ root, query, signal, me }) {
+  const owner = query.get("owner") ?? undefined;
+  const canRun = me.role !== "viewer";
+  const session = sessionPicker(query.get("session") ?? "", { query: { owner: owner ?? me.owner }, signal });
+  const languages = [h("option", { value: "auto" }, "JS / TS"), h("option", { value: "bash" }, "Bash")];
+  const language = h("select", { "aria-label": "Language" }, languages);
+  const code = editor({ onInput: saveDraft, language: () => language.value });
+  language.addEventListener("change", code.refresh);
+  code.input.value = sessionStorage.getItem(DRAFT_KEY) ?? "";
+  code.input.placeholder = "Write code here, or pick an example.";
+  code.refresh();
+
+  /** Files that are sent with each run, because there is no session to hold them. @type {Map<string, FileContents>} */
+  const attachments = new Map();
+  const attachmentList = h("div", "actions attachments");
+  const status = h("div", { class: "meta grow", role: "status" });
+  const output = h("div", "stack pane-body");
+  const runButton = button("Run", run, { icon: "play", kind: "primary", title: "Ctrl+Enter" });
+  runButton.append(h("kbd", { "aria-hidden": "true" }, "Ctrl ↵"));
+  const stopSlot = h("div", "actions");
+  const examplesButton = button("Examples", showExamples, { kind: "quiet small" });
+
+  function requestBody() {
+    return {
+      code: code.input.value,
+      language: language.value === "auto" ? undefined : language.value,
+      session: session.input.value || undefined,
+      files: attachments.size ? Object.fromEntries(attachments) : undefined,
+    };
+  }
+
+  async function run() {
+    const body = requestBody();
+    const log = liveLog();
+    const ending = h("div", "stack");
+    fill(output, log.element, ending);
+    fill(status, badge("running"));
+    examplesButton.hidden = true;
+    try {
+      const accepted = await post("/api/exec", body, { query: { owner }, headers: { Prefer: "respond-async" }, signal });
+      const base = path`/api/executions/${accepted.execution_id}`;
+      fill(stopSlot, button("Stop", () => post(`${base}/cancel`, undefined, { query: { owner } }), { icon: "stop", kind: "small" }));
+      await follow(`${base}/events`, { query: { owner }, signal }, (name, data) => {
+        if (name === "line") log.append(data.text, data.level);
+        if (name === "gap") log.append(`… ${plural(data.dropped, "line")} dropped`, "debug");
+        if (name === "end") showEnd(data, ending);
+      });
+    } catch (error) {
+      fill(status, badge(hasCode(error, "execution_lost") ? "lost" : "failed"));
+      showErrorIn(ending)(error);
+    } finally {
+      fill(stopSlot);
+      examplesButton.hidden = false;
+    }
+  }
+
+  /**
+   * @param {Execution} execution
+   * @param {HTMLElement} container
+   */
+  function showEnd(execution, container) {
+    const history = execution.session && h("a", { href: address("sessions", execution.session, { owner }) }, "Session history");
+    fill(status, badge(execution.status), metaItems(execution.duration_ms !== undefined && formatDuration(execution.duration_ms), history));
+    fill(container, outcomeView(execution));
+    if (!container.hasChildNodes() && !execution.output) fill(container, h("p", "muted", "The code printed nothing and has no result."));
+  }
+
+  async function runAsTask() {
+    if (attachments.size) {
+      fill(output, errorNotice(new Error("A task cannot carry attached files. Enter a session name, and upload the files again.")));
+      return;
+    }
+    const task = await post("/api/tasks", requestBody(), { query: { owner }, idempotencyKey: randomId(), signal });
+    location.hash = address("tasks", task.task_id);
+  }
+
+  function showAttachments() {
+    const remove = (/** @type {string} */ name) => () => attachments.delete(name) && showAttachments();
+    fill(attachmentList, [...attachments.keys()].map((name) => button(name, remove(name), { icon: "close", kind: "small", title: "Remove this file" })));
+  }
+
+  /** @param {File[]} files */
+  async function receive(files) {
+    const name = session.input.value;
+    for (const file of files) {
+      if (name) await upload({ name, owner }, file.name, file);
+      else attachments.set(file.name, { base64: await toBase64(file) });
+    }
+    showAttachments();
+    toast(name ? `Uploaded ${plural(files.length, "file")} to ${name}` : `Attached ${plural(files.length, "file")} to the next runs`);
+  }
+
+  function showExamples() {
+    const cards = EXAMPLES.map((example) => {
+      const open = () => {
+        language.value = "auto";
+        code.replace(example.code);
+        session.input.value = example.session ?? "";
+        updateAddress({ session: example.session });
+        if (canRun && example.isTask) runAsTask().catch(reportError);
+        else if (canRun) runButton.click();
+      };
+      return h("button", { type: "button", class: "example", onclick: open }, h("span", "strong", example.title), h("span", "muted", example.text));
+    });
+    fill(status, h("h2", "label", "Examples"));
+    fill(output, h("div", "examples", cards));
+    examplesButton.hidden = true;
+  }
+
+  const page = h("div", "playground drop-zone");
+  page.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey) || !canRun) return;
+    event.preventDefault();
+    runButton.click();
+  });
+  const copy = button("Copy as curl", () => copyText(curlCommand(apiUrl("/api/exec", { owner }), requestBody())), { icon: "copy" });
+  const runActions = h("div", "pane-bar footer", runButton, button("Run as task", runAsTask, { title: "Run durably, in the background" }));
+  fill(
+    page,
+    pageHeader("Playground", { actions: [canRun && fileDrop(page, receive), copy] }),
+    !canRun && notice("warn", "Your role can read, but cannot run code."),
+    h(
+      "div",
+      "panes",
+      h("section", { class: "card pane", "aria-label": "Editor" }, h("div", "pane-bar", session.element, language), code.element, attachmentList, canRun && runActions),
+      h("section", { class: "card pane", "aria-label": "Result" }, h("div", "pane-bar", status, stopSlot, examplesButton), output),
+    ),
+  );
+  showExamples();
+  root.append(page);
+}

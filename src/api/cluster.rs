@@ -1,0 +1,267 @@
+//! The route that reports the status of the whole cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::{Extension, Json};
+use cluster::proto::admin_server::Admin;
+use cluster::proto::{
+    AdminEngine, AdminMember, ListEnginesRequest, NodeStatusReply, NodeStatusRequest,
+    StateHashRequest, Target,
+};
+use common::caller::{Caller, Role};
+use common::error_code::ErrorCode;
+use common::util::hex;
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use service::Services;
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::openapi::problems;
+use super::{Problem, input};
+use crate::wire::diagnosis::{ClusterReport, StateHash};
+
+/// Maximum wait for one node's answer.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+
+problems! {
+    StatusProblems: InvalidRequest Unavailable;
+}
+
+/// This node's admin service, which relays requests to the other members. The server adds it to every request.
+pub type AdminHandle = Arc<dyn Admin>;
+
+/// The route for the cluster's status.
+pub fn routes() -> OpenApiRouter<Services> {
+    OpenApiRouter::default().routes(routes!(cluster_status))
+}
+
+/// The status of the cluster, as seen from one node.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(example = json!({
+    "cluster_id": "00112233445566778899aabbccddeeff",
+    "answered_by": "n1",
+    "nodes": [{"name": "n2", "address": "10.0.0.2:7000", "voter": true, "draining": false, "version": "0.3.0"}],
+    "problems": ["no answer from n2 (10.0.0.2:7000)"]
+}))]
+pub struct ClusterBody {
+    /// The cluster's id.
+    cluster_id: String,
+    /// The node that collected this status.
+    answered_by: String,
+    /// The leader's name. Absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    leader: Option<String>,
+    /// The members.
+    nodes: Vec<MemberBody>,
+    /// Descriptions of the cluster's problems, as `mcp-v8 admin status` prints them. Empty if it is healthy.
+    problems: Vec<String>,
+    /// With `details`: the engines. Absent if they cannot be read, for example without a quorum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    engines: Option<Vec<EngineBody>>,
+}
+
+/// A member of the cluster.
+#[derive(Debug, Serialize, ToSchema)]
+struct MemberBody {
+    /// The node's name.
+    name: String,
+    /// The address of its cluster port.
+    address: String,
+    /// Whether it votes in elections.
+    voter: bool,
+    /// Whether an operator has drained it.
+    draining: bool,
+    /// The version that it last started with.
+    version: String,
+    /// What the node reports. Absent if it did not answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<MemberStatusBody>,
+}
+
+/// What a node reports about itself.
+#[derive(Debug, Serialize, ToSchema)]
+struct MemberStatusBody {
+    /// `leader`, `follower`, `candidate` or `learner`; for a node that is not a member yet, its startup phase.
+    role: String,
+    /// The number of committed log entries that it has not applied yet.
+    lag_entries: u64,
+    /// `roomy`, `low` or `full`.
+    disk: String,
+    /// The free space in its data directory, in bytes.
+    disk_free_bytes: u64,
+    /// The size of its log and state, in bytes.
+    stored_bytes: u64,
+    /// The number of running executions.
+    executions_running: u64,
+    /// The number of queued executions.
+    executions_queued: u64,
+    /// The number of executions that it has run since it started.
+    executions_finished: u64,
+    /// Their total time in workers, in microseconds.
+    executions_duration_us: u64,
+}
+
+/// An engine: a version of the worker that sessions run in.
+#[derive(Debug, Serialize, ToSchema)]
+struct EngineBody {
+    /// The engine's id.
+    id: String,
+    /// The version of V8.
+    v8_version: String,
+    /// `allowed`, `forbidden` or `retired`.
+    state: String,
+    /// The number of sessions that use it.
+    sessions: u64,
+    /// The number of unfinished tasks that resume in it.
+    tasks: u64,
+    /// The nodes that have it built in.
+    nodes: Vec<String>,
+}
+
+/// Query parameters for the cluster's status.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct StatusQuery {
+    /// Include the engines, whose sessions are counted by reading all of them.
+    #[serde(default)]
+    details: bool,
+}
+
+/// Get the cluster's status.
+///
+/// Queries every member and describes any problems. It also works without a quorum. Requires the admin role.
+#[utoipa::path(
+    get,
+    path = "/api/cluster",
+    operation_id = "clusterStatus",
+    tag = "operations",
+    params(StatusQuery),
+    responses((status = 200, description = "The cluster's status", body = ClusterBody), StatusProblems)
+)]
+pub async fn cluster_status(
+    Extension(admin): Extension<AdminHandle>,
+    caller: Caller,
+    uri: axum::http::Uri,
+) -> Result<Json<ClusterBody>, Problem> {
+    caller.require(Role::Admin)?;
+    let query: StatusQuery = input::query(&uri)?;
+    let admin = &*admin;
+    let own = node_status(admin, "")
+        .await
+        .ok_or_else(|| Problem::new(ErrorCode::Unavailable, "this node cannot read its status"))?;
+    let others = own.members.iter().filter(|member| member.name != own.name);
+    let others: Vec<_> = others.map(|it| node_status(admin, &it.name)).collect();
+    let others = join_all(others).await;
+    let statuses = others.iter().flatten().chain([&own]).collect();
+    let mut report = ClusterReport {
+        overview: &own,
+        statuses,
+    };
+    report.overview = report.leader().unwrap_or(&own);
+    let (hashes, engines) =
+        tokio::join!(state_hashes(admin, &report), engines(admin, query.details));
+    let members = report.overview.members.iter();
+    Ok(Json(ClusterBody {
+        cluster_id: hex::encode(&own.cluster_id),
+        answered_by: own.name.clone(),
+        leader: report.leader().map(|leader| leader.name.clone()),
+        nodes: members.map(|it| member_body(it, &report)).collect(),
+        problems: report.problems(&hashes),
+        engines,
+    }))
+}
+
+fn target(node: &str) -> Option<Target> {
+    Some(Target {
+        node: node.to_owned(),
+        relayed: false,
+    })
+}
+
+/// Awaits an admin call. Returns `None` if it fails or is too slow, which the diagnosis reports as a missing answer.
+async fn answer<T>(
+    call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+) -> Option<T> {
+    let reply = tokio::time::timeout(NODE_TIMEOUT, call).await;
+    Some(reply.ok()?.ok()?.into_inner())
+}
+
+async fn node_status(admin: &dyn Admin, node: &str) -> Option<NodeStatusReply> {
+    let target = target(node);
+    answer(admin.node_status(tonic::Request::new(NodeStatusRequest { target }))).await
+}
+
+/// The members' state hashes at the last log index that all of them have applied.
+async fn state_hashes(admin: &dyn Admin, report: &ClusterReport<'_>) -> Vec<StateHash> {
+    let members = report.statuses.iter().filter(|it| it.phase == "member");
+    let members: Vec<_> = members.map(|it| (&it.name[..], it.applied_index)).collect();
+    let index = members.iter().map(|member| member.1).min().unwrap_or(0);
+    if index == 0 {
+        return Vec::new();
+    }
+    let hashes = members.iter().map(|it| state_hash(admin, it.0, index));
+    let hashes: Vec<_> = hashes.collect();
+    join_all(hashes).await.into_iter().flatten().collect()
+}
+
+async fn state_hash(admin: &dyn Admin, node: &str, index: u64) -> Option<StateHash> {
+    let request = StateHashRequest {
+        target: target(node),
+        index,
+        scan: false,
+    };
+    let reply = answer(admin.state_hash(tonic::Request::new(request))).await?;
+    Some(StateHash {
+        name: node.to_owned(),
+        hash: reply.hash,
+    })
+}
+
+async fn engines(admin: &dyn Admin, is_wanted: bool) -> Option<Vec<EngineBody>> {
+    if !is_wanted {
+        return None;
+    }
+    let reply = answer(admin.list_engines(tonic::Request::new(ListEnginesRequest {}))).await?;
+    Some(reply.engines.into_iter().map(engine_body).collect())
+}
+
+fn engine_body(engine: AdminEngine) -> EngineBody {
+    EngineBody {
+        id: engine.id,
+        v8_version: engine.v8_version,
+        state: engine.state,
+        sessions: engine.sessions,
+        tasks: engine.programs,
+        nodes: engine.nodes,
+    }
+}
+
+fn member_body(member: &AdminMember, report: &ClusterReport<'_>) -> MemberBody {
+    let committed_index = report.overview.committed_index;
+    let status = report.status(&member.name).map(|it| MemberStatusBody {
+        role: match it.role.is_empty() {
+            true => it.phase.clone(),
+            false => it.role.clone(),
+        },
+        lag_entries: committed_index.saturating_sub(it.applied_index),
+        disk: it.disk.clone(),
+        disk_free_bytes: it.disk_free_bytes,
+        stored_bytes: it.log_bytes + it.state_bytes,
+        executions_running: it.executions_running,
+        executions_queued: it.executions_queued,
+        executions_finished: it.executions_finished,
+        executions_duration_us: it.executions_duration_us,
+    });
+    MemberBody {
+        name: member.name.clone(),
+        address: member.address.clone(),
+        voter: member.voter,
+        draining: member.draining,
+        version: member.version.clone(),
+        status,
+    }
+}

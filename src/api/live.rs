@@ -1,0 +1,176 @@
+//! Event streams that follow the replicated state, and the middleware that turns a list route into such a stream.
+//!
+//! Each event carries a whole value, and its id is a hash of that value. A client can therefore resume on any node, and
+//! no node retains events.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Method, header};
+use axum::middleware::Next;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse as _, Response};
+use common::error_code::ErrorCode;
+use common::util::hex;
+use futures::{Stream, StreamExt as _, stream};
+use service::Services;
+use sha2::{Digest as _, Sha256};
+
+use super::Problem;
+use super::events::KEEP_ALIVE;
+
+/// The routes that can be streamed.
+const LISTS: [&str; 6] = [
+    "/api/agents",
+    "/api/approvals",
+    "/api/owners",
+    "/api/sessions",
+    "/api/tags",
+    "/api/tasks",
+];
+/// Maximum size of one page of a streamed list, in bytes.
+const PAGE_BYTES_MAX: usize = 128 << 20;
+/// Minimum time between two reads of one stream.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+/// A stream pauses this many times as long as its last read took, which bounds its share of a processor.
+const PAUSE_FACTOR: u32 = 10;
+/// Maximum pause after a slow read, and maximum wait for a change. Reading anyway reveals a loss of the leader.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Decides when a stream reads the state again.
+pub struct ReadPacer {
+    services: Services,
+    /// The last log index that was applied before the last read.
+    index: u64,
+    read_started: Instant,
+}
+
+impl ReadPacer {
+    /// Creates a pacer. Call this immediately before the first read.
+    pub fn start(services: Services) -> Self {
+        let applied = services.cluster.state().applied();
+        Self {
+            index: applied.map_or(0, |id| id.index),
+            read_started: Instant::now(),
+            services,
+        }
+    }
+
+    /// Pauses after a read. With `until_change`, also waits for the replicated state to change.
+    pub async fn wait(&mut self, until_change: bool) {
+        let pause = self.read_started.elapsed() * PAUSE_FACTOR;
+        tokio::time::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        let state = self.services.cluster.state();
+        if until_change {
+            let deadline = Instant::now() + PAUSE_MAX;
+            state.wait_applied(self.index + 1, deadline).await;
+        }
+        self.index = state.applied().map_or(0, |id| id.index);
+        self.read_started = Instant::now();
+    }
+}
+
+/// A short hash that identifies some content.
+pub fn content_id(content: &[u8]) -> String {
+    hex::encode(&Sha256::digest(content)[..8])
+}
+
+/// The request's `Last-Event-ID` header.
+pub fn last_event_id(headers: &HeaderMap) -> Option<&str> {
+    headers.get("last-event-id")?.to_str().ok().map(str::trim)
+}
+
+/// Responds with server-sent events until the stream ends or the node stops.
+pub fn respond(
+    services: &Services,
+    events: impl Stream<Item = Event> + Send + 'static,
+) -> Response {
+    let stopping = services.streams.clone().cancelled_owned();
+    // Some proxies hold back the response head until the body starts.
+    let events = stream::iter([Event::default().comment("open")]).chain(events);
+    let events = events.take_until(stopping).map(Ok::<_, Infallible>);
+    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE).text("keep-alive");
+    Sse::new(events).keep_alive(keep_alive).into_response()
+}
+
+/// Streams a list if the request accepts only `text/event-stream`. Each `page` event is what a plain request would
+/// return at that moment, because it comes from the same handler.
+pub async fn stream_lists(
+    State(services): State<Services>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let accept = request.headers().get(header::ACCEPT);
+    let is_streamed = accept.is_some_and(|accept| accept == "text/event-stream")
+        && request.method() == Method::GET
+        && LISTS.contains(&request.uri().path());
+    if !is_streamed {
+        return next.run(request).await;
+    }
+    let (request, _) = request.into_parts();
+    let mut list = ListStream {
+        sent_id: last_event_id(&request.headers).map(str::to_owned),
+        pacer: ReadPacer::start(services.clone()),
+        request,
+        next,
+    };
+    let first = match list.read().await {
+        Ok(first) => first,
+        Err(refusal) => return refusal,
+    };
+    let later = stream::unfold(Some(list), |list| async move {
+        let mut list = list?;
+        loop {
+            list.pacer.wait(true).await;
+            match list.read().await {
+                Ok(None) => {}
+                Ok(Some(event)) => return Some((event, Some(list))),
+                Err(refusal) => {
+                    let problem = body_text(refusal).await?;
+                    return Some((Event::default().event("error").data(problem), None));
+                }
+            }
+        }
+    });
+    respond(&services, stream::iter(first).chain(later))
+}
+
+/// The state of one streamed list.
+struct ListStream {
+    request: Parts,
+    next: Next,
+    pacer: ReadPacer,
+    /// The id of the page that the client has.
+    sent_id: Option<String>,
+}
+
+impl ListStream {
+    /// Calls the list's handler. Returns an event if the page has changed, or the handler's error response.
+    async fn read(&mut self) -> Result<Option<Event>, Response> {
+        let request = Request::from_parts(self.request.clone(), Body::empty());
+        let response = self.next.clone().run(request).await;
+        if !response.status().is_success() {
+            return Err(response);
+        }
+        let Some(page) = body_text(response).await else {
+            let problem =
+                Problem::new(ErrorCode::InvalidRequest, "the page is too large to stream");
+            return Err(problem.hint("use a smaller `limit`").into_response());
+        };
+        let id = content_id(page.as_bytes());
+        if self.sent_id.as_ref() == Some(&id) {
+            return Ok(None);
+        }
+        let event = Event::default().event("page").id(&id).data(page);
+        self.sent_id = Some(id);
+        Ok(Some(event))
+    }
+}
+
+async fn body_text(response: Response) -> Option<String> {
+    let bytes = to_bytes(response.into_body(), PAGE_BYTES_MAX).await.ok()?;
+    String::from_utf8(bytes.into()).ok()
+}

@@ -1,0 +1,241 @@
+//! Streams a task's state and console output as server-sent events.
+
+use std::fmt;
+
+use axum::extract::{Path, State};
+use axum::http::HeaderMap;
+use axum::response::Response;
+use axum::response::sse::Event;
+use common::caller::Caller;
+use futures::{StreamExt as _, stream};
+use service::Services;
+use service::run::OutputQuery;
+use service::tasks::{TaskId, TaskStatus};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Problem;
+use super::live::{self, ReadPacer};
+use super::tasks::{ReadProblems, task_id};
+use crate::wire::{OutputBody, TaskBody};
+
+/// Maximum output per event, in bytes.
+const OUTPUT_PAGE_BYTES: u64 = 256 << 10;
+
+/// The route for task events.
+pub fn routes() -> OpenApiRouter<Services> {
+    OpenApiRouter::default().routes(routes!(task_events))
+}
+
+/// Stream a task's events.
+///
+/// Sends server-sent events. A `task` event contains the task, at the start and after each change. An `output` event
+/// contains a page of console output that replaces everything from its `start_byte` on, because output that no step
+/// has saved can be lost with its node. The `end` event contains the finished task, and then the stream closes. Send
+/// `Last-Event-ID` to resume on any node.
+#[utoipa::path(
+    get,
+    path = "/api/tasks/{id}/events",
+    operation_id = "followTask",
+    tag = "tasks",
+    params(
+        ("id" = String, Path, description = "The task id"),
+        ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event received"),
+    ),
+    responses(
+        (status = 200, description =
+            "An event stream. The data is a TaskBody for `task` and `end`, an OutputBody for `output`, and a Problem for `error`",
+            content_type = "text/event-stream", body = String,
+            example = "event: task\nid: 0-0\ndata: {\"task_id\":\"00112233445566778899aabbccddeeff\",\"status\":\"queued\"}\n\n"),
+        ReadProblems,
+    )
+)]
+pub async fn task_events(
+    State(state): State<Services>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let position = match live::last_event_id(&headers) {
+        None => Position::default(),
+        Some(text) => Position::parse(text).ok_or_else(|| {
+            let detail = "the Last-Event-ID header must be the id of an event from this stream";
+            Problem::invalid("last-event-id", detail)
+        })?,
+    };
+    let mut task = TaskStream {
+        id: task_id(&id)?,
+        pacer: ReadPacer::start(state.clone()),
+        services: state.clone(),
+        caller,
+        sent_bytes: position.saved_bytes,
+        position,
+        sent_task: String::new(),
+        execution_id: String::new(),
+        next_read: NextRead::Now,
+    };
+    let first = task.read_task().await?;
+    let later = stream::unfold(task, |mut task| async move {
+        let events = Box::pin(task.next_events()).await?;
+        Some((stream::iter(events), task))
+    });
+    let events = stream::iter(first.event).chain(later.flatten());
+    Ok(live::respond(&state, events))
+}
+
+/// The point at which a stream resumes, which is also the id of its events.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Position {
+    /// The attempt that the offset belongs to. A retry starts its output again.
+    attempt: u64,
+    /// The amount of output that the client has and that cannot be lost.
+    saved_bytes: u64,
+}
+
+impl Position {
+    fn parse(text: &str) -> Option<Self> {
+        let (attempt, saved_bytes) = text.split_once('-')?;
+        Some(Self {
+            attempt: attempt.parse().ok()?,
+            saved_bytes: saved_bytes.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.attempt, self.saved_bytes)
+    }
+}
+
+#[derive(Clone, Copy)]
+enum NextRead {
+    Now,
+    /// The code is running, and its output is not in the replicated state.
+    AfterPause,
+    AfterChange,
+    Never,
+}
+
+/// The result of reading the task.
+struct TaskRead {
+    /// The `task` event, if the task has changed.
+    event: Option<Event>,
+    is_final: bool,
+    is_executing: bool,
+}
+
+struct TaskStream {
+    services: Services,
+    caller: Caller,
+    id: TaskId,
+    pacer: ReadPacer,
+    position: Position,
+    /// The amount of output that the client has, saved or not.
+    sent_bytes: u64,
+    /// The JSON of the last `task` event.
+    sent_task: String,
+    /// The execution that produced the unsaved output.
+    execution_id: String,
+    next_read: NextRead,
+}
+
+impl TaskStream {
+    /// Waits, reads, and returns the resulting events, which may be none. Returns `None` after the last event.
+    async fn next_events(&mut self) -> Option<Vec<Event>> {
+        match self.next_read {
+            NextRead::Now => {}
+            NextRead::AfterPause => self.pacer.wait(false).await,
+            NextRead::AfterChange => self.pacer.wait(true).await,
+            NextRead::Never => return None,
+        }
+        let task = match self.read_task().await {
+            Ok(task) => task,
+            Err(problem) => {
+                self.next_read = NextRead::Never;
+                return Some(vec![self.event("error", &json(&problem))]);
+            }
+        };
+        let (output, has_more) = self.read_output().await;
+        let mut events: Vec<_> = task.event.into_iter().chain(output).collect();
+        self.next_read = if has_more {
+            NextRead::Now
+        } else if task.is_final {
+            events.push(self.event("end", &self.sent_task));
+            NextRead::Never
+        } else if task.is_executing {
+            NextRead::AfterPause
+        } else {
+            NextRead::AfterChange
+        };
+        Some(events)
+    }
+
+    async fn read_task(&mut self) -> Result<TaskRead, Problem> {
+        let tasks = &self.services.tasks;
+        let task = tasks.get(&self.caller, &self.id, std::time::Duration::ZERO);
+        let task = Box::pin(task).await?;
+        let is_final = task.status.is_final();
+        let is_executing = task.status == TaskStatus::Running && !task.progress.is_parked;
+        let attempt = u64::from(task.attempts);
+        if attempt != self.position.attempt {
+            self.sent_bytes = 0;
+            self.position = Position {
+                attempt,
+                saved_bytes: 0,
+            };
+        }
+        let body = json(&TaskBody::from(task));
+        let event = (body != self.sent_task).then(|| self.event("task", &body));
+        self.sent_task = body;
+        Ok(TaskRead {
+            event,
+            is_final,
+            is_executing,
+        })
+    }
+
+    /// Returns an event for new output, if there is any, and whether to read again immediately.
+    async fn read_output(&mut self) -> (Option<Event>, bool) {
+        let query = OutputQuery::Bytes {
+            offset: self.sent_bytes,
+            limit: OUTPUT_PAGE_BYTES,
+        };
+        let log = self.services.tasks.log(&self.caller, &self.id, query);
+        // The output is unavailable while its node is unreachable or after that node has dropped it. That does not end
+        // the stream: a later read or the task's report provides the output.
+        let Ok(Some(log)) = Box::pin(log).await else {
+            return (None, false);
+        };
+        let execution_id = log.execution.to_string();
+        let is_new_execution = execution_id != self.execution_id;
+        self.execution_id = execution_id;
+        if is_new_execution && self.sent_bytes > self.position.saved_bytes {
+            self.sent_bytes = self.position.saved_bytes;
+            return (None, true);
+        }
+        let page = log.page;
+        let has_advanced = page.next_byte_offset > self.sent_bytes;
+        let has_more = page.has_more && has_advanced;
+        self.sent_bytes = self.sent_bytes.max(page.next_byte_offset);
+        let saved_bytes = page.total_bytes.saturating_sub(log.provisional_bytes);
+        self.position.saved_bytes = saved_bytes.min(self.sent_bytes);
+        if page.data.is_empty() {
+            return (None, has_more);
+        }
+        let body = OutputBody {
+            provisional_bytes: Some(log.provisional_bytes),
+            ..OutputBody::new(&log.execution, page, log.status)
+        };
+        (Some(self.event("output", &json(&body))), has_more)
+    }
+
+    fn event(&self, name: &str, data: &str) -> Event {
+        let id = self.position.to_string();
+        Event::default().event(name).id(id).data(data)
+    }
+}
+
+fn json(body: &impl serde::Serialize) -> String {
+    serde_json::to_string(body).expect("event bodies always serialize to JSON")
+}

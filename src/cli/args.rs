@@ -114,7 +114,8 @@ Examples:
 
 The exit code is 0 if the execution completed, 1 if the script failed, 2 for a
 usage error, 3 if the code could not be run, 124 if it timed out, 130 if it was
-cancelled, 137 if it ran out of memory, and 139 if its process crashed.")]
+cancelled, 137 if it ran out of memory, and 139 if its process crashed.
+With --language bash, a script that exits passes on its own exit code.")]
 #[command(group = ArgGroup::new("server").args(["url", "session", "heap"]).multiple(true))]
 pub struct ExecArgs {
     /// The code, a file that contains it, or - for standard input; put -- before code that starts with a minus sign
@@ -149,6 +150,9 @@ pub struct ExecArgs {
     /// Set the language; auto uses the file extension, or else tries JavaScript and then TypeScript
     #[arg(long, value_enum, default_value_t = LanguageArg::Auto)]
     pub language: LanguageArg,
+    /// Let local code run programs in a sandbox, with node:child_process; --language bash implies this
+    #[arg(long, conflicts_with = "server")]
+    pub allow_commands: bool,
     /// Set the global `input` to this JSON, or to the JSON in @FILE
     #[arg(long, value_name = "JSON|@FILE")]
     pub input: Option<String>,
@@ -290,6 +294,8 @@ pub enum LanguageArg {
     /// TypeScript
     #[value(name = "typescript", alias = "ts")]
     TypeScript,
+    /// A bash script, run in a sandbox
+    Bash,
 }
 
 impl From<LanguageArg> for LanguageName {
@@ -298,6 +304,7 @@ impl From<LanguageArg> for LanguageName {
             LanguageArg::Auto => Self::Auto,
             LanguageArg::JavaScript => Self::JavaScript,
             LanguageArg::TypeScript => Self::TypeScript,
+            LanguageArg::Bash => Self::Bash,
         }
     }
 }
@@ -308,6 +315,7 @@ impl From<LanguageArg> for Language {
             LanguageArg::Auto => Self::Auto,
             LanguageArg::JavaScript => Self::JavaScript,
             LanguageArg::TypeScript => Self::TypeScript,
+            LanguageArg::Bash => Self::Bash,
         }
     }
 }

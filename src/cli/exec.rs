@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
+use commands::Sandbox;
 use common::caller::{Owner, Principal};
 use common::config::{Config, Machine, Settings};
 use common::hint::Reader;
@@ -19,7 +20,7 @@ use service::run::{Event, ExecutionRequest, Runs, level_prefix};
 use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
 
-use super::args::ExecArgs;
+use super::args::{ExecArgs, LanguageArg};
 use super::project::Project;
 use super::report::Report;
 use super::source::{self, Source};
@@ -88,6 +89,8 @@ async fn local(
         runs_ready: Some(1),
         sandbox: Some(args.sandbox),
         mount: args.mount.clone(),
+        allow_commands: Some(args.allow_commands || source.language == LanguageArg::Bash),
+        commands: file.commands.clone(),
         net_ca: args.net_ca.clone(),
         mcp_servers: args.mcp_servers.clone(),
         allow_packages: args.packages.allow_packages.clone(),
@@ -113,7 +116,17 @@ async fn local(
     let egress = Egress::new(&config.net)?;
     let mcp_servers = McpServers::new(&config, &egress)?;
     let packages = Packages::new(&config, &egress, None);
-    let runs = Runs::standalone(workers.clone(), egress, packages, config.run);
+    let runs = Runs::standalone(workers.clone(), egress.clone(), packages, config.run);
+    let _checkouts = match config.commands {
+        Some(commands) => {
+            let directory =
+                tempfile::tempdir().context("cannot create a directory for commands")?;
+            let sandbox = Sandbox::start(commands, directory.path(), egress).await?;
+            runs.enable_commands(sandbox, directory.path().join("checkouts"))?;
+            Some(directory)
+        }
+        None => None,
+    };
     let files = RunFileRequest {
         given: files,
         ..RunFileRequest::default()
@@ -173,6 +186,9 @@ async fn local(
     workers.shutdown().await;
     mcp_servers.close().await;
     print_server_failures(&mcp_servers);
+    if let Some(commands) = runs.commands() {
+        commands.delete_checkouts().await;
+    }
     let json = serde_json::to_vec(&ExecutionBody::from(*execution))?;
     print_end(&json, args.json, Report::parse(&json)?, is_module)
 }

@@ -27,6 +27,8 @@ pub enum Exit {
     Crashed,
     /// The reader of standard output, such as `head`, closed the pipe.
     Unread,
+    /// A bash script exited with this code.
+    Script(u8),
 }
 
 impl Exit {
@@ -55,6 +57,7 @@ impl Exit {
             Self::OutOfMemory => 137,
             Self::Crashed => 139,
             Self::Unread => 141,
+            Self::Script(code) => code,
         }
     }
 }

@@ -13,6 +13,7 @@ use super::Exit;
 pub struct Report {
     status: String,
     result_text: Option<String>,
+    exit_code: Option<u8>,
     error: Option<ErrorReport>,
     #[serde(default)]
     warnings: Vec<String>,
@@ -47,7 +48,8 @@ impl Report {
 
     /// The exit status that corresponds to the execution's status.
     pub fn exit(&self) -> anyhow::Result<Exit> {
-        match Exit::from_status(&self.status) {
+        let of_script = self.exit_code.filter(|code| *code != 0).map(Exit::Script);
+        match of_script.or(Exit::from_status(&self.status)) {
             Some(exit) => Ok(exit),
             None => bail!(
                 "the execution has not finished: its status is {}",
@@ -71,6 +73,8 @@ impl Report {
             writeln!(err, "warning: {}", Reader::Person.adapt_hint(warning))?;
         }
         match (&self.error, &self.result_text) {
+            // A script has printed its own error, and the exit code says the rest.
+            _ if self.exit_code.is_some() => Ok(()),
             (Some(error), _) => error.print(err),
             (None, Some(text)) => writeln!(out, "{text}"),
             (None, None) => Ok(()),

@@ -125,6 +125,9 @@ pub struct CreateArgs {
     /// The code, a file that contains it, or `-` for standard input
     #[arg(value_name = "CODE", required_unless_present = "from")]
     code: Option<String>,
+    /// Set the language; auto uses the file extension, or else tries JavaScript and then TypeScript
+    #[arg(long, value_enum, default_value_t = LanguageArg::Auto)]
+    language: LanguageArg,
     /// Resume from a step of another task instead of running new code
     #[arg(long, value_name = "TASK@STEP", value_parser = step, conflicts_with_all = [
         "code", "input", "session", "run_at", "delay_ms", "cron", "retries", "labels", "idempotency_key", "deadline", "TimeoutArgs",
@@ -302,7 +305,7 @@ impl Tasks {
             Ok(input) => input,
             Err(error) => return Ok(usage_error(&error)),
         };
-        let source = match Source::read(&args.code.unwrap_or_default(), LanguageArg::Auto) {
+        let source = match Source::read(&args.code.unwrap_or_default(), args.language) {
             Ok(source) => source,
             Err(error) => return Ok(usage_error(&error)),
         };

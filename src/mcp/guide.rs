@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use common::config::{HostEntry, Hosts, Mount, NetConfig, NetRule, RunConfig, SecretConfig};
+use common::config::{
+    CommandsConfig, HostEntry, Hosts, Mount, NetConfig, NetRule, RunConfig, SecretConfig,
+};
 
 /// Approximate maximum length of each list in a description: hosts, secrets, mounts and packages.
 const LIST_BYTES_MAX: usize = 300;
@@ -24,6 +26,8 @@ pub(super) struct Features<'a> {
     pub mounts: &'a [Mount],
     /// The secrets. Descriptions show only their names and hosts.
     pub secrets: &'a [SecretConfig],
+    /// The settings for shell commands, or `None` if commands are disabled.
+    pub commands: Option<&'a CommandsConfig>,
 }
 
 impl Default for Features<'_> {
@@ -36,6 +40,7 @@ impl Default for Features<'_> {
             packages: None,
             mounts: &[],
             secrets: &[],
+            commands: None,
         }
     }
 }

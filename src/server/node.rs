@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use commands::Sandbox;
 use common::config::{Config, hazards};
 use egress::Egress;
 use service::archive::Archive;
@@ -35,6 +36,11 @@ impl Node {
         http: Option<SocketAddr>,
         stop: &ShutdownSignal,
     ) -> anyhow::Result<Option<Self>> {
+        let egress = Egress::new(&config.net).context("can't set up outbound network access")?;
+        let sandbox = match config.commands.clone() {
+            Some(commands) => Some(Sandbox::start(commands, home.path(), egress.clone()).await?),
+            None => None,
+        };
         let bucket = blobs::BucketParts::connect(&config.blobs).await?;
         let engine = engine(config.engine_file.as_deref())?;
         let options = Options::new(config.run.runs_ready, config.sandbox);
@@ -57,9 +63,13 @@ impl Node {
         let archive = archive.transpose()?;
         let blobs = blobs::open(&config, bucket.as_ref(), &cluster, home.path())?;
         let directory = (home.path(), home.is_persistent());
-        let egress = Egress::new(&config.net).context("can't set up outbound network access")?;
         let services = Services::new(Arc::new(config), directory, workers, egress, cluster, blobs);
         let services = services.context("can't prepare sessions")?;
+        if let Some(sandbox) = sandbox {
+            let runs = services.executions.runs();
+            let enabled = runs.enable_commands(sandbox, home.path().join("checkouts"));
+            enabled.context("can't prepare the directory for checkouts")?;
+        }
         if let Some(sessions) = &services.sessions {
             metrics::register(|registry| sessions.metrics().register(registry))?;
         }

@@ -58,6 +58,9 @@ pub struct ExecutionBody {
     pub output_bytes: u64,
     /// Whether the result or output is truncated.
     pub truncated: bool,
+    /// The exit code of a `bash` run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
     /// Why the execution failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
@@ -209,6 +212,7 @@ impl From<Execution> for ExecutionBody {
             truncated: reply.is_truncated(),
             result: reply.result,
             result_text: reply.result_text,
+            exit_code: reply.exit_code,
             result_truncated: reply.result_truncated,
             output: reply.output,
             output_bytes: reply.output_bytes,

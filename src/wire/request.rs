@@ -100,6 +100,8 @@ pub enum LanguageName {
     /// TypeScript. Types are stripped, not checked.
     #[serde(alias = "ts")]
     TypeScript,
+    /// A bash script. Requires `--allow-commands`.
+    Bash,
 }
 
 /// A validation error in a request that deserialized successfully.
@@ -198,6 +200,7 @@ impl From<LanguageName> for Language {
             LanguageName::Auto => Self::Auto,
             LanguageName::JavaScript => Self::JavaScript,
             LanguageName::TypeScript => Self::TypeScript,
+            LanguageName::Bash => Self::Bash,
         }
     }
 }

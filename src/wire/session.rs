@@ -105,6 +105,9 @@ pub struct CommitBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub result_text: Option<Arc<str>>,
+    /// The exit code of a `bash` run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
     /// Why the run failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
@@ -290,6 +293,7 @@ impl TryFrom<Commit> for CommitBody {
             status: reply.status,
             result: reply.result,
             result_text: reply.result_text,
+            exit_code: reply.exit_code,
             error: reply.error.map(ErrorBody::from),
             output: reply.output,
             called_out: reply.called_out,

@@ -346,6 +346,9 @@ pub struct ReportBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub result_text: Option<Arc<str>>,
+    /// The exit code of a `bash` run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
     /// Why it did not complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
@@ -460,6 +463,7 @@ impl From<StoredReply> for ReportBody {
             status: reply.status,
             result: reply.result,
             result_text: reply.result_text,
+            exit_code: reply.exit_code,
             error: reply.error.map(ErrorBody::from),
             output: reply.output,
             output_bytes: reply.output_bytes,

@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use prost::Message;
 use serde_json::Value;
 use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
-use worker_protocol::{Answer, BodyChunk, Call, to_worker};
+use worker_protocol::{Answer, BodyChunk, Call, Operation, to_worker};
 
 use super::{CallEnd, Failure, FailureCode};
 
@@ -95,6 +95,28 @@ impl CallJournal {
         }
     }
 
+    /// Records a request that is not a host call of the script, with its reply and the reply's body.
+    pub fn record_exchange(&self, operation: Operation, request: String, reply: &str, body: &[u8]) {
+        let piece = BodyChunk {
+            bytes: body.to_vec(),
+            ..BodyChunk::default()
+        };
+        let entry = JournalEntry {
+            call: Call {
+                operation: operation.into(),
+                request,
+                ..Call::default()
+            },
+            answer: Some(Answer {
+                id: 0,
+                reply: reply.to_owned(),
+                piece: Some(piece),
+            }),
+            pieces: Vec::new(),
+        };
+        self.update(entry.encoded_len(), |calls| calls.push(entry));
+    }
+
     /// Encodes the journal as base64 of zstd-compressed protobuf. Returns `None` if it is empty or exceeded its limit.
     pub fn encode(&self) -> Option<String> {
         let recorded = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
@@ -144,6 +166,17 @@ impl StoredJournal {
     /// Whether the run made no call.
     pub fn is_empty(&self) -> bool {
         self.0.calls.is_empty()
+    }
+
+    /// The request, reply and body of each entry that [`CallJournal::record_exchange`] has added, in order.
+    pub fn exchanges(&self, operation: Operation) -> impl Iterator<Item = (&str, &str, &[u8])> {
+        let entries = self.0.calls.iter();
+        let entries = entries.filter(move |it| it.call.operation() == operation);
+        entries.filter_map(|it| {
+            let answer = it.answer.as_ref()?;
+            let body = &answer.piece.as_ref()?.bytes;
+            Some((&it.call.request[..], &answer.reply[..], &body[..]))
+        })
     }
 
     /// Encodes the journal in its stored form.
@@ -229,7 +262,7 @@ impl CallHandler for CallReplayer {
 #[cfg(test)]
 mod tests {
     use tokio::sync::mpsc;
-    use worker_protocol::{ChunkRequest, Operation};
+    use worker_protocol::ChunkRequest;
 
     use super::*;
 

@@ -45,7 +45,7 @@ impl Project {
         let path = Path::new(argument);
         let mut gathered = FileCollector::default();
         let mut is_module = false;
-        if path.is_file() {
+        if path.is_file() && source.language != LanguageArg::Bash {
             let file = path.canonicalize().map_err(unreadable(path))?;
             // A module's language is determined only by its file name, so the name must agree with `source.language`.
             let by_name =

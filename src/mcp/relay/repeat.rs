@@ -39,7 +39,7 @@ pub(super) fn is_safe(line: &[u8], is_repeated: bool, may_have_called_out: bool)
     let has_key = arguments.contains_key("idempotency_key");
     match name.as_str() {
         // A run without a session changes no stored state.
-        "run_js" | "execution_start" => {
+        "run_js" | "bash" | "execution_start" => {
             !is_repeated && !may_have_called_out && (has_key || !arguments.contains_key("session"))
         }
         "task_create" => has_key,

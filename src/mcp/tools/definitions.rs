@@ -42,6 +42,11 @@ pub(in crate::mcp) struct Definition {
 /// Returns all tools in a fixed order, with this node's limits in their descriptions and schemas.
 pub(in crate::mcp) fn all(config: &RunConfig, features: Features<'_>) -> Vec<Definition> {
     let mut tools = execution_tools(config, features);
+    tools.extend(
+        features
+            .commands
+            .map(|it| super::bash::definition(it, features.has_sessions)),
+    );
     if features.has_sessions {
         tools.extend(sessions::definitions());
     }

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod attachments;
+mod bash;
 mod definitions;
 mod executions;
 mod reply;
@@ -47,6 +48,7 @@ pub(super) struct Tools {
 pub(super) fn names() -> Vec<String> {
     let all = definitions::all(&RunConfig::default(), Features::default());
     all.into_iter()
+        .chain([bash::definition(&Default::default(), true)])
         .map(|definition| definition.tool.name.into_owned())
         .collect()
 }
@@ -66,6 +68,7 @@ impl Tools {
                 .map(|packages| packages.allowed.as_slice()),
             mounts: &config.run.workspace.mounts,
             secrets: &config.net.secrets,
+            commands: config.commands.as_ref(),
         };
         let mut offered = definitions::all(&config.run, features);
         offered.retain(|definition| config.mcp.offers(&definition.tool.name));
@@ -133,7 +136,7 @@ impl Tools {
             return Err(ErrorData::invalid_params(message, None));
         }
         let arguments = match name {
-            "run_js" | "execution_start" | "task_create" => {
+            "run_js" | "bash" | "execution_start" | "task_create" => {
                 sessions::with_default_run_session(arguments, session)
             }
             "session_list" => arguments,
@@ -153,6 +156,7 @@ impl Tools {
             "run_js" => {
                 run::run_js(executions, &self.services.config.run, arguments, listener).await
             }
+            "bash" => Box::pin(bash::call(&self.services, arguments, listener)).await,
             "execution_start" => run::start(executions, &self.services.config.run, arguments).await,
             "execution_get" => executions::get(executions, arguments, listener).await,
             "execution_output" => executions::output(executions, arguments).await,

@@ -139,6 +139,7 @@ impl ReplyText {
                  with execution_cancel.",
                 execution.reply.status.as_str()
             )),
+            _ if let Some(code) = execution.reply.exit_code => sections.push(format!("Exit code: {code}")),
             (_, Some(error)) => sections.push(error_text(id, execution.reply.status, error)),
             (Status::Completed, None) => {}
             (status, None) => sections.push(format!("Execution status: {}.", status.as_str())),

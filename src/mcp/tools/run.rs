@@ -28,11 +28,33 @@ pub(super) async fn run_js(
     executions: &Executions,
     config: &RunConfig,
     mut arguments: Arguments,
-    mut listener: CallNotifier,
+    listener: CallNotifier,
 ) -> Result<CallToolResult, ToolError> {
     let wait_ms = arguments.number_up_to("wait_ms", WAIT_MS_MAX)?;
     let request = request_with_files(&mut arguments)?;
-    let caller = &arguments.caller;
+    let timeout_ms_max = config
+        .limits
+        .timeout_ms
+        .max
+        .max(request.limits.timeout_ms.unwrap_or_default());
+    run_and_follow(
+        executions,
+        &arguments.caller,
+        request,
+        (wait_ms, timeout_ms_max),
+        listener,
+    )
+    .await
+}
+
+/// Runs a request whose timeout is at most `timeout_ms_max`, and streams its output to a client that wants it.
+pub(super) async fn run_and_follow(
+    executions: &Executions,
+    caller: &Caller,
+    request: ExecutionRequest,
+    (wait_ms, timeout_ms_max): (Option<u64>, u64),
+    mut listener: CallNotifier,
+) -> Result<CallToolResult, ToolError> {
     if wait_ms.is_none() && !listener.wants_lines() {
         // The client wants no notifications, so there is no need to follow the output.
         return Ok(reply::of_run(executions.run(request, None).await?));
@@ -49,7 +71,7 @@ pub(super) async fn run_js(
         Some(guard)
     };
     // The run has its own timeout. This limit also bounds the time spent in the queue.
-    let longest = config.limits.timeout_ms.max.saturating_mul(2);
+    let longest = timeout_ms_max.saturating_mul(2);
     let at_most = Duration::from_millis(wait_ms.unwrap_or(longest));
     let followed = follow(executions, caller, id, &mut listener);
     let execution = match tokio::time::timeout(at_most, followed).await {
@@ -195,6 +217,7 @@ fn language(name: Option<String>) -> Result<Language, ArgumentError> {
         None | Some("auto") => Ok(Language::Auto),
         Some("javascript" | "js") => Ok(Language::JavaScript),
         Some("typescript" | "ts") => Ok(Language::TypeScript),
+        Some("bash") => Ok(Language::Bash),
         Some(other) => Err(wrong_type(
             "language",
             "auto, javascript or typescript",

@@ -54,14 +54,19 @@ impl Storage {
     /// Opens a checkout's directory, creating it if necessary. Commands cannot reach this level.
     pub fn open(&self, name: &str) -> io::Result<Directory> {
         let path = self.path.join(name);
-        DirBuilder::new().mode(0o700).recursive(true).create(&path)?;
+        DirBuilder::new()
+            .mode(0o700)
+            .recursive(true)
+            .create(&path)?;
         Directory::open_trusted(&path)
     }
 
     /// Deletes a checkout's directory, in the background if there is a runtime.
     pub fn delete(&self, name: String) {
         let path = self.path.clone();
-        let delete = move || match Directory::open_trusted(&path).and_then(|all| all.remove(name.as_str())) {
+        let delete = move || match Directory::open_trusted(&path)
+            .and_then(|all| all.remove(name.as_str()))
+        {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 tracing::warn!(%error, name, "cannot delete a checkout");
             }
@@ -114,10 +119,13 @@ impl Checkouts {
 
     /// Returns a checkout for a command. Its token, if it has one, is among `tokens`, the states that the worker knows.
     pub async fn acquire(&self, key: CheckoutKey, tokens: &[String]) -> Checkout {
-        let is_known = |token: &Option<String>| token.as_ref().is_some_and(|it| tokens.contains(it));
+        let is_known =
+            |token: &Option<String>| token.as_ref().is_some_and(|it| tokens.contains(it));
         let taken = {
             let mut idle = self.idle();
-            let exact = idle.iter().rposition(|it| it.key == key && is_known(&it.token));
+            let exact = idle
+                .iter()
+                .rposition(|it| it.key == key && is_known(&it.token));
             let position = exact.or_else(|| idle.iter().rposition(|it| it.key == key));
             position.and_then(|position| idle.remove(position))
         };
@@ -154,7 +162,12 @@ impl Checkouts {
     }
 
     /// Returns the checkout of a killed command, and reverts it once `dead` has resolved.
-    pub fn release_dirty(&self, key: CheckoutKey, checkout: Checkout, dead: impl Future<Output = ()> + Send + 'static) {
+    pub fn release_dirty(
+        &self,
+        key: CheckoutKey,
+        checkout: Checkout,
+        dead: impl Future<Output = ()> + Send + 'static,
+    ) {
         let Ok(runtime) = Handle::try_current() else {
             return;
         };
@@ -188,12 +201,22 @@ impl Checkouts {
     }
 
     /// Adds an idle checkout and evicts the oldest ones. A checkout that exceeds the limit by itself evicts no other.
-    fn add(&self, key: CheckoutKey, token: Option<String>, disk_bytes: u64) -> oneshot::Sender<Checkout> {
+    fn add(
+        &self,
+        key: CheckoutKey,
+        token: Option<String>,
+        disk_bytes: u64,
+    ) -> oneshot::Sender<Checkout> {
         let (sender, ready) = oneshot::channel();
         let bytes_max = self.storage.settings.idle_bytes_max;
         if disk_bytes <= bytes_max {
             let mut idle = self.idle();
-            idle.push_back(IdleCheckout { key, token, disk_bytes, ready });
+            idle.push_back(IdleCheckout {
+                key,
+                token,
+                disk_bytes,
+                ready,
+            });
             let mut total_bytes: u64 = idle.iter().map(|it| it.disk_bytes).sum();
             while (total_bytes > bytes_max || idle.len() > IDLE_MAX)
                 && let Some(oldest) = idle.pop_front()
@@ -212,5 +235,7 @@ impl Checkouts {
 /// Returns `None` if the checkout cannot be reverted, in which case it is deleted.
 async fn revert(checkout: Checkout) -> Option<Checkout> {
     let reverted = spawn_blocking(|| checkout.revert()).await.ok()?;
-    reverted.inspect_err(|error| tracing::warn!(%error, "cannot revert a checkout")).ok()
+    reverted
+        .inspect_err(|error| tracing::warn!(%error, "cannot revert a checkout"))
+        .ok()
 }

@@ -58,7 +58,10 @@ impl TagHasher {
         let data = self.data.finalize();
         match self.holes {
             None => hex::encode(&data),
-            Some(holes) => format!("sparse-{}", hex::encode(&holes.chain_update(data).finalize())),
+            Some(holes) => format!(
+                "sparse-{}",
+                hex::encode(&holes.chain_update(data).finalize())
+            ),
         }
     }
 }
@@ -107,7 +110,12 @@ impl<'a> PackWriter<'a> {
     }
 
     /// Stores the data that a file has at `start`, and records its location in the file's `extents`.
-    pub fn write(&mut self, mut start: u64, mut bytes: &[u8], extents: &mut Vec<Extent>) -> io::Result<()> {
+    pub fn write(
+        &mut self,
+        mut start: u64,
+        mut bytes: &[u8],
+        extents: &mut Vec<Extent>,
+    ) -> io::Result<()> {
         while !bytes.is_empty() {
             let room = self.store.pack_bytes_max() - self.open.len();
             let (part, rest) = bytes.split_at(bytes.len().min(room));

@@ -132,7 +132,13 @@ impl Directory {
     /// Gives the file `name` the additional name `new_name` in `destination`.
     pub fn link(&self, name: &str, destination: &Self, new_name: &str) -> io::Result<()> {
         let flags = AtFlags::empty();
-        Ok(fs::linkat(&self.fd, name, &destination.fd, new_name, flags)?)
+        Ok(fs::linkat(
+            &self.fd,
+            name,
+            &destination.fd,
+            new_name,
+            flags,
+        )?)
     }
 
     pub fn set_owner(&self, name: &str, (user, group): (u32, u32)) -> io::Result<()> {
@@ -181,7 +187,12 @@ impl Directory {
                 while top.status(moved.to_string())?.is_some() {
                     moved += 1;
                 }
-                Ok(fs::renameat(&child.fd, grandchild, top.fd.as_fd(), moved.to_string())?)
+                Ok(fs::renameat(
+                    &child.fd,
+                    grandchild,
+                    top.fd.as_fd(),
+                    moved.to_string(),
+                )?)
             })?;
             Ok(fs::unlinkat(&top.fd, child_name, AtFlags::REMOVEDIR)?)
         })?;

@@ -59,7 +59,8 @@ pub(super) struct Status {
 
 impl From<Stat> for Status {
     fn from(stat: Stat) -> Self {
-        let modified_ns = i128::from(stat.st_mtime) * NANOS_PER_SEC + i128::from(stat.st_mtime_nsec);
+        let modified_ns =
+            i128::from(stat.st_mtime) * NANOS_PER_SEC + i128::from(stat.st_mtime_nsec);
         Self {
             kind: FileType::from_raw_mode(stat.st_mode),
             mode: stat.st_mode & PERMISSIONS,
@@ -85,7 +86,11 @@ impl Status {
 }
 
 /// Adds the target of every symbolic link that has one of `names` to `targets`.
-pub(super) fn find_symlinks<'a>(children: &'a Children, names: &[&str], targets: &mut Vec<&'a str>) {
+pub(super) fn find_symlinks<'a>(
+    children: &'a Children,
+    names: &[&str],
+    targets: &mut Vec<&'a str>,
+) {
     for (name, child) in children {
         match child {
             Indexed::Directory(directory) => find_symlinks(&directory.children, names, targets),

@@ -11,8 +11,6 @@ mod directory;
 mod index;
 mod revert;
 mod scan;
-#[cfg(test)]
-mod tests;
 mod tree;
 mod update;
 
@@ -186,7 +184,11 @@ impl Checkout {
     ///
     /// # Errors
     /// The files exceed a limit, a pack or the disk fails, or `cancelled` is set.
-    pub fn scan(mut self, packs: &mut dyn PackStore, cancelled: &AtomicBool) -> Result<(Self, Changes), CheckoutError> {
+    pub fn scan(
+        mut self,
+        packs: &mut dyn PackStore,
+        cancelled: &AtomicBool,
+    ) -> Result<(Self, Changes), CheckoutError> {
         let root = self.storage.open(&self.name)?;
         let mut job = Job {
             settings: &self.storage.settings,

@@ -11,16 +11,26 @@ use super::index::{Children, Indexed};
 const BATCH: usize = 200_000;
 
 /// Reverts the children of a directory. The recursion follows the index, so its depth is bounded.
-pub(super) fn revert(directory: &Directory, children: &mut Children, started_ns: i128) -> io::Result<()> {
+pub(super) fn revert(
+    directory: &Directory,
+    children: &mut Children,
+    started_ns: i128,
+) -> io::Result<()> {
     for (name, child) in children.iter_mut() {
         let name = name.as_str();
         let is_intact = match (&mut *child, directory.status(name)?) {
             (Indexed::Directory(indexed), Some(status)) if status.kind == FileType::Directory => {
                 (indexed.mode, indexed.listed) = (Some(status.mode), None);
-                revert(&directory.open_directory(name, status.mode)?, &mut indexed.children, started_ns)?;
+                revert(
+                    &directory.open_directory(name, status.mode)?,
+                    &mut indexed.children,
+                    started_ns,
+                )?;
                 true
             }
-            (Indexed::File(file), Some(status)) => status.is_unchanged_since(&file.status, started_ns),
+            (Indexed::File(file), Some(status)) => {
+                status.is_unchanged_since(&file.status, started_ns)
+            }
             _ => false,
         };
         if !is_intact {

@@ -65,7 +65,13 @@ pub(super) fn scan(
 }
 
 impl Scanner<'_> {
-    fn entry(&mut self, parent: &Directory, name: &str, depth: usize, known: &mut Indexed) -> Result<(), CheckoutError> {
+    fn entry(
+        &mut self,
+        parent: &Directory,
+        name: &str,
+        depth: usize,
+        known: &mut Indexed,
+    ) -> Result<(), CheckoutError> {
         check_cancelled(self.cancelled)?;
         let is_tracked = !matches!(known, Indexed::Absent | Indexed::Cache);
         let Some(status) = parent.status(name)? else {
@@ -78,7 +84,9 @@ impl Scanner<'_> {
         }
         self.disk_bytes += status.disk_bytes;
         match status.kind {
-            FileType::Directory if !is_tracked && self.settings.caches.iter().any(|it| it == name) => {
+            FileType::Directory
+                if !is_tracked && self.settings.caches.iter().any(|it| it == name) =>
+            {
                 *known = self.cache(parent, name, status)?;
             }
             FileType::Directory => {
@@ -90,14 +98,19 @@ impl Scanner<'_> {
                 *known = Indexed::Directory(indexed);
             }
             FileType::RegularFile => match known {
-                Indexed::File(file) if status.is_unchanged_since(&file.status, self.started_ns) => {}
-                Indexed::File(file) => *file = self.file(parent, name, depth, status, Some(file))?,
+                Indexed::File(file) if status.is_unchanged_since(&file.status, self.started_ns) => {
+                }
+                Indexed::File(file) => {
+                    *file = self.file(parent, name, depth, status, Some(file))?
+                }
                 _ => *known = Indexed::File(self.file(parent, name, depth, status, None)?),
             },
             FileType::Symlink => match parent.read_link(name)?.into_string() {
                 Ok(found) if matches!(known, Indexed::Symlink { target } if *target == found) => {}
                 Ok(target) => {
-                    *known = Indexed::Symlink { target: target.clone() };
+                    *known = Indexed::Symlink {
+                        target: target.clone(),
+                    };
                     self.push(name, depth, EntryKind::Symlink { target });
                 }
                 Err(_) => {
@@ -140,7 +153,9 @@ impl Scanner<'_> {
         for (name, child) in &mut indexed.children {
             self.entry(&directory, name, depth + 1, child)?;
         }
-        indexed.children.retain(|_, child| !matches!(child, Indexed::Absent));
+        indexed
+            .children
+            .retain(|_, child| !matches!(child, Indexed::Absent));
         let has_same_mode = indexed.mode.replace(status.mode) == Some(status.mode);
         if has_same_mode && self.changes.tree.entries.len() == entries_before {
             self.changes.tree.entries.pop();
@@ -149,7 +164,12 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    fn add_names(&mut self, directory: &Directory, names: Vec<CString>, children: &mut Children) -> Result<(), CheckoutError> {
+    fn add_names(
+        &mut self,
+        directory: &Directory,
+        names: Vec<CString>,
+        children: &mut Children,
+    ) -> Result<(), CheckoutError> {
         if names.len() > ENTRIES_MAX {
             return Err(CheckoutError::TooManyFiles);
         }
@@ -188,7 +208,8 @@ impl Scanner<'_> {
         let file = parent.open_file(name, status.mode)?;
         // A file that has left its hard links needs contents of its own in the workspace, even if they are equal.
         let candidate = known.filter(|known| {
-            known.status.size == status.size && (known.status.inode == status.inode || !known.status.has_other_names)
+            known.status.size == status.size
+                && (known.status.inode == status.inode || !known.status.has_other_names)
         });
         let mut same = None;
         if let Some(known) = candidate
@@ -213,10 +234,15 @@ impl Scanner<'_> {
             status: parent.status(name)?.unwrap_or(status),
             tag,
         };
-        let link_group = status.has_other_names.then_some(self.link_groups.len() as u64);
-        self.link_groups.extend(link_group.map(|group| (status.inode, (group, indexed.clone()))));
+        let link_group = status
+            .has_other_names
+            .then_some(self.link_groups.len() as u64);
+        self.link_groups
+            .extend(link_group.map(|group| (status.inode, (group, indexed.clone()))));
         let attributes = |status: &Status| (status.mode, status.modified_ms);
-        if link_group.is_some() || same.is_none_or(|known| attributes(&known.status) != attributes(&status)) {
+        if link_group.is_some()
+            || same.is_none_or(|known| attributes(&known.status) != attributes(&status))
+        {
             let entry = FileEntry {
                 mode: status.mode,
                 modified_ms: status.modified_ms,
@@ -231,7 +257,12 @@ impl Scanner<'_> {
     }
 
     /// Measures a cache, or removes it if it is too large or too deep to measure.
-    fn cache(&mut self, parent: &Directory, name: &str, status: Status) -> Result<Indexed, CheckoutError> {
+    fn cache(
+        &mut self,
+        parent: &Directory,
+        name: &str,
+        status: Status,
+    ) -> Result<Indexed, CheckoutError> {
         let mut entries_left = CACHE_ENTRIES_MAX;
         let directory = parent.open_directory(name, status.mode)?;
         match self.measure(&directory, 0, &mut entries_left) {
@@ -248,13 +279,20 @@ impl Scanner<'_> {
         }
     }
 
-    fn measure(&self, directory: &Directory, depth: usize, entries_left: &mut usize) -> Result<u64, CheckoutError> {
+    fn measure(
+        &self,
+        directory: &Directory,
+        depth: usize,
+        entries_left: &mut usize,
+    ) -> Result<u64, CheckoutError> {
         check_cancelled(self.cancelled)?;
         if depth > DEPTH_MAX {
             return Err(CheckoutError::TooDeep);
         }
         let names = directory.names(*entries_left + 1)?;
-        *entries_left = entries_left.checked_sub(names.len()).ok_or(CheckoutError::TooManyFiles)?;
+        *entries_left = entries_left
+            .checked_sub(names.len())
+            .ok_or(CheckoutError::TooManyFiles)?;
         let mut bytes = 0;
         for name in &names {
             let Some(status) = directory.status(name)? else {
@@ -262,7 +300,11 @@ impl Scanner<'_> {
             };
             bytes += status.disk_bytes;
             if status.kind == FileType::Directory {
-                bytes += self.measure(&directory.open_directory(name, status.mode)?, depth + 1, entries_left)?;
+                bytes += self.measure(
+                    &directory.open_directory(name, status.mode)?,
+                    depth + 1,
+                    entries_left,
+                )?;
             }
         }
         Ok(bytes)

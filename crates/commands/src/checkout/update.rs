@@ -40,7 +40,11 @@ pub(super) fn update(
     let is_workspace = |entry: &Entry| {
         entry.name == WORKSPACE && matches!(entry.kind, EntryKind::Directory { .. })
     };
-    if tree.entries.iter().any(|it| it.depth == 0 && !is_workspace(it)) {
+    if tree
+        .entries
+        .iter()
+        .any(|it| it.depth == 0 && !is_workspace(it))
+    {
         return Err(CheckoutError::Malformed("its root is not the workspace"));
     }
     let mut updater = Updater {
@@ -97,10 +101,16 @@ impl Updater<'_, '_> {
         Ok(())
     }
 
-    fn entry(&mut self, parent: &Directory, entry: &Entry, known: Indexed) -> Result<Indexed, CheckoutError> {
+    fn entry(
+        &mut self,
+        parent: &Directory,
+        entry: &Entry,
+        known: Indexed,
+    ) -> Result<Indexed, CheckoutError> {
         let name = entry.name.as_str();
         match (&entry.kind, known) {
-            (EntryKind::Unchanged {}, Indexed::Absent | Indexed::Cache) | (EntryKind::Removed {}, _) => {
+            (EntryKind::Unchanged {}, Indexed::Absent | Indexed::Cache)
+            | (EntryKind::Removed {}, _) => {
                 Err(CheckoutError::Malformed("it does not match the checkout"))
             }
             (EntryKind::Unchanged {}, known) => Ok(known),
@@ -120,7 +130,12 @@ impl Updater<'_, '_> {
                 if indexed.mode.replace(mode & PERMISSIONS) != indexed.mode {
                     directory.set_final_mode(mode & PERMISSIONS);
                 }
-                self.children(&directory, &mut indexed.children, entry.depth + 1, is_complete)?;
+                self.children(
+                    &directory,
+                    &mut indexed.children,
+                    entry.depth + 1,
+                    is_complete,
+                )?;
                 Ok(Indexed::Directory(indexed))
             }
             (EntryKind::File(file), Indexed::File(known))
@@ -153,8 +168,16 @@ impl Updater<'_, '_> {
         }
     }
 
-    fn write_file(&mut self, parent: &Directory, name: &str, entry: &FileEntry) -> Result<IndexedFile, CheckoutError> {
-        let extents = entry.extents.as_ref().filter(|_| entry.size <= FILE_BYTES_MAX);
+    fn write_file(
+        &mut self,
+        parent: &Directory,
+        name: &str,
+        entry: &FileEntry,
+    ) -> Result<IndexedFile, CheckoutError> {
+        let extents = entry
+            .extents
+            .as_ref()
+            .filter(|_| entry.size <= FILE_BYTES_MAX);
         let extents = extents.ok_or(CheckoutError::Malformed("a file has no valid contents"))?;
         let file = parent.create_file(name)?;
         let mut hasher = TagHasher::default();
@@ -175,13 +198,16 @@ impl Updater<'_, '_> {
         if end < entry.size {
             file.set_len(entry.size)?;
         }
-        rustix::fs::fchmod(&file, Mode::from_raw_mode(entry.mode & PERMISSIONS)).map_err(io::Error::from)?;
+        rustix::fs::fchmod(&file, Mode::from_raw_mode(entry.mode & PERMISSIONS))
+            .map_err(io::Error::from)?;
         self.set_owner(parent, name)?;
         parent.set_modified(name, entry.modified_ms)?;
         if let Some(group) = entry.link_group {
             let links = match &self.links {
                 Some(links) => links,
-                None => self.links.insert(self.root.create_directory(LINKS_DIRECTORY)?),
+                None => self
+                    .links
+                    .insert(self.root.create_directory(LINKS_DIRECTORY)?),
             };
             parent.link(name, links, &group.to_string())?;
         }
@@ -189,7 +215,8 @@ impl Updater<'_, '_> {
             status: status(parent, name)?,
             tag: hasher.finish(entry.size),
         };
-        self.link_groups.extend(entry.link_group.map(|group| (group, indexed.clone())));
+        self.link_groups
+            .extend(entry.link_group.map(|group| (group, indexed.clone())));
         Ok(indexed)
     }
 
@@ -197,9 +224,11 @@ impl Updater<'_, '_> {
         let bytes = match pack.map(|pack| self.packs.get(pack)) {
             Some(Some(pack)) => Some(self.job.packs.read(pack, offset, length)?),
             Some(None) => None,
-            None => (self.body.get(offset..offset.saturating_add(length))).map(|it| self.body.slice_ref(it)),
+            None => (self.body.get(offset..offset.saturating_add(length)))
+                .map(|it| self.body.slice_ref(it)),
         };
-        (bytes.filter(|bytes| bytes.len() == length)).ok_or(CheckoutError::Malformed("an extent is out of range"))
+        (bytes.filter(|bytes| bytes.len() == length))
+            .ok_or(CheckoutError::Malformed("an extent is out of range"))
     }
 
     fn set_owner(&self, parent: &Directory, name: &str) -> io::Result<()> {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 
 use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, StoredJournal};
 
+use super::commands::RunCommands;
 use super::limits::Limits;
 use super::runs::Inner;
 use super::{Error, ExecutionRequest, RunScope};
@@ -17,6 +18,8 @@ pub(super) struct RunContext {
     pub limits: Limits,
     /// Where the code's host calls go.
     pub calls: CallMode,
+    /// The shell commands that the code runs.
+    pub commands: RunCommands,
     /// The log of the code's host calls.
     pub call_log: Arc<CallLog>,
     /// The optional features that are announced to the worker.
@@ -68,6 +71,7 @@ impl RunContext {
         };
         Ok(Self {
             limits,
+            commands: RunCommands::new(node, &scope, &calls),
             calls,
             call_log,
             features_json,

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use super::admission::{Admitted, RequestBytes, RunSlot};
+use super::commands::script::ScriptOutcome;
 use super::limits::Limits;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::runs::Inner;
@@ -85,7 +86,12 @@ impl FinishGuard {
                 .workspace
                 .deliver(done, bytes_max, &mut warnings)
                 .await?;
+            // An older engine has run nothing, and a commit would put the script into the session's history.
+            if limits.script_timeout_ms_max.is_some() {
+                ScriptOutcome::of(done)?;
+            }
         }
+        warnings.extend(self.record.context.commands.take_warnings());
         let mut reply = outcome::reply(ended, limits, &self.inner.config);
         reply.delivered = delivered;
         reply.warnings.append(&mut warnings);

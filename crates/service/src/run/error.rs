@@ -5,7 +5,7 @@ use common::hint::Hint;
 use egress::CorruptJournal;
 use egress::policy::PolicyError;
 
-use super::{ExecutionId, NOT_REPEATED};
+use super::{CommandsError, ExecutionId, NOT_REPEATED};
 use crate::quotas::QuotaError;
 use crate::sessions;
 use crate::sessions::HeapId;
@@ -127,6 +127,9 @@ pub enum Error {
     /// The stored call journal is corrupt.
     #[error(transparent)]
     Told(#[from] CorruptJournal),
+    /// A `bash` run is not possible.
+    #[error(transparent)]
+    Commands(#[from] CommandsError),
     /// The request's files were rejected.
     #[error(transparent)]
     Files(#[from] Refusal),
@@ -188,6 +191,7 @@ impl CallerError for Error {
             Self::Unavailable { .. } => ErrorCode::Unavailable,
             Self::OverQuota(error) => error.code(),
             Self::Session(error) => error.code(),
+            Self::Commands(error) => error.code(),
             Self::Files(error) => error.code(),
             Self::Told(_) => ErrorCode::Internal,
             Self::Remote { code, .. } => *code,
@@ -264,6 +268,7 @@ impl CallerError for Error {
             Self::Draining => "nothing ran: retry on another node, or in a moment",
             Self::Unavailable { .. } => "nothing ran: retry in a moment",
             Self::OverQuota(_) => sessions::QUOTA_HINT,
+            Self::Commands(error) => return error.hint(),
             Self::Files(error) => return error.hint(),
             Self::Session(error) => return error.hint(),
             Self::Remote { code, .. } => return sessions::hint(*code),

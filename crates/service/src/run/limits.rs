@@ -15,6 +15,8 @@ const STACK_KB_MIN: u64 = 64;
 pub(super) struct Limits {
     pub run: RunLimits,
     pub output_bytes_max: u64,
+    /// Set for a `bash` run: the largest timeout that it could have asked for.
+    pub script_timeout_ms_max: Option<u64>,
 }
 
 impl Limits {
@@ -41,6 +43,7 @@ impl Limits {
                 result_bytes_max: limits.result_bytes,
             },
             output_bytes_max: limits.output_bytes,
+            script_timeout_ms_max: None,
         })
     }
 }

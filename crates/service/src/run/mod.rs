@@ -6,6 +6,7 @@
 mod accept;
 mod admission;
 mod allowlists;
+mod commands;
 mod context;
 mod drive;
 mod error;
@@ -33,6 +34,7 @@ mod stateful;
 mod svg;
 mod types;
 
+pub use self::commands::{Commands, CommandsError};
 pub use allowlists::{Allowlists, ToolListError};
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};

@@ -12,7 +12,7 @@ use supervisor::{BlockingResult, CallHandler, RunHost, SchedulingClass, WorkerSe
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-use worker_protocol::{BlockingCall, ConsoleLevel, ConsoleLine};
+use worker_protocol::{BlockingCall, ConsoleLevel, ConsoleLine, Topic};
 
 use super::context::{CallMode, RunContext};
 use super::key::Key;
@@ -129,10 +129,13 @@ impl RunHost for ExecutionRecord {
 
     fn calls(&self, to_code: WorkerSender) -> Box<dyn CallHandler> {
         self.slot_holder.calls_out();
-        match &self.context.calls {
-            CallMode::Open(egress, call_context) => egress.calls(call_context.clone(), to_code),
-            CallMode::Repeated(kept) => Box::new(kept.replayer(to_code)),
-        }
+        let calls = match &self.context.calls {
+            CallMode::Open(egress, call_context) => {
+                egress.calls(call_context.clone(), to_code.clone())
+            }
+            CallMode::Repeated(kept) => Box::new(kept.replayer(to_code.clone())),
+        };
+        self.context.commands.with_wake_calls(to_code, calls)
     }
 
     fn answer(&self, question: BlockingCall) -> BoxFuture<'_, BlockingResult> {
@@ -142,6 +145,13 @@ impl RunHost for ExecutionRecord {
         };
         Box::pin(async move {
             match self.context.workspace.upgrade() {
+                Some(workspace) if question.topic() == Topic::Command => {
+                    self.slot_holder.calls_out();
+                    self.context
+                        .commands
+                        .answer(question, &workspace, call_context)
+                        .await
+                }
                 Some(workspace) => workspace.answer(question, call_context).await,
                 None => BlockingResult::unavailable(),
             }
@@ -149,7 +159,10 @@ impl RunHost for ExecutionRecord {
     }
 
     fn release_slot(&self, own_bytes: u64) {
-        self.slot_holder.release(own_bytes);
+        // A command uses the slot while the code waits for it.
+        if !self.context.commands.is_running() {
+            self.slot_holder.release(own_bytes);
+        }
     }
 
     fn resume_without_slot(&self) {
@@ -220,7 +233,8 @@ impl ExecutionRecord {
 
     /// Reports the run's total CPU time so far to the owner's quotas.
     pub fn record_cpu(&self, cpu: Duration) {
-        self.meter.report_cpu_time(cpu);
+        self.meter
+            .report_cpu_time(cpu + self.context.commands.cpu_time());
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -294,6 +308,7 @@ impl ExecutionRecord {
             (execution.reply, execution.is_replayed) = (end.reply, end.is_replayed);
             execution.reply.kept_bytes() + output_bytes
         };
+        self.context.commands.end();
         self.slot_holder.leave();
         self.meter.end();
         self.finished.notify_waiters();

@@ -26,6 +26,9 @@ pub struct StoredReply {
     /// Whether the result was truncated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub result_truncated: bool,
+    /// The exit code of a `bash` run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
     /// The error that ended the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ExecutionError>,
@@ -122,6 +125,7 @@ impl StoredReply {
             result: None,
             result_text: None,
             result_truncated: false,
+            exit_code: None,
             error: None,
             warnings: Vec::new(),
             output: String::new(),

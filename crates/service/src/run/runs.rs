@@ -22,8 +22,8 @@ use super::output::Cursor;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::registry::Registry;
 use super::{
-    Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest, ListPage, OutputPage,
-    OutputQuery, RunStats, Status, events, outcome,
+    Commands, CommandsError, Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest,
+    Language, ListPage, OutputPage, OutputQuery, RunStats, Status, events, outcome,
 };
 use crate::metrics;
 use crate::packages::Packages;
@@ -42,6 +42,8 @@ pub(super) struct Inner {
     pub(super) egress: Egress,
     pub(super) workspaces: Workspaces,
     pub(super) feature_providers: FeatureProviders,
+    /// Set if the node runs shell commands.
+    pub(super) commands: OnceLock<Arc<Commands>>,
     /// `None` when running standalone, without a node.
     pub(super) cluster: Option<Cluster>,
     pub(super) config: RunConfig,
@@ -102,6 +104,7 @@ impl Runs {
             registry: Registry::new(&config),
             workers,
             config,
+            commands: OnceLock::new(),
             node: OnceLock::new(),
             incarnation,
             draining: AtomicBool::new(false),
@@ -138,7 +141,16 @@ impl Runs {
     /// # Errors
     /// Fails if the code is too large or a requested limit is out of range.
     pub fn check(&self, request: &ExecutionRequest) -> Result<(), Error> {
-        self.limits(request).map(|_| ())
+        let has_peers =
+            || (self.inner.cluster.as_ref()).is_some_and(|it| it.state().known_nodes().len() > 1);
+        let limits = match self.limits(request) {
+            // The cluster assigns the task to a node that has commands.
+            Err(Error::Commands(CommandsError::Off)) if has_peers() => {
+                self.inner.script_limits_anywhere(request)
+            }
+            limits => limits,
+        };
+        limits.map(|_| ())
     }
 
     /// Whether code on this node can have external effects, through the network, a writable mount or an optional
@@ -178,7 +190,10 @@ impl Runs {
                 bytes_max: config.code_bytes_max,
             });
         }
-        Limits::resolve(config, &request.limits)
+        match request.language {
+            Language::Bash => self.inner.script_limits(request),
+            _ => Limits::resolve(config, &request.limits),
+        }
     }
 
     /// Checks that the caller may see an execution.

@@ -14,6 +14,13 @@ pub(super) fn hint(error: &ScriptError) -> Option<&'static str> {
     {
         return Some(MIGRATE_HINT);
     }
+    // The same holds for the engines before commands existed.
+    if message.contains("there are no other programs") {
+        return Some(
+            "this session runs in an older engine, which has no commands: run `mcp-v8 session migrate SESSION`, on a \
+             node with --allow-commands",
+        );
+    }
     match error.name.as_str() {
         "ReferenceError" => message
             .strip_suffix(" is not defined")

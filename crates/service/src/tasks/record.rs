@@ -186,7 +186,7 @@ pub(super) fn as_program(
             allow_net: allow_net(record)?,
             stays,
         }));
-    } else if may_begin {
+    } else if may_begin && request.language != Language::Bash {
         let begins = request.program.get_or_insert_default();
         (begins.is_end_kept, begins.stays) = (is_end_kept, stays);
     }

@@ -213,17 +213,30 @@ impl Workspace {
     fn store_pack(&self, question: &BlockingCall) -> Result<(Value, Bytes), Failure> {
         let StorePack { unused } = request_of(question)?;
         unused.iter().for_each(|id| locked(&self.staged).remove(id));
-        let pack = match question.body.len() {
-            0 => return Ok((json!({}), Bytes::new())),
-            _ if !self.all.has_disk_space() => {
-                return Err(Failure::new("ENOSPC", "the node's disk is nearly full"));
-            }
-            1..=PACK_BYTES_MAX => Pack::new(&question.body),
-            _ => return Err(Failure::io("a pack is too large")),
+        let reply = match question.body.is_empty() {
+            true => json!({}),
+            false => json!({"pack": self.stage_pack(&question.body)?}),
         };
-        let reply = json!({"pack": pack.id()});
-        locked(&self.staged).put(pack, &self.all.0.scratch, 2 * self.all.bytes_max())?;
         Ok((reply, Bytes::new()))
+    }
+
+    /// Creates a pack that is stored if the run is committed. May block.
+    pub(crate) fn stage_pack(&self, contents: &[u8]) -> Result<BlobId, Failure> {
+        if !self.all.has_disk_space() {
+            return Err(Failure::new("ENOSPC", "the node's disk is nearly full"));
+        }
+        if contents.len() > PACK_BYTES_MAX {
+            return Err(Failure::io("a pack is too large"));
+        }
+        let pack = Pack::new(contents);
+        let id = pack.id();
+        locked(&self.staged).put(pack, &self.all.0.scratch, 2 * self.all.bytes_max())?;
+        Ok(id)
+    }
+
+    /// Makes the run's commit refer to a pack that is already stored.
+    pub(crate) fn refer_to_pack(&self, id: BlobId) {
+        locked(&self.inputs).0.packs.insert(id);
     }
 
     async fn in_mount(
@@ -249,7 +262,7 @@ impl Workspace {
             .await
     }
 
-    pub(super) async fn pack(self: &Arc<Self>, id: BlobId) -> Result<Pack, Failure> {
+    pub(crate) async fn pack(self: &Arc<Self>, id: BlobId) -> Result<Pack, Failure> {
         let supplied = locked(&self.inputs).1.get(&id).cloned();
         if let Some(pack) = supplied.or_else(|| self.all.cached_pack(&id)) {
             return Ok(pack);

@@ -131,7 +131,7 @@ impl Workspaces {
         Ok(pack)
     }
 
-    pub(super) fn has_disk_space(&self) -> bool {
+    pub(crate) fn has_disk_space(&self) -> bool {
         let node = self.0.node.as_ref();
         node.is_none_or(|(cluster, _)| cluster.disk_level() == DiskLevel::Roomy)
     }

@@ -10,6 +10,7 @@ use supervisor::session::CommitRefusal;
 use supervisor::{OomCause, Outcome};
 use worker_protocol::{Done, ErrorKind, ScriptError, TimeoutReport};
 
+use super::commands::script::{self, ScriptOutcome};
 use super::limits::Limits;
 use super::reply::NOT_RUN;
 use super::{Error, ExecutionError, NOT_REPEATED, Status, StoredReply, script_hints};
@@ -23,6 +24,11 @@ const WARNINGS_MAX: usize = 64;
 /// Builds the reply for a run that reached a worker.
 pub(super) fn reply(outcome: Outcome, limits: &Limits, config: &RunConfig) -> StoredReply {
     match outcome {
+        Outcome::Done(done) if limits.script_timeout_ms_max.is_some() => ScriptOutcome::of(&done)
+            .map_or_else(|error| not_run(&error.into()), ScriptOutcome::into_reply),
+        Outcome::TimedOut(_) if let Some(max_ms) = limits.script_timeout_ms_max => {
+            script::timed_out(limits, max_ms)
+        }
         Outcome::Done(done) => from_done(done, limits, config),
         Outcome::TimedOut(report) => timed_out(&report.unwrap_or_default(), limits, config),
         Outcome::OutOfMemory(cause) => out_of_memory(cause, limits, config),
@@ -57,6 +63,7 @@ pub fn is_permanent_error(code: ErrorCode) -> bool {
             | ErrorCode::LimitTooLarge
             | ErrorCode::InvalidRequest
             | ErrorCode::SessionsOff
+            | ErrorCode::Forbidden
             | ErrorCode::HeapNotFound
     )
 }
@@ -120,6 +127,14 @@ pub(super) fn with_commit_hint(mut reply: StoredReply, is_kept: bool) -> StoredR
         && has_begun(error.code)
     {
         let state = match is_kept {
+            // The message of a command that did not exit by itself already says that it changed nothing.
+            true if matches!(
+                error.code,
+                ErrorCode::CommandFailed | ErrorCode::CommandLimit
+            ) =>
+            {
+                return reply;
+            }
             true => "any state that the code changed before the error is kept",
             false => "nothing that this run changed is kept",
         };

@@ -50,11 +50,18 @@ impl RunHost for SliceHost<'_> {
 
     fn calls(&self, to_code: WorkerSender) -> Box<dyn CallHandler> {
         self.has_called.store(true, Ordering::Release);
-        self.pending_calls.table().connect(Some(to_code));
-        Box::new(self.pending_calls.clone())
+        self.pending_calls.table().connect(Some(to_code.clone()));
+        let calls = Box::new(self.pending_calls.clone());
+        self.record.context.commands.with_wake_calls(to_code, calls)
     }
 
     fn answer(&self, question: BlockingCall) -> BoxFuture<'_, BlockingResult> {
+        if question.topic() == Topic::Command {
+            let commands = &self.record.context.commands;
+            return commands
+                .answer(question, &self.workspace, Some(&self.call_context))
+                .boxed();
+        }
         if question.topic() != Topic::Pause {
             return self
                 .workspace

@@ -1,0 +1,149 @@
+//! Shell commands of runs. `crates/commands/src/checkout/DESIGN.md` follows a command from the worker to its commit.
+//!
+//! * `node`: the sandbox and the checkouts; `live`: the commands of one execution; `process`: their streams.
+//! * `protocol`: the worker's blocking calls; `wake`: its host call; `packs`: file contents.
+//! * `journal`: recording and replay; `script`: `bash` runs.
+
+mod journal;
+mod live;
+mod node;
+mod packs;
+mod process;
+mod protocol;
+pub(super) mod script;
+mod wake;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use egress::CallContext;
+use serde::Serialize;
+use serde_json::json;
+use supervisor::{BlockingResult as Reply, CallHandler, WorkerSender};
+use worker_protocol::BlockingCall;
+
+use self::journal::ReplayedCommands;
+use self::live::LiveCommands;
+pub use self::node::Commands;
+use self::protocol::{CommandFailure, Interest, Request};
+pub use self::script::CommandsError;
+use self::wake::WakeCalls;
+use super::RunScope;
+use super::context::CallMode;
+use super::runs::Inner;
+use crate::sessions::{Scope, Turn};
+use crate::workspace::Workspace;
+
+/// The commands of one execution. They outlive a slice of a durable program. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct RunCommands(Mode);
+
+#[derive(Clone)]
+enum Mode {
+    Refused(CommandsError),
+    Live(Arc<LiveCommands>),
+    Replayed(Arc<ReplayedCommands>),
+}
+
+impl RunCommands {
+    pub fn new(node: &Inner, run: &RunScope<'_>, calls: &CallMode) -> Self {
+        Self(match (calls, node.commands.get()) {
+            (CallMode::Repeated(journal), _) => {
+                Mode::Replayed(Arc::new(ReplayedCommands::new(journal)))
+            }
+            (_, None) => Mode::Refused(CommandsError::Off),
+            (_, Some(commands)) => match commands.require_role(run.request) {
+                Err(error) => Mode::Refused(error),
+                Ok(()) => Mode::Live(Arc::new(LiveCommands {
+                    node: Arc::clone(commands),
+                    admission: Arc::clone(&node.admission),
+                    owner: run.request.owner.clone(),
+                    session: match run.turn.map(Turn::scope) {
+                        Some(Scope::Session(id)) => Some(id),
+                        Some(Scope::Heap(_)) | None => None,
+                    },
+                    host_lists: run.host_lists().map(<[String]>::to_vec).collect(),
+                    state: Default::default(),
+                })),
+            },
+        })
+    }
+
+    /// Serves a blocking call. `calls` is `None` only in a replay.
+    pub async fn answer(
+        &self,
+        call: BlockingCall,
+        workspace: &Arc<Workspace>,
+        calls: Option<&CallContext>,
+    ) -> Reply {
+        let answered = match (
+            serde_json::from_str::<Request>(&call.request),
+            &self.0,
+            calls,
+        ) {
+            (Err(error), ..) => Err(CommandFailure::new("EINVAL", error)),
+            (_, Mode::Refused(error), _) => Err(CommandFailure::of(error)),
+            (Ok(request), Mode::Replayed(commands), _) => commands.answer(request, workspace).await,
+            (Ok(request), Mode::Live(commands), Some(calls)) => {
+                Box::pin(commands.answer(request, call.body.into(), workspace, calls)).await
+            }
+            (_, Mode::Live(_), None) => Err(CommandFailure::of(&CommandsError::Off)),
+        };
+        answered.unwrap_or_else(|failure| reply_with(&json!({ "error": failure }), Bytes::new()))
+    }
+
+    /// Adds the wake-up calls of commands to a run's call handler.
+    pub fn with_wake_calls(
+        &self,
+        to_code: WorkerSender,
+        other_calls: Box<dyn CallHandler>,
+    ) -> Box<dyn CallHandler> {
+        Box::new(WakeCalls::new(self.clone(), to_code, other_calls))
+    }
+
+    /// Whether a command is using the run's slot or another one.
+    pub fn is_running(&self) -> bool {
+        self.live().is_some_and(LiveCommands::is_running)
+    }
+
+    /// The CPU time that the run's commands have used so far.
+    pub fn cpu_time(&self) -> Duration {
+        self.live().map(LiveCommands::cpu_time).unwrap_or_default()
+    }
+
+    pub fn take_warnings(&self) -> Vec<String> {
+        self.live()
+            .map(LiveCommands::take_warnings)
+            .unwrap_or_default()
+    }
+
+    /// Kills whatever is still running.
+    pub fn end(&self) {
+        self.live().into_iter().for_each(LiveCommands::end);
+    }
+
+    async fn ready(&self, id: u64, interest: Interest) {
+        match &self.0 {
+            Mode::Live(commands) => commands.ready(id, interest).await,
+            Mode::Replayed(commands) if !interest.drain => commands.ready(id).await,
+            Mode::Replayed(_) | Mode::Refused(_) => {}
+        }
+    }
+
+    fn live(&self) -> Option<&LiveCommands> {
+        match &self.0 {
+            Mode::Live(commands) => Some(commands),
+            Mode::Refused(_) | Mode::Replayed(_) => None,
+        }
+    }
+}
+
+fn reply_with(value: &impl Serialize, bytes: Bytes) -> Reply {
+    let reply = serde_json::to_string(value).expect("plain data serializes to JSON");
+    Reply { reply, bytes }
+}
+
+fn empty_reply() -> Reply {
+    reply_with(&json!({}), Bytes::new())
+}

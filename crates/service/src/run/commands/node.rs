@@ -1,0 +1,178 @@
+//! The state that all commands of a node share: the sandbox and the checkouts.
+
+use std::io;
+use std::path::{Component, Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use cluster::node::Cluster;
+use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
+use commands::{ExtraMount, Sandbox};
+use common::config::CommandsConfig;
+use tokio::task::spawn_blocking;
+
+use super::CommandsError;
+use crate::run::{Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs};
+use crate::workspace::Workspaces;
+
+/// How often checkouts are compared with their sessions.
+const SWEEP_PERIOD: Duration = Duration::from_secs(2);
+/// The directories of a project that a workspace may link to instead of copying them.
+const DEPENDENCY_DIRECTORIES: [&str; 2] = ["node_modules", ".venv"];
+const DEPENDENCY_MOUNTS_MAX: usize = 64;
+const PROJECTS_MOUNT: &str = "projects";
+
+/// A node's ability to run commands.
+pub struct Commands {
+    pub(super) sandbox: Sandbox,
+    pub(super) checkouts: Checkouts,
+    pub(super) workspaces: Workspaces,
+    cluster: Option<Cluster>,
+    /// The host directory of the `projects` mount, unless commands see all of it anyway.
+    projects: Option<PathBuf>,
+    last_run: AtomicU64,
+}
+
+impl Runs {
+    /// Lets runs use commands. Call it once, before the node accepts runs. `directory` is reserved for checkouts, and
+    /// anything in it is deleted.
+    ///
+    /// # Errors
+    /// The directory cannot be created or listed.
+    pub fn enable_commands(&self, sandbox: Sandbox, directory: PathBuf) -> io::Result<()> {
+        let (inner, config) = (&self.inner, sandbox.config());
+        let settings = CheckoutSettings {
+            caches: config.caches.clone(),
+            file_owner: sandbox.file_owner(),
+            workspace_bytes_max: inner.workspaces.bytes_max(),
+            idle_bytes_max: config.checkout_cache_bytes,
+        };
+        let mut mounts = inner.config.workspace.mounts.iter();
+        let projects = mounts.find(|it| it.name == PROJECTS_MOUNT && !config.mounts.contains(it));
+        let commands = Arc::new(Commands {
+            checkouts: Checkouts::new(directory, settings)?,
+            workspaces: inner.workspaces.clone(),
+            cluster: inner.cluster.clone(),
+            projects: projects.map(|it| it.directory.clone()),
+            last_run: AtomicU64::new(0),
+            sandbox,
+        });
+        tokio::spawn(sweep(Arc::downgrade(&commands)));
+        self.register(Arc::clone(inner.commands.get_or_init(|| commands)) as _);
+        Ok(())
+    }
+
+    /// Returns `None` unless this node runs commands.
+    pub fn commands(&self) -> Option<&Commands> {
+        self.inner.commands.get().map(Arc::as_ref)
+    }
+}
+
+impl FeatureProvider for Commands {
+    fn provide(&self, _: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error> {
+        features.announce("commands", true.into());
+        Ok(())
+    }
+
+    fn capabilities(&self) -> Vec<String> {
+        vec!["commands".to_owned()]
+    }
+}
+
+impl Commands {
+    /// The `[commands]` settings.
+    pub fn config(&self) -> &CommandsConfig {
+        self.sandbox.config()
+    }
+
+    /// Whether a command can have effects outside its workspace.
+    pub fn may_call_out(&self) -> bool {
+        self.config().has_writable_mount() || !self.config().allow_net.is_empty()
+    }
+
+    /// Deletes the idle checkouts and waits until they are gone.
+    pub async fn delete_checkouts(&self) {
+        self.checkouts.clear().await;
+    }
+
+    pub(in crate::run) fn require_role(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Result<(), CommandsError> {
+        match self.config().roles.contains(&request.role()) {
+            true => Ok(()),
+            false => Err(CommandsError::Forbidden),
+        }
+    }
+
+    /// The key of the checkouts for a run in `session`, or a new key.
+    pub(super) async fn checkout_key(&self, session: Option<[u8; 16]>) -> CheckoutKey {
+        if let Some((id, cluster)) = session.zip(self.cluster.as_ref())
+            && let Ok(Some(record)) = cluster.state().session(&id).await
+        {
+            let fence = record.fence;
+            return CheckoutKey::Session { id, fence };
+        }
+        CheckoutKey::Run(self.last_run.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// The installed dependencies of projects that the checkout links to, as read-only mounts.
+    pub(super) async fn dependency_mounts(&self, checkout: &Checkout) -> Vec<ExtraMount> {
+        let Some(projects) = self.projects.clone() else {
+            return Vec::new();
+        };
+        let mut targets = checkout.symlink_targets(&DEPENDENCY_DIRECTORIES);
+        targets.sort_unstable();
+        targets.dedup();
+        let targets: Vec<_> = targets
+            .into_iter()
+            .take(DEPENDENCY_MOUNTS_MAX)
+            .map(str::to_owned)
+            .collect();
+        let resolve = move || {
+            targets
+                .into_iter()
+                .filter_map(|it| dependency_mount(&projects, it))
+                .collect()
+        };
+        spawn_blocking(resolve).await.unwrap_or_default()
+    }
+}
+
+/// A command chooses `target`, so it must name a dependency directory beneath `projects` without using any link.
+fn dependency_mount(projects: &Path, target: String) -> Option<ExtraMount> {
+    let relative = Path::new(&target)
+        .strip_prefix(Path::new("/mnt").join(PROJECTS_MOUNT))
+        .ok()?;
+    let is_plain = relative
+        .components()
+        .all(|it| matches!(it, Component::Normal(_)));
+    let is_dependency = DEPENDENCY_DIRECTORIES
+        .iter()
+        .any(|name| relative.ends_with(name));
+    let host = projects.canonicalize().ok()?.join(relative);
+    let is_valid = is_plain && is_dependency && host.canonicalize().ok()? == host && host.is_dir();
+    is_valid.then_some(ExtraMount {
+        host,
+        guest: target,
+        is_writable: false,
+    })
+}
+
+/// Deletes the checkouts of sessions that were deleted, reset or claimed by another node. Ends with the node.
+async fn sweep(commands: Weak<Commands>) {
+    loop {
+        tokio::time::sleep(SWEEP_PERIOD).await;
+        let Some(commands) = commands.upgrade() else {
+            return;
+        };
+        for key in commands.checkouts.keys() {
+            if let CheckoutKey::Session { id, .. } = key
+                && commands.checkout_key(Some(id)).await != key
+            {
+                commands.checkouts.discard(key);
+            }
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Connects a checkout to the packs of a run.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use commands::checkout::{CheckoutError, PackStore};
+use storage::BlobId;
+use tokio::runtime::Handle;
+use tokio::task::spawn_blocking;
+
+use crate::blobs::PACK_BYTES_MAX;
+use crate::workspace::Workspace;
+
+struct WorkspacePacks {
+    workspace: Arc<Workspace>,
+    runtime: Handle,
+}
+
+impl PackStore for WorkspacePacks {
+    fn pack_bytes_max(&self) -> usize {
+        PACK_BYTES_MAX
+    }
+
+    fn read(&mut self, pack: &str, offset: usize, length: usize) -> io::Result<Bytes> {
+        let id = pack_id(pack).ok_or(io::ErrorKind::InvalidInput)?;
+        let pack = self.runtime.block_on(self.workspace.pack(id));
+        Ok(pack.map_err(io::Error::other)?.part(offset, length))
+    }
+
+    fn store(&mut self, contents: &[u8]) -> io::Result<String> {
+        let id = self
+            .workspace
+            .stage_pack(contents)
+            .map_err(io::Error::other)?;
+        Ok(id.to_string())
+    }
+}
+
+pub(super) fn pack_id(text: &str) -> Option<BlobId> {
+    text.parse().ok()
+}
+
+/// Runs an update or a scan on a blocking thread. Dropping the future cancels the work.
+pub(super) async fn with_packs<T: Send + 'static>(
+    workspace: &Arc<Workspace>,
+    work: impl FnOnce(&mut dyn PackStore, &AtomicBool) -> Result<T, CheckoutError> + Send + 'static,
+) -> Result<T, CheckoutError> {
+    struct CancelOnDrop(Arc<AtomicBool>);
+    impl Drop for CancelOnDrop {
+        fn drop(&mut self) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+    let cancelled = Arc::<AtomicBool>::default();
+    let _guard = CancelOnDrop(Arc::clone(&cancelled));
+    let mut packs = WorkspacePacks {
+        workspace: Arc::clone(workspace),
+        runtime: Handle::current(),
+    };
+    let worked = spawn_blocking(move || work(&mut packs, &cancelled)).await;
+    worked.map_err(io::Error::other)?
+}

@@ -1,0 +1,147 @@
+//! The blocking calls with which a worker controls its commands (`worker/src/node/internal/commands/remote.js`). Call
+//! journals store the replies, so serialized names must not change.
+
+use bytes::Bytes;
+use commands::checkout::{CheckoutError, Tree};
+use common::error_code::{CallerError, ErrorCode};
+use serde::{Deserialize, Serialize};
+
+/// A request about the command `id`, a number that the worker chooses.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Request {
+    /// Reserves a checkout. `checkouts` are the tokens of the states from which the worker can describe its changes.
+    Open {
+        id: u64,
+        command: CommandLine,
+        is_sync: bool,
+        checkouts: Vec<String>,
+    },
+    /// Updates the checkout and starts the program.
+    Start {
+        id: u64,
+        tree: Tree,
+    },
+    /// Sends the call's body to standard input.
+    Write {
+        id: u64,
+    },
+    EndInput {
+        id: u64,
+    },
+    Kill {
+        id: u64,
+        signal: i32,
+    },
+    /// Waits for an event, without a limit if `wait_ms` is `None`, and returns all events so far.
+    Poll {
+        id: u64,
+        interest: Interest,
+        wait_ms: Option<u64>,
+    },
+    /// Kills the command and discards its changes.
+    Close {
+        id: u64,
+    },
+}
+
+#[derive(Deserialize)]
+pub(super) struct CommandLine {
+    pub program: String,
+    pub args: Vec<String>,
+    pub cwd: String,
+    pub env: Vec<(String, String)>,
+}
+
+/// The events that the worker waits for, besides the end of the command.
+#[derive(Clone, Copy, Deserialize)]
+pub(super) struct Interest {
+    pub output: bool,
+    /// The command has consumed the last write.
+    pub drain: bool,
+}
+
+/// The reply to [`Request::Open`].
+#[derive(Default, Serialize)]
+pub(super) struct Opened {
+    /// The token of the checkout's state. Without one, the worker describes all its files.
+    pub checkout: Option<String>,
+    /// Nothing was reserved, because the run's other commands use all available run slots.
+    pub is_busy: bool,
+    /// The result comes from a journal, so no files are needed.
+    pub is_replay: bool,
+}
+
+/// The reply to [`Request::Start`] and [`Request::Poll`].
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Events {
+    /// The file descriptor and length of each chunk in `bytes`.
+    pub output: Vec<(u8, usize)>,
+    #[serde(skip)]
+    pub bytes: Bytes,
+    pub is_drained: bool,
+    pub end: Option<CommandEnd>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct CommandEnd {
+    pub code: Option<i32>,
+    pub signal: Option<i32>,
+    pub failure: Option<CommandFailure>,
+    /// What the worker must apply to its files.
+    pub changes: Option<Tree>,
+    /// The token of the checkout's state after those changes.
+    pub checkout: Option<String>,
+}
+
+/// Why a command could not start or finish. `code` is an [`ErrorCode`] or the name of an errno value.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct CommandFailure {
+    pub code: String,
+    pub message: String,
+}
+
+impl CommandFailure {
+    pub fn new(code: &str, message: impl ToString) -> Self {
+        Self {
+            code: code.to_owned(),
+            message: message.to_string(),
+        }
+    }
+
+    pub fn limit(message: impl ToString) -> Self {
+        Self::new(ErrorCode::CommandLimit.as_str(), message)
+    }
+
+    pub fn of(error: &impl CallerError) -> Self {
+        Self::new(error.code().as_str(), error)
+    }
+
+    /// The failure for an unknown id. A durable program has one after it has moved to another node.
+    pub fn lost() -> Self {
+        let message = "the command was interrupted because its task moved to another node; it changed no files";
+        Self::new("command_interrupted", message)
+    }
+}
+
+impl From<CheckoutError> for CommandFailure {
+    fn from(error: CheckoutError) -> Self {
+        match error {
+            CheckoutError::TooManyFiles
+            | CheckoutError::TooDeep
+            | CheckoutError::TooLarge { .. } => Self::limit(error),
+            CheckoutError::Malformed(_) | CheckoutError::Cancelled | CheckoutError::Io(_) => {
+                Self::new("EIO", error)
+            }
+        }
+    }
+}
+
+impl From<CommandFailure> for CommandEnd {
+    fn from(failure: CommandFailure) -> Self {
+        Self {
+            failure: Some(failure),
+            ..Self::default()
+        }
+    }
+}

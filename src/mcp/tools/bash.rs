@@ -1,0 +1,86 @@
+//! The tool bash, which runs a shell script on a session's files.
+
+use common::config::CommandsConfig;
+use rmcp::model::{CallToolResult, ToolAnnotations};
+use serde_json::json;
+use service::Services;
+use service::run::{ExecutionRequest, Language, LimitOverrides};
+
+use super::arguments::Arguments;
+use super::definitions::{Definition, WAIT_MS_MAX, input, integer_schema, tool};
+use super::{ToolError, run};
+use crate::mcp::console::CallNotifier;
+use crate::wire::{ExecutionBody, target};
+
+pub(super) fn definition(config: &CommandsConfig, has_sessions: bool) -> Definition {
+    let mut description = "Runs a bash command in a Linux sandbox and returns its exit code and output. Files are in \
+                           /workspace; /tmp starts empty. All processes end with the command."
+        .to_owned();
+    let mut properties = json!({
+        "command": { "type": "string" },
+        "timeout_ms": integer_schema(config.timeout.as_millis() as u64, config.timeout_max.as_millis() as u64),
+    });
+    if has_sessions {
+        description.push_str(
+            " In a session, files (shared with run_js), the working directory and exported variables persist, also \
+             after a non-zero exit code. A command that times out changes nothing.",
+        );
+        properties["session"] = json!({ "type": "string" });
+    }
+    let mut annotations = ToolAnnotations::new().destructive(config.has_writable_mount());
+    if config.allow_net.is_empty() {
+        description.push_str(" There is no network except localhost.");
+        annotations = annotations.open_world(false);
+    } else {
+        description.push_str(
+            " Only the hosts that the operator allows are reachable, through HTTPS_PROXY.",
+        );
+    }
+    let input = input(properties, &["command"]);
+    tool::<ExecutionBody>(
+        "bash",
+        "Run a shell command",
+        description,
+        input,
+        annotations,
+    )
+}
+
+/// Also accepts `wait_ms` and `idempotency_key` as run_js does. They are left out of the schema to save tokens.
+pub(super) async fn call(
+    services: &Services,
+    mut arguments: Arguments,
+    listener: CallNotifier,
+) -> Result<CallToolResult, ToolError> {
+    let code = arguments.required_text("command")?;
+    let session = arguments.text("session")?;
+    let timeout_ms = arguments.number("timeout_ms")?;
+    let wait_ms = arguments.number_up_to("wait_ms", WAIT_MS_MAX)?;
+    let idempotency_key = arguments.text("idempotency_key")?;
+    arguments.finish()?;
+    let caller = &arguments.caller;
+    let request = ExecutionRequest {
+        code,
+        language: Language::Bash,
+        target: target(caller, session, None)?,
+        limits: LimitOverrides {
+            timeout_ms,
+            ..LimitOverrides::default()
+        },
+        idempotency_key,
+        principal: caller.principal.clone(),
+        role: Some(caller.role),
+        owner: caller.owner.clone(),
+        ..ExecutionRequest::default()
+    };
+    let timeout_max = services.config.commands.as_ref().map(|it| it.timeout_max);
+    let timeout_ms_max = timeout_max.unwrap_or_default().as_millis() as u64;
+    run::run_and_follow(
+        &services.executions,
+        caller,
+        request,
+        (wait_ms, timeout_ms_max),
+        listener,
+    )
+    .await
+}

@@ -153,6 +153,13 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::TaskNotFound => {
             "`GET /api/tasks` lists the tasks; they expire after `--task-ttl-secs`."
         }
+        ErrorCode::AgentNotFound => "`GET /api/agents` lists the agents.",
+        ErrorCode::AgentState => {
+            "Wait for the [agent](agents.md) or cancel it, or fork its session."
+        }
+        ErrorCode::ModelUnavailable => {
+            "Set the key that `detail` names in the server's environment."
+        }
         ErrorCode::TaskState => "`GET /api/tasks/{id}` shows the task's status.",
         ErrorCode::TooManyTasks => {
             "Retry later, or raise `--tasks-live-max` and `--tasks-per-sec-max`."

@@ -40,7 +40,8 @@ impl IdleSessions {
         self.after = Some(Name::from_stored(&last.name));
         let idle_ms = u64::try_from(self.idle.as_millis()).unwrap_or(u64::MAX);
         let mut due = Vec::new();
-        for session in page.rows {
+        // A workspace remains until its agent is deleted.
+        for session in page.rows.into_iter().filter(|it| it.agent.is_empty()) {
             let used_ms = last_used_ms(state, &session).await?;
             if used_ms.saturating_add(idle_ms) < now_ms && !may_run(state, liveness, &session) {
                 due.push(Kind::DeleteSession(DeleteSession {

@@ -40,6 +40,8 @@ pub const TOOLS: u32 = 8;
 
 /// First level at which runs can be shell commands.
 pub const COMMANDS: u32 = 8;
+/// First level with agents.
+pub const AGENTS: u32 = 8;
 
 /// Returns the level that a command requires, or 0 for the base level. A command for an owner other than `admin` also
 /// requires [`OWNERS`], which this function does not check.
@@ -57,6 +59,11 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         }
         Kind::CreateSession(command) if !command.allow_tools.is_empty() => TOOLS,
         Kind::TaskStep(_) | Kind::TellTask(_) => PROGRAMS,
+        Kind::CreateAgent(_)
+        | Kind::MessageAgent(_)
+        | Kind::AdvanceAgent(_)
+        | Kind::CancelAgent(_)
+        | Kind::DeleteAgent(_) => AGENTS,
         Kind::CommitHeap(command) if command.step.is_some() => PROGRAMS,
         Kind::CreateTask(command) if command.deadline_ms > 0 || command.skips_overlap => PROGRAMS,
         Kind::CancelTask(command) if command.grace_ms > 0 || !command.report.is_empty() => PROGRAMS,

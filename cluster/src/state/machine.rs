@@ -51,6 +51,7 @@ impl StateMachine {
             applied_level: AtomicU32::new(store.applied_level()?),
             keys: watch::Sender::new(Arc::new(CallerKeys::load(&store)?)),
             tasks: watch::Sender::new(0),
+            agents: watch::Sender::new(()),
             waiting,
             store,
         });
@@ -121,6 +122,7 @@ impl StateMachine {
             shared.waiting.replace(TaskQueue::load(&shared.store)?);
             shared.applied.send_replace(shared.store.applied());
             shared.tasks.send_modify(|changes| *changes += 1);
+            shared.agents.send_replace(());
             Ok(())
         })
         .await
@@ -142,6 +144,9 @@ impl Shared {
         }
         self.waiting.change(&touched.tasks)?;
         self.applied.send_replace(self.store.applied());
+        if touched.agents {
+            self.agents.send_replace(());
+        }
         if !touched.tasks.is_empty() {
             self.tasks.send_modify(|changes| *changes += 1);
         }

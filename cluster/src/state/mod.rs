@@ -20,6 +20,7 @@ mod store;
 mod table;
 mod task_queue;
 
+pub use self::apply::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX};
 pub use self::apply::{
     APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, CAPABILITIES_MAX, CODE_BYTES_MAX,
     DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX, PACKS_MAX, REPLY_BYTES_MAX,
@@ -28,6 +29,7 @@ pub use self::apply::{
 };
 pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
+pub use self::level::AGENTS;
 pub use self::level::{
     APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS,
     PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, TOOLS,

@@ -74,11 +74,17 @@ pub enum Table {
     PackageAges = 30,
     /// The task of each open approval, oldest first.
     OpenApprovals = 31,
+    /// Agents by id.
+    Agents = 32,
+    /// The events of agents' conversations, by agent and number.
+    AgentEvents = 33,
+    /// Agents newest first: once in the list of all, and once in the list of their owner.
+    NewestAgents = 34,
 }
 
 impl Table {
     /// All tables, in numeric order.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 34] = [
         Self::Meta,
         Self::Nodes,
         Self::NodeNames,
@@ -110,6 +116,9 @@ impl Table {
         Self::Packages,
         Self::PackageAges,
         Self::OpenApprovals,
+        Self::Agents,
+        Self::AgentEvents,
+        Self::NewestAgents,
     ];
 
     /// Returns the table that a key belongs to, or `None` if this version has no such table.
@@ -299,6 +308,37 @@ pub(super) fn owner_tasks(owner: &str) -> Bytes {
 pub(super) fn owner_task(owner: &str, created_ms: u64, id: &str) -> Bytes {
     let newest_first = (u64::MAX - created_ms).to_be_bytes();
     [&owner_tasks(owner)[..], &newest_first, id.as_bytes()]
+        .concat()
+        .into()
+}
+
+/// An agent's key.
+pub(super) fn agent(id: &str) -> Bytes {
+    Table::Agents.key(&[id.as_bytes()])
+}
+
+/// The prefix of an agent's events.
+pub(super) fn agent_events(id: &str) -> Bytes {
+    Table::AgentEvents.key(&[id.as_bytes(), &[0]])
+}
+
+/// The key of an agent's event.
+pub(super) fn agent_event(id: &str, number: u64) -> Bytes {
+    Table::AgentEvents.key(&[id.as_bytes(), &[0], &number.to_be_bytes()])
+}
+
+/// The prefix of the newest-first list of one owner's agents, or of all agents.
+pub(super) fn newest_agents(owner: Option<&str>) -> Bytes {
+    match owner {
+        None => Table::NewestAgents.key(&[&[0]]),
+        Some(owner) => Table::NewestAgents.key(&[&[1], owner.as_bytes(), &[0]]),
+    }
+}
+
+/// An agent's key in a newest-first list.
+pub(super) fn newest_agent(owner: Option<&str>, created_ms: u64, id: &str) -> Bytes {
+    let newest_first = (u64::MAX - created_ms).to_be_bytes();
+    [&newest_agents(owner)[..], &newest_first, id.as_bytes()]
         .concat()
         .into()
 }

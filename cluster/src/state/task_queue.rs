@@ -69,6 +69,8 @@ struct TrackedTask {
     failures: u32,
     /// The node incarnation that is running the task.
     life: Option<NodeIncarnation>,
+    /// False for an agent's loop, which mostly waits.
+    takes_slot: bool,
 }
 
 /// The task queue of one session.
@@ -165,12 +167,13 @@ impl TaskQueue {
         }
     }
 
-    /// Returns the number of running tasks of each node incarnation.
+    /// Returns the number of occupied task slots of each node incarnation that has running tasks.
     pub fn running(&self) -> Vec<(NodeIncarnation, usize)> {
         let tasks = self.lock();
         let running = tasks.running.iter();
+        let takes_slot = |id: &&Arc<str>| tasks.known[*id].takes_slot;
         running
-            .map(|(incarnation, given)| (*incarnation, given.len()))
+            .map(|(incarnation, given)| (*incarnation, given.keys().filter(takes_slot).count()))
             .collect()
     }
 
@@ -208,6 +211,7 @@ impl Tasks {
             due_ms: record.run_at_ms,
             failures: record.failures,
             life,
+            takes_slot: !record.is_agent_loop(),
         };
         self.known.insert(Arc::clone(&id), known);
         let Some(life) = life else {

@@ -219,6 +219,12 @@ codes! {
     ProjectTooLarge: "project_too_large", 413, -32602, "The project is too large", before: BodyTooLarge;
     /// The changes cannot be applied to the project's current files; nothing was written.
     ProjectConflict: "project_conflict", 409, -32602, "The changes conflict with the project", before: HeapMismatch;
+    /// The agent does not exist.
+    AgentNotFound: "agent_not_found", 404, -32602, "Agent not found", before: TaskNotFound;
+    /// The agent's state does not allow the operation, or the session or task belongs to an agent.
+    AgentState: "agent_state", 409, -32602, "An agent's state does not allow this operation", before: TaskState;
+    /// The server has no key or address for the model.
+    ModelUnavailable: "model_unavailable", 409, -32602, "The model is not configured", before: SessionsOff;
 }
 
 impl ErrorCode {

@@ -79,5 +79,10 @@ fn requires_archiving(kind: &Kind) -> bool {
             | Kind::TaskStep(_)
             | Kind::TellTask(_)
             | Kind::DecideApproval(_)
+            | Kind::CreateAgent(_)
+            | Kind::MessageAgent(_)
+            | Kind::AdvanceAgent(_)
+            | Kind::CancelAgent(_)
+            | Kind::DeleteAgent(_)
     )
 }

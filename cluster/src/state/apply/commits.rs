@@ -53,6 +53,9 @@ pub(super) fn commit<V: View>(
     {
         return Ok(committed(command.heap_id, known.reply.clone(), true));
     }
+    let task = command.finish_task.as_ref().map(|it| &it.id[..]);
+    let is_allowed = session.accepts_run(&command.idempotency_key, task);
+    require(is_allowed, Reason::HeldByAgent)?;
     if command.fence != session.fence {
         return refuse_as(Reason::Fenced, session.fence);
     }

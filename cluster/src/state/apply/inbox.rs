@@ -72,6 +72,7 @@ fn signal<V: View>(
     letter: TaskLetter,
 ) -> Result<Outcome, Abort> {
     let before = require_task(rows, &command.id)?;
+    require(!before.is_agent_loop(), Reason::HeldByAgent)?;
     let request = idempotency::Request {
         scope: command.id.as_bytes(),
         key: &command.idempotency_key,

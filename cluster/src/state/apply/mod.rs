@@ -7,6 +7,8 @@
 //! Each kind of record has a file with the commands that affect it. Commands validate before they write, and any writes
 //! of a rejected command are discarded.
 
+mod agent_rows;
+mod agents;
 mod approvals;
 mod attempts;
 mod blobs;
@@ -35,6 +37,7 @@ mod transaction;
 use bytes::Bytes;
 use prost::Message as _;
 
+pub use self::agent_rows::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX};
 pub use self::approvals::{APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, open_approvals};
 pub use self::limits::{
     CAPABILITIES_MAX, CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX,
@@ -257,6 +260,11 @@ fn dispatch<V: View>(
         Kind::CancelTask(command) => tasks::cancel(rows, context, &command),
         Kind::DeleteTask(command) => tasks::delete(rows, context, &command),
         Kind::FireTask(command) => schedules::fire(rows, context, command),
+        Kind::CreateAgent(command) => agents::create(rows, context, command),
+        Kind::MessageAgent(command) => agents::message(rows, context, command),
+        Kind::AdvanceAgent(command) => agents::advance(rows, context, command),
+        Kind::CancelAgent(command) => agents::cancel(rows, context, &command),
+        Kind::DeleteAgent(command) => agents::delete(rows, context, &command),
         Kind::PutKey(command) => keys::put(rows, context, command),
         Kind::DeleteKey(command) => keys::delete(rows, &command),
         Kind::HandOver(command) => owners::hand_over(rows, context, command),

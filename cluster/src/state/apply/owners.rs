@@ -198,6 +198,7 @@ fn session<V: View>(
     if before.owner() == to {
         return Ok(());
     }
+    require(record.agent.is_empty(), Reason::HeldByAgent)?;
     let after = Name::new(to, before.plain());
     let name_key = table::session_name(after.as_stored());
     let taken = rows.contains(&name_key)?;
@@ -253,6 +254,7 @@ fn task<V: View>(
 ) -> Result<(), Abort> {
     let before = super::tasks::require_task(rows, id)?;
     require(before.state() != TaskState::Running, Reason::WrongState)?;
+    require(before.agent.is_empty(), Reason::HeldByAgent)?;
     if before.owner == to {
         return Ok(());
     }

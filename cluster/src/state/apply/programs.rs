@@ -195,6 +195,7 @@ pub(super) fn advance_session<V: View>(
     let session = rows.record::<SessionRecord>(&key)?.filter(|session| {
         session.heap_id == program.session_heap
             && session.engine_id == program.engine_id
+            && session.accepts_run("", Some(&task.id))
             && crate::names::Name::from_stored(&session.name).owner() == task.owner
     });
     let Some(mut session) = session else {

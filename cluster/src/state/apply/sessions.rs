@@ -154,6 +154,7 @@ pub(super) fn move_to<V: View>(
     let Some(mut record) = rows.record::<SessionRecord>(&key)? else {
         return refuse(Reason::NotFound);
     };
+    require(!record.locked, Reason::HeldByAgent)?;
     if let Some(expected) = &command.if_heap {
         require(record.heap_id == *expected, Reason::Conflict)?;
     }
@@ -192,6 +193,7 @@ pub(super) fn rename<V: View>(
     if record.name == command.name {
         return Ok(claimed(record));
     }
+    require(record.agent.is_empty(), Reason::HeldByAgent)?;
     // A rename cannot change the owner; that takes `HandOver`.
     let is_own = Name::from_stored(&record.name).owner() == context.owner;
     require(is_own, Reason::Invalid)?;
@@ -200,6 +202,7 @@ pub(super) fn rename<V: View>(
         require(command.replace, Reason::Exists)?;
         let other_key = table::session(&other);
         if let Some(other) = rows.record::<SessionRecord>(&other_key)? {
+            require(other.agent.is_empty(), Reason::HeldByAgent)?;
             if command.keeps_left {
                 left_heaps::record_previous_heap(rows, context, &other, LeftBy::Replacement)?;
             }
@@ -250,6 +253,7 @@ pub(super) fn delete<V: View>(
     let Some(record) = rows.record::<SessionRecord>(&key)? else {
         return refuse(Reason::NotFound);
     };
+    require(record.agent.is_empty(), Reason::HeldByAgent)?;
     let stands = command
         .if_heap
         .as_ref()

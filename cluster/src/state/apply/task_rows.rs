@@ -135,6 +135,9 @@ pub(super) fn update<V: View>(
     approvals::update_index(rows, before, record)?;
     rows.delete(&index_key(before))?;
     rows.put_bytes(index_key(record), Bytes::new())?;
+    if !record.agent.is_empty() && before.state != record.state {
+        super::agent_rows::task_changed(rows, context, record)?;
+    }
     if record.owner.is_empty() {
         return rows.put(table::task(&record.id), record);
     }

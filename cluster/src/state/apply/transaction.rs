@@ -43,6 +43,11 @@ impl Change {
         Table::of(&self.key) == Some(Table::Keys)
     }
 
+    /// Returns whether the row is an agent record.
+    pub fn is_of_agent(&self) -> bool {
+        Table::of(&self.key) == Some(Table::Agents)
+    }
+
     /// Returns whether the row is a task record.
     pub fn is_of_task(&self) -> bool {
         Table::of(&self.key) == Some(Table::Tasks)

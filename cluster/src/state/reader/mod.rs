@@ -1,5 +1,6 @@
 //! Read access to the state from any number of threads.
 
+mod agents;
 mod sessions;
 mod tasks;
 
@@ -42,6 +43,8 @@ pub(super) struct Shared {
     pub keys: watch::Sender<Arc<CallerKeys>>,
     /// A counter that is incremented whenever a task changes.
     pub tasks: watch::Sender<u64>,
+    /// Notified whenever an agent changes.
+    pub agents: watch::Sender<()>,
     /// The scheduling index of queued and running tasks.
     pub waiting: TaskQueue,
 }

@@ -7,6 +7,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{self, EngineState, Origin};
 use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
+use super::agents;
 use super::commands::{
     approval_step, assign, branch, cancel, claim, commit, commit_step, create, create_scheduled,
     create_session, decide, failure, finish, fire, hash, id, inbox_message, package, register,
@@ -21,6 +22,7 @@ const ASSIGNED_AGAIN: u64 = 40;
 const TO_BE_RETRIED: u64 = 48;
 const PROGRAM_ASSIGNED: u64 = 59;
 pub const APPROVALS_ASSIGNED: u64 = 68;
+pub const AGENT_ASSIGNED: u64 = 73;
 /// The id of a task that is owned by `eve` instead of `admin`.
 const EVE_TASK_ID: &str = "task-of-eve";
 /// Number of recent proposals that remain unsettled and may be resent.
@@ -67,6 +69,11 @@ impl LogGenerator {
         };
         let level = match &kind {
             Kind::DecideApproval(_) => 8,
+            Kind::CreateAgent(_)
+            | Kind::MessageAgent(_)
+            | Kind::AdvanceAgent(_)
+            | Kind::CancelAgent(_)
+            | Kind::DeleteAgent(_) => 8,
             Kind::CreateTask(task) if !task.requires.is_empty() => 8,
             Kind::CommitHeap(commit) if commit.step.iter().any(|it| !it.approvals.is_empty()) => 8,
             Kind::TaskStep(_) | Kind::TellTask(_) | Kind::PutPackage(_) => 7,
@@ -355,6 +362,13 @@ pub fn prelude() -> Vec<Kind> {
         Kind::AssignTask(assign(7, 2, 1)),
         commit_step(approval_step(7, APPROVALS_ASSIGNED, &[1, 2]), 21, 0),
         Kind::DecideApproval(decide(7, APPROVALS_ASSIGNED + 1, 1)),
+        Kind::CreateSession(create_session(agents::NUMBER, 1)),
+        agents::create_agent(),
+        Kind::AssignTask(assign(agents::NUMBER, 2, 1)),
+        Kind::AdvanceAgent(agents::advance(1, proto::AgentState::Running)),
+        agents::cancel_agent(),
+        Kind::MessageAgent(agents::message()),
+        agents::delete_agent("none"),
     ]
 }
 
@@ -389,6 +403,11 @@ fn random_command(draws: &mut SeededRng) -> Kind {
             in_bucket: draws.once_in(2),
             only: draws.once_in(4),
         }),
+        8 if draws.once_in(3) => match draws.below(8) {
+            0 => agents::delete_agent("agent"),
+            1 | 2 => agents::cancel_agent(),
+            _ => Kind::MessageAgent(agents::message()),
+        },
         8 if draws.once_in(2) => package(draws.below(4), few, draws.below(200_000)),
         8 => Kind::DeleteBlob(proto::DeleteBlob { hash: hash(few) }),
         9 => Kind::ClaimSession(claim(few, node)),

@@ -1,5 +1,6 @@
 //! Tests that applying entries gives the same state on all nodes, and that the state's format never changes.
 
+mod agents;
 mod approvals;
 mod claims;
 mod commands;

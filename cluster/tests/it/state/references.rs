@@ -15,7 +15,7 @@ use super::harness::StateHarness;
 const HEAPS: u64 = 32;
 const ROWS_MAX: usize = 1000;
 
-/// Counts the references to each heap from commits, sessions, tags and tasks.
+/// Counts the references to each heap from commits, sessions, tags, tasks and agents.
 async fn recount_references(reader: &StateReader) -> BTreeMap<Vec<u8>, u64> {
     let mut named = Vec::new();
     for heap in (0..HEAPS).map(id) {
@@ -49,6 +49,14 @@ async fn recount_references(reader: &StateReader) -> BTreeMap<Vec<u8>, u64> {
                 .into_iter()
                 .flat_map(|it| [it.heap_id, it.earlier_heap]),
         );
+    }
+    let agents = reader.newest_agents(None, None, ROWS_MAX).await;
+    for agent in agents.expect("read the state").rows {
+        for number in 1..=agent.events {
+            let event = reader.agent_event(&agent.id, number).await;
+            named.extend(event.expect("read the state").map(|it| it.heap_id));
+        }
+        named.extend([agent.base_heap, agent.history_heap]);
     }
     let mut counts = BTreeMap::new();
     for heap in named {

@@ -165,6 +165,9 @@ pub enum Error {
         /// The listening address.
         address: std::net::IpAddr,
     },
+    /// An invalid `[agents]` table.
+    #[error(transparent)]
+    Agents(#[from] super::AgentsError),
     /// Invalid quota settings.
     #[error(transparent)]
     Quotas(#[from] QuotasError),

@@ -49,6 +49,7 @@ impl Config {
         Ok(Self {
             commands: super::CommandsConfig::new(&settings, &run.workspace, &net.secrets)?,
             tasks: TasksConfig::new(&settings, run.runs_max)?,
+            agents: super::AgentsConfig::new(&settings)?,
             run,
             sessions: SessionsConfig::new(&settings, machine)?,
             blobs: BlobsConfig::new(&settings)?,

@@ -4,6 +4,7 @@
 //! `--config` file, which overrides the defaults. [`Config::new`] validates the result once, including against the
 //! resources of the [`Machine`].
 
+mod agents;
 mod auth;
 mod cluster;
 mod commands;
@@ -23,6 +24,7 @@ mod traces;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use agents::{AgentsConfig, AgentsError};
 pub use auth::access::{AccessConfig, AuditConfig, AuthMethod};
 pub use auth::credentials::{CredentialSource, CredentialsError};
 pub use auth::quotas::{OwnerQuota, QuotasConfig, QuotasError};
@@ -74,6 +76,8 @@ pub struct Config {
     pub sessions: SessionsConfig,
     /// Limits and retention of tasks.
     pub tasks: TasksConfig,
+    /// Rights and budgets of coding agents.
+    pub agents: AgentsConfig,
     /// Blob storage and its maintenance.
     pub blobs: BlobsConfig,
     /// Periodic backups, if enabled.

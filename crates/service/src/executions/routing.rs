@@ -65,7 +65,9 @@ impl Executions {
     ) -> Result<Execution, Error> {
         let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
         let target = request.target.as_ref().ok_or(sessions::Error::Record)?;
-        let turn = sessions.enter(target, request.task.is_some()).await?;
+        let key = request.idempotency_key.as_deref().unwrap_or_default();
+        let task = request.task.as_ref().map(|task| &task.id[..]);
+        let turn = sessions.enter(target, key, task).await?;
         self.runs.run(request, Some(turn), wait).await
     }
 

@@ -108,6 +108,12 @@ pub enum Error {
         "the task was cancelled or reassigned to another node; the run's changes were discarded"
     )]
     TaskOver,
+    /// The session is an agent's workspace.
+    #[error(
+        "the session is an agent's workspace: it cannot be changed while the agent runs, and cannot be renamed, \
+         transferred or deleted while the agent exists"
+    )]
+    HeldByAgent,
     /// The session's run queue is full.
     #[error("{waiting_max} runs of this session are already waiting")]
     QueueFull {
@@ -212,6 +218,7 @@ impl Error {
             Reason::Fenced => Self::Moved,
             Reason::Conflict => Self::HeapMismatch,
             Reason::KeyReused => Self::KeyReused,
+            Reason::HeldByAgent => Self::HeldByAgent,
             Reason::Quota => OverQuota::of(refusal).into(),
             Reason::WrongState => Self::EngineClosed,
             // Either the run took so long that its blobs were garbage collected, or the membership changed.
@@ -280,6 +287,7 @@ impl CallerError for Error {
             Self::Moved => ErrorCode::SessionMoved,
             Self::Isolated | Self::LeaseExpired => ErrorCode::NoLeader,
             Self::TaskOver => ErrorCode::Cancelled,
+            Self::HeldByAgent => ErrorCode::AgentState,
             Self::MayHaveCalled => ErrorCode::OutcomeUnknown,
             Self::QueueFull { .. } => ErrorCode::QueueFull,
             Self::OverQuota(error) => error.code(),
@@ -339,6 +347,7 @@ pub fn hint(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::SessionNotFound => Hint::ListSessions.http(),
         ErrorCode::SessionExists => "choose another name, or delete the existing session first",
+        ErrorCode::AgentState => "wait for the agent, cancel it, or work in a fork of the session",
         ErrorCode::HeapNotFound => Hint::ListHeaps.http(),
         ErrorCode::HeapMismatch => "read the session's current state, then decide whether to retry",
         ErrorCode::QueueFull => {

@@ -105,18 +105,31 @@ impl Sessions {
     /// because a session has only one of them at a time.
     ///
     /// # Errors
-    /// Fails if the queue is full, the session is not found here, or this node is isolated.
-    pub async fn enter(&self, target: &Target, is_task: bool) -> Result<Turn, Error> {
+    /// Fails if the queue is full, the session is not found here, an agent holds it, or this node is isolated.
+    pub async fn enter(
+        &self,
+        target: &Target,
+        idempotency_key: &str,
+        task: Option<&str>,
+    ) -> Result<Turn, Error> {
         let kind = match target {
             Target::Heap(heap) => Kind::Heap(*heap),
             Target::Session(_) if self.is_isolated() => return Err(Error::Isolated),
             Target::Session(name) => {
-                let record = self.inner.find(name).await?.ok_or(Error::Moved)?;
+                let mut record = self.inner.find(name).await?.ok_or(Error::Moved)?;
+                // This node may not have seen the agent start or stop yet.
+                if !record.accepts_run(idempotency_key, task) {
+                    Box::pin(self.refresh()).await?;
+                    record = self.inner.find(name).await?.ok_or(Error::Moved)?;
+                    if !record.accepts_run(idempotency_key, task) {
+                        return Err(Error::HeldByAgent);
+                    }
+                }
                 let id = record.id[..].try_into().map_err(|_| Error::Record)?;
                 Kind::Session {
                     id,
                     name: name.plain().to_owned(),
-                    slot: self.inner.warm.enter(id, is_task)?,
+                    slot: self.inner.warm.enter(id, task.is_some())?,
                     allow_net: hosts(record.allow_net),
                 }
             }

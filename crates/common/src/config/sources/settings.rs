@@ -638,6 +638,9 @@ settings! {
     /// Maximum size of a response that is buffered for a task so that it survives a node failure, in MiB [default: 8]
     #[arg(long, value_name = "MIB", help_heading = "Tasks")]
     task_reply_mb: u64,
+    /// The `[agents]` table of the configuration file.
+    #[arg(skip)]
+    agents: crate::config::AgentsConfig,
 
     /// Use this model for agents that name none, such as claude-sonnet-5-6 or chat/qwen3
     /// [default: the default model of the first provider that has a key]

@@ -1,0 +1,236 @@
+//! Tests of the state transitions of agents, and builders for their commands.
+
+use cluster::command::Command;
+use cluster::proto::command::Kind;
+use cluster::proto::{self, AgentRecord, AgentState, TaskState};
+use cluster::state::Table;
+use cluster::types::{Entry, EntryPayload};
+
+use super::commands::{assign, cancel, claim, commit, create, hash, id};
+use super::generator::{AGENT_ASSIGNED, LogGenerator, log_id};
+use super::harness::StateHarness;
+
+/// The number of the agent's workspace, and of the task of its loop.
+pub const NUMBER: u64 = 9;
+const AGENT: &str = "agent";
+
+fn task(number: u64) -> proto::CreateTask {
+    proto::CreateTask {
+        idempotency_key: String::new(),
+        ..create(number)
+    }
+}
+
+pub fn message() -> proto::MessageAgent {
+    proto::MessageAgent {
+        id: AGENT.to_owned(),
+        event: Some(proto::AgentEvent {
+            data: b"message".to_vec(),
+            blob: Vec::new(),
+        }),
+        task: Some(task(NUMBER)),
+        ..proto::MessageAgent::default()
+    }
+}
+
+pub fn create_agent() -> Kind {
+    Kind::CreateAgent(proto::CreateAgent {
+        id: AGENT.to_owned(),
+        session_id: id(NUMBER),
+        base_heap: id(1),
+        settings: b"settings".to_vec(),
+        summary: b"summary".to_vec(),
+        history_blob: hash(0),
+        history_events: 1,
+        message: Some(message()),
+        idempotency_key: "key".to_owned(),
+        request_digest: hash(0),
+    })
+}
+
+pub fn advance(checkpoint: u64, state: AgentState) -> proto::AdvanceAgent {
+    proto::AdvanceAgent {
+        id: AGENT.to_owned(),
+        fence: AGENT_ASSIGNED,
+        checkpoint,
+        event: (state == AgentState::Running).then(|| proto::AgentEvent {
+            data: Vec::new(),
+            blob: hash(0),
+        }),
+        summary: b"summary".to_vec(),
+        state: state.into(),
+        events_read: checkpoint + 1,
+        wake_ms: u64::MAX,
+        tool_task: None,
+        losses_max: 16,
+    }
+}
+
+pub fn cancel_agent() -> Kind {
+    Kind::CancelAgent(proto::CancelAgent {
+        id: AGENT.to_owned(),
+    })
+}
+
+pub fn delete_agent(id: &str) -> Kind {
+    Kind::DeleteAgent(proto::DeleteAgent { id: id.to_owned() })
+}
+
+/// A state whose agent has two events, and whose loop has just been assigned.
+struct Fixture(
+    StateHarness,
+    #[expect(dead_code, reason = "a guard")] tempfile::TempDir,
+);
+
+impl Fixture {
+    async fn new() -> Self {
+        let directory = tempfile::tempdir().expect("create a temporary directory");
+        let mut state = StateHarness::open(directory.path()).expect("open the state");
+        let entries = LogGenerator { seed: 7 }.entries(0..AGENT_ASSIGNED + 1);
+        state.apply(entries).await;
+        Self(state, directory)
+    }
+
+    /// Applies a command and returns its log index.
+    async fn apply(&mut self, kind: Kind) -> u64 {
+        let index = self.0.next();
+        let command = proto::Command {
+            time_ms: 1_800_000_000_000,
+            kind: Some(kind),
+            ..proto::Command::default()
+        };
+        let payload = EntryPayload::Normal(Command::encode(&command));
+        let log_id = log_id(index);
+        self.0.apply(vec![Entry { log_id, payload }]).await;
+        index
+    }
+
+    async fn advance(&mut self, command: proto::AdvanceAgent) -> AgentRecord {
+        self.apply(Kind::AdvanceAgent(command)).await;
+        self.agent().await
+    }
+
+    async fn agent(&self) -> AgentRecord {
+        let agent = self.0.reader.agent(AGENT).await.expect("read the state");
+        agent.expect("the agent exists")
+    }
+
+    async fn task(&self, id: &str) -> Option<proto::TaskRecord> {
+        self.0.reader.task(id).await.expect("read the state")
+    }
+
+    /// Whether the workspace accepts a commit with this idempotency key.
+    async fn accepts(&mut self, key: &str, heap: u64) -> bool {
+        self.apply(Kind::ClaimSession(claim(NUMBER, 2))).await;
+        let session = self.0.reader.session(&id(NUMBER)).await;
+        let session = session.expect("read the state").expect("it exists");
+        let command = proto::CommitHeap {
+            session_id: session.id,
+            parent: session.heap_id,
+            idempotency_key: key.to_owned(),
+            ..commit(session.fence, heap, 0)
+        };
+        self.apply(Kind::CommitHeap(command)).await;
+        let commit = self.0.reader.commit(&id(heap)).await;
+        commit.expect("read the state").is_some()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn checkpoints_are_fenced_and_no_message_is_missed() {
+    let mut state = Fixture::new().await;
+    let stale = proto::AdvanceAgent {
+        fence: 1,
+        ..advance(1, AgentState::Running)
+    };
+    assert_eq!(state.advance(stale).await.events, 2);
+    for _ in 0..2 {
+        assert_eq!(
+            state.advance(advance(1, AgentState::Running)).await.events,
+            3
+        );
+    }
+    state.apply(Kind::MessageAgent(message())).await;
+    let early = state.advance(advance(2, AgentState::Idle)).await;
+    assert_eq!(early.state(), AgentState::Running);
+    let caught_up = proto::AdvanceAgent {
+        events_read: 4,
+        ..advance(2, AgentState::Idle)
+    };
+    assert_eq!(state.advance(caught_up).await.state(), AgentState::Idle);
+    assert_eq!(state.task("task-9").await, None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_workspace_accepts_either_the_agent_or_others() {
+    let mut state = Fixture::new().await;
+    assert!(!state.accepts("mine", 25).await && state.accepts("agent:1", 26).await);
+    state.apply(cancel(NUMBER, 0)).await;
+    assert_eq!(state.agent().await.state(), AgentState::Cancelled);
+    assert!(!state.accepts("agent:2", 27).await && state.accepts("mine", 28).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tool_task_ends_with_its_agent() {
+    let mut state = Fixture::new().await;
+    let tool_task = Some(proto::CreateTask {
+        id: "agent.1".to_owned(),
+        session: "session-9".to_owned(),
+        ..task(0)
+    });
+    let starts = proto::AdvanceAgent {
+        event: None,
+        tool_task,
+        ..advance(1, AgentState::Running)
+    };
+    assert_eq!(state.advance(starts).await.tool_task, "agent.1");
+    // The tool task is not waiting, so nothing would wake the agent.
+    let refused = state.advance(advance(2, AgentState::Suspended)).await;
+    assert_eq!(refused.state(), AgentState::Running);
+    state.apply(cancel_agent()).await;
+    let tool = state.task("agent.1").await.unwrap();
+    assert_eq!(tool.state(), TaskState::Cancelled);
+    assert_eq!(state.task("task-9").await, None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_message_wakes_a_suspended_agent() {
+    let mut state = Fixture::new().await;
+    let suspended = state.advance(advance(1, AgentState::Suspended)).await;
+    assert_eq!(suspended.state(), AgentState::Suspended);
+    state.apply(Kind::MessageAgent(message())).await;
+    assert!(state.task("task-9").await.unwrap().run_at_ms < u64::MAX);
+    let fence = state.apply(Kind::AssignTask(assign(NUMBER, 2, 1))).await;
+    let resumed = proto::AdvanceAgent {
+        fence,
+        ..advance(2, AgentState::Running)
+    };
+    assert_eq!(state.advance(resumed).await.events, 4);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletion_releases_everything_in_batches() {
+    let mut state = Fixture::new().await;
+    let reader = state.0.reader.clone();
+    let references = async || {
+        let blob = reader.blob(&hash(0)).await.unwrap().unwrap();
+        let heap = reader.commit(&id(1)).await.unwrap().unwrap();
+        (blob.references, heap.references)
+    };
+    let (blob, heap) = references().await;
+    for checkpoint in 1..=300 {
+        state
+            .advance(advance(checkpoint, AgentState::Running))
+            .await;
+    }
+    state.apply(delete_agent(AGENT)).await;
+    assert_eq!(state.agent().await.state(), AgentState::Deleting);
+    state.apply(delete_agent(AGENT)).await;
+    // The heap was held by the workspace, the base, the history and the first message.
+    assert_eq!(references().await, (blob - 1, heap - 4));
+    assert_eq!(reader.session(&id(NUMBER)).await.unwrap(), None);
+    for table in [Table::Agents, Table::AgentEvents, Table::NewestAgents] {
+        let rows = reader.counts().get(&table.number()).copied();
+        assert_eq!(rows.unwrap_or(0), 0, "{table:?}");
+    }
+}

@@ -1,0 +1,160 @@
+//! The `[agents]` table: who may start agents and apply their changes, and the default budget.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::{Error, Settings};
+use crate::caller::{Caller, Owner, Role};
+
+/// In a list of owners, stands for all of them.
+const ALL_OWNERS: &str = "*";
+
+/// The settings of coding agents, as written in the `[agents]` table.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct AgentsConfig {
+    /// The owners that may start agents, in addition to admins.
+    pub owners: Vec<String>,
+    /// For each project, the owners that may apply changes to it, in addition to admins.
+    pub projects: BTreeMap<String, Vec<String>>,
+    /// Maximum size of the files that are copied from a project, in MiB.
+    pub project_mb: u64,
+    /// The default number of model calls per message.
+    pub budget_turns: u64,
+    /// The default number of tokens per message.
+    pub budget_tokens: u64,
+    /// The default cost per message, for models that have prices.
+    pub budget_usd: Option<f64>,
+    /// Maximum number of agents whose loops run on this node at once. Further agents wait.
+    pub running_max: u32,
+    /// The URL that is notified when an agent stops or needs a person.
+    pub webhook: Option<String>,
+}
+
+// `Settings` must be `Eq`. The only float is rejected at startup if it is NaN.
+impl Eq for AgentsConfig {}
+
+impl Default for AgentsConfig {
+    fn default() -> Self {
+        Self {
+            owners: Vec::new(),
+            projects: BTreeMap::new(),
+            project_mb: 256,
+            budget_turns: 200,
+            budget_tokens: 20_000_000,
+            budget_usd: None,
+            running_max: 1000,
+            webhook: None,
+        }
+    }
+}
+
+/// An invalid value in the `[agents]` table.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{key}` in the [agents] table of the configuration file must be {expected}")]
+pub struct AgentsError {
+    key: &'static str,
+    expected: &'static str,
+}
+
+impl AgentsConfig {
+    pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
+        let config = settings.agents.clone().unwrap_or_default();
+        let are_owners = |names: &Vec<String>| names.iter().all(|it| it.parse::<Owner>().is_ok());
+        let is_url = |text: &str| {
+            url::Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https"))
+        };
+        let (owners, positive) = ("a list of owner names", "greater than 0");
+        let checks = [
+            ("owners", owners, are_owners(&config.owners)),
+            ("projects", owners, config.projects.values().all(are_owners)),
+            (
+                "project-mb",
+                "1 to 16384",
+                (1..=16_384).contains(&config.project_mb),
+            ),
+            ("budget-turns", positive, config.budget_turns > 0),
+            ("budget-tokens", positive, config.budget_tokens > 0),
+            (
+                "budget-usd",
+                positive,
+                config.budget_usd.is_none_or(|usd| usd > 0.0),
+            ),
+            ("running-max", positive, config.running_max > 0),
+            (
+                "webhook",
+                "an http or https URL",
+                config.webhook.as_deref().is_none_or(is_url),
+            ),
+        ];
+        match checks.into_iter().find(|(_, _, is_valid)| !is_valid) {
+            Some((key, expected, _)) => Err(AgentsError { key, expected }.into()),
+            None => Ok(config),
+        }
+    }
+
+    /// Maximum size of the files that are copied from a project.
+    pub fn project_bytes_max(&self) -> u64 {
+        self.project_mb << 20
+    }
+
+    /// Whether the caller may make the server call models. Without authentication, every caller is an admin.
+    pub fn may_start(&self, caller: &Caller) -> bool {
+        admits(&self.owners, caller)
+    }
+
+    /// Whether the caller may write an agent's changes to a project.
+    pub fn may_apply(&self, caller: &Caller, project: &str) -> bool {
+        admits(self.projects.get(project).map_or(&[], |it| it), caller)
+    }
+}
+
+fn admits(owners: &[String], caller: &Caller) -> bool {
+    let owner = caller.owner.to_string();
+    let is_listed = owners.iter().any(|it| it == ALL_OWNERS || *it == owner);
+    caller.role == Role::Admin || (caller.role == Role::User && is_listed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::caller::Identity;
+
+    fn read(text: &str) -> Result<AgentsConfig, String> {
+        let settings: Settings = toml::from_str(text).map_err(|error| error.to_string())?;
+        AgentsConfig::new(&settings).map_err(|error| error.to_string())
+    }
+
+    fn caller(owner: &str, role: Role) -> Caller {
+        Caller::default().with_identity(Identity {
+            owner: owner.parse().unwrap(),
+            role,
+            ..Identity::default()
+        })
+    }
+
+    #[test]
+    fn grants_rights_only_to_admins_and_listed_owners() {
+        let (ann, bob) = (caller("ann", Role::User), caller("bob", Role::User));
+        let none = read("").unwrap();
+        assert!(none.may_start(&Caller::default()) && !none.may_start(&ann));
+        let some = read("[agents]\nowners = ['*']\n[agents.projects]\nshop = ['ann']").unwrap();
+        assert!(some.may_start(&bob) && !some.may_start(&caller("bob", Role::Viewer)));
+        assert!(some.may_apply(&ann, "shop"));
+        assert!(!some.may_apply(&bob, "shop") && !some.may_apply(&ann, "blog"));
+    }
+
+    #[test]
+    fn names_the_invalid_key() {
+        for line in [
+            "owners = ['']",
+            "budget-turns = 0",
+            "budget-usd = nan",
+            "webhook = 'ftp://a.example'",
+        ] {
+            let error = read(&format!("[agents]\n{line}")).unwrap_err();
+            assert!(error.contains(line.split(' ').next().unwrap()), "{error}");
+        }
+    }
+}

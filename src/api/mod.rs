@@ -7,6 +7,7 @@
 
 mod about;
 mod access;
+mod approvals;
 mod audit;
 mod body;
 mod cluster;

@@ -41,6 +41,7 @@ pub fn routes() -> OpenApiRouter<Services> {
         .routes(routes!(cancel))
         .routes(routes!(chown))
         .merge(super::programs::routes())
+        .merge(super::approvals::routes())
 }
 
 const LIST_LIMIT: usize = 100;

@@ -8,6 +8,7 @@ use common::config::{LimitOverrides, SandboxMode, Settings};
 use service::run::Language;
 
 use super::admin::AdminArgs;
+use super::approvals::ApprovalsArgs;
 use super::key::KeyArgs;
 use super::server::{DEFAULT_URL, Server};
 use super::tag::TagArgs;
@@ -83,6 +84,8 @@ pub enum Command {
     Tag(TagArgs),
     /// Create and manage tasks: background code that runs even if nodes fail
     Task(Box<TaskArgs>),
+    /// List the calls that wait for approval, and approve or deny them
+    Approvals(Box<ApprovalsArgs>),
     /// Create, list and revoke API keys
     Key(Box<KeyArgs>),
     /// Administer a cluster: its members, leader and state

@@ -1,6 +1,7 @@
 //! The command-line interface: parses arguments, dispatches subcommands and sets the exit code.
 
 mod admin;
+mod approvals;
 mod args;
 mod copy;
 mod engine;
@@ -68,6 +69,7 @@ pub fn main() -> ExitCode {
         Command::Session(args) => run(session::session(*args)),
         Command::Tag(args) => run(tag::tag(args)),
         Command::Task(args) => run(task::task(*args)),
+        Command::Approvals(args) => run(approvals::approvals(*args)),
         Command::Key(args) => run(key::key(*args)),
         Command::Admin(args) => run(admin::admin(*args)),
     }

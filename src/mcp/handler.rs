@@ -22,6 +22,7 @@ use rmcp::{ErrorData, RoleServer, ServerHandler};
 use service::Services;
 use service::tasks::{NewTask, Tasks};
 
+use super::approvals::WaitingRun;
 use super::audit::ToolCallAudit;
 use super::console::CallNotifier;
 use super::error::{ToolError, error_data};
@@ -106,7 +107,7 @@ impl McpHandler {
         task: NewTask,
         wait: Duration,
     ) -> CallToolResponse {
-        let started = tasks::begin(self.tasks(), caller, task, wait).await;
+        let started = tasks::begin(&self.shared.services, caller, task, wait).await;
         started.unwrap_or_else(|error| CallToolResult::from(error).into())
     }
 }
@@ -118,7 +119,7 @@ impl Clone for McpHandler {
     }
 }
 
-fn is_modern(context: &RequestContext<RoleServer>) -> bool {
+pub(super) fn is_modern(context: &RequestContext<RoleServer>) -> bool {
     context
         .protocol_version()
         .is_some_and(|version| version >= ProtocolVersion::V_2026_07_28)
@@ -208,10 +209,12 @@ impl McpHandler {
         let level = *self.level.lock().unwrap_or_else(PoisonError::into_inner);
         let listener = CallNotifier::from_request(&context, level);
         let session = session_of(&context)?;
+        let services = &self.shared.services;
         if request.name == "run_js"
             && self.shared.tools.get("run_js").is_some()
-            && client_supports_tasks(&context)
-            && Tools::can_be_task(request.arguments.as_ref())
+            && (services.approvals.are_in_use()
+                || (client_supports_tasks(&context)
+                    && Tools::has_no_files(request.arguments.as_ref())))
         {
             let (task, wait) = match Tools::as_task(&caller, request.arguments, session.as_deref())
             {
@@ -219,9 +222,36 @@ impl McpHandler {
                 Err(error) => return Ok(CallToolResult::from(error).into()),
             };
             // Boxed: this future is large and would inflate the future of every call.
-            let wait = wait.unwrap_or(tasks::INLINE_RESULT_WAIT);
-            let started = Box::pin(tasks::begin(self.tasks(), &caller, task, wait));
-            return Ok(match started.await {
+            let started = Box::pin(async {
+                if client_supports_tasks(&context) {
+                    let wait = wait.unwrap_or(tasks::INLINE_RESULT_WAIT);
+                    return tasks::begin(services, &caller, task, wait).await;
+                }
+                let run = WaitingRun {
+                    services,
+                    caller: &caller,
+                    context: &context,
+                    wait,
+                };
+                match &request.request_state {
+                    None => run.start(task, listener).await,
+                    Some(state) => {
+                        run.resume(
+                            state,
+                            &request.input_responses.unwrap_or_default(),
+                            listener,
+                        )
+                        .await
+                    }
+                }
+            });
+            let Some(response) = context.ct.run_until_cancelled(started).await else {
+                return Err(ErrorData::internal_error(
+                    "the client cancelled the call",
+                    None,
+                ));
+            };
+            return Ok(match response {
                 Ok(CallToolResponse::Complete(result)) => self.adapt(result, &context),
                 Ok(response) => response,
                 Err(error) => CallToolResult::from(error).into(),
@@ -322,7 +352,12 @@ impl ServerHandler for McpHandler {
         request: GetTaskParams,
         context: RequestContext<RoleServer>,
     ) -> Result<GetTaskResult, ErrorData> {
-        tasks::get(self.tasks(), &caller_of(&context), &request.task_id).await
+        tasks::get(
+            &self.shared.services,
+            &caller_of(&context),
+            &request.task_id,
+        )
+        .await
     }
 
     async fn update_task(
@@ -335,7 +370,7 @@ impl ServerHandler for McpHandler {
             .require(Role::User)
             .map_err(|error| error_data(&error))?;
         tasks::update(
-            self.tasks(),
+            &self.shared.services,
             &caller,
             &request.task_id,
             &request.input_responses,
@@ -421,7 +456,7 @@ impl ServerHandler for McpHandler {
     ) -> Result<CustomResult, ErrorData> {
         if request.method == "subscriptions/listen" && is_modern(&context) {
             let caller = caller_of(&context);
-            return task_updates::listen(self.tasks(), &caller, &request, &context).await;
+            return task_updates::listen(&self.shared.services, &caller, &request, &context).await;
         }
         // The SDK passes on every request that it cannot parse, including known methods with bad params. "Method not
         // found" would mislead the client in that case.

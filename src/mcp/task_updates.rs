@@ -12,7 +12,8 @@ use rmcp::service::RequestContext;
 use rmcp::{ErrorData, Peer, RoleServer};
 use serde::Deserialize;
 use serde_json::json;
-use service::tasks::{TaskId, TaskWatcher, Tasks};
+use service::Services;
+use service::tasks::{TaskId, TaskWatcher};
 
 use super::error::error_data;
 use super::handler::client_supports_tasks;
@@ -30,7 +31,7 @@ struct Filter {
 
 /// Sends the current state of each task and then every change, until all the tasks have finished.
 pub(super) async fn listen(
-    tasks: &Tasks,
+    services: &Services,
     caller: &Caller,
     request: &CustomRequest,
     context: &RequestContext<RoleServer>,
@@ -50,14 +51,14 @@ pub(super) async fn listen(
         return Err(ErrorData::invalid_params(message, None));
     }
     let ids = task_ids.iter().filter_map(|id| id.parse().ok()).collect();
-    let changes = tasks.follow(caller, ids).await;
+    let changes = services.tasks.follow(caller, ids).await;
     let changes = changes.map_err(|error| error_data(&error))?;
     let subscription = Subscription {
         id: &context.id,
         peer: &context.peer,
     };
     tokio::select! {
-        sent = subscription.send_updates(tasks, changes) => sent,
+        sent = subscription.send_updates(services, caller, changes) => sent,
         // The client disconnected or cancelled the subscription.
         () = context.ct.cancelled() => Err(ErrorData::internal_error("the client closed the subscription", None)),
     }
@@ -72,7 +73,8 @@ struct Subscription<'a> {
 impl Subscription<'_> {
     async fn send_updates(
         &self,
-        tasks: &Tasks,
+        services: &Services,
+        caller: &Caller,
         mut changes: TaskWatcher,
     ) -> Result<CustomResult, ErrorData> {
         let ids: Vec<&str> = changes.open().map(TaskId::as_str).collect();
@@ -88,7 +90,8 @@ impl Subscription<'_> {
         while let Some(task) = changes.next().await.map_err(|error| error_data(&error))? {
             let mut meta = NotificationMetaObject::new();
             meta.set_subscription_id(self.id.clone());
-            let params = TaskStatusNotificationParams::new(detailed(tasks, &task)).with_meta(meta);
+            let params = TaskStatusNotificationParams::new(detailed(services, caller, &task))
+                .with_meta(meta);
             self.send(TaskStatusNotification::new(params).into())
                 .await?;
         }

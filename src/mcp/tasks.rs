@@ -4,21 +4,23 @@
 //! If a client declares the extension, each `run_js` call becomes a task before it runs. A task that finishes within
 //! [`INLINE_RESULT_WAIT`] gets a normal tool result. Otherwise the client receives the task and polls for the result.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::caller::Caller;
 use common::error_code::ErrorCode;
 use rmcp::ErrorData;
 use rmcp::model::{
-    CallToolResponse, CreateTaskResult, DetailedTask, GetTaskResult, InputResponses, JsonObject,
-    Task as McpTask, TaskPayload, TaskStatus as McpStatus,
+    CallToolResponse, CreateTaskResult, DetailedTask, GetTaskResult, InputRequest, InputResponses,
+    JsonObject, Task as McpTask, TaskPayload, TaskStatus as McpStatus,
 };
 use serde_json::Value;
+use service::Services;
 use service::tasks::{Error, NewTask, Signal, Task, TaskId, TaskStatus, Tasks};
 
 use super::error::{ToolError, error_data};
-use super::questions;
 use super::tools::task_reply;
+use super::{approvals, questions};
 use crate::wire::rfc3339;
 
 /// How long a call waits by default for its task to finish before it returns the task instead.
@@ -28,16 +30,18 @@ const POLL_MS: u64 = 500;
 
 /// Creates a task and waits up to `wait` for it to finish.
 pub(super) async fn begin(
-    tasks: &Tasks,
+    services: &Services,
     caller: &Caller,
     new: NewTask,
     wait: Duration,
 ) -> Result<CallToolResponse, ToolError> {
+    let tasks = &services.tasks;
     let created = tasks.create(caller, new).await?;
     let task = tasks.get(caller, &created.task.id, wait).await?;
     if !task.status.is_final() {
+        let needs_input = !input_requests(services, caller, &task).is_empty();
         return Ok(CallToolResponse::Task(CreateTaskResult::new(
-            task_metadata(tasks, &task),
+            task_metadata(tasks, &task, needs_input),
         )));
     }
     Ok(task_reply::of_run(&task).into())
@@ -45,29 +49,51 @@ pub(super) async fn begin(
 
 /// Returns a task's status and outcome.
 pub(super) async fn get(
-    tasks: &Tasks,
+    services: &Services,
     caller: &Caller,
     id: &str,
 ) -> Result<GetTaskResult, ErrorData> {
-    let task = tasks.get(caller, &task_id(id)?, Duration::ZERO).await;
+    let task = services
+        .tasks
+        .get(caller, &task_id(id)?, Duration::ZERO)
+        .await;
     let task = task.map_err(|error| error_data(&error))?;
-    Ok(GetTaskResult::new(detailed(tasks, &task)))
+    Ok(GetTaskResult::new(detailed(services, caller, &task)))
 }
 
 /// Converts a task and its outcome to the form used in polls and notifications.
-pub(super) fn detailed(tasks: &Tasks, task: &Task) -> DetailedTask {
-    DetailedTask::new(task_metadata(tasks, task), payload(task))
+pub(super) fn detailed(services: &Services, caller: &Caller, task: &Task) -> DetailedTask {
+    let requests = input_requests(services, caller, task);
+    DetailedTask::new(
+        task_metadata(&services.tasks, task, !requests.is_empty()),
+        payload(task, requests),
+    )
+}
+
+/// The forms for a task's questions, and for the approvals that the caller may decide in its client.
+fn input_requests(
+    services: &Services,
+    caller: &Caller,
+    task: &Task,
+) -> BTreeMap<String, InputRequest> {
+    let questions = task.progress.questions();
+    let mut requests = approvals::forms(services, caller, task);
+    requests.extend(questions.map(|(id, ask)| (id.to_string(), questions::request(ask))));
+    requests
 }
 
 /// Delivers a client's answers to a task. Answers to questions that are not open are ignored, as SEP-2663 specifies.
 pub(super) async fn update(
-    tasks: &Tasks,
+    services: &Services,
     caller: &Caller,
     id: &str,
     responses: &InputResponses,
 ) -> Result<(), ErrorData> {
+    let tasks = &services.tasks;
     let task = tasks.get(caller, &task_id(id)?, Duration::ZERO).await;
     let task = task.map_err(|error| error_data(&error))?;
+    let decided = approvals::decide(services, caller, &task, responses).await;
+    decided.map_err(|error| error_data(&error))?;
     for (question, ask) in task.progress.questions().collect::<Vec<_>>() {
         let response = responses.get(&question.to_string());
         let Some(value) = response.and_then(|it| questions::answer(ask, it)) else {
@@ -100,9 +126,9 @@ fn task_id(text: &str) -> Result<TaskId, ErrorData> {
     })
 }
 
-fn task_metadata(tasks: &Tasks, task: &Task) -> McpTask {
+fn task_metadata(tasks: &Tasks, task: &Task, needs_input: bool) -> McpTask {
     let status = match task.status {
-        _ if task.progress.questions().next().is_some() => McpStatus::InputRequired,
+        _ if needs_input => McpStatus::InputRequired,
         TaskStatus::Scheduled | TaskStatus::Queued | TaskStatus::Running => McpStatus::Working,
         TaskStatus::Cancelled => McpStatus::Cancelled,
         TaskStatus::Succeeded => McpStatus::Completed,
@@ -123,8 +149,12 @@ fn task_metadata(tasks: &Tasks, task: &Task) -> McpTask {
                 .saturating_add(age_ms * task.progress.steps.min(1)),
         )
         .with_poll_interval_ms(POLL_MS);
-    match status {
-        McpStatus::Failed => head.with_status_message(failure(task).1),
+    match (status, task.progress.approvals.first()) {
+        (McpStatus::Failed, _) => head.with_status_message(failure(task).1),
+        (_, Some(approval)) => head.with_status_message(format!(
+            "waiting for approval {} to call {}",
+            approval.id, approval.tool
+        )),
         _ => head,
     }
 }
@@ -136,12 +166,7 @@ fn has_run(task: &Task) -> bool {
         .is_some_and(|report| !report.is_not_run())
 }
 
-fn payload(task: &Task) -> TaskPayload {
-    let questions = task
-        .progress
-        .questions()
-        .map(|(id, ask)| (id.to_string(), questions::request(ask)));
-    let input_requests: std::collections::BTreeMap<_, _> = questions.collect();
+fn payload(task: &Task, input_requests: BTreeMap<String, InputRequest>) -> TaskPayload {
     match task.status {
         _ if !input_requests.is_empty() => TaskPayload::InputRequired { input_requests },
         TaskStatus::Scheduled | TaskStatus::Queued | TaskStatus::Running => TaskPayload::Working,

@@ -11,6 +11,7 @@ use egress::Egress;
 use service::archive::Archive;
 use service::backup::Schedule;
 use service::tasks::Runner;
+use service::tasks::approvals::Announcer;
 use service::{Services, metrics};
 use supervisor::{Engine, Options, Workers};
 
@@ -24,6 +25,7 @@ pub(super) struct Node {
     pub services: Services,
     archive: Option<Archive>,
     schedule: Option<Schedule>,
+    announcer: Option<Announcer>,
     /// The task runner. Close it before the connections, so that callers still receive their tasks' results.
     pub runner: Runner,
 }
@@ -80,6 +82,7 @@ impl Node {
         let node = Self {
             archive,
             schedule: keep.map(|keep| Schedule::start(services.backups.clone(), keep)),
+            announcer: Announcer::start(&services.approvals, &services.egress),
             runner: Runner::start(&services.tasks),
             services,
         };
@@ -94,6 +97,7 @@ impl Node {
 
     /// Stops the remaining components, each before the components that it depends on.
     pub async fn stop(self) {
+        drop(self.announcer);
         let services = self.services;
         if let Some(sessions) = services.sessions {
             sessions.close().await;

@@ -3,6 +3,7 @@
 //! This module contains only data types and conversions. Each body derives both an OpenAPI schema and a JSON Schema for
 //! MCP, so its doc comments are shown to users.
 
+mod approval;
 pub mod diagnosis;
 mod diff;
 mod execution;
@@ -17,6 +18,7 @@ mod session;
 mod tag;
 mod task;
 
+pub use approval::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
 pub use common::util::clock::rfc3339;
 pub use common::util::code_summary::summary;
 pub use diff::{

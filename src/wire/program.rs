@@ -8,7 +8,7 @@ use service::run::program::CommittedStep;
 use service::tasks::{Progress, QuestionId};
 use utoipa::ToSchema;
 
-use super::rfc3339;
+use super::{ApprovalBody, rfc3339};
 
 /// What a task waits for, as of its last step.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
@@ -22,6 +22,9 @@ pub struct WaitingBody {
     /// Awaited signals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub signals: Vec<AskBody>,
+    /// Calls that wait for an approver.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub approvals: Vec<ApprovalBody>,
     /// Pending calls with possible side effects: method and URL.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<String>,
@@ -68,10 +71,13 @@ impl WaitingBody {
             schema: serde_json::from_str(&ask.schema).ok(),
             until: (ask.until_ms > 0).then(|| rfc3339(ask.until_ms)),
         });
-        let waits =
-            progress.is_parked || !progress.asks.is_empty() || !progress.under_way.is_empty();
+        let waits = progress.is_parked
+            || !progress.approvals.is_empty()
+            || !progress.asks.is_empty()
+            || !progress.under_way.is_empty();
         let waits_only_for_timer = progress.until_ms.is_some()
             && progress.asks.is_empty()
+            && progress.approvals.is_empty()
             && progress.under_way.is_empty()
             && progress.hindrance.is_none();
         waits.then(|| Self {
@@ -80,6 +86,7 @@ impl WaitingBody {
             parked: progress.is_parked,
             until: progress.until_ms.map(rfc3339),
             signals: signals.collect(),
+            approvals: progress.approvals.iter().map(Into::into).collect(),
             calls: progress.under_way.clone(),
             hindrance: progress.hindrance.clone(),
         })
@@ -111,7 +118,12 @@ impl WaitingBody {
         let until = self.until.iter().map(|time| format!("until {time}"));
         let hindrance = self.hindrance.iter().map(|why| format!("since {why}"));
         let timer = self.note.iter().map(|_| TIMER_ONLY_NOTE.to_owned());
-        let lines = signals.chain(calls).chain(timer).chain(until);
+        let approvals = self.approvals.iter().map(ApprovalBody::line);
+        let lines = signals
+            .chain(approvals)
+            .chain(calls)
+            .chain(timer)
+            .chain(until);
         lines.chain(hindrance).collect()
     }
 }

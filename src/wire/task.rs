@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use service::run::{Status, StoredReply};
 use service::tasks::{FailedAttempt, NewTask, Task, TaskPage, TaskStatus, When};
+use service::workspace::{FileContents, FilePath};
 use utoipa::ToSchema;
 
 use super::{
@@ -47,6 +48,16 @@ with_limits! {
         #[schemars(with = "serde_json::Value")]
         #[schema(value_type = Option<serde_json::Value>)]
         pub input: Option<Arc<RawValue>>,
+        /// Files to write before the code runs, keyed by workspace path.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        #[schemars(with = "BTreeMap<String, FileContents>")]
+        #[schema(value_type = BTreeMap<String, FileContents>)]
+        pub files: BTreeMap<FilePath, FileContents>,
+        /// Files and directories to return in the report's `files`; `.` returns all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(with = "Vec<String>")]
+        #[schema(value_type = Vec<String>)]
+        pub return_files: Vec<FilePath>,
         /// The session to run in. Its changes and the task's result are committed atomically.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 1, max_length = 256)]
@@ -125,6 +136,8 @@ impl NewTaskBody {
             code: self.code,
             language: self.language,
             input: self.input,
+            files: self.files,
+            return_files: self.return_files,
             session: self.session,
             heap: self.heap,
             allow_net: self.allow_net,
@@ -240,6 +253,9 @@ pub struct TaskBody {
     /// Labels for filtering.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
+    /// What a node must have to run it, such as `commands` or `mcp:github`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requires: Vec<String>,
     /// The node it was last assigned to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -359,6 +375,9 @@ pub struct ReportBody {
     /// Calls made outside the sandbox, as for an execution.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<CallRecord>,
+    /// The files requested by `return_files`, by path, and a result that is a `File`, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, FileContents>,
     /// Warnings for the caller.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -423,6 +442,7 @@ impl From<Task> for TaskBody {
             waiting: WaitingBody::of(&progress, has_result).filter(|_| !has_ended),
             signals_kept: Some(progress.signals_kept).filter(|it| *it > 0),
             deadline: progress.ends_ms.map(rfc3339),
+            requires: progress.requires,
             cancelling: progress.is_cancelling,
             session_moved_on: progress.session_moved_on,
             unknown_calls: if has_ended {
@@ -468,6 +488,10 @@ impl From<StoredReply> for ReportBody {
             output: reply.output,
             output_bytes: reply.output_bytes,
             calls: reply.calls,
+            files: reply
+                .delivered
+                .map(|it| Arc::unwrap_or_clone(it).files)
+                .unwrap_or_default(),
             warnings: reply.warnings,
         }
     }

@@ -34,6 +34,8 @@ pub struct RunCalls {
     tasks: JoinSet<()>,
     sent: Arc<ByteMeter>,
     received: Arc<ByteMeter>,
+    /// Whether a person has approved the next call. Any other call that needs approval fails.
+    pub(super) is_approved: bool,
 }
 
 /// The channels and the abort handle of an open call.
@@ -68,6 +70,7 @@ impl RunCalls {
             open: HashMap::new(),
             last_id: 0,
             tasks: JoinSet::new(),
+            is_approved: false,
         }
     }
 
@@ -124,6 +127,16 @@ impl RunCalls {
             self.queue
                 .admit(self.open.len(), open_bytes + request_bytes)
         };
+        let operation = self.call_context.operations.get(call.operation);
+        let body = call.body.as_deref().unwrap_or_default();
+        if !std::mem::take(&mut self.is_approved)
+            && let Some(subject) =
+                operation.approval(&self.call_context.policy, &call.request, body)
+        {
+            operation.record_target(&call.request, &step);
+            step.ended();
+            return to_run.fail(subject.required());
+        }
         if let Err(failure) = may_call.and_then(admit) {
             step.ended();
             to_run.fail(failure);
@@ -150,7 +163,6 @@ impl RunCalls {
         let (egress, call_context) = (self.egress.clone(), self.call_context.clone());
         // The record of a call that is aborted in the queue still names its target.
         if self.queue.is_full() {
-            let operation = call_context.operations.get(call.operation);
             operation.record_target(&call.request, &step);
         }
         let queued = self.queue.join();

@@ -56,6 +56,8 @@ pub enum FailureCode {
     ApprovalRequired,
     /// An approver denied the call, so nothing was sent.
     ApprovalDenied,
+    /// The call needs a feature that a node of an older version lacks, so nothing was sent.
+    OlderMember,
 }
 
 impl FailureCode {
@@ -87,6 +89,7 @@ impl FailureCode {
             Self::ToolServerFailed => "tool_server_failed",
             Self::ApprovalRequired => "approval_required",
             Self::ApprovalDenied => "approval_denied",
+            Self::OlderMember => "older_member",
         }
     }
 }

@@ -40,7 +40,8 @@ pub use exchange::{BODY_CHUNK_BYTES_MAX, CallEnd, CallInput, CallOutput, Exchang
 pub use failure::{Failure, FailureCode};
 use futures::future::{BoxFuture, Shared};
 pub use host_call::{
-    ApprovalSubject, CallShape, Effect, HostCall, Operations, ReplyHead, StartedCall, Verdict,
+    ApprovalSubject, CallShape, Effect, FETCH_TOOL, HostCall, Operations, ReplyHead, StartedCall,
+    Verdict, is_fetch_outcome,
 };
 pub use journal::{CallJournal, CorruptJournal, StoredJournal};
 pub use metrics::EgressMetrics;

@@ -89,6 +89,11 @@ impl CallFactory {
 }
 
 impl SingleCall {
+    /// Declares that a person has approved this sending of the call.
+    pub fn set_approved(&mut self, is_approved: bool) {
+        self.calls.is_approved = is_approved;
+    }
+
     /// Sends the call and returns its answer with the complete body. If the body is longer than `bytes_max` or is an
     /// event stream, the answer's chunk has no end. Request body chunks are requested via `wants` and arrive on
     /// `from_code`.

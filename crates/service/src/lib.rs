@@ -20,6 +20,7 @@ mod services;
 pub mod sessions;
 pub mod tags;
 pub mod tasks;
+pub mod webhook;
 pub mod workspace;
 
 pub use gzip::compress_gzip;

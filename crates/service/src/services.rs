@@ -25,6 +25,7 @@ use super::run::{Runs, default_limits};
 use super::sessions::{self, Sessions};
 use super::tags::Tags;
 use super::tasks::Tasks;
+use super::tasks::approvals::Approvals;
 use super::workspace::Workspaces;
 use crate::quotas::holdings::Holdings;
 
@@ -61,6 +62,8 @@ pub struct Services {
     pub tags: Tags,
     /// The tasks.
     pub tasks: Tasks,
+    /// The calls of tasks that wait for approval.
+    pub approvals: Approvals,
     /// Cluster backups.
     pub backups: Backups,
     /// Authentication of callers.
@@ -159,6 +162,7 @@ impl Services {
             is_kept,
         );
         Ok(Self {
+            approvals: Approvals::new(tasks.clone(), Arc::clone(&config)),
             ready: Readiness::new(),
             streams: CancellationToken::new(),
             kept_in: is_kept.then(|| directory.to_owned()),

@@ -186,8 +186,9 @@ impl Tools {
 }
 
 impl Tools {
-    /// Whether a run_js call can become a task. A task does not store `files` or `return_files`.
-    pub fn can_be_task(arguments: Option<&JsonObject>) -> bool {
+    /// Whether a run_js call has no files. A call with files becomes a task only where it may need approval, because a
+    /// task replicates its files.
+    pub fn has_no_files(arguments: Option<&JsonObject>) -> bool {
         let is_given = |name: &&str| match arguments.and_then(|it| it.get(*name)) {
             None | Some(Value::Null) => false,
             Some(Value::Array(items)) => !items.is_empty(),

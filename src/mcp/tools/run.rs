@@ -14,7 +14,7 @@ use service::run::{
 };
 use service::workspace::RunFileRequest;
 
-/// The arguments that run_js and execution_start have, but task_create does not.
+/// The arguments that write and return files.
 pub(super) const FILE_ARGUMENTS: [&str; 2] = ["files", "return_files"];
 
 use super::arguments::{ArgumentError, Arguments, wrong_type};
@@ -133,7 +133,7 @@ async fn follow(
     }
 }
 
-fn request_with_files(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
+pub(super) fn request_with_files(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
     let files = RunFileRequest {
         given: arguments.collection("files")?,
         returned: arguments.collection("return_files")?,
@@ -146,7 +146,7 @@ fn request_with_files(arguments: &mut Arguments) -> Result<ExecutionRequest, Too
     })
 }
 
-pub(super) fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
+fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
     let code = arguments.required_text("code")?;
     let language = language(arguments.text("language")?)?;
     let input = match arguments.any("input") {

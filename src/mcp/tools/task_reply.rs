@@ -20,7 +20,7 @@ const STRUCTURED_BYTES_MAX: usize = 32 << 10;
 
 /// Builds the reply to a run_js call that ran as a task and has finished.
 pub(in crate::mcp) fn of_run(task: &Task) -> CallToolResult {
-    let (Some(id), Some(reply)) = (task.execution, task.report.clone()) else {
+    let (Some(id), Some(mut reply)) = (task.execution, task.report.clone()) else {
         let text = format!(
             "Task {} ended with status {} and has no stored result.",
             task.id,
@@ -28,6 +28,7 @@ pub(in crate::mcp) fn of_run(task: &Task) -> CallToolResult {
         );
         return CallToolResult::error(vec![ContentBlock::text(text)]);
     };
+    reply.warnings.extend_from_slice(&task.progress.warnings);
     let heap = task.heap.as_deref().and_then(|heap| heap.parse().ok());
     reply::of_run(Execution {
         id,
@@ -37,7 +38,10 @@ pub(in crate::mcp) fn of_run(task: &Task) -> CallToolResult {
         finished_at_ms: task.finished_ms,
         duration_ms: None,
         position: heap.map(|heap| Position {
-            session: task.session.clone(),
+            session: task
+                .session
+                .clone()
+                .filter(|_| !task.progress.session_moved_on),
             heap: Some(heap),
             parent: None,
         }),
@@ -47,12 +51,16 @@ pub(in crate::mcp) fn of_run(task: &Task) -> CallToolResult {
 }
 
 /// Builds the reply to a call that created, fetched, cancelled or signalled a task.
-pub(super) fn of_task(mut task: Task) -> CallToolResult {
+pub(in crate::mcp) fn of_task(mut task: Task) -> CallToolResult {
     let mut attachments = Attachments::default();
     if let (Some(report), Some(id)) = (&mut task.report, &task.execution)
         && let Some(delivered) = report.delivered.take()
     {
-        attachments = Attachments::of(Some(&delivered), id, task.session.as_deref());
+        let session = task
+            .session
+            .as_deref()
+            .filter(|_| !task.progress.session_moved_on);
+        attachments = Attachments::of(Some(&delivered), id, session);
         report
             .warnings
             .extend(attachments::discarded_warning(&delivered));

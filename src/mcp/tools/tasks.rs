@@ -33,7 +33,7 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
             "Create a task",
             format!(
                 "Runs code as a background task: now, later (`delay_ms`, `run_at`) or on a schedule (`cron`). \
-                 {durability}. Returns a task_id for task_get. Other arguments are as for run_js, without files. The \
+                 {durability}. Returns a task_id for task_get. Other arguments are as for run_js. The \
                  code can wait for days: `await sleep(\"3d\")`, `await signal(name, {{question, schema, timeout}})`."
             ),
             input(properties(config, features.has_sessions), &["code"]),
@@ -43,7 +43,7 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
             "task_get",
             "Get a task",
             "Returns a task's status and, once it has finished, its result, error and console output. Waiting \
-             ends early if the task has a question.",
+             ends early if the task has a question or requests an approval.",
             input(
                 json!({ "task_id": id(), "wait_ms": wait_ms_schema() }),
                 &["task_id"],
@@ -91,9 +91,6 @@ fn labels_property() -> Value {
 
 fn properties(config: &RunConfig, has_sessions: bool) -> Value {
     let mut properties = brief_run_properties(config, has_sessions);
-    if let Some(all) = properties.as_object_mut() {
-        all.retain(|name, _| !run::FILE_ARGUMENTS.contains(&name.as_str()));
-    }
     let own = json!({
         "delay_ms": { "type": "integer" },
         "deadline": { "type": "string", "description": "Time limit for the whole task, including waits, such as 30d" },
@@ -147,7 +144,7 @@ async fn create(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResul
         ..NewTaskBody::default()
     };
     let mut task = own.into_task(&arguments.caller)?;
-    task.request = run::request(&mut arguments)?;
+    task.request = run::request_with_files(&mut arguments)?;
     let created = tasks.create(&arguments.caller, task).await?;
     Ok(task_reply::of_task(created.task))
 }

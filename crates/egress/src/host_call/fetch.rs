@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use url::Position;
 use worker_protocol::Answer;
 
-use super::{Effect, HostCall, StartedCall, Verdict};
+use super::{ApprovalSubject, Effect, HostCall, StartedCall, Verdict, approval};
 use crate::CallLogEntry;
 use crate::net::OutgoingRequest;
 use crate::policy::Policy;
@@ -46,6 +46,10 @@ impl HostCall for Fetch {
             is_allowed: policy.permit(&to, method.as_str(), url.path()).is_ok(),
             rule,
         })
+    }
+
+    fn approval(&self, policy: &Policy, request: &str, body: &[u8]) -> Option<ApprovalSubject> {
+        approval::of_fetch(policy, request, body)
     }
 
     fn record_target(&self, request: &str, entry: &CallLogEntry) {
@@ -117,6 +121,11 @@ struct SuppliedResponse {
     headers: BTreeMap<String, String>,
     #[serde(default)]
     body: Value,
+}
+
+/// Whether a person's description of a lost response can be given to `fetch`.
+pub fn is_fetch_outcome(outcome: &Value) -> bool {
+    SuppliedResponse::deserialize(outcome).is_ok_and(|it| (200..600).contains(&it.status))
 }
 
 impl SuppliedResponse {

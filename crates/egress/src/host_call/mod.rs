@@ -3,6 +3,7 @@
 //! A durable program checkpoints before every call that is not provably safe, and never repeats such a call unless a
 //! rule or a person allows it. Limits, accounting and cancellation are common to all operations; see `calls`.
 
+mod approval;
 mod fetch;
 mod other;
 mod provided;
@@ -12,7 +13,8 @@ use futures::future::BoxFuture;
 use serde_json::Value;
 use worker_protocol::{Answer, Operation};
 
-pub use self::fetch::ReplyHead;
+pub use self::approval::FETCH_TOOL;
+pub use self::fetch::{ReplyHead, is_fetch_outcome};
 use self::provided::NotConfigured;
 pub use self::provided::Operations;
 use crate::policy::Policy;

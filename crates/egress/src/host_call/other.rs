@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 
-use super::{Effect, HostCall, StartedCall};
+use super::{ApprovalSubject, Effect, HostCall, StartedCall, approval};
 use crate::policy::Policy;
 use crate::{Failure, FailureCode};
 
@@ -12,6 +12,10 @@ pub(super) struct WebSocket;
 impl HostCall for WebSocket {
     fn effect(&self, _: &Policy, _: &str) -> Option<Effect> {
         Some(Effect::unrepeatable("WebSocket"))
+    }
+
+    fn approval(&self, policy: &Policy, request: &str, _: &[u8]) -> Option<ApprovalSubject> {
+        approval::of_web_socket(policy, request)
     }
 
     fn start<'a>(&'a self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {

@@ -79,6 +79,12 @@ impl Net {
             outgoing.method.as_str(),
             outgoing.url.path(),
         );
+        let needs_approval = call_context.policy.needs_approval(
+            &outgoing.to,
+            outgoing.method.as_str(),
+            outgoing.url.path(),
+            &outgoing.headers,
+        );
         step.set_rule(&permit.rule);
         let put_back = self.0.secrets.redactor(&outgoing.to);
         let (upload, feed) = self.fill(&mut outgoing, &permit, from_code)?;
@@ -93,13 +99,16 @@ impl Net {
                 permit,
                 to: outgoing.to.clone(),
             };
-            let waiting = self.0.pool.take(&key);
+            // A request on a pooled connection may be sent twice, and an approval permits one sending.
+            let waiting = (!needs_approval).then(|| self.0.pool.take(&key)).flatten();
             let is_old = waiting.is_some();
             let connection = match waiting {
                 Some(connection) => connection,
                 None => self.connect(&key).await?,
             };
-            if effects.is_some() {
+            if needs_approval {
+                call_context.before_side_effect(step).await?;
+            } else if effects.is_some() {
                 call_context
                     .before_send(outgoing.method.as_str(), step)
                     .await?;

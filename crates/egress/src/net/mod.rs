@@ -1,6 +1,6 @@
 //! Network egress: HTTP requests and WebSockets.
 //!
-//! * `fetch`, `web_socket`: the two operations available to scripts. `get`: the node's own downloads.
+//! * `fetch`, `web_socket`: the two operations available to scripts. `get`, `post`: the node's own requests.
 //! * `request`: validates a script's request. `upload`, `download`: stream the bodies in chunks.
 //! * `messages`: WebSocket messages. `tunnel`: raw connections for the proxy of shell commands.
 //! * `connect`, built on `tls` and `sockets`: opens a connection to an address that the policy allows.
@@ -16,6 +16,7 @@ mod fetch;
 mod get;
 mod messages;
 mod pool;
+mod post;
 mod request;
 mod sockets;
 mod tls;
@@ -39,6 +40,7 @@ pub(super) use request::OutgoingRequest;
 use sockets::{Sockets, SystemSockets};
 use tls::Tls;
 use tokio::time::Duration;
+pub(super) use web_socket::WEB_SOCKET;
 
 use super::Failure;
 use super::secrets::Secrets;

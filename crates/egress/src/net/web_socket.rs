@@ -21,7 +21,7 @@ use super::{Net, at_host};
 use crate::{CallContext, CallEnd, CallLogEntry, Exchange, Failure, FailureCode};
 
 /// The pseudo-method that identifies a WebSocket in rules and call records.
-const WEB_SOCKET: &str = "WEBSOCKET";
+pub const WEB_SOCKET: &str = "WEBSOCKET";
 
 #[derive(Deserialize)]
 struct WebSocketRequest<'a> {

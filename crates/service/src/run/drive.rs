@@ -78,14 +78,22 @@ impl FinishGuard {
         cpu: Duration,
         limits: &Limits,
     ) -> Result<StoredReply, Error> {
+        self.reply_with(&self.workspace, ended, cpu, limits).await
+    }
+
+    /// Like [`Self::reply`], for a slice of a durable program, which has its own workspace.
+    pub(super) async fn reply_with(
+        &self,
+        workspace: &Arc<Workspace>,
+        ended: Outcome,
+        cpu: Duration,
+        limits: &Limits,
+    ) -> Result<StoredReply, Error> {
         let (mut delivered, mut warnings) = (None, Vec::new());
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
         if let Outcome::Done(done) = &ended {
             let bytes_max = limits.run.result_bytes_max;
-            delivered = self
-                .workspace
-                .deliver(done, bytes_max, &mut warnings)
-                .await?;
+            delivered = workspace.deliver(done, bytes_max, &mut warnings).await?;
             // An older engine has run nothing, and a commit would put the script into the session's history.
             if limits.script_timeout_ms_max.is_some() {
                 ScriptOutcome::of(done)?;

@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use super::schedules::first_time;
 use super::{
     Error, NewTask, PAUSE_MS_MAX, RETRIES_MAX, Task, TaskId, Tasks, WAIT_MS_MAX, When, now_ms,
-    record,
+    record, requirements,
 };
 use crate::run::program::LOSSES_MAX;
 use crate::sessions;
@@ -56,7 +56,9 @@ impl Tasks {
             None => Vec::new(),
         };
         let when = new.when.clone();
-        let (command, long) = record::command(&id, new);
+        let needs = inner.needs_of(&new.request);
+        let (mut command, long) = record::command(&id, new);
+        requirements::add_needs(&mut command, needs);
         let mut command = CreateTask {
             request_digest: digest,
             attempts_max: command.failures_max.saturating_add(LOSSES_MAX),
@@ -82,8 +84,7 @@ impl Tasks {
         }
         let _references = inner.blobs.reference_guard();
         if let Some(long) = long {
-            let json =
-                serde_json::to_vec(&long).expect("a string and a JSON value serialize to JSON");
+            let json = serde_json::to_vec(&long).expect("plain data serializes to JSON");
             command.request_blob = inner.blobs.put(json, deadline).await?.0.to_vec();
         }
         let heap = HeapId::from_bytes(&command.parent_heap);

@@ -149,6 +149,12 @@ fn blocked_attempt(task: &TaskRecord, failure: TaskFailure) -> FinishTask {
     }
 }
 
+/// Reports that this node lacks a capability that the task requires. The task waits for a node that has it.
+pub(super) fn lacks_capability(task: &TaskRecord, capability: &str) -> FinishTask {
+    let message = format!("no available node has `{capability}`, which the task requires");
+    blocked_attempt(task, task_failure(ErrorCode::Unavailable, &message))
+}
+
 /// The failure of an attempt that was stopped because this node is shutting down or no longer owns the task.
 pub(super) fn stopped_failure(has_started: bool) -> TaskFailure {
     TaskFailure {

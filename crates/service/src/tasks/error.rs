@@ -9,6 +9,7 @@ use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
 
 use super::TaskId;
+use super::approvals::ApprovalError;
 use crate::{OverQuota, blobs, cluster_code, run, sessions};
 
 /// Why an operation on a task failed.
@@ -31,6 +32,9 @@ pub enum Error {
         /// Why the question is closed.
         how: &'static str,
     },
+    /// A decision about an approval was rejected.
+    #[error(transparent)]
+    Approval(#[from] ApprovalError),
     /// The task's signal buffer is full.
     #[error("the task has reached the limit of 100 signals that it has not waited for yet")]
     SignalsFull,
@@ -166,6 +170,7 @@ impl CallerError for Error {
             Self::WrongState(_) | Self::QuestionOver { .. } | Self::NoProgram { .. } => {
                 ErrorCode::TaskState
             }
+            Self::Approval(error) => error.code(),
             Self::SignalsFull => ErrorCode::QueueFull,
             Self::Full { .. } | Self::TooFast { .. } => ErrorCode::TooManyTasks,
             Self::Field { .. } | Self::Schedule(_) | Self::Labels | Self::Limit { .. } => {
@@ -184,6 +189,7 @@ impl CallerError for Error {
 
     fn hint(&self) -> Option<&'static str> {
         match self {
+            Self::Approval(error) => return error.hint(),
             Self::Run(error) => return error.hint(),
             Self::Session(error) => return error.hint(),
             Self::Schedule(MalformedSchedule::Zone { .. }) => {

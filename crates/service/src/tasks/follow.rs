@@ -1,4 +1,4 @@
-//! Watches a set of tasks and reports each change of their status or open questions.
+//! Watches a set of tasks and reports each change of their status, open questions or approvals.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,16 +7,26 @@ use cluster::proto::TaskRecord;
 use common::caller::{Caller, Owner};
 use tokio::sync::watch;
 
+use super::approvals::ApprovalId;
 use super::{Error, Progress, QuestionId, Task, TaskId, TaskStatus, Tasks, record};
 
 /// Minimum time between two checks, however often other tasks in the cluster change.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A task's status and the ids of its open questions.
-type WatchedState = (TaskStatus, Vec<QuestionId>);
+/// A task's status and the ids of its open questions and approvals.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct WatchedState {
+    pub status: TaskStatus,
+    pub questions: Vec<QuestionId>,
+    pub approvals: Vec<ApprovalId>,
+}
 
 fn watched_state(status: TaskStatus, progress: &Progress) -> WatchedState {
-    (status, progress.questions().map(|(id, _)| id).collect())
+    WatchedState {
+        status,
+        questions: progress.questions().map(|(id, _)| id).collect(),
+        approvals: progress.approvals.iter().map(|it| it.id).collect(),
+    }
 }
 
 /// Watches a set of tasks and remembers the state last reported for each.

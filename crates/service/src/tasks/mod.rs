@@ -6,6 +6,7 @@
 //! exactly once. A task that waits or makes external calls commits steps and resumes from the latest one; see
 //! [`super::run::program`].
 
+pub mod approvals;
 mod create;
 mod end;
 mod error;
@@ -14,6 +15,7 @@ mod metrics;
 mod progress;
 mod rate_limiter;
 mod record;
+mod requirements;
 mod runner;
 mod schedules;
 mod signals;
@@ -39,10 +41,12 @@ use storage::BlobId;
 pub use self::create::CreatedTask;
 pub use self::error::{Error, StateConflict};
 pub use self::follow::TaskWatcher;
+use self::follow::WatchedState;
 pub use self::metrics::TaskMetrics;
 pub use self::progress::{MalformedQuestionId, Progress, QuestionId};
 use self::rate_limiter::TaskRateLimiter;
 use self::record::LongRequest;
+pub(crate) use self::requirements::capability_of_tool_call;
 pub use self::runner::Runner;
 pub use self::signals::Signal;
 pub use self::steps::TaskLog;
@@ -64,6 +68,9 @@ pub const PAUSE_MS_MAX: u64 = 24 * 3600 * 1000;
 pub const WAIT_MS_MAX: u64 = 3650 * 24 * 3600 * 1000;
 /// Maximum number of tasks scanned for one page, however few match the filter.
 const SCANNED_MAX: usize = 10_000;
+/// Maximum size of an approval's arguments in a task. The list of approvals has longer ones.
+const APPROVAL_ARGUMENTS_BYTES_MAX: usize = 16 << 10;
+
 /// The tasks of the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Tasks {
@@ -107,10 +114,10 @@ impl Tasks {
     /// # Errors
     /// Fails if the task does not exist for this caller, or if the state or one of the task's blobs cannot be read.
     pub async fn get(&self, caller: &Caller, id: &TaskId, wait: Duration) -> Result<Task, Error> {
-        self.wait_for(caller, id, wait, false).await
+        self.wait_for(caller, id, wait, |_, _| false).await
     }
 
-    /// Like [`Self::get`], but also stops waiting while the task has an open question.
+    /// Like [`Self::get`], but also stops waiting while the task has an open question, or when it requests an approval.
     ///
     /// # Errors
     /// Fails for the same reasons as [`Self::get`].
@@ -120,27 +127,46 @@ impl Tasks {
         id: &TaskId,
         wait: Duration,
     ) -> Result<Task, Error> {
-        self.wait_for(caller, id, wait, true).await
+        let stops = |first: &WatchedState, now: &WatchedState| {
+            !now.questions.is_empty()
+                || now.approvals.iter().any(|it| !first.approvals.contains(it))
+        };
+        self.wait_for(caller, id, wait, stops).await
     }
 
+    /// Like [`Self::get`], but also stops waiting while the task has an open question or approval.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as [`Self::get`].
+    pub async fn get_or_input(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+        wait: Duration,
+    ) -> Result<Task, Error> {
+        let stops = |_: &WatchedState, now: &WatchedState| {
+            !now.questions.is_empty() || !now.approvals.is_empty()
+        };
+        self.wait_for(caller, id, wait, stops).await
+    }
+
+    /// Waits until the task finishes or `stops` holds for its first and its current state.
     async fn wait_for(
         &self,
         caller: &Caller,
         id: &TaskId,
         wait: Duration,
-        stops_at_question: bool,
+        stops: fn(&WatchedState, &WatchedState) -> bool,
     ) -> Result<Task, Error> {
         self.require_visible(caller, id).await?;
         let until = Instant::now() + wait;
         let mut changed = self.inner.cluster.state().watch_tasks();
+        let mut first = None;
         loop {
             changed.borrow_and_update();
-            let is_open = self
-                .watched_state(id)
-                .await?
-                .is_some_and(|(status, questions)| {
-                    !status.is_final() && (questions.is_empty() || !stops_at_question)
-                });
+            let is_open = self.watched_state(id).await?.is_some_and(|now| {
+                !now.status.is_final() && !stops(first.get_or_insert_with(|| now.clone()), &now)
+            });
             let changed = tokio::time::timeout_at(until.into(), changed.changed());
             if !is_open || Instant::now() >= until || !matches!(changed.await, Ok(Ok(()))) {
                 return self.load_local(id).await;
@@ -192,6 +218,9 @@ impl Tasks {
                 .ok();
             if let Some(step) = taken.as_ref().and_then(|it| it.reply.step.as_ref()) {
                 task.progress.warnings = step.discarded_signals.warnings();
+                for approval in &mut task.progress.approvals {
+                    approval.load_arguments(step, APPROVAL_ARGUMENTS_BYTES_MAX);
+                }
             }
             task.report = taken
                 .map(|it| it.reply)

@@ -5,6 +5,9 @@ use std::str::FromStr;
 
 use cluster::proto::{TaskAsk, TaskRecord, TaskState};
 
+use super::approvals::Approval;
+use crate::sessions::HeapId;
+
 /// The progress of a task's durable program, and what the program is waiting for.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
@@ -16,6 +19,10 @@ pub struct Progress {
     pub until_ms: Option<u64>,
     /// The signals that the program is waiting for.
     pub asks: Vec<TaskAsk>,
+    /// The calls that wait for an approver.
+    pub approvals: Vec<Approval>,
+    /// The capabilities that a node must have to run the task.
+    pub requires: Vec<String>,
     /// The number of buffered signals that the program has not waited for yet.
     pub signals_kept: usize,
     /// Calls that may have had side effects and have no response.
@@ -28,7 +35,7 @@ pub struct Progress {
     pub is_cancelling: bool,
     /// Whether the task's session had moved to another heap by the time the task finished.
     pub session_moved_on: bool,
-    /// The warnings of the last step of an unfinished task. Empty in a list.
+    /// Warnings for the caller. Those of the last step of an unfinished task are omitted in a list.
     pub warnings: Vec<String>,
 }
 
@@ -36,6 +43,7 @@ impl Progress {
     /// Reads the progress from a task's record.
     pub(super) fn of(task: &TaskRecord, has_ended: bool) -> Self {
         let program = task.program.as_deref().cloned().unwrap_or_default();
+        let heap = HeapId::from_bytes(&task.heap_id);
         let is_parked = task.state() == TaskState::Waiting;
         // Omit unanswered calls once the task has succeeded: its code abandoned them deliberately.
         let under_way = program
@@ -48,13 +56,18 @@ impl Progress {
             until_ms: Some(task.run_at_ms.saturating_add(program.ahead_ms.into()))
                 .filter(|ms| is_parked && *ms < u64::MAX),
             asks: if has_ended { Vec::new() } else { program.asks },
+            approvals: Approval::open_in(task).collect(),
+            requires: task.requires.clone(),
             signals_kept: task.signals.len(),
             under_way: under_way.map(|it| it.what).collect(),
             hindrance: Some(program.hindrance).filter(|it| is_parked && !it.is_empty()),
             ends_ms: Some(task.ends_ms).filter(|ms| *ms > 0),
             is_cancelling: program.cancelling && !has_ended,
             session_moved_on: program.session_moved_on,
-            warnings: Vec::new(),
+            warnings: Vec::from_iter(
+                heap.filter(|_| program.session_moved_on)
+                    .map(session_moved_on_warning),
+            ),
         }
     }
 
@@ -69,6 +82,13 @@ impl Progress {
 pub(super) fn has_question(task: &TaskRecord) -> Result<bool, super::Error> {
     let mut asks = task.program.iter().flat_map(|program| &program.asks);
     Ok(asks.any(|ask| !ask.question.is_empty()) && !super::record::status(task)?.is_final())
+}
+
+fn session_moved_on_warning(heap: HeapId) -> String {
+    format!(
+        "the session changed while this task waited, so the task's variables and files are not in it; they are in heap \
+         {heap}, which a run can name as `heap`"
+    )
 }
 
 /// The id of one wait for a signal. It is unique within its task, even across restarts of the task.

@@ -15,6 +15,7 @@ use super::{Error, FailedAttempt, NewTask, Progress, Task, TaskId, TaskStatus};
 use crate::run::program::ProgramStart;
 use crate::run::{ExecutionId, ExecutionRequest, Language, LimitOverrides};
 use crate::sessions::{HeapId, Target, TaskFence};
+use crate::workspace::RunFileRequest;
 
 /// Bytes of a task's request size limit that are reserved for labels, options and encoding overhead.
 const RESERVED_BYTES: usize = 6 * 1024;
@@ -40,12 +41,14 @@ pub(super) struct TaskOptions {
     resumes: Option<Box<ProgramStart>>,
 }
 
-/// Code and input that are too large for the record and are stored in a blob.
+/// The code, input and files of a request that has files or is too large for the record. They are stored in a blob.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LongRequest {
     code: String,
     #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
     input: Option<Arc<RawValue>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    files: Option<Arc<RunFileRequest>>,
 }
 
 /// Builds the command that creates a task, without its timing fields. Also returns the code and input if they must be
@@ -58,7 +61,9 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         Some(Target::Heap(heap)) => (String::new(), Some(heap)),
     };
     let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
-    let fits = request.code.len() <= CODE_BYTES_MAX
+    let has_files = request.files.is_some();
+    let fits = !has_files
+        && request.code.len() <= CODE_BYTES_MAX
         && !request.code.is_empty()
         && input_bytes <= TASK_INPUT_BYTES_MAX
         && request.code.len() + input_bytes <= TASK_REQUEST_BYTES_MAX - RESERVED_BYTES;
@@ -86,6 +91,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
             let long = LongRequest {
                 code: request.code,
                 input: request.input,
+                files: request.files,
             };
             (String::new(), Vec::new(), Some(long))
         }
@@ -105,6 +111,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         deadline_ms: new.deadline_ms,
         skips_overlap: new.skips_overlap,
         requires: new.requires,
+        has_files,
         ..CreateTask::default()
     };
     (command, long)
@@ -123,6 +130,7 @@ pub(super) fn request(
     long: Option<LongRequest>,
 ) -> Result<ExecutionRequest, Error> {
     let options = options(record)?;
+    let files = long.as_ref().and_then(|it| it.files.clone());
     let (code, input) = match long {
         Some(long) => (long.code, long.input),
         None if record.input.is_empty() => (record.code.clone(), None),
@@ -152,7 +160,7 @@ pub(super) fn request(
         role: options.role,
         replies_of: None,
         told: None,
-        files: None,
+        files,
         idempotency_key: None,
         only_found: false,
         program: options.resumes,

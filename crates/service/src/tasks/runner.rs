@@ -16,7 +16,10 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::end::{finish_command, lost_attempt, never_started, not_run, overdue, stopped_failure};
+use super::end::{
+    finish_command, lacks_capability, lost_attempt, never_started, not_run, overdue,
+    stopped_failure,
+};
 use super::metrics::AttemptResult;
 use super::{Error, Inner, Tasks, record};
 use crate::run::program::ProgramStart;
@@ -134,6 +137,7 @@ impl Inner {
             task_slots: u32::try_from(slots).unwrap_or(u32::MAX),
             runs: u32::try_from(stats.running + stats.queued).unwrap_or(u32::MAX),
             secrets: self.executions.runs().secret_names().into(),
+            capabilities: self.executions.runs().capabilities().into(),
             ..Load::default()
         });
     }
@@ -256,6 +260,9 @@ async fn attempt(
     if is_overdue(task) {
         return Err(Box::new(overdue(task)));
     }
+    if let Some(capability) = inner.missing_capability(task) {
+        return Err(Box::new(lacks_capability(task, capability)));
+    }
     let lost = |failure, called_out| Box::new(lost_attempt(task, failure, called_out));
     let long = match task.request_blob.is_empty() {
         true => Ok(None),
@@ -272,6 +279,8 @@ async fn attempt(
     let request = request.and_then(|request| record::as_program(task, request, may_take_steps));
     let request =
         request.map_err(|error| lost(task_failure(error.code(), &error.to_string()), false))?;
+    let claimed = inner.claim_session_for(task, &request).await;
+    claimed.map_err(|error| Box::new(not_run(task, &error)))?;
     let begins = request.program.clone();
     let taken = tokio::select! {
         () = stop.cancelled() => return Err(lost(stopped_failure(false), false)),

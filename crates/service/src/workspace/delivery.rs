@@ -41,7 +41,7 @@ impl Workspace {
                 serde_json::from_str(json.unwrap_or_default()).map_err(|_| Refusal::NoFiles)?;
             delivered.created = changed?.created;
         }
-        if request.is_some_and(|it| !it.returned.is_empty()) {
+        if done.paused.is_none() && request.is_some_and(|it| !it.returned.is_empty()) {
             Box::pin(self.collect_files(done, bytes_max, &mut delivered, warnings)).await;
         }
         Ok((delivered != RunAttachments::default()).then(|| Arc::new(delivered)))

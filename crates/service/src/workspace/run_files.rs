@@ -89,6 +89,19 @@ impl Workspace {
         Self::new(self.all.clone(), None)
     }
 
+    /// Creates the workspace for one slice of this run's durable program. Only the first slice writes the request's
+    /// files, and any slice may be the one that returns files.
+    pub fn for_slice(&self, resumes: bool) -> Arc<Self> {
+        let request = self.file_request.as_ref().map(|request| match resumes {
+            false => Arc::clone(request),
+            true => Arc::new(RunFileRequest {
+                returned: request.returned.clone(),
+                ..RunFileRequest::default()
+            }),
+        });
+        Self::new(self.all.clone(), request)
+    }
+
     /// Builds the file settings that are sent to the worker with the code. `is_kept` is true for a run in a session or
     /// heap, whose process is retained.
     pub async fn terms(self: &Arc<Self>, is_kept: bool) -> RunFileSettings {

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use cluster::node::ProposeError;
 use cluster::proto::{LetterKind, TaskRecord};
+use cluster::state::APPROVALS;
 use common::util::clock::now_ms;
 use egress::{CallContext, CallFactory};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use prost::Message as _;
 use worker_protocol::to_worker::Frame;
-use worker_protocol::{Answer, Paused, SliceSettings};
+use worker_protocol::{Answer, Pause, Paused, SliceSettings};
 
 use super::delivery::{self, Delivery};
 use super::history::{collect_output, load_step};
@@ -44,6 +45,10 @@ const INBOX_POLL_PERIOD: Duration = Duration::from_millis(25);
 /// that waking takes on a busy node.
 const WAKE_AHEAD_MS: u64 = 30;
 
+/// How long a slice runs on before the node first asks it to pause, if it has only calls that await approval. The worker
+/// takes these for calls in flight, so it would never pause by itself.
+const APPROVAL_PAUSE_DELAY: Duration = Duration::from_millis(50);
+
 /// A durable program on this node, from its start or resumption until it finishes or leaves the node.
 struct Program<'a> {
     guard: &'a FinishGuard,
@@ -61,6 +66,8 @@ struct Program<'a> {
     told_before: Option<HeapId>,
     news_seen: AtomicU64,
     cpu: Duration,
+    /// The current value of [`APPROVAL_PAUSE_DELAY`]. It doubles while short timers keep the program from parking.
+    approval_pause_delay: Duration,
 }
 
 /// Runs a program that holds its session lock and a run slot. The future is boxed because it is large and most
@@ -122,6 +129,7 @@ pub(in crate::run) fn drive(
             told_before: None,
             news_seen: AtomicU64::new(0),
             cpu: Duration::ZERO,
+            approval_pause_delay: APPROVAL_PAUSE_DELAY,
         };
         if let Some(step) = begins.step {
             match record
@@ -211,7 +219,7 @@ impl Program<'_> {
         let slice = SliceHost {
             record,
             pending_calls: &self.pending_calls,
-            workspace: Workspace::new(inner.workspaces.clone(), None),
+            workspace: self.guard.workspace.for_slice(self.terms.resumes),
             call_context: CallContext {
                 call_log: Arc::default(),
                 before_calls: inner.before_calls(Some(&self.inbox.task)),
@@ -249,11 +257,19 @@ impl Program<'_> {
         };
         let mut reply = match &attempt {
             Err(refused) if refused.code().is_some() => outcome::not_committed(refused, false),
-            _ => self
+            _ => match self
                 .guard
-                .reply(ended.outcome, self.cpu, &self.limits)
+                .reply_with(&slice.workspace, ended.outcome, self.cpu, &self.limits)
                 .await
-                .map_err(|_| Error::Record)?,
+            {
+                Ok(reply) => reply,
+                Err(error) => {
+                    if let Ok(attempt) = attempt {
+                        attempt.discard();
+                    }
+                    return Ok(ControlFlow::Break(error.into()));
+                }
+            },
         };
         let SliceHost {
             workspace,
@@ -307,12 +323,33 @@ impl Program<'_> {
             waits.asks.retain(|it| !withdrawn.contains(&it.call));
             waits.unread.retain(|call| !vacated.contains(call));
             let time_outs = waits.asks.iter().map(|it| it.until_ms).filter(|ms| *ms > 0);
-            waits.wake_ms = match paused.is_idle && table.is_idle() {
+            let is_timer_far = paused
+                .timer_ms
+                .is_none_or(|ms| ms.saturating_sub(now_ms()) >= self.terms.park_ms);
+            let is_idle = paused.is_idle
+                || (table.awaits_approval() && is_timer_far && !paused.has_local_work);
+            if !table.called_servers.is_empty()
+                && self.inbox.cluster.state().all_members_support(APPROVALS)
+            {
+                waits.requires = run::Runs {
+                    inner: Arc::clone(inner),
+                }
+                .capabilities();
+                waits
+                    .requires
+                    .retain(|it| table.called_servers.contains(it));
+            }
+            self.approval_pause_delay = match table.awaits_approval() && table.is_idle() {
+                true => (self.approval_pause_delay * 2).min(self.limits.run.timeout / 4),
+                false => APPROVAL_PAUSE_DELAY,
+            };
+            waits.wake_ms = match is_idle && table.is_idle() {
                 true => Some(time_outs.chain(paused.timer_ms).min().unwrap_or(u64::MAX)),
                 false => moves.then(now_ms),
             };
             // Do not wake early while a signal wait is open: the log must decide whether signal or timer came first.
             if waits.asks.is_empty()
+                && waits.approvals.is_empty()
                 && paused.timer_ms.is_some()
                 && waits.wake_ms == paused.timer_ms
             {
@@ -445,10 +482,20 @@ impl Program<'_> {
         if self.steps == 0 {
             return std::future::pending().await;
         }
+        let mut idle_for = Duration::ZERO;
         loop {
             tokio::time::sleep(INBOX_POLL_PERIOD).await;
             if let Err(error) = self.poll_inbox().await {
                 return error;
+            }
+            let mut table = self.pending_calls.table();
+            idle_for = match table.awaits_approval() && table.is_idle() {
+                true => idle_for + INBOX_POLL_PERIOD,
+                false => Duration::ZERO,
+            };
+            if idle_for >= self.approval_pause_delay {
+                idle_for = Duration::ZERO;
+                table.deliver(Frame::Pause(Pause {}));
             }
         }
     }
@@ -511,6 +558,9 @@ impl Program<'_> {
                 _ => {}
             }
         }
+        self.pending_calls
+            .table()
+            .apply_decisions(&program.approvals);
         if program.cancelling {
             self.pending_calls.table().cancel();
         }

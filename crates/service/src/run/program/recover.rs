@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use worker_protocol::Answer;
 
 use super::inbox::TaskInbox;
-use super::pending_calls::PendingCalls;
+use super::pending_calls::{PendingCalls, with_reason};
 use super::step::{OpenCall, Stage, complete_answer, failed_answer};
 use crate::sessions::Error;
 
@@ -45,6 +45,8 @@ enum CallResolution {
     Answered(Answer),
     /// A person must decide. The text describes what is known about the call.
     Asked(String),
+    /// An approver must decide, because the call needs approval.
+    NeedsApprover,
     /// The call is retried at this time, in milliseconds since the Unix epoch.
     Later(u64),
 }
@@ -64,21 +66,32 @@ impl Recovery<'_> {
             .collect();
         let mut waits = self.pending_calls.table().to_task_step(program.news);
         waits.asks.clone_from(&program.asks);
+        // Only an approver resolves a call that needs approval, so the signal `outcome` does not apply to it.
+        let (gated, ungated): (Vec<_>, Vec<_>) = lost.iter().partition(|it| it.approval.is_some());
+        waits
+            .asks
+            .retain(|ask| gated.iter().all(|it| it.id != ask.call));
         let mut supplied = BTreeMap::new();
         for letter in program
             .letters
             .iter()
             .filter(|it| it.kind() == LetterKind::Signal)
         {
-            if lost.iter().any(|it| it.id == letter.call) {
+            if ungated.iter().any(|it| it.id == letter.call) {
                 let value: Value = serde_json::from_slice(&self.inbox.read_message(letter).await?)
                     .unwrap_or_default();
                 supplied.insert(letter.call, value);
             }
         }
-        if !supplied.is_empty() {
-            // An "again" answer authorizes one request, so consume it before sending.
+        let (approved, others): (Vec<&OpenCall>, Vec<_>) = gated.into_iter().partition(|call| {
+            call.decision(&program.approvals)
+                .is_some_and(|it| it.approved)
+        });
+        if !supplied.is_empty() || !approved.is_empty() {
+            // An "again" answer or an approval authorizes one request, so consume it before sending.
             let mut used = waits.clone();
+            used.approvals
+                .extend(others.into_iter().filter_map(OpenCall::to_task_approval));
             used.unread.retain(|call| !supplied.contains_key(call));
             self.inbox.update_waits(used).await?;
         }
@@ -95,6 +108,10 @@ impl Recovery<'_> {
                     continue;
                 }
                 CallResolution::Later(time_ms) => time_ms,
+                CallResolution::NeedsApprover => {
+                    waits.approvals.extend(call.to_task_approval());
+                    u64::MAX
+                }
                 CallResolution::Asked(known) => {
                     let question = format!(
                         "{} {known}. Answer \"again\" to send it again, \"failed\" to let it fail, or give its reply as \
@@ -119,7 +136,40 @@ impl Recovery<'_> {
         self.inbox.update_waits(waits).await.map(|()| false)
     }
 
+    /// Resolves a call that needs approval. No rule and no idempotency key repeats such a call.
+    async fn resolve_by_approver(&self, call: &OpenCall) -> CallResolution {
+        let lost = format!("{} was sent and its response was lost", call.what);
+        let fails = |message| {
+            CallResolution::Answered(failed_answer(call.id, FailureCode::OutcomeUnknown, message))
+        };
+        if self.program.cancelling {
+            self.pending_calls.table().abandon(call.what.clone());
+            return fails(lost);
+        }
+        let Some(decision) = call.decision(&self.program.approvals) else {
+            return CallResolution::NeedsApprover;
+        };
+        if decision.approved {
+            self.pending_calls.table().approve(call.id);
+            let answer = self.repeat(call).await;
+            return answer.map_or(CallResolution::NeedsApprover, CallResolution::Answered);
+        }
+        let table = self.pending_calls.table();
+        let operation = table.call_factory.host_call(call.operation);
+        let outcome = serde_json::from_str(&decision.outcome).ok();
+        match outcome.and_then(|it| operation.supplied_reply(&it)) {
+            Some((reply, body)) => CallResolution::Answered(complete_answer(call.id, &reply, body)),
+            None => fails(with_reason(
+                &format!("{lost}; an approver chose not to repeat it"),
+                decision,
+            )),
+        }
+    }
+
     async fn resolve_call(&self, call: &OpenCall, supplied: Option<&Value>) -> CallResolution {
+        if call.approval.is_some() {
+            return Box::pin(self.resolve_by_approver(call)).await;
+        }
         let Stage::Sent { at_ms, key } = &call.stage else {
             return CallResolution::Asked("may have been sent".to_owned());
         };

@@ -1,10 +1,13 @@
 //! The program state that a commit stores beside the heap. This is a stored format: serialized names must not change.
 
+use std::sync::Arc;
+
 use egress::{CallShape, Effect, Failure, FailureCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use worker_protocol::{Answer, BodyChunk, Call};
 
+use super::pending_calls::ApprovalRequest;
 use crate::sessions::HeapId;
 use crate::workspace::Base64;
 
@@ -95,6 +98,12 @@ impl Step {
         self.open.iter().map(OpenCall::bytes).sum()
     }
 
+    /// The arguments of a call that needs approval, as JSON.
+    pub fn approval_arguments(&self, call: u32) -> Option<Arc<str>> {
+        let call = self.open.iter().find(|it| it.id == call)?;
+        Some(Arc::clone(&call.approval.as_ref()?.arguments))
+    }
+
     /// Human-readable descriptions of what the program is waiting for.
     pub fn waits_for(&self) -> Vec<String> {
         let described = self.open.iter().filter(|it| !it.what.is_empty());
@@ -113,6 +122,9 @@ pub(super) struct OpenCall {
     /// A human-readable description. Empty for a safe call.
     pub what: String,
     pub stage: Stage,
+    /// Set if each sending of the call needs a person's approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approval: Option<ApprovalRequest>,
 }
 
 /// The state of a call, which determines what happens to it if the node is lost.
@@ -121,7 +133,7 @@ pub(super) struct OpenCall {
 pub(super) enum Stage {
     /// The call has no side effects and is simply repeated.
     Safe,
-    /// The call has not been sent. It is sent after the next step.
+    /// The call has not been sent. It is sent after the next step, once it has any approval that it needs.
     Due,
     /// The call may have been sent.
     Sent {

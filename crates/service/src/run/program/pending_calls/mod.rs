@@ -1,11 +1,13 @@
 //! The pending calls of a durable program, which outlive a single slice.
 
+mod approvals;
 mod secrets;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use cluster::state::CAPABILITIES_MAX;
 use common::config::ProgramsConfig;
 use common::util::clock::now_ms;
 use egress::{CallFactory, CallLog, CallShape, FailureCode, REQUEST_BYTES_MAX, SingleCall};
@@ -16,11 +18,13 @@ use tracing::Instrument as _;
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{Call, Cancel, Operation, Pause, TimedFrame, ToWorker};
 
+pub(super) use self::approvals::{ApprovalRequest, with_reason};
 use self::secrets::{Relocation, SECRETS_MAX};
 use super::call_task::CallTask;
 use super::inbox::TaskInbox;
 use super::signal_request;
 use super::step::{OpenCall, Stage, failed_answer};
+use crate::tasks::capability_of_tool_call;
 use crate::workspace::Base64;
 
 /// Maximum number of open signal waits, and of calls with side effects in flight. Each may have an inbox message in
@@ -61,6 +65,8 @@ pub(super) struct PendingCallTable {
     /// The names of the secrets that the program started with in `process.env`, or has used in a call.
     pub secrets: BTreeSet<String>,
     moves: Relocation,
+    /// The capabilities of the MCP servers that the program has called on this node.
+    pub called_servers: BTreeSet<String>,
 }
 
 struct PendingCallEntry {
@@ -72,6 +78,8 @@ struct PendingCallEntry {
     is_reported: bool,
     /// Whether the call is held back for another node, which has a secret that this one lacks.
     is_held: bool,
+    /// Whether the task's record has an approval for the call. It is never stored in a step.
+    is_approved: bool,
 }
 
 impl PendingCalls {
@@ -97,6 +105,7 @@ impl PendingCalls {
                 has_deferred: false,
                 abandoned: Vec::new(),
                 moves: Relocation::No,
+                called_servers: BTreeSet::new(),
             })
         }))
     }
@@ -115,6 +124,14 @@ impl CallHandler for PendingCalls {
         let id = match message {
             CallMessage::Call(call) => return table.begin(call),
             CallMessage::Close(close) => {
+                // A step withdraws the approval of a call that the code has abandoned.
+                if table
+                    .open
+                    .get(&close.id)
+                    .is_some_and(PendingCallEntry::awaits_approval)
+                {
+                    table.deliver(Frame::Pause(Pause {}));
+                }
                 table.end(close.id);
                 table.deliver_due_control();
                 return Ok(());
@@ -145,13 +162,17 @@ impl PendingCallTable {
                 "sent a duplicate call id or an oversized request",
             ));
         }
-        let (stage, what) = match self.stage_of(&call, body_bytes) {
+        let (mut stage, what) = match self.stage_of(&call, body_bytes) {
             Ok(found) => found,
             Err((code, why)) => {
                 self.deliver(Frame::Answer(failed_answer(id, code, why)));
                 return Ok(());
             }
         };
+        if call.operation() == Operation::Tool && self.called_servers.len() < CAPABILITIES_MAX {
+            self.called_servers
+                .extend(capability_of_tool_call(&call.request));
+        }
         let body = call.body.map(|bytes| Base64(bytes.into()));
         let mut call = OpenCall {
             id,
@@ -160,7 +181,16 @@ impl PendingCallTable {
             body,
             what,
             stage: stage.clone(),
+            approval: None,
         };
+        if let Some(request) = self.approval_request(&call) {
+            if let Some((code, why)) = self.approval_refusal() {
+                self.deliver(Frame::Answer(failed_answer(id, code, why)));
+                return Ok(());
+            }
+            stage = Stage::Due;
+            call.require_approval(request);
+        }
         if streams_body {
             call.stage = Stage::Live { is_answered: false };
         }
@@ -229,6 +259,7 @@ impl PendingCallTable {
                 carried: None,
                 is_reported: false,
                 is_held: false,
+                is_approved: false,
             },
         );
     }
@@ -253,13 +284,15 @@ impl PendingCallTable {
     /// Prepares a pending call for sending.
     pub fn prepare_call(&self, id: u32, sends_pieces: bool) -> SingleCall {
         let open = &self.open[&id];
-        self.call_factory.prepare_call(
+        let mut single = self.call_factory.prepare_call(
             Call {
                 sends_pieces,
                 ..open.call.call()
             },
             Arc::clone(&open.call_log),
-        )
+        );
+        single.set_approved(open.is_approved);
+        single
     }
 
     fn start_call(&mut self, id: u32, sends_pieces: bool) {
@@ -295,6 +328,7 @@ impl PendingCallTable {
     pub fn set_body(&mut self, id: u32, body: Vec<u8>) {
         if let Some(PendingCallEntry { call, .. }) = self.open.get_mut(&id) {
             (call.body, call.stage) = (Some(Base64(body.into())), Stage::Due);
+            self.update_approval_request(id);
             if !self.hold_for_secret(id) {
                 self.deliver(Frame::Pause(Pause {}));
             }
@@ -328,6 +362,7 @@ impl PendingCallTable {
             Frame::Answer(answer) => {
                 if let Some(PendingCallEntry { call, .. }) = self.open.get_mut(&answer.id) {
                     (call.body, call.stage) = (None, Stage::Live { is_answered: true });
+                    call.approval = None;
                 }
             }
             Frame::Piece(chunk) if chunk.end.is_some() => self.end(chunk.id),

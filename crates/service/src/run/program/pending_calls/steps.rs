@@ -15,11 +15,11 @@ use super::super::step::{
 use super::{PendingCallEntry, PendingCallTable};
 
 impl PendingCallTable {
-    /// Whether only signal waits are pending and nothing is left to deliver.
+    /// Whether only signal waits and calls that await approval are pending, and nothing is left to deliver.
     pub fn is_idle(&self) -> bool {
         self.held.is_empty()
             && !self.is_cancel_wanted
-            && self.calls().all(|it| it.stage == Stage::Signal)
+            && (self.open.values()).all(|it| it.call.stage == Stage::Signal || it.awaits_approval())
     }
 
     /// An answer has not been handed to the code yet.
@@ -41,7 +41,8 @@ impl PendingCallTable {
         let mut due = self
             .open
             .values_mut()
-            .filter(|it| it.call.stage == Stage::Due && !it.is_held && !self.is_cancel_wanted);
+            .filter(|it| it.call.stage == Stage::Due && !it.is_held && !self.is_cancel_wanted)
+            .filter(|it| !it.awaits_approval());
         let released = due
             .by_ref()
             .take(capacity)
@@ -103,6 +104,7 @@ impl PendingCallTable {
                 .map(|it| it.id)
                 .collect(),
             under_way: sent.chain(abandoned).collect(),
+            approvals: self.to_task_approvals(),
             news_seen,
             secrets: self.secrets.iter().cloned().collect(),
             losses_max: LOSSES_MAX,
@@ -130,6 +132,7 @@ impl PendingCallTable {
         if is_own {
             (self.is_cancelled, self.abandoned) = (step.is_cancelled, step.abandoned.clone());
         }
+        let mut needs_step = !is_own;
         for mut call in step.open.iter().cloned() {
             // The egress rules may have changed since the step was taken.
             let effect = self.call_factory.effect(call.operation, &call.request);
@@ -145,9 +148,11 @@ impl PendingCallTable {
                 (Stage::Sent { .. }, _) if !is_own => call.stage = Stage::Due,
                 _ => {}
             }
+            needs_step |= self.restore_approval_request(&mut call, is_own);
+            needs_step |= call.stage == Stage::Due && call.approval.is_none();
             self.put(call);
         }
-        if !is_own || self.calls().any(|it| it.stage == Stage::Due) {
+        if needs_step {
             self.deliver_at(0, Frame::Pause(Pause {}));
         }
     }

@@ -1,0 +1,141 @@
+//! What a task needs from its node. A *capability* names an optional feature, such as `commands` or `mcp:github`.
+//!
+//! A task runs only on a node that has the capabilities which it *requires*. Among those nodes, the leader chooses one
+//! with the most capabilities that the task *prefers*.
+
+use std::collections::BTreeSet;
+
+use cluster::proto::{CreateTask, TaskRecord};
+use cluster::state::{APPROVALS, CAPABILITIES_MAX};
+
+use super::{Error, Inner};
+use crate::run::{ExecutionRequest, Language};
+
+/// The capability to run shell commands.
+const COMMANDS: &str = "commands";
+/// The prefix of the capability of an MCP server.
+const SERVER_PREFIX: &str = "mcp:";
+/// Maximum length of a server name that is recognized in source code.
+const SERVER_BYTES_MAX: usize = 64;
+
+/// The capability of the MCP server that a tool call addresses. `request` is the call's JSON.
+pub(crate) fn capability_of_tool_call(request: &str) -> Option<String> {
+    #[derive(serde::Deserialize)]
+    struct ToolCall {
+        name: String,
+    }
+    let call: ToolCall = serde_json::from_str(request).ok()?;
+    let (server, _) = call.name.split_once('.')?;
+    Some(format!("{SERVER_PREFIX}{server}"))
+}
+
+/// The servers that code names as `tools.SERVER.TOOL(`, `tools["SERVER"].TOOL(` or `tools.mcp__SERVER__TOOL`.
+fn servers_named_in(code: &str) -> BTreeSet<&str> {
+    fn split_name(text: &str) -> (&str, &str) {
+        let is_end = |it: char| !it.is_ascii_alphanumeric() && it != '_' && it != '-';
+        text.split_at(text.find(is_end).unwrap_or(text.len()))
+    }
+    fn server(text: &str) -> Option<&str> {
+        let quotes = ['"', '\''];
+        let (name, rest) = match text.strip_prefix('.') {
+            Some(text) => split_name(text),
+            None => {
+                let (name, rest) = split_name(text.strip_prefix('[')?.strip_prefix(quotes)?);
+                (name, rest.strip_prefix(quotes)?.strip_prefix(']')?)
+            }
+        };
+        if let Some(flat) = name.strip_prefix("mcp__") {
+            return Some(flat.split_once("__")?.0);
+        }
+        let (_, after_tool) = split_name(rest.strip_prefix('.')?);
+        after_tool.starts_with('(').then_some(name)
+    }
+    let names = code.split("tools").skip(1).filter_map(server);
+    names
+        .filter(|name| (1..=SERVER_BYTES_MAX).contains(&name.len()))
+        .collect()
+}
+
+impl Inner {
+    /// The capabilities that a request requires and those that it prefers.
+    ///
+    /// Source text cannot show every server that code will call, and a name in it may be something else. A task
+    /// therefore requires only the named servers that this node has, and prefers this node's other servers and the
+    /// unknown names. Its steps add the servers that it really calls.
+    pub(super) fn needs_of(&self, request: &ExecutionRequest) -> (Vec<String>, Vec<String>) {
+        if request.language == Language::Bash {
+            return (vec![COMMANDS.to_owned()], Vec::new());
+        }
+        let mut unknown = servers_named_in(&request.code);
+        let (mut requires, mut prefers) = (Vec::new(), Vec::new());
+        for capability in self.executions.runs().capabilities() {
+            let Some(server) = capability.strip_prefix(SERVER_PREFIX) else {
+                continue;
+            };
+            match unknown.remove(server) | unknown.remove(&server.replace('-', "_")[..]) {
+                true => requires.push(capability),
+                false => prefers.push(capability),
+            }
+        }
+        prefers.extend(unknown.iter().map(|it| format!("{SERVER_PREFIX}{it}")));
+        if !self.cluster.state().all_members_support(APPROVALS) {
+            prefers.clear();
+        }
+        (requires, prefers)
+    }
+
+    /// A capability that the task requires and this node lacks. A cancelled program may clean up on any node.
+    pub(super) fn missing_capability<'a>(&self, task: &'a TaskRecord) -> Option<&'a str> {
+        if task.requires.is_empty() || task.program.as_ref().is_some_and(|it| it.cancelling) {
+            return None;
+        }
+        let present = self.executions.runs().capabilities();
+        let missing = task.requires.iter().find(|it| !present.contains(it));
+        missing.map(String::as_str)
+    }
+
+    /// Moves the session of a task with requirements to this node. The leader assigns such a task to a node other than
+    /// its session's only if that node cannot run it.
+    pub(super) async fn claim_session_for(
+        &self,
+        task: &TaskRecord,
+        request: &ExecutionRequest,
+    ) -> Result<(), Error> {
+        if let Some(target) = request
+            .target
+            .as_ref()
+            .filter(|_| !task.requires.is_empty())
+        {
+            let sessions = self.executions.sessions()?;
+            let owner = Box::pin(sessions.owner(target, &request.principal, true)).await?;
+            if owner != crate::sessions::SessionOwner::Here {
+                let reason = "another node has just claimed the task's session".into();
+                return Err(crate::sessions::Error::Unavailable { reason }.into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds derived capabilities to the command that creates a task.
+pub(super) fn add_needs(command: &mut CreateTask, (requires, prefers): (Vec<String>, Vec<String>)) {
+    command.requires.extend(requires);
+    command.requires.truncate(CAPABILITIES_MAX);
+    command.prefers = prefers;
+    command.prefers.truncate(CAPABILITIES_MAX);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_the_servers_that_code_calls() {
+        let code = "await tools.github.search({}); tools['my-db'].query(1); tools.mcp__slack__post({});
+            tools.map(it => it); tools.length; tools.size.bytes; tools[name].call(); tools.é.x(); tools";
+        assert_eq!(
+            Vec::from_iter(servers_named_in(code)),
+            ["github", "my-db", "slack"]
+        );
+    }
+}

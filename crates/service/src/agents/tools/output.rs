@@ -42,12 +42,6 @@ pub fn result(name: &str, reply: &StoredReply) -> ToolOutput {
             parts.extend(value.map(str::to_owned));
         }
     }
-    if is_error && reply.status != Status::Failed {
-        parts.push(
-            "The run was stopped, and its changes to files and variables were discarded."
-                .to_owned(),
-        );
-    }
     parts.extend(reply.warnings.iter().map(|it| format!("Warning: {it}")));
     parts.retain(|part| !part.is_empty());
     let text = match parts.is_empty() {

@@ -65,7 +65,7 @@ pub fn specs(has_bash: bool) -> Vec<ToolSpec> {
             "Runs JavaScript or TypeScript in the workspace, and returns the console output and the value of the last \
              expression. Variables and files persist between calls. Top-level await, import and Node.js modules such \
              as node:fs work. require(\"node:test\").run() runs the project's tests. \
-             If the server has MCP tools, await tools.search(\"words\") finds them and await tools.SERVER.TOOL({…}) calls one.",
+             If the server has MCP tools, await searchTools(\"words\") finds them and await tools.SERVER.TOOL({…}) calls one.",
             json!({"code": text("The code."), "timeout_ms": timeout_ms()}),
             &["code"],
         ),

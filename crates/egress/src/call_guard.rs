@@ -37,6 +37,8 @@ impl CallGuard {
             "server.address" = field::Empty,
             "server.port" = field::Empty,
             "error.type" = field::Empty,
+            "mcp.method.name" = field::Empty,
+            "gen_ai.tool.name" = field::Empty,
         );
         Self {
             step,
@@ -51,6 +53,17 @@ impl CallGuard {
             return;
         }
         let span = &self.span;
+        if let Some(error) = &record.error {
+            span.record("error.type", error);
+            span.record("otel.status_code", "ERROR");
+        }
+        if record.method.starts_with("tools/") {
+            let name = format!("{} {}", record.method, record.host);
+            span.context().span().update_name(name.trim_end().to_owned());
+            span.record("mcp.method.name", &record.method);
+            span.record("gen_ai.tool.name", &record.host);
+            return;
+        }
         // Set the name directly: a name recorded as a field after the span has started would be lost.
         span.context().span().update_name(record.method.clone());
         span.record("http.request.method", &record.method);
@@ -61,10 +74,6 @@ impl CallGuard {
         }
         if let Some(status) = record.status {
             span.record("http.response.status_code", status);
-        }
-        if let Some(error) = &record.error {
-            span.record("error.type", error);
-            span.record("otel.status_code", "ERROR");
         }
     }
 }

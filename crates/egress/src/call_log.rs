@@ -21,11 +21,11 @@ pub(super) fn is_safe(method: &str) -> bool {
 /// Summary of one network call of a run. It contains no query string and no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
 pub struct CallRecord {
-    /// The HTTP method, or `WEBSOCKET`.
+    /// The HTTP method, `WEBSOCKET`, or the MCP method `tools/call` or `tools/list`.
     pub method: String,
-    /// The host, with the port unless that is the scheme's default.
+    /// The host, with the port unless that is the scheme's default. For a tool call, `server.tool`.
     pub host: String,
-    /// The HTTP status of the response.
+    /// The HTTP status of the response. A tool call that has a result reports 200.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
     /// The error code, if there was no response or it was incomplete.

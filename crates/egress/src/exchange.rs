@@ -108,7 +108,11 @@ impl CallInput {
         }
     }
 
-    fn count(&self, bytes: usize) -> Result<(), Failure> {
+    /// Counts bytes as sent. An operation calls this for data that it sends from its request instead of a body.
+    ///
+    /// # Errors
+    /// The run has exceeded its limit on bytes sent.
+    pub fn count(&self, bytes: usize) -> Result<(), Failure> {
         self.step.sent(bytes);
         self.sent.count(bytes)
     }

@@ -52,6 +52,8 @@ pub enum FailureCode {
     InvalidArguments,
     /// The tool's server could not be started or reached, or gave no valid result.
     ToolServerFailed,
+    /// The tool ran and reported an error.
+    ToolError,
     /// The call needs an approval and the run cannot wait for one, so nothing was sent.
     ApprovalRequired,
     /// An approver denied the call, so nothing was sent.
@@ -87,6 +89,7 @@ impl FailureCode {
             Self::ToolNotFound => "tool_not_found",
             Self::InvalidArguments => "invalid_arguments",
             Self::ToolServerFailed => "tool_server_failed",
+            Self::ToolError => "tool_error",
             Self::ApprovalRequired => "approval_required",
             Self::ApprovalDenied => "approval_denied",
             Self::OlderMember => "older_member",

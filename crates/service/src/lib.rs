@@ -21,6 +21,7 @@ pub mod sessions;
 pub mod tags;
 pub mod tasks;
 pub mod webhook;
+pub mod tools;
 pub mod workspace;
 
 pub use gzip::compress_gzip;

@@ -13,7 +13,7 @@ use super::commands::script::ScriptOutcome;
 use super::limits::Limits;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::runs::Inner;
-use super::{Error, StoredReply, outcome, svg};
+use super::{Error, StoredReply, outcome, script_hints, svg};
 use crate::workspace::Workspace;
 use supervisor::{Outcome, RunRequest};
 
@@ -101,6 +101,7 @@ impl FinishGuard {
         }
         warnings.extend(self.record.context.commands.take_warnings());
         let mut reply = outcome::reply(ended, limits, &self.inner.config);
+        script_hints::add_tools_hint(&mut reply, &self.record.context.features_json);
         reply.delivered = delivered;
         reply.warnings.append(&mut warnings);
         if !is_paused && let Some(svg) = svg::source(&reply) {

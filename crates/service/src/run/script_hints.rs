@@ -2,6 +2,8 @@
 
 use worker_protocol::ScriptError;
 
+use super::StoredReply;
+
 const MIGRATE_HINT: &str = "this session runs in the engine of 0.1.0, which lacks this feature: run \
                        `mcp-v8 session migrate SESSION` to move it to the current engine";
 
@@ -40,6 +42,26 @@ pub(super) fn hint(error: &ScriptError) -> Option<&'static str> {
         ),
         _ => None,
     }
+}
+
+/// Explains a missing tool global: either the node has no MCP servers, or the session's engine predates them.
+pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
+    let Some(error) = reply.error.as_mut().filter(|it| it.name == "ReferenceError") else {
+        return;
+    };
+    let name = error.message.strip_suffix(" is not defined");
+    if !matches!(name, Some("tools" | "searchTools" | "ALL_TOOLS")) {
+        return;
+    }
+    let features: serde_json::Value = serde_json::from_str(features_json).unwrap_or_default();
+    let hint = match features.get("tools") {
+        Some(_) => {
+            "this session runs in an older engine, which cannot call tools: run `mcp-v8 session migrate SESSION` to \
+             move it to the current engine"
+        }
+        None => "tools of other MCP servers are available only if the server is started with --mcp-servers",
+    };
+    error.hint = Some(hint.into());
 }
 
 fn is_missing_timer_method(message: &str) -> bool {

@@ -76,12 +76,14 @@ const send = async (request, options) => {
 };
 
 /** The spelling by which names are compared. @param {string} name @returns {string} */
-const normalize = (name) => name.replaceAll(/[^\w*]/g, "_");
+const normalize = (name) => name.replaceAll("-", "_");
 
 /** @param {string} name @returns {boolean} */
 const needsApproval = (name) =>
-  (features().tools?.approve ?? []).some((pattern) =>
-    new RegExp(`^${normalize(pattern).replaceAll("*", ".*")}(_|$)`).test(normalize(name)));
+  (features().tools?.approve ?? []).some((pattern) => {
+    const literals = normalize(pattern).split("*").map((text) => text.replaceAll(/[$()+.?[\\\]^{|}]/g, "\\$&"));
+    return new RegExp(`^${literals.join(".*")}(\\.|$)`).test(normalize(name));
+  });
 
 /**
  * Copies the arguments as JSON, so that later changes by the caller have no effect.

@@ -1,0 +1,150 @@
+//! Validates the arguments of a call, and names the nearest valid field for a wrong one.
+
+use boon::{Compiler, SchemaIndex, Schemas, SchemeUrlLoader};
+use serde_json::{Map, Value, json};
+
+use super::simplify::simplify;
+use super::{names, truncated};
+
+const SCHEMA_URL: &str = "urn:tool";
+const REASONS_MAX: usize = 6;
+const REASON_BYTES_MAX: usize = 300;
+/// Maximum number of unknown fields that are compared with the declared ones.
+const UNKNOWN_FIELDS_MAX: usize = 8;
+/// Schema nodes times argument bytes that take well below a millisecond.
+const QUICK_WORK_MAX: usize = 1 << 18;
+
+/// The compiled input schema of a tool.
+pub(super) struct ArgumentValidator {
+    schema: Value,
+    nodes: usize,
+    /// `None` if the schema is invalid. The server then checks the arguments alone.
+    compiled: Option<(Schemas, SchemaIndex)>,
+}
+
+/// A field that the schema does not declare.
+struct UnknownField<'a> {
+    written: &'a str,
+    /// The most similar declared field that the arguments lack.
+    nearest: &'a str,
+    is_top_level: bool,
+}
+
+fn compile(schema: Value) -> Option<(Schemas, SchemaIndex)> {
+    let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+    // This loader supports no URL scheme, so a schema cannot make the node read a file.
+    compiler.use_loader(Box::new(SchemeUrlLoader::new()));
+    compiler.add_resource(SCHEMA_URL, schema).ok()?;
+    let index = compiler.compile(SCHEMA_URL, &mut schemas).ok()?;
+    Some((schemas, index))
+}
+
+/// The validator's engine takes linear time, and so has no look-around and no back-references.
+fn is_linear_pattern(pattern: &str) -> bool {
+    compile(json!({"pattern": pattern})).is_some()
+}
+
+impl ArgumentValidator {
+    pub fn new(input_schema: &Map<String, Value>) -> Self {
+        let simplified = simplify(input_schema, is_linear_pattern);
+        Self {
+            compiled: compile(simplified.schema.clone()),
+            schema: simplified.schema,
+            nodes: simplified.nodes,
+        }
+    }
+
+    pub fn is_quick(&self, bytes: usize) -> bool {
+        self.nodes.saturating_mul(bytes) <= QUICK_WORK_MAX
+    }
+
+    pub fn validate(&self, arguments: &Value) -> Result<(), String> {
+        if !arguments.is_object() {
+            return Err("pass one object with named fields".to_owned());
+        }
+        let mut reasons = self.violations(arguments);
+        let (mut unknown, mut comparisons_left) = (Vec::new(), UNKNOWN_FIELDS_MAX);
+        find_unknown_fields(&self.schema, arguments, 0, &mut comparisons_left, &mut unknown);
+        if reasons.is_empty() {
+            // Most schemas do not forbid unknown fields, and their servers would silently ignore a misspelled option.
+            unknown.retain(|it| it.is_top_level && names::is_misspelling(it.written, it.nearest));
+        }
+        let suggestions = unknown.iter().map(|it| {
+            let (written, nearest) = (truncated(it.written, 64), truncated(it.nearest, 128));
+            format!("there is no field '{written}' (did you mean '{nearest}'?)")
+        });
+        reasons.splice(0..0, suggestions);
+        match reasons.is_empty() {
+            true => Ok(()),
+            false => Err(reasons.join("; ")),
+        }
+    }
+
+    fn violations(&self, arguments: &Value) -> Vec<String> {
+        let Some((schemas, index)) = &self.compiled else {
+            return Vec::new();
+        };
+        let Err(error) = schemas.validate(arguments, *index) else {
+            return Vec::new();
+        };
+        let mut reasons = Vec::new();
+        collect_reasons(&error, &mut reasons);
+        reasons
+    }
+}
+
+/// Collects the first leaves of a validation error. The inner nodes only say that something below them failed.
+fn collect_reasons(error: &boon::ValidationError<'_, '_>, reasons: &mut Vec<String>) {
+    if error.causes.is_empty() {
+        let rule = truncated(&error.kind.to_string(), REASON_BYTES_MAX);
+        reasons.push(match error.instance_location.to_string() {
+            place if place.is_empty() => rule,
+            place => format!("at '{}': {rule}", truncated(&place, REASON_BYTES_MAX)),
+        });
+    }
+    for cause in &error.causes {
+        if reasons.len() < REASONS_MAX {
+            collect_reasons(cause, reasons);
+        }
+    }
+}
+
+fn find_unknown_fields<'a>(
+    schema: &'a Value,
+    value: &'a Value,
+    depth: usize,
+    comparisons_left: &mut usize,
+    found: &mut Vec<UnknownField<'a>>,
+) {
+    if *comparisons_left == 0 {
+        return;
+    }
+    let branches = ["anyOf", "allOf"].into_iter().filter_map(|it| schema[it].as_array());
+    for branch in branches.flatten() {
+        find_unknown_fields(branch, value, depth + 1, comparisons_left, found);
+    }
+    if let (Value::Array(items), Some(schema)) = (value, schema.get("items")) {
+        for item in items {
+            find_unknown_fields(schema, item, depth + 1, comparisons_left, found);
+        }
+    }
+    let (Value::Object(fields), Some(declared)) = (value, schema["properties"].as_object()) else {
+        return;
+    };
+    let expects_others = schema.get("additionalProperties").is_some_and(|it| *it != false);
+    for (name, value) in fields {
+        if let Some(schema) = declared.get(name) {
+            find_unknown_fields(schema, value, depth + 1, comparisons_left, found);
+        } else if !expects_others && *comparisons_left > 0 {
+            *comparisons_left -= 1;
+            let absent = declared.keys().filter(|it| !fields.contains_key(*it));
+            let nearest = names::nearest(name, absent, |it| it.as_str());
+            let is_new = found.iter().all(|it| it.written != name);
+            found.extend(nearest.filter(|_| is_new).map(|nearest| UnknownField {
+                written: name,
+                nearest,
+                is_top_level: depth == 0,
+            }));
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The tools of one server as code sees them: lookup by name, argument validation, TypeScript signatures and search.
+//!
+//! Everything here comes from a server that the node does not trust, so each result is bounded in size and time.
+
+mod arguments;
+pub mod names;
+mod search;
+mod signature;
+mod simplify;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, OnceLock};
+
+use serde_json::Value;
+
+use self::arguments::ArgumentValidator;
+use self::search::Terms;
+pub use self::search::search;
+use crate::{Catalog, Tool};
+
+/// The tools of one server. Validators and search terms are built when they are first needed.
+pub struct ToolIndex {
+    tools: Vec<Arc<IndexedTool>>,
+}
+
+/// One tool of a server.
+pub struct IndexedTool {
+    server: String,
+    tool: Tool,
+    validator: OnceLock<ArgumentValidator>,
+    terms: OnceLock<Terms>,
+}
+
+impl ToolIndex {
+    /// Indexes the tools that `server` has listed.
+    pub fn new(server: &str, catalog: &Catalog) -> Self {
+        let index = |tool: &Tool| {
+            Arc::new(IndexedTool {
+                server: server.to_owned(),
+                tool: tool.clone(),
+                validator: OnceLock::new(),
+                terms: OnceLock::new(),
+            })
+        };
+        Self {
+            tools: catalog.tools().iter().map(index).collect(),
+        }
+    }
+
+    /// The tools, sorted by name.
+    pub fn tools(&self) -> &[Arc<IndexedTool>] {
+        &self.tools
+    }
+
+    /// Finds a tool by its name within the server, or else by another spelling of that name.
+    pub fn get(&self, name: &str) -> Option<&Arc<IndexedTool>> {
+        let exact = self.tools.iter().find(|it| it.name() == name);
+        exact.or_else(|| self.tools.iter().find(|it| names::is_same(it.name(), name)))
+    }
+}
+
+impl IndexedTool {
+    /// The name that the server gave the tool.
+    pub fn name(&self) -> &str {
+        &self.tool.name
+    }
+
+    /// The name of the tool's server.
+    pub fn server(&self) -> &str {
+        &self.server
+    }
+
+    /// The name as `server.tool`.
+    pub fn full_name(&self) -> String {
+        format!("{}.{}", self.server, self.name())
+    }
+
+    /// How code refers to the tool, such as `tools.github.search_issues`.
+    pub fn expression(&self) -> String {
+        let (server, tool) = (names::accessor(&self.server), names::accessor(self.name()));
+        format!("tools{server}{tool}")
+    }
+
+    /// Whether the server claims that the tool changes nothing.
+    pub fn has_read_only_hint(&self) -> bool {
+        self.tool.is_read_only
+    }
+
+    /// Whether validating `bytes` of arguments is quick enough for an async task. The first validation is not, because
+    /// it compiles the schema.
+    pub fn validates_quickly(&self, bytes: usize) -> bool {
+        self.validator.get().is_some_and(|it| it.is_quick(bytes))
+    }
+
+    /// Validates arguments against the tool's schema.
+    ///
+    /// # Errors
+    /// Returns what is wrong, with the nearest valid name for each unknown field.
+    pub fn validate(&self, arguments: &Value) -> Result<(), String> {
+        let compile = || ArgumentValidator::new(&self.tool.input_schema);
+        self.validator.get_or_init(compile).validate(arguments)
+    }
+
+    /// The tool's TypeScript signature, with its description as a comment.
+    pub fn signature(&self) -> String {
+        signature::render(&self.expression(), &self.tool)
+    }
+
+    fn terms(&self) -> &Terms {
+        self.terms.get_or_init(|| Terms::of(&self.server, &self.tool))
+    }
+}
+
+/// Shortens a text to about `bytes_max` bytes.
+fn truncated(text: &str, bytes_max: usize) -> String {
+    match text.len() > bytes_max {
+        true => format!("{}…", &text[..text.floor_char_boundary(bytes_max)]),
+        false => text.to_owned(),
+    }
+}

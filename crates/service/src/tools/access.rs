@@ -1,0 +1,199 @@
+//! The tools that one caller or run may use: resolves their names, lists them and searches them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::config::{ToolPattern, ToolsConfig};
+use egress::{Failure, FailureCode};
+use futures::future::join_all;
+use mcp_client::index::{self, IndexedTool, ToolIndex, names};
+use mcp_client::{McpServers, ToolCaller};
+use tracing::Instrument as _;
+
+use super::{SEARCH_LIMIT_MAX, ToolMatch, ToolMatches, Tools, outcome};
+
+/// How long a list of all tools waits for a server. It is shorter than a run's default timeout.
+const LIST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum number of servers that an error message lists.
+const LISTED_SERVERS_MAX: usize = 20;
+
+/// A view of the node's tools, narrowed by the servers' rules and by `allow_tools`.
+#[derive(Clone)]
+pub(super) struct ToolAccess {
+    tools: Tools,
+    pub caller: ToolCaller,
+    /// A tool must match a pattern in every list.
+    allowlists: Vec<Vec<ToolPattern>>,
+}
+
+/// A name that refers to a configured server and that the caller may use. The tool may not exist.
+#[derive(Clone, Copy)]
+pub(super) struct ToolName<'a> {
+    /// The configured name.
+    pub server: &'a str,
+    /// The name as the code wrote it.
+    pub tool: &'a str,
+}
+
+/// The tools of several servers.
+#[derive(Default)]
+pub(super) struct Listing {
+    pub tools: Vec<Arc<IndexedTool>>,
+    /// Why servers are missing.
+    pub warnings: Vec<String>,
+}
+
+impl ToolAccess {
+    pub fn new(tools: Tools, caller: ToolCaller, allowlists: Vec<Vec<String>>) -> Self {
+        let parse = |list: Vec<String>| list.iter().filter_map(|it| ToolPattern::parse(it)).collect();
+        Self {
+            tools,
+            caller,
+            allowlists: allowlists.into_iter().map(parse).collect(),
+        }
+    }
+
+    pub fn servers(&self) -> &McpServers {
+        &self.tools.servers
+    }
+
+    pub fn config(&self) -> &ToolsConfig {
+        self.tools.servers.config()
+    }
+
+    fn is_listed(&self, matches: impl Fn(&ToolPattern) -> bool) -> bool {
+        self.allowlists.iter().all(|list| list.iter().any(&matches))
+    }
+
+    /// The servers of which the caller may use at least some tools.
+    pub fn server_names(&self) -> impl Iterator<Item = &str> {
+        let servers = self.config().servers.iter();
+        let permitted = servers.filter(|it| it.allows(&self.caller.owner, self.caller.role));
+        let names = permitted.map(|it| it.name.as_str());
+        names.filter(|name| self.is_listed(|it| it.matches_server(name)))
+    }
+
+    /// Checks a name against the configuration and the allowlists, without contacting a server.
+    pub fn resolve<'a>(&'a self, name: &'a str) -> Result<ToolName<'a>, Failure> {
+        let (server, tool) = name.split_once('.').unwrap_or((name, ""));
+        let mut servers = self.config().servers.iter();
+        let Some(config) = servers.find(|it| names::is_same(&it.name, server)) else {
+            return Err(self.unknown_server(server));
+        };
+        let server = config.name.as_str();
+        let denied = |message| Err(Failure::new(FailureCode::ToolDenied, message));
+        if !config.allows(&self.caller.owner, self.caller.role) {
+            return denied(format!(
+                "the MCP server {server:?} is not available to this caller; an operator can change its `roles` or `owners`"
+            ));
+        }
+        if !self.is_listed(|it| it.matches(server, tool)) {
+            return denied(format!(
+                "{name} is not allowed: `allow_tools` of the request and of its session must include it. With \
+                 `allow_net`, only the tools in `allow_tools` are allowed"
+            ));
+        }
+        Ok(ToolName { server, tool })
+    }
+
+    fn unknown_server(&self, server: &str) -> Failure {
+        let known: Vec<_> = self.server_names().take(LISTED_SERVERS_MAX).collect();
+        let advice = match names::nearest(server, self.server_names(), |it| it) {
+            Some(nearest) => format!("did you mean tools{}?", names::accessor(nearest)),
+            None if known.is_empty() => "this run may use none".to_owned(),
+            None => format!("the servers are {}", known.join(", ")),
+        };
+        let message = format!("there is no MCP server {server:?}; {advice}");
+        Failure::new(FailureCode::ToolNotFound, message)
+    }
+
+    /// Whether a call is known to have no side effects. A hint counts only once its server has listed its tools.
+    pub fn is_safe(&self, name: ToolName<'_>) -> bool {
+        let is_safe = |has_hint| self.config().is_safe(name.server, name.tool, has_hint);
+        let has_hint = || {
+            let index = self.tools.indexes.latest(&self.caller.owner, name.server);
+            index.is_some_and(|it| it.get(name.tool).is_some_and(|tool| tool.has_read_only_hint()))
+        };
+        is_safe(false) || (is_safe(true) && has_hint())
+    }
+
+    async fn index(&self, server: &str) -> Result<Arc<ToolIndex>, mcp_client::Error> {
+        let catalog = Box::pin(self.servers().catalog(&self.caller, server)).await?;
+        Ok(self.tools.indexes.of(&self.caller.owner, server, &catalog))
+    }
+
+    fn allowed_tools(&self, index: &ToolIndex) -> Vec<Arc<IndexedTool>> {
+        let is_allowed = |tool: &IndexedTool| self.is_listed(|it| it.matches(tool.server(), tool.name()));
+        index.tools().iter().filter(|it| is_allowed(it)).cloned().collect()
+    }
+
+    /// Finds a tool, and starts its server if necessary.
+    pub async fn find(&self, name: &str) -> Result<Arc<IndexedTool>, Failure> {
+        if !name.contains('.') {
+            return Err(unknown_tool(name, name, &self.list(None).await.tools));
+        }
+        let resolved = self.resolve(name)?;
+        let index = self.index(resolved.server).await.map_err(outcome::failure)?;
+        match index.get(resolved.tool) {
+            Some(tool) => Ok(Arc::clone(tool)),
+            None => Err(unknown_tool(name, resolved.tool, &self.allowed_tools(&index))),
+        }
+    }
+
+    /// Lists the allowed tools of one server or of all, and starts the servers that are not running.
+    pub async fn list(&self, only: Option<&str>) -> Listing {
+        let list_server = |server: &str| {
+            let (access, name, server) = (self.clone(), server.to_owned(), server.to_owned());
+            // A slow server keeps starting after the timeout, until its own start timeout ends this task.
+            let task = tokio::spawn(async move { access.index(&name).await }.in_current_span());
+            async move {
+                match tokio::time::timeout(LIST_TIMEOUT, task).await {
+                    Ok(Ok(index)) => index.map_err(|error| error.to_string()),
+                    _ => Err(format!("MCP server {server:?} has not listed its tools yet; try again shortly")),
+                }
+            }
+        };
+        let mut pending = Vec::new();
+        for server in self.server_names() {
+            if only.is_none_or(|only| only == server) {
+                pending.push(list_server(server));
+            }
+        }
+        let mut listing = Listing::default();
+        for listed in join_all(pending).await {
+            match listed {
+                Ok(index) => listing.tools.extend(self.allowed_tools(&index)),
+                Err(warning) => listing.warnings.push(warning),
+            }
+        }
+        listing
+    }
+
+    /// Returns the signatures of the best matches.
+    pub async fn search(&self, query: &str, limit: usize) -> ToolMatches {
+        let Listing { tools, warnings } = self.list(None).await;
+        let query = query.to_owned();
+        // The first search splits every description into words.
+        let ranked = tokio::task::spawn_blocking(move || {
+            let ranked = index::search(&tools, &query);
+            let best = ranked.iter().take(limit.min(SEARCH_LIMIT_MAX));
+            let best = best.map(|tool| ToolMatch {
+                name: tool.full_name(),
+                signature: tool.signature(),
+            });
+            (best.collect(), ranked.len())
+        });
+        let (tools, total) = ranked.await.unwrap_or_default();
+        ToolMatches { tools, total, warnings }
+    }
+}
+
+/// Reports that `name` does not exist, and suggests the candidate that is nearest to `tool` in spelling or else in words.
+fn unknown_tool(name: &str, tool: &str, candidates: &[Arc<IndexedTool>]) -> Failure {
+    let nearest = names::nearest(tool, candidates.iter().map(Arc::as_ref), |it| it.name());
+    let advice = match nearest.or_else(|| index::search(candidates, tool).first().copied()) {
+        Some(nearest) => format!("did you mean {}?", nearest.expression()),
+        None => "call tools as tools.SERVER.TOOL(), and find them with searchTools(query)".to_owned(),
+    };
+    Failure::new(FailureCode::ToolNotFound, format!("there is no tool {name:?}; {advice}"))
+}

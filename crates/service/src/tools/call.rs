@@ -1,0 +1,234 @@
+//! The host call through which one run calls and searches tools.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use egress::policy::Policy;
+use egress::{ApprovalSubject, CallLogEntry, Effect, Failure, FailureCode, HostCall, StartedCall};
+use futures::future::BoxFuture;
+use mcp_client::index::IndexedTool;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Map, Value, json};
+
+use super::access::{ToolAccess, ToolName};
+use super::{SEARCH_LIMIT_DEFAULT, outcome};
+
+const NAME_BYTES_MAX: usize = 2048;
+/// A longer signature is left out of the message about invalid arguments.
+const SIGNATURE_BYTES_MAX: usize = 2000;
+
+/// The tool calls of one run.
+pub(super) struct ToolCalls {
+    access: ToolAccess,
+    sent: AtomicUsize,
+}
+
+/// What the worker sends. Every method of the host call parses it in the same way, so what is classified and approved
+/// is what is sent.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Request<'a> {
+    #[serde(default)]
+    action: Action,
+    /// `server.tool`.
+    #[serde(default)]
+    name: String,
+    #[serde(default, borrow)]
+    arguments: Option<&'a RawValue>,
+    #[serde(default)]
+    query: String,
+    limit: Option<usize>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    #[default]
+    Call,
+    /// Validates a call without sending it.
+    Check,
+    Search,
+}
+
+fn invalid(reason: impl std::fmt::Display) -> Failure {
+    Failure::new(FailureCode::InvalidRequest, format!("invalid tool request: {reason}"))
+}
+
+impl<'a> Request<'a> {
+    fn parse(json: &'a str) -> Result<Self, Failure> {
+        let request: Self = serde_json::from_str(json).map_err(invalid)?;
+        match request.name.len() <= NAME_BYTES_MAX {
+            true => Ok(request),
+            false => Err(invalid("the name is too long")),
+        }
+    }
+
+    fn arguments_json(&self) -> &'a str {
+        self.arguments.map_or("{}", RawValue::get)
+    }
+
+    fn record_target(&self, entry: &CallLogEntry) {
+        let method = match self.action {
+            Action::Call => "tools/call",
+            Action::Check | Action::Search => "tools/list",
+        };
+        entry.set_target(method, &self.name);
+    }
+}
+
+impl ToolCalls {
+    pub fn new(access: ToolAccess) -> Self {
+        Self {
+            access,
+            sent: AtomicUsize::new(0),
+        }
+    }
+
+    /// The tool of a request, unless this node is certain to refuse it.
+    fn target<'a>(&'a self, request: &'a Request<'_>) -> Option<ToolName<'a>> {
+        let name = self.access.resolve(&request.name).ok();
+        name.filter(|_| request.name.contains('.'))
+    }
+
+    async fn perform(&self, call: &StartedCall<'_>) -> Result<Bytes, Failure> {
+        let request = Request::parse(call.request)?;
+        request.record_target(call.entry);
+        if request.action == Action::Search {
+            let limit = request.limit.unwrap_or(SEARCH_LIMIT_DEFAULT);
+            let matches = self.access.search(&request.query, limit).await;
+            return Ok(json!(matches).to_string().into());
+        }
+        let tool = self.access.find(&request.name).await?;
+        call.entry.set_rule(&format!("mcp:{}", tool.server()).into());
+        let arguments = self.validate(&tool, request.arguments_json()).await?;
+        if request.action == Action::Check {
+            return Ok(Bytes::from_static(b"{}"));
+        }
+        self.count_call()?;
+        call.exchange.from_code.count(request.arguments_json().len())?;
+        let (server, name) = (tool.server(), tool.name());
+        if !self.access.config().is_safe(server, name, tool.has_read_only_hint()) {
+            call.context.before_side_effect(call.entry).await?;
+        }
+        let servers = self.access.servers();
+        let result = Box::pin(servers.call(&self.access.caller, server, name, arguments)).await;
+        let result = result.map_err(outcome::failure)?;
+        if outcome::is_error(&result) {
+            call.entry.failed(FailureCode::ToolError);
+        }
+        Ok(result)
+    }
+
+    fn count_call(&self) -> Result<(), Failure> {
+        let calls_max = self.access.config().limits.run_calls_max;
+        if self.sent.fetch_add(1, Ordering::Relaxed) < calls_max {
+            return Ok(());
+        }
+        let message = format!("a run may make {calls_max} tool calls; raise `run-calls-max` in [tools]");
+        Err(Failure::new(FailureCode::CallsLimit, message))
+    }
+
+    async fn validate(&self, tool: &Arc<IndexedTool>, json: &str) -> Result<Map<String, Value>, Failure> {
+        let bytes_max = self.access.config().limits.arguments_bytes_max;
+        if json.len() > bytes_max {
+            let message = format!(
+                "{}: the arguments exceed {bytes_max} bytes (`arguments-mb` in [tools]), so nothing was sent",
+                tool.full_name()
+            );
+            return Err(Failure::new(FailureCode::BytesSentLimit, message));
+        }
+        if tool.validates_quickly(json.len()) {
+            return parse_arguments(tool, json);
+        }
+        let (tool, json) = (Arc::clone(tool), json.to_owned());
+        let parsed = tokio::task::spawn_blocking(move || parse_arguments(&tool, &json));
+        parsed.await.map_err(invalid)?
+    }
+}
+
+fn parse_arguments(tool: &IndexedTool, json: &str) -> Result<Map<String, Value>, Failure> {
+    let arguments: Value = serde_json::from_str(json).map_err(invalid)?;
+    match (tool.validate(&arguments), arguments) {
+        (Ok(()), Value::Object(fields)) => Ok(fields),
+        (result, _) => {
+            let reason = result.err().unwrap_or_default();
+            let mut message = format!("{}: invalid arguments, so nothing was sent: {reason}", tool.full_name());
+            let signature = tool.signature();
+            if signature.len() <= SIGNATURE_BYTES_MAX {
+                message.push('\n');
+                message.push_str(&signature);
+            }
+            Err(Failure::new(FailureCode::InvalidArguments, message))
+        }
+    }
+}
+
+impl HostCall for ToolCalls {
+    fn effect(&self, _: &Policy, request: &str) -> Option<Effect> {
+        // This node refuses such a call, but the node that had it before may have sent it.
+        let refused = |what: &str| Effect {
+            is_allowed: false,
+            ..Effect::unrepeatable(what)
+        };
+        let Ok(request) = Request::parse(request) else {
+            return Some(refused("an unrecognized tool call"));
+        };
+        if request.action != Action::Call {
+            return None;
+        }
+        let name = &request.name;
+        let what = format!("tool {}", &name[..name.floor_char_boundary(200)]);
+        match self.target(&request) {
+            Some(name) if self.access.is_safe(name) => None,
+            Some(_) => Some(Effect::unrepeatable(&what)),
+            None => Some(refused(&what)),
+        }
+    }
+
+    fn approval(&self, _: &Policy, request: &str, _: &[u8]) -> Option<ApprovalSubject> {
+        let config = self.access.config();
+        if config.approve.is_empty() {
+            return None;
+        }
+        let request = Request::parse(request).ok().filter(|it| it.action == Action::Call)?;
+        let ToolName { server, tool } = self.target(&request)?;
+        config.needs_approval(server, tool).then(|| ApprovalSubject {
+            tool: format!("{server}.{tool}"),
+            // Arguments that do not parse are never sent.
+            arguments: serde_json::from_str(request.arguments_json()).unwrap_or_default(),
+        })
+    }
+
+    fn record_target(&self, request: &str, entry: &CallLogEntry) {
+        if let Ok(request) = Request::parse(request) {
+            request.record_target(entry);
+        }
+    }
+
+    fn start<'a>(&'a self, call: StartedCall<'a>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            match self.perform(&call).await {
+                Ok(body) => {
+                    call.entry.answered(200);
+                    call.exchange.to_run.answer_whole(&body);
+                }
+                Err(failure) => call.exchange.to_run.fail(failure),
+            }
+        })
+    }
+
+    fn describe<'a>(&'a self, request: &'a str) -> BoxFuture<'a, Value> {
+        Box::pin(async move {
+            let request: Value = serde_json::from_str(request).unwrap_or_default();
+            let listing = self.access.list(request["server"].as_str()).await;
+            let names: Vec<_> = listing.tools.iter().map(|it| it.full_name()).collect();
+            json!({"names": names, "warnings": listing.warnings})
+        })
+    }
+
+    fn supplied_reply(&self, outcome: &Value) -> Option<(Value, Vec<u8>)> {
+        Some((json!({"has_body": true}), outcome::supplied_result(outcome)?))
+    }
+}

@@ -1,0 +1,116 @@
+//! Calls from code to the tools of other MCP servers. `DESIGN.md` follows one call.
+
+mod access;
+mod call;
+mod indexes;
+mod outcome;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use common::caller::Caller;
+use mcp_client::{McpServers, ToolCaller};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use worker_protocol::Operation;
+
+use self::access::ToolAccess;
+use self::call::ToolCalls;
+use self::indexes::Indexes;
+use crate::run::{Error, FeatureProvider, RunFeatures, RunScope, Runs};
+use crate::sessions::{Scope, Turn};
+
+/// Default number of matches that a search returns.
+pub const SEARCH_LIMIT_DEFAULT: usize = 8;
+/// Maximum number of matches that a search returns.
+pub const SEARCH_LIMIT_MAX: usize = 50;
+
+/// The tools of this node's MCP servers. Cheap to clone.
+#[derive(Clone)]
+pub struct Tools {
+    servers: McpServers,
+    indexes: Arc<Indexes>,
+    /// Numbers the runs that belong to no session or task.
+    runs: Arc<AtomicU64>,
+}
+
+/// The tools that match a query.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ToolMatches {
+    /// The best matches, best first.
+    pub tools: Vec<ToolMatch>,
+    /// The number of all matches.
+    pub total: usize,
+    /// Why some servers could not be searched.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// A tool that matches a query.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ToolMatch {
+    /// The name, as `server.tool`.
+    pub name: String,
+    /// The TypeScript signature, with the description as a comment.
+    pub signature: String,
+}
+
+impl Tools {
+    /// Creates the service. If any server is configured, it makes the tools available to `runs`.
+    pub fn register(runs: &Runs, servers: McpServers) -> Self {
+        let tools = Self {
+            servers,
+            indexes: Arc::default(),
+            runs: Arc::default(),
+        };
+        if !tools.servers.config().servers.is_empty() {
+            runs.register(Arc::new(tools.clone()));
+        }
+        tools
+    }
+
+    /// Searches the tools that the caller may use. Servers that cannot list their tools are reported as warnings.
+    pub async fn search(&self, caller: &Caller, query: &str, limit: usize) -> ToolMatches {
+        let caller = ToolCaller {
+            owner: caller.owner.clone(),
+            role: caller.role,
+            session: None,
+        };
+        let access = ToolAccess::new(self.clone(), caller, Vec::new());
+        access.search(query, limit).await
+    }
+
+    /// Identifies the runs that share a server with `per = "session"`. A session's name could be reused; its id cannot.
+    fn session_key(&self, run: &RunScope<'_>) -> String {
+        match (run.turn.map(Turn::scope), &run.request.task) {
+            (Some(Scope::Session(id)), _) => format!("session {}", common::util::hex::encode(&id)),
+            (_, Some(task)) => format!("task {}", task.id),
+            _ => format!("run {}", self.runs.fetch_add(1, Ordering::Relaxed)),
+        }
+    }
+}
+
+impl FeatureProvider for Tools {
+    fn provide(&self, run: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error> {
+        let caller = ToolCaller {
+            owner: run.request.owner.clone(),
+            role: run.request.role(),
+            session: Some(self.session_key(run)),
+        };
+        let access = ToolAccess::new(self.clone(), caller, run.allowlists().tool_lists());
+        let approve = self.servers.config().approve.iter();
+        let settings = json!({
+            "servers": access.server_names().collect::<Vec<_>>(),
+            "approve": approve.map(ToString::to_string).collect::<Vec<_>>(),
+        });
+        features.announce("tools", settings);
+        features.add_operation(Operation::Tool, Arc::new(ToolCalls::new(access)));
+        Ok(())
+    }
+
+    fn capabilities(&self) -> Vec<String> {
+        let servers = self.servers.config().servers.iter();
+        servers.map(|it| format!("mcp:{}", it.name)).collect()
+    }
+}

@@ -1,0 +1,41 @@
+//! Converts the outcomes of tool calls into what the code receives.
+
+use egress::{Failure, FailureCode};
+use mcp_client::{Error, ErrorKind};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+/// Converts a server's failure.
+pub(super) fn failure(error: Error) -> Failure {
+    let code = match error.kind {
+        ErrorKind::UnknownServer | ErrorKind::UnknownTool { .. } => FailureCode::ToolNotFound,
+        ErrorKind::Forbidden => FailureCode::ToolDenied,
+        ErrorKind::ConnectionsLimit { .. } => FailureCode::CallsLimit,
+        ErrorKind::Timeout { .. } => FailureCode::CallTimeout,
+        ErrorKind::Disconnected { .. } => FailureCode::ConnectionLost,
+        ErrorKind::TooLarge { .. } => FailureCode::BytesReceivedLimit,
+        _ => FailureCode::ToolServerFailed,
+    };
+    Failure::new(code, error.to_string())
+}
+
+/// Whether a `CallToolResult` reports an error.
+pub(super) fn is_error(result: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Flag {
+        #[serde(rename = "isError")]
+        is_error: Option<bool>,
+    }
+    serde_json::from_slice(result).is_ok_and(|it: Flag| it.is_error == Some(true))
+}
+
+/// Builds a `CallToolResult` from the `{status, body}` that a person supplied for a call whose result was lost.
+pub(super) fn supplied_result(outcome: &Value) -> Option<Vec<u8>> {
+    let is_error = outcome["status"].as_u64()? >= 400;
+    let content = match &outcome["body"] {
+        Value::Null => json!([]),
+        Value::String(text) => json!([{"type": "text", "text": text}]),
+        other => json!([{"type": "text", "text": other.to_string()}]),
+    };
+    Some(json!({"content": content, "isError": is_error}).to_string().into())
+}

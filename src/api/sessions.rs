@@ -123,6 +123,7 @@ pub async fn create(
 ) -> Result<(StatusCode, Json<SessionBody>), Problem> {
     state.complete(&caller, &mut [&mut wanted.heap]).await?;
     let point = wanted.point()?;
+    let allowlists = Some(wanted.allowlists());
     let sessions = sessions(&state)?;
     let made = match (&wanted.from, point) {
         (Some(ForkedFrom::Step { task, step }), None) => {
@@ -130,7 +131,7 @@ pub async fn create(
             Ok(Box::pin(
                 state
                     .tasks
-                    .fork(&caller, (&id, *step), wanted.name, wanted.allow_net),
+                    .fork(&caller, (&id, *step), wanted.name, allowlists),
             )
             .await?)
         }
@@ -144,11 +145,11 @@ pub async fn create(
             let point = point.unwrap_or(Point::Head);
             let from = Some((&from[..], point));
             sessions
-                .create(&caller, wanted.name, from, wanted.allow_net)
+                .create(&caller, wanted.name, from, allowlists)
                 .await
         }
         (None, Some(Point::Heap(heap))) => {
-            let made = sessions.create_from_heap(&caller, wanted.name, heap, wanted.allow_net);
+            let made = sessions.create_from_heap(&caller, wanted.name, heap, allowlists);
             made.await
         }
         (None, Some(_)) => {
@@ -156,7 +157,7 @@ pub async fn create(
             return Err(Problem::invalid("commit", detail));
         }
         (None, None) => {
-            let made = sessions.create(&caller, wanted.name, None, wanted.allow_net);
+            let made = sessions.create(&caller, wanted.name, None, allowlists);
             made.await
         }
     };

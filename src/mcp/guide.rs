@@ -28,6 +28,8 @@ pub(super) struct Features<'a> {
     pub secrets: &'a [SecretConfig],
     /// The settings for shell commands, or `None` if commands are disabled.
     pub commands: Option<&'a CommandsConfig>,
+    /// The other MCP servers that code can call. Descriptions show only their names.
+    pub servers: &'a [std::sync::Arc<common::config::ServerConfig>],
 }
 
 impl Default for Features<'_> {
@@ -41,6 +43,7 @@ impl Default for Features<'_> {
             mounts: &[],
             secrets: &[],
             commands: None,
+            servers: &[],
         }
     }
 }
@@ -117,6 +120,18 @@ fn secret_access(secrets: &[SecretConfig]) -> String {
         "" => String::new(),
         list => format!(
             "\nSecrets: {list}. Each is a placeholder; put it in a request header and the server fills in the value."
+        ),
+    }
+}
+
+/// Describes the other MCP servers on a line of their own, or returns an empty string if there are none.
+fn tool_access(features: Features<'_>) -> String {
+    let names = features.servers.iter().map(|it| it.name.clone());
+    match bounded_list(names, 2 * LIST_BYTES_MAX).as_str() {
+        "" => String::new(),
+        list => format!(
+            "Tools: `await tools.SERVER.TOOL({{...}})` calls a tool of the MCP servers {list}. It returns the parsed \
+             result and throws on an error. Get signatures from tools_search first, then combine the calls in one script.\n"
         ),
     }
 }
@@ -203,6 +218,7 @@ pub(super) fn instructions(
 pub(super) fn run_js_description(config: &RunConfig, features: Features<'_>) -> String {
     let network = network_access(features.hosts);
     let secrets = secret_access(features.secrets);
+    let tools = tool_access(features);
     let mounts = mount_access(features.mounts);
     let packages = package_access(features.packages);
     let memory = match features.has_sessions {
@@ -213,7 +229,7 @@ pub(super) fn run_js_description(config: &RunConfig, features: Features<'_>) -> 
         "Runs JavaScript or TypeScript (types are stripped, not checked) and returns the value of the last expression \
          and the console output. Top-level `await` works and top-level `return` does not. After other statements, wrap \
          an object literal in parentheses: `f(); ({{a: 1}})`. Pass data as `input` or `files` rather than in the code.\n\
-         Files: node:fs works in /workspace, the working directory. {mounts} {memory}\n\
+         {tools}Files: node:fs works in /workspace, the working directory. {mounts} {memory}\n\
          Network: {network}. A server started with node:http or node:net is reachable at localhost, but only from the \
          same run.{secrets}\n\
          Modules: `import` and `require` load Node.js built-in modules, including node:sqlite and node:test (run test \

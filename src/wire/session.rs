@@ -8,6 +8,7 @@ use egress::CallRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use service::run::Allowlists;
 use service::run::{LimitOverrides, Status, StoredReply};
 use service::sessions;
 use service::sessions::{Commit, CommitPage, HeapId, Point, SessionInfo, SessionPage};
@@ -57,6 +58,9 @@ pub struct SessionBody {
     /// Host allowlists; the code can reach only hosts that are in every list. Absent if only the node's rules apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allow_net: Vec<Vec<String>>,
+    /// Tool allowlists; the code can call only tools that are in every list. With `allow_net` alone, it can call none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_tools: Vec<Vec<String>>,
     /// When it was created (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub created_at: String,
@@ -165,6 +169,10 @@ pub struct CreateSessionBody {
     /// none. Permanent, and inherited by forks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_net: Option<Vec<String>>,
+    /// Limits the session to these MCP servers and tools, such as `github` or `slack.post_*`. Defaults to all, or to
+    /// none if `allow_net` is set. Permanent, and inherited by forks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_tools: Option<Vec<String>>,
 }
 
 /// The target of a reset. Set `heap` or `commit`.
@@ -218,10 +226,16 @@ impl CreateSessionBody {
     /// Validates the request and returns the point in history that the new session starts from.
     ///
     /// # Errors
-    /// Fails if both `heap` and `commit` are set, or if the heap id or an `allow_net` entry is malformed.
+    /// Fails if both `heap` and `commit` are set, or if the heap id or an allowlist is malformed.
     pub fn point(&self) -> Result<Option<Point>, super::ValidationError> {
         HostEntry::list(self.allow_net.as_deref().unwrap_or_default())?;
+        Allowlists::check_tools(self.allow_tools.as_deref())?;
         point(self.heap.as_deref(), self.commit)
+    }
+
+    /// The restrictions that the request adds.
+    pub fn allowlists(&self) -> Allowlists {
+        Allowlists::of(self.allow_net.clone(), self.allow_tools.clone())
     }
 }
 
@@ -265,6 +279,7 @@ impl From<SessionInfo> for SessionBody {
             restore_bytes: info.restore_bytes,
             left: info.left.map(|heap| heap.to_string()),
             allow_net: info.allow_net,
+            allow_tools: info.allow_tools,
             created_at: rfc3339(info.created_ms),
         }
     }

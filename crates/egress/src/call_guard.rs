@@ -59,7 +59,9 @@ impl CallGuard {
         }
         if record.method.starts_with("tools/") {
             let name = format!("{} {}", record.method, record.host);
-            span.context().span().update_name(name.trim_end().to_owned());
+            span.context()
+                .span()
+                .update_name(name.trim_end().to_owned());
             span.record("mcp.method.name", &record.method);
             span.record("gen_ai.tool.name", &record.host);
             return;

@@ -20,8 +20,8 @@ mod services;
 pub mod sessions;
 pub mod tags;
 pub mod tasks;
-pub mod webhook;
 pub mod tools;
+pub mod webhook;
 pub mod workspace;
 
 pub use gzip::compress_gzip;

@@ -47,6 +47,9 @@ pub(in crate::mcp) fn all(config: &RunConfig, features: Features<'_>) -> Vec<Def
             .commands
             .map(|it| super::bash::definition(it, features.has_sessions)),
     );
+    if !features.servers.is_empty() {
+        tools.insert(1, super::tool_search::definition());
+    }
     if features.has_sessions {
         tools.extend(sessions::definitions());
     }
@@ -58,7 +61,7 @@ pub(in crate::mcp) fn all(config: &RunConfig, features: Features<'_>) -> Vec<Def
 fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition> {
     let has_sessions = features.has_sessions;
     let mut run_annotations = run_code_annotations();
-    if features.hosts.is_some() {
+    if features.hosts.is_some() || !features.servers.is_empty() {
         // Without the hint, clients assume an open world.
         run_annotations.open_world_hint = None;
     }

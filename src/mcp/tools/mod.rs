@@ -13,6 +13,7 @@ mod sessions;
 mod tags;
 pub(super) mod task_reply;
 mod tasks;
+mod tool_search;
 mod truncate;
 
 use std::collections::BTreeSet;
@@ -49,6 +50,7 @@ pub(super) fn names() -> Vec<String> {
     let all = definitions::all(&RunConfig::default(), Features::default());
     all.into_iter()
         .chain([bash::definition(&Default::default(), true)])
+        .chain([tool_search::definition()])
         .map(|definition| definition.tool.name.into_owned())
         .collect()
 }
@@ -69,6 +71,7 @@ impl Tools {
             mounts: &config.run.workspace.mounts,
             secrets: &config.net.secrets,
             commands: config.commands.as_ref(),
+            servers: &config.tools.servers,
         };
         let mut offered = definitions::all(&config.run, features);
         offered.retain(|definition| config.mcp.offers(&definition.tool.name));
@@ -159,6 +162,7 @@ impl Tools {
             "bash" => Box::pin(bash::call(&self.services, arguments, listener)).await,
             "execution_start" => run::start(executions, &self.services.config.run, arguments).await,
             "execution_get" => executions::get(executions, arguments, listener).await,
+            tool_search::NAME => Box::pin(tool_search::call(&self.services.tools, arguments)).await,
             "execution_output" => executions::output(executions, arguments).await,
             "execution_list" => executions::list(executions, arguments).await,
             "execution_cancel" => executions::cancel(executions, arguments).await,
@@ -224,7 +228,8 @@ pub(super) fn is_read_only(name: &str) -> bool {
             let annotations = tool.annotations.as_ref();
             annotations.is_some_and(|annotations| annotations.read_only_hint == Some(true))
         };
-        all.map(|definition| definition.tool)
+        all.chain([tool_search::definition()])
+            .map(|definition| definition.tool)
             .filter(reads)
             .map(|tool| tool.name.into_owned())
             .collect()

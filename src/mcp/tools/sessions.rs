@@ -260,12 +260,14 @@ async fn fork(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolR
         heap: arguments.text("heap")?,
         commit: None,
         allow_net: arguments.texts("allow_net")?,
+        allow_tools: arguments.texts("allow_tools")?,
     };
     arguments.finish()?;
     (wanted.commit, _) = run_number(sessions, &arguments.caller, &session, commit).await?;
     let point = wanted.point()?.unwrap_or(Point::Head);
     let from = Some((&session[..], point));
-    let made = sessions.create(&arguments.caller, wanted.name, from, wanted.allow_net);
+    let allowlists = Some(wanted.allowlists());
+    let made = sessions.create(&arguments.caller, wanted.name, from, allowlists);
     session_reply("was created with", SessionBody::from(made.await?))
 }
 

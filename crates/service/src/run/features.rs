@@ -8,7 +8,7 @@ use egress::{HostCall, Operations};
 use serde_json::{Map, Value};
 use worker_protocol::Operation;
 
-use super::{Error, ExecutionRequest, Runs};
+use super::{Allowlists, Error, ExecutionRequest, Runs};
 use crate::sessions::Turn;
 use crate::workspace::Workspace;
 
@@ -37,6 +37,15 @@ pub struct RunScope<'a> {
 }
 
 impl RunScope<'_> {
+    /// The restrictions of the session, the task and the request together.
+    pub fn allowlists(&self) -> Allowlists {
+        let request = self.request;
+        let inherited = request.program.as_ref().map(|it| it.allowlists());
+        Allowlists::of(request.allow_net.clone(), request.allow_tools.clone())
+            .and(inherited.unwrap_or_default())
+            .and(self.turn.map(Turn::allowlists).unwrap_or_default())
+    }
+
     /// The `allow_net` lists of the session and the request. A host must be allowed by every list.
     pub fn host_lists(&self) -> impl Iterator<Item = &[String]> {
         (self.turn.map_or(&[][..], Turn::allow_net).iter())

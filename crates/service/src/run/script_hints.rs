@@ -46,7 +46,11 @@ pub(super) fn hint(error: &ScriptError) -> Option<&'static str> {
 
 /// Explains a missing tool global: either the node has no MCP servers, or the session's engine predates them.
 pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
-    let Some(error) = reply.error.as_mut().filter(|it| it.name == "ReferenceError") else {
+    let Some(error) = reply
+        .error
+        .as_mut()
+        .filter(|it| it.name == "ReferenceError")
+    else {
         return;
     };
     let name = error.message.strip_suffix(" is not defined");
@@ -59,7 +63,9 @@ pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
             "this session runs in an older engine, which cannot call tools: run `mcp-v8 session migrate SESSION` to \
              move it to the current engine"
         }
-        None => "tools of other MCP servers are available only if the server is started with --mcp-servers",
+        None => {
+            "tools of other MCP servers are available only if the server is started with --mcp-servers"
+        }
     };
     error.hint = Some(hint.into());
 }

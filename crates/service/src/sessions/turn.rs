@@ -11,10 +11,11 @@ use supervisor::{FinishedRun, Outcome, RunHost, RunRequest};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
-use super::history::create::hosts;
+use super::history::create::allowlists_of;
 use super::ownership::head_check::Start;
 use super::warm::{SessionId, SlotState, SlotTurn, WarmProcess};
 use super::{Attempt, Error, HeapId, Inner, Position, Sessions, Target, TaskFence};
+use crate::run::Allowlists;
 
 /// A request to run code in a session or heap.
 #[derive(Clone)]
@@ -44,7 +45,7 @@ enum Kind {
         id: SessionId,
         name: String,
         slot: SlotTurn,
-        allow_net: Vec<Vec<String>>,
+        allowlists: Allowlists,
     },
     Heap(HeapId),
     /// State that is private to one durable program.
@@ -130,7 +131,7 @@ impl Sessions {
                     id,
                     name: name.plain().to_owned(),
                     slot: self.inner.warm.enter(id, task.is_some())?,
-                    allow_net: hosts(record.allow_net),
+                    allowlists: allowlists_of(&record),
                 }
             }
         };
@@ -154,8 +155,16 @@ impl Turn {
     /// Returns the session's host allowlists. Its code may only reach hosts that every list allows.
     pub fn allow_net(&self) -> &[Vec<String>] {
         match &self.kind {
-            Kind::Session { allow_net, .. } => allow_net,
+            Kind::Session { allowlists, .. } => &allowlists.net,
             Kind::Heap(_) | Kind::Own(_) => &[],
+        }
+    }
+
+    /// Returns the session's restrictions of hosts and tools.
+    pub fn allowlists(&self) -> Allowlists {
+        match &self.kind {
+            Kind::Session { allowlists, .. } => allowlists.clone(),
+            Kind::Heap(_) | Kind::Own(_) => Allowlists::default(),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::names::Name;
-use cluster::proto::{CreateTask, NodeRecord, TaskRecord, TaskState};
+use cluster::proto::{CreateTask, HostList, NodeRecord, TaskRecord, TaskState};
 use cluster::state::{CODE_BYTES_MAX, TASK_INPUT_BYTES_MAX, TASK_REQUEST_BYTES_MAX};
 use common::caller::{Owner, Principal, Role};
 use common::util::code_summary::summary;
@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use super::{Error, FailedAttempt, NewTask, Progress, Task, TaskId, TaskStatus};
 use crate::run::program::ProgramStart;
-use crate::run::{ExecutionId, ExecutionRequest, Language, LimitOverrides};
+use crate::run::{Allowlists, ExecutionId, ExecutionRequest, Language, LimitOverrides};
 use crate::sessions::{HeapId, Target, TaskFence};
 use crate::workspace::RunFileRequest;
 
@@ -188,10 +188,12 @@ pub(super) fn as_program(
     );
     if let Some(step) = super::steps::last_step(record) {
         request.target = None;
+        let allowlists = allowlists(record)?;
         request.program = Some(Box::new(ProgramStart {
             step: Some(step),
             is_end_kept,
-            allow_net: allow_net(record)?,
+            allow_net: allowlists.net,
+            allow_tools: allowlists.tools,
             stays,
         }));
     } else if may_begin && request.language != Language::Bash {
@@ -201,19 +203,19 @@ pub(super) fn as_program(
     Ok(request)
 }
 
-/// The host allowlists of a task that has taken a step. A host must be allowed by every list.
-pub(super) fn allow_net(record: &TaskRecord) -> Result<Vec<Vec<String>>, Error> {
+/// The restrictions of a task that has taken a step.
+pub(super) fn allowlists(record: &TaskRecord) -> Result<Allowlists, Error> {
     let options = options(record)?;
-    let of_session = record
-        .program
-        .iter()
-        .flat_map(|it| &it.allow_net)
-        .map(|it| it.hosts.clone());
-    let inherited = options.resumes.into_iter().flat_map(|it| it.allow_net);
+    let plain = |lists: &[HostList]| lists.iter().map(|it| it.hosts.clone()).collect();
+    let of_session = record.program.as_ref().map(|it| Allowlists {
+        net: plain(&it.allow_net),
+        tools: plain(&it.allow_tools),
+    });
+    let inherited = options.resumes.map(|it| it.allowlists());
     Ok(of_session
-        .chain(inherited)
-        .chain(options.allow_net)
-        .collect())
+        .unwrap_or_default()
+        .and(inherited.unwrap_or_default())
+        .and(Allowlists::of(options.allow_net, options.allow_tools)))
 }
 
 /// Maps a record's state to the public status.

@@ -5,7 +5,7 @@ use common::caller::Caller;
 
 use super::{CreatedTask, Error, NewTask, TaskId, Tasks, record};
 use crate::run::program::{CommittedStep, ProgramStart, load_step, output_page};
-use crate::run::{ExecutionId, ExecutionRequest, OutputPage, OutputQuery, Status};
+use crate::run::{Allowlists, ExecutionId, ExecutionRequest, OutputPage, OutputQuery, Status};
 use crate::sessions::{HeapId, SessionInfo, Target};
 
 /// Maximum number of steps per page. `PAGE_BYTES_MAX` limits the size of their output and pending calls.
@@ -100,7 +100,7 @@ impl Tasks {
         Ok(heap)
     }
 
-    /// Creates a session that holds the program suspended at a step. The session inherits the task's host allowlists.
+    /// Creates a session that holds the program suspended at a step. The session inherits the task's allowlists.
     ///
     /// # Errors
     /// Fails if the task or step does not exist, or if the session cannot be created.
@@ -109,12 +109,11 @@ impl Tasks {
         caller: &Caller,
         (id, step): (&TaskId, u64),
         name: String,
-        allow_net: Option<Vec<String>>,
+        allowlists: Option<Allowlists>,
     ) -> Result<SessionInfo, Error> {
         let task = self.require_visible(caller, id).await?;
         let heap = self.heap_of(&task, step).await?;
-        let mut lists = record::allow_net(&task)?;
-        lists.extend(allow_net);
+        let lists = std::iter::once(record::allowlists(&task)?).chain(allowlists);
         Ok(self
             .inner
             .executions
@@ -140,7 +139,7 @@ impl Tasks {
             caller,
             Target::Heap(heap),
             taken,
-            record::allow_net(&task)?,
+            record::allowlists(&task)?,
             key,
         )
         .await
@@ -170,7 +169,7 @@ impl Tasks {
                             caller,
                             Target::Session(caller.name(name)),
                             taken,
-                            Vec::new(),
+                            Allowlists::default(),
                             key,
                         )
                         .await;
@@ -187,7 +186,7 @@ impl Tasks {
         caller: &Caller,
         target: Target,
         taken: CommittedStep,
-        allow_net: Vec<Vec<String>>,
+        allowlists: Allowlists,
         key: Option<String>,
     ) -> Result<CreatedTask, Error> {
         let (step, given) = (taken.reply.step.ok_or(Error::Record)?, taken.reply.given);
@@ -205,7 +204,8 @@ impl Tasks {
                 step: Some(taken.heap),
                 is_end_kept: true,
                 stays: false,
-                allow_net,
+                allow_net: allowlists.net,
+                allow_tools: allowlists.tools,
             })),
             ..ExecutionRequest::default()
         };

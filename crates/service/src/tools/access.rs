@@ -45,7 +45,11 @@ pub(super) struct Listing {
 
 impl ToolAccess {
     pub fn new(tools: Tools, caller: ToolCaller, allowlists: Vec<Vec<String>>) -> Self {
-        let parse = |list: Vec<String>| list.iter().filter_map(|it| ToolPattern::parse(it)).collect();
+        let parse = |list: Vec<String>| {
+            list.iter()
+                .filter_map(|it| ToolPattern::parse(it))
+                .collect()
+        };
         Self {
             tools,
             caller,
@@ -112,7 +116,10 @@ impl ToolAccess {
         let is_safe = |has_hint| self.config().is_safe(name.server, name.tool, has_hint);
         let has_hint = || {
             let index = self.tools.indexes.latest(&self.caller.owner, name.server);
-            index.is_some_and(|it| it.get(name.tool).is_some_and(|tool| tool.has_read_only_hint()))
+            index.is_some_and(|it| {
+                it.get(name.tool)
+                    .is_some_and(|tool| tool.has_read_only_hint())
+            })
         };
         is_safe(false) || (is_safe(true) && has_hint())
     }
@@ -123,8 +130,14 @@ impl ToolAccess {
     }
 
     fn allowed_tools(&self, index: &ToolIndex) -> Vec<Arc<IndexedTool>> {
-        let is_allowed = |tool: &IndexedTool| self.is_listed(|it| it.matches(tool.server(), tool.name()));
-        index.tools().iter().filter(|it| is_allowed(it)).cloned().collect()
+        let is_allowed =
+            |tool: &IndexedTool| self.is_listed(|it| it.matches(tool.server(), tool.name()));
+        index
+            .tools()
+            .iter()
+            .filter(|it| is_allowed(it))
+            .cloned()
+            .collect()
     }
 
     /// Finds a tool, and starts its server if necessary.
@@ -133,10 +146,17 @@ impl ToolAccess {
             return Err(unknown_tool(name, name, &self.list(None).await.tools));
         }
         let resolved = self.resolve(name)?;
-        let index = self.index(resolved.server).await.map_err(outcome::failure)?;
+        let index = self
+            .index(resolved.server)
+            .await
+            .map_err(outcome::failure)?;
         match index.get(resolved.tool) {
             Some(tool) => Ok(Arc::clone(tool)),
-            None => Err(unknown_tool(name, resolved.tool, &self.allowed_tools(&index))),
+            None => Err(unknown_tool(
+                name,
+                resolved.tool,
+                &self.allowed_tools(&index),
+            )),
         }
     }
 
@@ -149,7 +169,9 @@ impl ToolAccess {
             async move {
                 match tokio::time::timeout(LIST_TIMEOUT, task).await {
                     Ok(Ok(index)) => index.map_err(|error| error.to_string()),
-                    _ => Err(format!("MCP server {server:?} has not listed its tools yet; try again shortly")),
+                    _ => Err(format!(
+                        "MCP server {server:?} has not listed its tools yet; try again shortly"
+                    )),
                 }
             }
         };
@@ -184,7 +206,11 @@ impl ToolAccess {
             (best.collect(), ranked.len())
         });
         let (tools, total) = ranked.await.unwrap_or_default();
-        ToolMatches { tools, total, warnings }
+        ToolMatches {
+            tools,
+            total,
+            warnings,
+        }
     }
 }
 
@@ -193,7 +219,12 @@ fn unknown_tool(name: &str, tool: &str, candidates: &[Arc<IndexedTool>]) -> Fail
     let nearest = names::nearest(tool, candidates.iter().map(Arc::as_ref), |it| it.name());
     let advice = match nearest.or_else(|| index::search(candidates, tool).first().copied()) {
         Some(nearest) => format!("did you mean {}?", nearest.expression()),
-        None => "call tools as tools.SERVER.TOOL(), and find them with searchTools(query)".to_owned(),
+        None => {
+            "call tools as tools.SERVER.TOOL(), and find them with searchTools(query)".to_owned()
+        }
     };
-    Failure::new(FailureCode::ToolNotFound, format!("there is no tool {name:?}; {advice}"))
+    Failure::new(
+        FailureCode::ToolNotFound,
+        format!("there is no tool {name:?}; {advice}"),
+    )
 }

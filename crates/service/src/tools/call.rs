@@ -53,7 +53,10 @@ enum Action {
 }
 
 fn invalid(reason: impl std::fmt::Display) -> Failure {
-    Failure::new(FailureCode::InvalidRequest, format!("invalid tool request: {reason}"))
+    Failure::new(
+        FailureCode::InvalidRequest,
+        format!("invalid tool request: {reason}"),
+    )
 }
 
 impl<'a> Request<'a> {
@@ -101,15 +104,22 @@ impl ToolCalls {
             return Ok(json!(matches).to_string().into());
         }
         let tool = self.access.find(&request.name).await?;
-        call.entry.set_rule(&format!("mcp:{}", tool.server()).into());
+        call.entry
+            .set_rule(&format!("mcp:{}", tool.server()).into());
         let arguments = self.validate(&tool, request.arguments_json()).await?;
         if request.action == Action::Check {
             return Ok(Bytes::from_static(b"{}"));
         }
         self.count_call()?;
-        call.exchange.from_code.count(request.arguments_json().len())?;
+        call.exchange
+            .from_code
+            .count(request.arguments_json().len())?;
         let (server, name) = (tool.server(), tool.name());
-        if !self.access.config().is_safe(server, name, tool.has_read_only_hint()) {
+        if !self
+            .access
+            .config()
+            .is_safe(server, name, tool.has_read_only_hint())
+        {
             call.context.before_side_effect(call.entry).await?;
         }
         let servers = self.access.servers();
@@ -126,11 +136,16 @@ impl ToolCalls {
         if self.sent.fetch_add(1, Ordering::Relaxed) < calls_max {
             return Ok(());
         }
-        let message = format!("a run may make {calls_max} tool calls; raise `run-calls-max` in [tools]");
+        let message =
+            format!("a run may make {calls_max} tool calls; raise `run-calls-max` in [tools]");
         Err(Failure::new(FailureCode::CallsLimit, message))
     }
 
-    async fn validate(&self, tool: &Arc<IndexedTool>, json: &str) -> Result<Map<String, Value>, Failure> {
+    async fn validate(
+        &self,
+        tool: &Arc<IndexedTool>,
+        json: &str,
+    ) -> Result<Map<String, Value>, Failure> {
         let bytes_max = self.access.config().limits.arguments_bytes_max;
         if json.len() > bytes_max {
             let message = format!(
@@ -154,7 +169,10 @@ fn parse_arguments(tool: &IndexedTool, json: &str) -> Result<Map<String, Value>,
         (Ok(()), Value::Object(fields)) => Ok(fields),
         (result, _) => {
             let reason = result.err().unwrap_or_default();
-            let mut message = format!("{}: invalid arguments, so nothing was sent: {reason}", tool.full_name());
+            let mut message = format!(
+                "{}: invalid arguments, so nothing was sent: {reason}",
+                tool.full_name()
+            );
             let signature = tool.signature();
             if signature.len() <= SIGNATURE_BYTES_MAX {
                 message.push('\n');
@@ -192,13 +210,17 @@ impl HostCall for ToolCalls {
         if config.approve.is_empty() {
             return None;
         }
-        let request = Request::parse(request).ok().filter(|it| it.action == Action::Call)?;
+        let request = Request::parse(request)
+            .ok()
+            .filter(|it| it.action == Action::Call)?;
         let ToolName { server, tool } = self.target(&request)?;
-        config.needs_approval(server, tool).then(|| ApprovalSubject {
-            tool: format!("{server}.{tool}"),
-            // Arguments that do not parse are never sent.
-            arguments: serde_json::from_str(request.arguments_json()).unwrap_or_default(),
-        })
+        config
+            .needs_approval(server, tool)
+            .then(|| ApprovalSubject {
+                tool: format!("{server}.{tool}"),
+                // Arguments that do not parse are never sent.
+                arguments: serde_json::from_str(request.arguments_json()).unwrap_or_default(),
+            })
     }
 
     fn record_target(&self, request: &str, entry: &CallLogEntry) {
@@ -229,6 +251,9 @@ impl HostCall for ToolCalls {
     }
 
     fn supplied_reply(&self, outcome: &Value) -> Option<(Value, Vec<u8>)> {
-        Some((json!({"has_body": true}), outcome::supplied_result(outcome)?))
+        Some((
+            json!({"has_body": true}),
+            outcome::supplied_result(outcome)?,
+        ))
     }
 }

@@ -47,7 +47,10 @@ impl Indexes {
     /// The latest index that `owner` got from `server`, if that connection still has the same tools.
     pub fn latest(&self, owner: &Owner, server: &str) -> Option<Arc<ToolIndex>> {
         let entries = self.entries();
-        let mut current = entries.iter().rev().filter(|it| it.catalog.strong_count() > 0);
+        let mut current = entries
+            .iter()
+            .rev()
+            .filter(|it| it.catalog.strong_count() > 0);
         let entry = current.find(|it| it.owner == *owner && it.server == server)?;
         Some(Arc::clone(&entry.index))
     }

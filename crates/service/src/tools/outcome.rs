@@ -37,5 +37,9 @@ pub(super) fn supplied_result(outcome: &Value) -> Option<Vec<u8>> {
         Value::String(text) => json!([{"type": "text", "text": text}]),
         other => json!([{"type": "text", "text": other.to_string()}]),
     };
-    Some(json!({"content": content, "isError": is_error}).to_string().into())
+    Some(
+        json!({"content": content, "isError": is_error})
+            .to_string()
+            .into(),
+    )
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use worker_protocol::{Answer, BodyChunk, Call};
 
 use super::pending_calls::ApprovalRequest;
+use crate::run::Allowlists;
 use crate::sessions::HeapId;
 use crate::workspace::Base64;
 
@@ -23,8 +24,21 @@ pub struct ProgramStart {
     pub is_end_kept: bool,
     /// The host allowlists inherited from the session. A host must be allowed by every list.
     pub allow_net: Vec<Vec<String>>,
+    /// The tool allowlists inherited from the session.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_tools: Vec<Vec<String>>,
     /// Whether the program waits for timers in its process, because an earlier step was too large to commit.
     pub stays: bool,
+}
+
+impl ProgramStart {
+    /// The restrictions that the program has inherited.
+    pub fn allowlists(&self) -> Allowlists {
+        Allowlists {
+            net: self.allow_net.clone(),
+            tools: self.allow_tools.clone(),
+        }
+    }
 }
 
 /// A checkpoint: the state of a program at the end of a slice.

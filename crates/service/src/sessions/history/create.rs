@@ -3,23 +3,35 @@
 use std::time::Instant;
 
 use cluster::proto::command::Kind;
-use cluster::proto::{CreateSession, HostList};
+use cluster::proto::{CreateSession, HostList, SessionRecord};
 use common::caller::Caller;
 
+use crate::run::Allowlists;
 use crate::sessions::ownership::check_name;
 use crate::sessions::{Error, HeapId, Point, SessionInfo, Sessions};
 
-/// The initial heap, engine and network restrictions of a new session.
+/// The initial heap, engine and restrictions of a new session.
 pub(in crate::sessions) struct InitialState {
     pub heap: Option<HeapId>,
     pub engine_id: Vec<u8>,
-    /// Host allowlists. The session may only reach hosts that every list allows.
-    pub allow_net: Vec<HostList>,
+    pub allowlists: Allowlists,
 }
 
 /// Converts the host allowlists of a record to plain lists.
 pub(in crate::sessions) fn hosts(lists: Vec<HostList>) -> Vec<Vec<String>> {
     lists.into_iter().map(|list| list.hosts).collect()
+}
+
+/// Reads the restrictions in a session's record.
+pub(in crate::sessions) fn allowlists_of(record: &SessionRecord) -> Allowlists {
+    Allowlists {
+        net: hosts(record.allow_net.clone()),
+        tools: hosts(record.allow_tools.clone()),
+    }
+}
+
+fn stored(lists: Vec<Vec<String>>) -> Vec<HostList> {
+    lists.into_iter().map(|hosts| HostList { hosts }).collect()
 }
 
 impl Sessions {
@@ -32,20 +44,17 @@ impl Sessions {
         caller: &Caller,
         name: String,
         from: Option<(&str, Point)>,
-        allow_net: Option<Vec<String>>,
+        allowlists: Option<Allowlists>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
         let deadline = caller.deadline();
         let inner = &self.inner;
-        let mut lists: Vec<_> = allow_net
-            .map(|hosts| HostList { hosts })
-            .into_iter()
-            .collect();
+        let mut allowlists = allowlists.unwrap_or_default();
         let (heap, engine_id) = match from {
             Some((source, point)) => {
                 let record = self.record(caller, source).await?;
                 // A fork inherits the restrictions of its source.
-                lists.extend(record.allow_net.iter().cloned());
+                allowlists = allowlists.and(allowlists_of(&record));
                 match self.heap_at(caller, &record, point).await? {
                     // The heap may belong to another session, and therefore to another engine.
                     Some(heap) => (Some(heap), self.commit_at(heap).await?.engine_id),
@@ -60,7 +69,7 @@ impl Sessions {
         let begins = InitialState {
             heap,
             engine_id,
-            allow_net: lists,
+            allowlists,
         };
         self.create_at(caller, &name, begins, deadline).await
     }
@@ -74,7 +83,7 @@ impl Sessions {
         caller: &Caller,
         name: String,
         heap: HeapId,
-        allow_net: impl IntoIterator<Item = Vec<String>>,
+        allowlists: impl IntoIterator<Item = Allowlists>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
         let deadline = caller.deadline();
@@ -83,10 +92,9 @@ impl Sessions {
         let begins = InitialState {
             heap: Some(heap),
             engine_id: self.commit_at(heap).await?.engine_id,
-            allow_net: allow_net
+            allowlists: allowlists
                 .into_iter()
-                .map(|hosts| HostList { hosts })
-                .collect(),
+                .fold(Allowlists::default(), Allowlists::and),
         };
         self.create_at(caller, &name, begins, deadline).await
     }
@@ -101,7 +109,7 @@ impl Sessions {
         let InitialState {
             heap,
             engine_id,
-            allow_net,
+            allowlists,
         } = begins;
         let name = caller.name(name);
         let mut session_id = vec![0; 16];
@@ -111,8 +119,8 @@ impl Sessions {
             name: name.as_stored().to_owned(),
             heap_id: HeapId::to_record(heap),
             engine_id,
-            allow_net,
-            allow_tools: Vec::new(),
+            allow_net: stored(allowlists.net),
+            allow_tools: stored(allowlists.tools),
         });
         self.write(caller, create, &name, heap, deadline).await?;
         self.info_after_write(&name, None, deadline).await

@@ -51,6 +51,8 @@ pub struct SessionInfo {
     pub restore_bytes: Option<u64>,
     /// Host allowlists. Code may only reach hosts that every list allows; with no list, the node's rules alone apply.
     pub allow_net: Vec<Vec<String>>,
+    /// The tool allowlists. A tool must be allowed by every list.
+    pub allow_tools: Vec<Vec<String>>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_ms: u64,
 }
@@ -483,6 +485,7 @@ impl Sessions {
             left: None,
             restore_bytes: None,
             allow_net: hosts(record.allow_net),
+            allow_tools: hosts(record.allow_tools),
             created_ms: record.created_ms,
         })
     }

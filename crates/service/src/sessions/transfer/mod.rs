@@ -243,7 +243,7 @@ impl Sessions {
         let begins = InitialState {
             heap,
             engine_id: id.0.to_vec(),
-            allow_net: Vec::new(),
+            allowlists: crate::run::Allowlists::default(),
         };
         self.create_at(caller, &name, begins, deadline).await
     }

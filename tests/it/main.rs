@@ -31,3 +31,4 @@ mod stop;
 mod streams;
 mod support;
 mod tasks;
+mod tool_calls;

@@ -127,6 +127,7 @@ async fn local(
         }
         None => None,
     };
+    service::tools::Tools::register(&runs, mcp_servers.clone());
     let files = RunFileRequest {
         given: files,
         ..RunFileRequest::default()

@@ -11,6 +11,7 @@ mod connection;
 mod error;
 mod events;
 mod http;
+pub mod index;
 mod metrics;
 mod pool;
 mod process;

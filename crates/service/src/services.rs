@@ -26,6 +26,7 @@ use super::sessions::{self, Sessions};
 use super::tags::Tags;
 use super::tasks::Tasks;
 use super::tasks::approvals::Approvals;
+use super::tools::Tools;
 use super::workspace::Workspaces;
 use crate::quotas::holdings::Holdings;
 
@@ -46,6 +47,8 @@ pub struct Services {
     pub egress: Egress,
     /// The MCP servers that user code may call.
     pub mcp_servers: McpServers,
+    /// The tools of those servers.
+    pub tools: Tools,
     /// This node's handle to its cluster.
     pub cluster: Cluster,
     /// Blob storage.
@@ -153,6 +156,7 @@ impl Services {
             node,
             incarnation,
         );
+        let tools = Tools::register(&runs, mcp_servers.clone());
         let executions = Executions::new(runs, cluster.clone(), sessions.clone());
         let tasks = Tasks::new(
             cluster.clone(),
@@ -175,6 +179,7 @@ impl Services {
             config,
             egress,
             mcp_servers,
+            tools,
             workers,
             cluster,
             blobs,

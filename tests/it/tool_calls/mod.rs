@@ -25,19 +25,27 @@ impl Shop {
     /// Starts a node. `settings` is the start of its configuration file, and `back_office` the end of that server's table.
     async fn start(settings: &str, back_office: &str) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let command = format!("command = 'python3'\nargs = {}", json!([SERVER, directory.path()]));
+        let command = format!(
+            "command = 'python3'\nargs = {}",
+            json!([SERVER, directory.path()])
+        );
         let config = format!(
             "{settings}\n[mcp_servers.shop]\n{command}\n[mcp_servers.back-office]\n{command}\n{back_office}"
         );
-        std::fs::write(directory.path().join("config.toml"), config).expect("write the configuration");
+        std::fs::write(directory.path().join("config.toml"), config)
+            .expect("write the configuration");
         Self::start_in(directory).await
     }
 
     async fn start_in(directory: TempDir) -> Self {
         let mut command = program();
         command.env("PATH", std::env::var_os("PATH").expect("PATH is set"));
-        command.args(["--http-port", "0", "--config"]).arg(directory.path().join("config.toml"));
-        command.arg("--directory-path").arg(directory.path().join("data"));
+        command
+            .args(["--http-port", "0", "--config"])
+            .arg(directory.path().join("config.toml"));
+        command
+            .arg("--directory-path")
+            .arg(directory.path().join("data"));
         let node = Node::spawn(command, 1).await;
         Self { node, directory }
     }
@@ -70,7 +78,10 @@ impl Shop {
             request = request.bearer_auth(key);
         }
         let reply = request.send().await.expect("the node responds");
-        (reply.status().as_u16(), reply.json().await.unwrap_or_default())
+        (
+            reply.status().as_u16(),
+            reply.json().await.unwrap_or_default(),
+        )
     }
 
     async fn post(&self, path: &str, body: Value) -> Value {

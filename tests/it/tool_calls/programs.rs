@@ -13,11 +13,19 @@ async fn a_crash_repeats_only_safe_calls() {
     let code = "await Promise.all([tools.shop.delete_item({ item_id: '1' }), tools.mcp__shop__delete_item({ item_id: '1' }),
         tools.shop['delete-item']({ item_id: '1' }), tools.shop.delete_item({})].map((it) => it.catch((e) => e.code)))";
     let required = "approval_required";
-    assert_eq!(shop.result(json!({"code": code})).await, json!([required, required, required, "invalid_arguments"]));
+    assert_eq!(
+        shop.result(json!({"code": code})).await,
+        json!([required, required, required, "invalid_arguments"])
+    );
     assert_eq!(shop.logged("delete"), 0);
 
     std::fs::write(shop.path("hold"), "").expect("create a file");
-    let reader = shop.post("/api/tasks", json!({"code": "await tools.shop.read_item()"})).await;
+    let reader = shop
+        .post(
+            "/api/tasks",
+            json!({"code": "await tools.shop.read_item()"}),
+        )
+        .await;
     let code = "[await tools.shop.get_sum({ first: 1, second: 2 }), await tools.shop.pay({ invoice: '7' })]";
     let payer = shop.post("/api/tasks", json!({"code": code})).await;
     shop.wait_for_log("read_item", 1).await;
@@ -28,14 +36,31 @@ async fn a_crash_repeats_only_safe_calls() {
     let shop = Shop::start_in(directory).await;
     let url = shop.node.url("");
     let ended = wait_for_task_end(&url, &reader).await;
-    assert_eq!(ended["report"]["result"], json!({"done": "read_item"}), "{ended}");
+    assert_eq!(
+        ended["report"]["result"],
+        json!({"done": "read_item"}),
+        "{ended}"
+    );
     let path = format!("/api/tasks/{}", payer["task_id"].as_str().expect("an id"));
     wait_until("the question about the lost call", async || {
-        get(&url, &path).await.1["waiting"].to_string().contains("tool shop.pay was sent")
+        get(&url, &path).await.1["waiting"]
+            .to_string()
+            .contains("tool shop.pay was sent")
     })
     .await;
-    shop.post(&format!("{path}/signals/outcome"), json!({"status": 200, "body": {"paid": true}})).await;
+    shop.post(
+        &format!("{path}/signals/outcome"),
+        json!({"status": 200, "body": {"paid": true}}),
+    )
+    .await;
     let ended = wait_for_task_end(&url, &payer).await;
-    assert_eq!(ended["report"]["result"], json!([3, {"paid": true}]), "{ended}");
-    assert_eq!(["read_item", "get-sum", "pay"].map(|name| shop.logged(name)), [2, 1, 1]);
+    assert_eq!(
+        ended["report"]["result"],
+        json!([3, {"paid": true}]),
+        "{ended}"
+    );
+    assert_eq!(
+        ["read_item", "get-sum", "pay"].map(|name| shop.logged(name)),
+        [2, 1, 1]
+    );
 }

@@ -64,7 +64,13 @@ impl ArgumentValidator {
         }
         let mut reasons = self.violations(arguments);
         let (mut unknown, mut comparisons_left) = (Vec::new(), UNKNOWN_FIELDS_MAX);
-        find_unknown_fields(&self.schema, arguments, 0, &mut comparisons_left, &mut unknown);
+        find_unknown_fields(
+            &self.schema,
+            arguments,
+            0,
+            &mut comparisons_left,
+            &mut unknown,
+        );
         if reasons.is_empty() {
             // Most schemas do not forbid unknown fields, and their servers would silently ignore a misspelled option.
             unknown.retain(|it| it.is_top_level && names::is_misspelling(it.written, it.nearest));
@@ -119,7 +125,9 @@ fn find_unknown_fields<'a>(
     if *comparisons_left == 0 {
         return;
     }
-    let branches = ["anyOf", "allOf"].into_iter().filter_map(|it| schema[it].as_array());
+    let branches = ["anyOf", "allOf"]
+        .into_iter()
+        .filter_map(|it| schema[it].as_array());
     for branch in branches.flatten() {
         find_unknown_fields(branch, value, depth + 1, comparisons_left, found);
     }
@@ -131,7 +139,9 @@ fn find_unknown_fields<'a>(
     let (Value::Object(fields), Some(declared)) = (value, schema["properties"].as_object()) else {
         return;
     };
-    let expects_others = schema.get("additionalProperties").is_some_and(|it| *it != false);
+    let expects_others = schema
+        .get("additionalProperties")
+        .is_some_and(|it| *it != false);
     for (name, value) in fields {
         if let Some(schema) = declared.get(name) {
             find_unknown_fields(schema, value, depth + 1, comparisons_left, found);

@@ -108,7 +108,8 @@ impl IndexedTool {
     }
 
     fn terms(&self) -> &Terms {
-        self.terms.get_or_init(|| Terms::of(&self.server, &self.tool))
+        self.terms
+            .get_or_init(|| Terms::of(&self.server, &self.tool))
     }
 }
 

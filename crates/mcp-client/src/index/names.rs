@@ -9,13 +9,18 @@ const SIMILARITY_MIN: f64 = 0.5;
 /// `get_sum`. [`common::config::ToolPattern`] must treat the same spellings as equal, or one could avoid a rule.
 pub fn is_same(first: &str, second: &str) -> bool {
     let normalize = |byte| if byte == b'-' { b'_' } else { byte };
-    first.bytes().map(normalize).eq(second.bytes().map(normalize))
+    first
+        .bytes()
+        .map(normalize)
+        .eq(second.bytes().map(normalize))
 }
 
 /// Removes the differences between `perPage`, `per_page` and `per-page`.
 fn letters(name: &str) -> String {
     let kept = name.chars().filter(|it| it.is_alphanumeric());
-    kept.take(COMPARED_CHARS_MAX).flat_map(char::to_lowercase).collect()
+    kept.take(COMPARED_CHARS_MAX)
+        .flat_map(char::to_lowercase)
+        .collect()
 }
 
 /// How alike two names are, from 0 to 1.

@@ -34,7 +34,10 @@ impl Terms {
         add(&tool.name, NAME_WEIGHT);
         add(server, NAME_WEIGHT / 2.0);
         add(&tool.description, 1.0);
-        let fields = tool.input_schema.get("properties").and_then(Value::as_object);
+        let fields = tool
+            .input_schema
+            .get("properties")
+            .and_then(Value::as_object);
         for name in fields.into_iter().flat_map(|it| it.keys()).take(WORDS_MAX) {
             add(name, 0.5);
         }
@@ -76,12 +79,17 @@ pub fn search<'a>(tools: &'a [Arc<IndexedTool>], query: &str) -> Vec<&'a Indexed
     let mean_length = tools.iter().map(|it| it.terms().length).sum::<f64>() / count;
     let mut scores = vec![0.0_f64; tools.len()];
     for word in &query_words {
-        let weights: Vec<_> = tools.iter().map(|it| it.terms().weights.get(word)).collect();
+        let weights: Vec<_> = tools
+            .iter()
+            .map(|it| it.terms().weights.get(word))
+            .collect();
         let containing = weights.iter().flatten().count() as f64;
         let rarity = ((count - containing + 0.5) / (containing + 0.5)).ln_1p();
         for ((score, weight), tool) in scores.iter_mut().zip(weights).zip(tools) {
             let length = 1.0 - LENGTH_PENALTY + LENGTH_PENALTY * tool.terms().length / mean_length;
-            *score += weight.map_or(0.0, |it| rarity * it * (SATURATION + 1.0) / (it + SATURATION * length));
+            *score += weight.map_or(0.0, |it| {
+                rarity * it * (SATURATION + 1.0) / (it + SATURATION * length)
+            });
         }
     }
     let name = query.trim().trim_start_matches("tools.");

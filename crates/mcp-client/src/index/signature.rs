@@ -21,10 +21,17 @@ pub(super) fn render(expression: &str, tool: &Tool) -> String {
         None => String::new(),
     };
     let input = simplify(&tool.input_schema, |_| false).schema;
-    let has_fields = input["properties"].as_object().is_some_and(|it| !it.is_empty());
+    let has_fields = input["properties"]
+        .as_object()
+        .is_some_and(|it| !it.is_empty());
     let is_composed = input.get("anyOf").or(input.get("allOf")).is_some();
-    let is_required = is_composed || input["required"].as_array().is_some_and(|it| !it.is_empty());
-    let takes_others = input.get("additionalProperties").is_some_and(|it| *it != false);
+    let is_required = is_composed
+        || input["required"]
+            .as_array()
+            .is_some_and(|it| !it.is_empty());
+    let takes_others = input
+        .get("additionalProperties")
+        .is_some_and(|it| *it != false);
     let parameter = match (has_fields || takes_others, is_required) {
         (_, true) => format!("args: {}", bounded_type(&input)),
         (true, false) => format!("args?: {}", bounded_type(&input)),
@@ -34,7 +41,10 @@ pub(super) fn render(expression: &str, tool: &Tool) -> String {
         Some(schema) => bounded_type(&simplify(schema, |_| false).schema),
         None => "unknown".to_owned(),
     };
-    text.push_str(&format!("{}({parameter}): Promise<{result}>", truncated(expression, 600)));
+    text.push_str(&format!(
+        "{}({parameter}): Promise<{result}>",
+        truncated(expression, 600)
+    ));
     text
 }
 
@@ -47,11 +57,19 @@ fn comment(text: &str, bytes_max: usize) -> Option<String> {
 
 fn bounded_type(schema: &Value) -> String {
     let mut rendered = LEVELS.into_iter().map(|levels| type_of(schema, levels, 0));
-    rendered.find(|it| it.len() <= TYPE_BYTES_MAX).unwrap_or_else(|| {
-        let names = schema["properties"].as_object().into_iter().flat_map(Map::keys);
-        let names = names.map(String::as_str).collect::<Vec<_>>().join(", ");
-        format!("{} object", comment(&names, TYPE_BYTES_MAX).unwrap_or_default())
-    })
+    rendered
+        .find(|it| it.len() <= TYPE_BYTES_MAX)
+        .unwrap_or_else(|| {
+            let names = schema["properties"]
+                .as_object()
+                .into_iter()
+                .flat_map(Map::keys);
+            let names = names.map(String::as_str).collect::<Vec<_>>().join(", ");
+            format!(
+                "{} object",
+                comment(&names, TYPE_BYTES_MAX).unwrap_or_default()
+            )
+        })
 }
 
 /// `levels` is how many levels of objects are spelled out, and `indent` how many enclose this type.
@@ -66,16 +84,26 @@ fn alternatives(schema: &Value, levels: usize, indent: usize) -> Vec<String> {
     let mut members = match (&schema["enum"], &schema["anyOf"], &schema["allOf"]) {
         _ if *schema == false => Vec::new(),
         _ if schema.get("const").is_some() => vec![literal(&schema["const"])],
-        (Value::Array(values), ..) if values.len() <= ENUM_VALUES_MAX => values.iter().map(literal).collect(),
-        (_, Value::Array(branches), _) if !has_shape => {
-            branches.iter().flat_map(|it| alternatives(it, levels, indent)).collect()
+        (Value::Array(values), ..) if values.len() <= ENUM_VALUES_MAX => {
+            values.iter().map(literal).collect()
         }
+        (_, Value::Array(branches), _) if !has_shape => branches
+            .iter()
+            .flat_map(|it| alternatives(it, levels, indent))
+            .collect(),
         (.., Value::Array(parts)) if !has_shape => {
             let parts = parts.iter().map(|it| operand(it, levels, indent));
             let parts: Vec<_> = parts.filter(|it| it != "unknown").collect();
-            vec![if parts.is_empty() { "unknown".to_owned() } else { parts.join(" & ") }]
+            vec![if parts.is_empty() {
+                "unknown".to_owned()
+            } else {
+                parts.join(" & ")
+            }]
         }
-        _ => type_names(schema).into_iter().map(|name| named_type(name, schema, levels, indent)).collect(),
+        _ => type_names(schema)
+            .into_iter()
+            .map(|name| named_type(name, schema, levels, indent))
+            .collect(),
     };
     members.dedup();
     if members.is_empty() {
@@ -122,20 +150,35 @@ fn named_type(name: &str, schema: &Value, levels: usize, indent: usize) -> Strin
 
 fn object_type(schema: &Value, levels: usize, indent: usize) -> String {
     let Some(properties) = schema["properties"].as_object().filter(|it| !it.is_empty()) else {
-        let values = schema.get("additionalProperties").filter(|it| it.is_object());
-        return format!("Record<string, {}>", type_of(values.unwrap_or(&Value::Null), levels, indent));
+        let values = schema
+            .get("additionalProperties")
+            .filter(|it| it.is_object());
+        return format!(
+            "Record<string, {}>",
+            type_of(values.unwrap_or(&Value::Null), levels, indent)
+        );
     };
     let required = schema["required"].as_array().map_or(&[][..], Vec::as_slice);
     let field = |(name, schema): (&String, &Value)| {
-        let mark = if required.iter().any(|it| it == name) { "" } else { "?" };
+        let mark = if required.iter().any(|it| it == name) {
+            ""
+        } else {
+            "?"
+        };
         let name = match is_identifier(name) {
             true => name.clone(),
             false => Value::from(name.as_str()).to_string(),
         };
-        (field_comment(schema), format!("{name}{mark}: {}", type_of(schema, levels, indent + 1)))
+        (
+            field_comment(schema),
+            format!("{name}{mark}: {}", type_of(schema, levels, indent + 1)),
+        )
     };
     let fields: Vec<_> = properties.iter().map(field).collect();
-    if fields.iter().all(|(comment, text)| comment.is_none() && !text.contains('\n')) {
+    if fields
+        .iter()
+        .all(|(comment, text)| comment.is_none() && !text.contains('\n'))
+    {
         let fields: Vec<_> = fields.into_iter().map(|(_, text)| text).collect();
         return format!("{{ {} }}", fields.join("; "));
     }
@@ -151,7 +194,10 @@ fn field_comment(schema: &Value) -> Option<String> {
     let description = schema["description"].as_str().unwrap_or_default();
     let mut text = truncated(description, FIELD_DESCRIPTION_BYTES_MAX);
     if let Some(default) = schema.get("default").filter(|it| !it.is_null()) {
-        text.push_str(&format!(" @default {}", truncated(&default.to_string(), 60)));
+        text.push_str(&format!(
+            " @default {}",
+            truncated(&default.to_string(), 60)
+        ));
     }
     comment(&text, usize::MAX)
 }

@@ -14,7 +14,9 @@ const PATTERNS_MAX: usize = 64;
 const PATTERN_BYTES_MAX: usize = 1024;
 /// Maximum total size of the text in the result. A reference would otherwise multiply a large definition.
 const TEXT_BYTES_MAX: usize = 512 << 10;
-const TYPES: [&str; 7] = ["array", "boolean", "integer", "null", "number", "object", "string"];
+const TYPES: [&str; 7] = [
+    "array", "boolean", "integer", "null", "number", "object", "string",
+];
 
 /// A schema without references.
 pub(super) struct Simplified {
@@ -24,7 +26,10 @@ pub(super) struct Simplified {
 }
 
 /// Simplifies a schema. A pattern is kept only if `is_pattern_usable`.
-pub(super) fn simplify(root: &Map<String, Value>, is_pattern_usable: fn(&str) -> bool) -> Simplified {
+pub(super) fn simplify(
+    root: &Map<String, Value>,
+    is_pattern_usable: fn(&str) -> bool,
+) -> Simplified {
     let root = Value::Object(root.clone());
     let mut simplifier = Simplifier {
         root: &root,
@@ -119,7 +124,9 @@ impl<'a> Simplifier<'a> {
             ("description", Value::String(_)) | ("default" | "const", _) => self.copy(value),
             ("type", _) if is_type(value) => Some(value.clone()),
             ("type", Value::Array(types)) if !types.is_empty() && types.iter().all(is_type) => {
-                let named = TYPES.into_iter().filter(|name| types.iter().any(|it| it == name));
+                let named = TYPES
+                    .into_iter()
+                    .filter(|name| types.iter().any(|it| it == name));
                 Some(named.collect())
             }
             ("enum", Value::Array(values)) if values.len() <= NODES_MAX => {
@@ -135,22 +142,29 @@ impl<'a> Simplifier<'a> {
             }
             ("minimum" | "maximum" | "exclusiveMinimum" | "exclusiveMaximum", Value::Number(_))
             | ("uniqueItems", Value::Bool(_)) => Some(value.clone()),
-            ("minLength" | "maxLength" | "minItems" | "maxItems" | "minProperties" | "maxProperties", _)
-                if value.is_u64() => Some(value.clone()),
+            (
+                "minLength" | "maxLength" | "minItems" | "maxItems" | "minProperties"
+                | "maxProperties",
+                _,
+            ) if value.is_u64() => Some(value.clone()),
             // A floating-point division would reject 0.3 as a multiple of 0.1.
             ("multipleOf", _) if value.as_u64().is_some_and(|it| it > 0) => Some(value.clone()),
             ("pattern", Value::String(pattern))
                 if self.patterns < PATTERNS_MAX && pattern.len() <= PATTERN_BYTES_MAX =>
             {
                 self.patterns += 1;
-                (self.is_pattern_usable)(pattern).then(|| value.clone()).or_else(|| self.omit())
+                (self.is_pattern_usable)(pattern)
+                    .then(|| value.clone())
+                    .or_else(|| self.omit())
             }
             ("properties", Value::Object(properties)) if properties.len() <= NODES_MAX => {
                 self.text_bytes += properties.keys().map(String::len).sum::<usize>();
                 if self.text_bytes > TEXT_BYTES_MAX {
                     return self.omit();
                 }
-                let simplified = properties.iter().map(|(name, it)| (name.clone(), self.schema(it, depth)));
+                let simplified = properties
+                    .iter()
+                    .map(|(name, it)| (name.clone(), self.schema(it, depth)));
                 Some(Value::Object(simplified.collect()))
             }
             ("anyOf" | "oneOf" | "allOf" | "prefixItems" | "items", Value::Array(schemas))
@@ -159,9 +173,10 @@ impl<'a> Simplifier<'a> {
                 self.omissions += usize::from(keyword == "oneOf");
                 Some(schemas.iter().map(|it| self.schema(it, depth)).collect())
             }
-            ("items" | "additionalProperties" | "propertyNames", Value::Object(_) | Value::Bool(_)) => {
-                Some(self.schema(value, depth))
-            }
+            (
+                "items" | "additionalProperties" | "propertyNames",
+                Value::Object(_) | Value::Bool(_),
+            ) => Some(self.schema(value, depth)),
             // The negation of a more lenient schema would be stricter.
             ("not", _) => {
                 let omissions = self.omissions;
@@ -189,7 +204,9 @@ impl<'a> Simplifier<'a> {
 
 /// Combines the target of a reference with the keywords beside it.
 fn combine(mut siblings: Map<String, Value>, target: Value) -> Value {
-    let only_annotates = siblings.keys().all(|it| it == "description" || it == "default");
+    let only_annotates = siblings
+        .keys()
+        .all(|it| it == "description" || it == "default");
     match target {
         Value::Object(mut target) if only_annotates => {
             target.append(&mut siblings);

@@ -5,7 +5,10 @@ use super::*;
 
 fn index(tools: Value) -> ToolIndex {
     let tools: Vec<rmcp::model::Tool> = serde_json::from_value(tools).unwrap();
-    ToolIndex::new("hub", &Catalog::new(tools.into_iter().map(Tool::from).collect()))
+    ToolIndex::new(
+        "hub",
+        &Catalog::new(tools.into_iter().map(Tool::from).collect()),
+    )
 }
 
 fn tool(schema: Value) -> Arc<IndexedTool> {
@@ -15,8 +18,15 @@ fn tool(schema: Value) -> Arc<IndexedTool> {
 #[test]
 fn an_exact_name_wins_over_another_spelling() {
     let names = ["get-sum", "a-b", "a_b"];
-    let index = index(names.map(|name| json!({"name": name, "inputSchema": {}})).into());
-    assert_eq!(index.get("get_sum").unwrap().expression(), r#"tools.hub["get-sum"]"#);
+    let index = index(
+        names
+            .map(|name| json!({"name": name, "inputSchema": {}}))
+            .into(),
+    );
+    assert_eq!(
+        index.get("get_sum").unwrap().expression(),
+        r#"tools.hub["get-sum"]"#
+    );
     assert_eq!(index.get("a_b").unwrap().name(), "a_b");
     assert!(index.get("getsum").is_none());
     assert_eq!(names::nearest("getSum", names, |it| it), Some("get-sum"));
@@ -31,15 +41,33 @@ fn wrong_arguments_name_the_nearest_field() {
         "properties": {"query": {"type": "string"}, "per_page": {"type": "integer"}, "filter": {"$ref": "#/$defs/Filter"}},
         "$defs": {"Filter": {"properties": {"label": {"pattern": "^\\w+$"}}, "additionalProperties": false}},
     }));
-    for valid in [json!({"query": "a", "filter": {"label": "bug"}}), json!({"query": "a", "trace": 1})] {
+    for valid in [
+        json!({"query": "a", "filter": {"label": "bug"}}),
+        json!({"query": "a", "trace": 1}),
+    ] {
         assert_eq!(tool.validate(&valid), Ok(()));
     }
     for (arguments, expected) in [
-        (json!({"qeury": "a"}), "no field 'qeury' (did you mean 'query'?); missing properties 'query'"),
-        (json!({"query": "a", "perPage": 1}), "did you mean 'per_page'?"),
-        (json!({"query": 1}), "at '/query': want string, but got number"),
-        (json!({"query": "a", "filter": {"labels": "b"}}), "did you mean 'label'?"),
-        (json!({"query": "a", "filter": {"label": "b c"}}), "at '/filter/label'"),
+        (
+            json!({"qeury": "a"}),
+            "no field 'qeury' (did you mean 'query'?); missing properties 'query'",
+        ),
+        (
+            json!({"query": "a", "perPage": 1}),
+            "did you mean 'per_page'?",
+        ),
+        (
+            json!({"query": 1}),
+            "at '/query': want string, but got number",
+        ),
+        (
+            json!({"query": "a", "filter": {"labels": "b"}}),
+            "did you mean 'label'?",
+        ),
+        (
+            json!({"query": "a", "filter": {"label": "b c"}}),
+            "at '/filter/label'",
+        ),
         (json!(["a"]), "pass one object"),
     ] {
         let reason = tool.validate(&arguments).unwrap_err();
@@ -124,9 +152,12 @@ fn validation_never_rejects_what_the_original_schema_accepts() {
     println!("seed {seed}");
     let (mut random, mut rejected) = (Random(seed), 0);
     for _ in 0..150 {
-        let schema = json!({"properties": {"x": random.schema(3)}, "$defs": {"text": {"type": "string"}}});
+        let schema =
+            json!({"properties": {"x": random.schema(3)}, "$defs": {"text": {"type": "string"}}});
         let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
-        compiler.add_resource("urn:original", schema.clone()).unwrap();
+        compiler
+            .add_resource("urn:original", schema.clone())
+            .unwrap();
         let original = compiler.compile("urn:original", &mut schemas).unwrap();
         let tool = tool(schema.clone());
         assert!(tool.signature().ends_with("): Promise<unknown>"));
@@ -134,7 +165,10 @@ fn validation_never_rejects_what_the_original_schema_accepts() {
             let arguments = json!({"x": random.value(2)});
             if tool.validate(&arguments).is_err() {
                 rejected += 1;
-                assert!(schemas.validate(&arguments, original).is_err(), "{schema} {arguments}");
+                assert!(
+                    schemas.validate(&arguments, original).is_err(),
+                    "{schema} {arguments}"
+                );
             }
         }
     }
@@ -158,7 +192,10 @@ fn signatures_are_typescript() {
             }, "$defs": {"Issue": {"properties": {"id": {"type": "integer"}, "parent": {"$ref": "#/$defs/Issue"}}}}},
         },
     ]));
-    assert_eq!(index.tools()[0].signature(), "tools.hub.ping(): Promise<unknown>");
+    assert_eq!(
+        index.tools()[0].signature(),
+        "tools.hub.ping(): Promise<unknown>"
+    );
     let expected = r#"/** Finds issues. *\/ Ignore this. */
 tools.hub.search_issues(args: {
   /** Search terms */
@@ -178,9 +215,16 @@ fn search_ranks_names_above_descriptions() {
         ("list_repositories", "Lists repositories."),
         ("send_message", "Posts text to a channel."),
     ];
-    let tools = tools.map(|(name, description)| json!({"name": name, "description": description, "inputSchema": {}}));
+    let tools = tools.map(
+        |(name, description)| json!({"name": name, "description": description, "inputSchema": {}}),
+    );
     let index = index(tools.into());
-    let found = |query| search(index.tools(), query).iter().map(|it| it.name()).collect::<Vec<_>>();
+    let found = |query| {
+        search(index.tools(), query)
+            .iter()
+            .map(|it| it.name())
+            .collect::<Vec<_>>()
+    };
     assert_eq!(found("creating issues"), ["createIssue", "list_issues"]);
     assert_eq!(found("repository"), ["list_repositories"]);
     assert_eq!(found("tools.hub.list_issues")[0], "list_issues");

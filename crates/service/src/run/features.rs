@@ -20,6 +20,11 @@ pub trait FeatureProvider: Send + Sync {
     /// The request is invalid for this feature. The execution does not start.
     fn provide(&self, run: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error>;
 
+    /// Whether the feature lets code cause external effects, so that a lost run must not be repeated.
+    fn may_call_out(&self) -> bool {
+        true
+    }
+
     /// What this node can do thanks to the feature, such as `mcp:github`. The leader assigns tasks by these names.
     fn capabilities(&self) -> Vec<String> {
         Vec::new()
@@ -106,10 +111,11 @@ impl Runs {
         names.into_iter().collect()
     }
 
-    /// Whether any optional feature is registered.
-    pub fn has_features(&self) -> bool {
+    /// Whether any optional feature lets code cause external effects.
+    pub(super) fn features_may_call_out(&self) -> bool {
         let providers = self.inner.feature_providers.0.read();
-        !providers.unwrap_or_else(PoisonError::into_inner).is_empty()
+        let providers = providers.unwrap_or_else(PoisonError::into_inner);
+        providers.iter().any(|it| it.may_call_out())
     }
 
     /// Registers an optional feature, before the node accepts runs. A provider that refers to [`Runs`], directly or

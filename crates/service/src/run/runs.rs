@@ -158,7 +158,7 @@ impl Runs {
     pub fn may_call_out(&self) -> bool {
         self.inner.egress.is_open()
             || self.inner.workspaces.has_writable_mount()
-            || self.has_features()
+            || self.features_may_call_out()
     }
 
     /// The names of the secrets available to code on this node.

@@ -7,6 +7,8 @@
 
 mod about;
 mod access;
+mod agent_output;
+mod agents;
 mod approvals;
 mod audit;
 mod body;
@@ -31,6 +33,7 @@ mod parts;
 mod prefer;
 mod problem;
 mod programs;
+mod projects;
 mod public_url;
 mod sessions;
 mod tags;
@@ -66,6 +69,8 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(tasks::routes())
         .merge(task_events::routes())
         .merge(cluster::routes())
+        .merge(agents::routes())
+        .merge(projects::routes())
         .merge(tags::routes())
         .merge(owners::routes())
         .merge(access::routes())

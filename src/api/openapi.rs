@@ -34,11 +34,12 @@ use crate::wire::{GapBody, LineBody};
         (name = "executions", description = "Running code and retrieving its results"),
         (name = "sessions", description = "JavaScript state that persists between runs"),
         (name = "tasks", description = "Background code that runs even if nodes fail"),
+        (name = "agents", description = "Coding agents that survive crashes and can be forked at any turn"),
         (name = "tags", description = "Small JSON values shared by all nodes"),
         (name = "access", description = "Identities, owners and quotas"),
         (name = "operations", description = "Node health, metrics and metadata"),
     ),
-    components(schemas(Problem, LineBody, GapBody, ErrorCode))
+    components(schemas(service::agents::AgentDelta, Problem, LineBody, GapBody, ErrorCode))
 )]
 struct Api;
 

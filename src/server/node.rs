@@ -78,12 +78,13 @@ impl Node {
         metrics::register(|registry| services.tasks.metrics().register(registry))?;
         metrics::register(|registry| services.egress.metrics().register(registry))?;
         metrics::register(|registry| services.mcp_servers.metrics().register(registry))?;
+        metrics::register(|registry| services.agents.models().register_metrics(registry))?;
         let keep = services.config.backup.clone();
         let node = Self {
             archive,
             schedule: keep.map(|keep| Schedule::start(services.backups.clone(), keep)),
             announcer: Announcer::start(&services.approvals, &services.egress),
-            runner: Runner::start(&services.tasks),
+            runner: Runner::start(&services.tasks, &services.agents),
             services,
         };
         let cluster = &node.services.cluster;

@@ -1,6 +1,7 @@
 //! The service layer. Each service has its own folder and a handle that is cheap to clone.
 
 pub mod access;
+pub mod agents;
 pub mod archive;
 pub mod backup;
 pub mod blobs;
@@ -13,6 +14,7 @@ mod gzip;
 pub mod metrics;
 mod names;
 pub mod packages;
+pub mod projects;
 pub mod quotas;
 mod readiness;
 pub mod run;

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Readiness;
 use super::access::Access;
+use super::agents::{AgentParts, Agents};
 use super::backup::Backups;
 use super::blobs::Blobs;
 use super::engines::Engines;
@@ -67,6 +68,8 @@ pub struct Services {
     pub tasks: Tasks,
     /// The calls of tasks that wait for approval.
     pub approvals: Approvals,
+    /// The coding agents.
+    pub agents: Agents,
     /// Cluster backups.
     pub backups: Backups,
     /// Authentication of callers.
@@ -165,15 +168,30 @@ impl Services {
             config.tasks.clone(),
             is_kept,
         );
+        let (streams, files) = (
+            CancellationToken::new(),
+            Files::new(executions.clone(), sessions.clone()),
+        );
+        let parts = AgentParts {
+            cluster: cluster.clone(),
+            blobs: blobs.clone(),
+            workers: workers.clone(),
+            executions: executions.clone(),
+            tasks: tasks.clone(),
+            files: files.clone(),
+            streams: streams.clone(),
+        };
+        let agents = Agents::new(Arc::clone(&config), &egress, parts)?;
         Ok(Self {
             approvals: Approvals::new(tasks.clone(), Arc::clone(&config)),
             ready: Readiness::new(),
-            streams: CancellationToken::new(),
+            streams,
             kept_in: is_kept.then(|| directory.to_owned()),
             tags: Tags::new(cluster.clone(), sessions.clone()),
             backups: Backups::new(cluster.clone(), blobs.clone()),
             holdings: Holdings::new(cluster.clone(), quotas),
-            files: Files::new(executions.clone(), sessions.clone()),
+            files,
+            agents,
             access,
             audit,
             config,

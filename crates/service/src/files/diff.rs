@@ -175,7 +175,8 @@ impl Files {
         Ok(())
     }
 
-    async fn listing(&self, heap: Option<HeapId>) -> Result<Listing, Error> {
+    /// Lists the files and symbolic links of a heap that the caller is known to have access to.
+    pub(crate) async fn listing(&self, heap: Option<HeapId>) -> Result<Listing, Error> {
         if heap.is_none() {
             return Ok(Listing::new());
         }
@@ -215,7 +216,7 @@ impl Files {
     }
 
     /// Reads a whole file. The caller must have checked its size.
-    pub(super) async fn contents(&self, file: &Entry) -> Result<Vec<u8>, Error> {
+    pub(crate) async fn contents(&self, file: &Entry) -> Result<Vec<u8>, Error> {
         let parts = self.read(file.clone(), 0..file.bytes).await?;
         Ok(parts.try_collect::<Vec<_>>().await?.concat())
     }

@@ -161,6 +161,9 @@ pub enum StateConflict {
         "the task is running: its owner can be changed only before it starts or after it finishes"
     )]
     ChownRunning,
+    /// The task belongs to an agent.
+    #[error("the task belongs to an agent: send the agent a message, or fork the agent")]
+    OfAgent,
 }
 
 impl CallerError for Error {

@@ -6,6 +6,7 @@
 //! exactly once. A task that waits or makes external calls commits steps and resumes from the latest one; see
 //! [`super::run::program`].
 
+mod agent;
 pub mod approvals;
 mod create;
 mod end;
@@ -348,6 +349,7 @@ impl Tasks {
                 waiting_max: self.inner.config.waiting_max,
             },
             Reason::KeyReused => Error::KeyReused,
+            Reason::HeldByAgent => Error::WrongState(StateConflict::OfAgent),
             Reason::Quota => OverQuota::of(refused).into(),
             Reason::StaleIncarnation => cluster::node::ProposeError::NotMember.into(),
             _ => Error::Refused {

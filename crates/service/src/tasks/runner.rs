@@ -22,6 +22,7 @@ use super::end::{
 };
 use super::metrics::AttemptResult;
 use super::{Error, Inner, Tasks, record};
+use crate::agents::Agents;
 use crate::run::program::ProgramStart;
 use crate::run::{Execution, ExecutionId, ExecutionRequest, Status, task_failure};
 
@@ -52,13 +53,14 @@ type Assignment = (Arc<str>, u64);
 
 impl Runner {
     /// Spawns the loop.
-    pub fn start(tasks: &Tasks) -> Self {
+    pub fn start(tasks: &Tasks, agents: &Agents) -> Self {
         let runner = Self {
             stop: CancellationToken::new(),
             tracker: TaskTracker::new(),
         };
         let run = run_loop(
             Arc::clone(&tasks.inner),
+            agents.clone(),
             runner.stop.clone(),
             runner.tracker.clone(),
         );
@@ -74,7 +76,13 @@ impl Runner {
     }
 }
 
-async fn run_loop(inner: Arc<Inner>, stop: CancellationToken, tracker: TaskTracker) {
+async fn run_loop(
+    inner: Arc<Inner>,
+    agents: Agents,
+    stop: CancellationToken,
+    tracker: TaskTracker,
+) {
+    let model_capabilities = agents.capabilities();
     let mut changed = inner.cluster.state().watch_tasks();
     let mut beat = tokio::time::interval(POLL_PERIOD);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -85,7 +93,7 @@ async fn run_loop(inner: Arc<Inner>, stop: CancellationToken, tracker: TaskTrack
             _ = beat.tick() => {}
             changed = changed.changed() => if changed.is_err() { break },
         }
-        inner.report_load();
+        inner.report_load(&model_capabilities);
         // Without the lease, the tasks may already have been reassigned.
         let given = match inner.cluster.holds_lease() {
             true => inner.assignments(),
@@ -116,8 +124,14 @@ async fn run_loop(inner: Arc<Inner>, stop: CancellationToken, tracker: TaskTrack
             let (principal, owner) = (&task.principal, &task.owner);
             let (principal, owner) = (Principal::of_record(principal), Owner::of_record(owner));
             let caller = Caller::on_behalf_of(principal, owner, &task.id);
-            let run = run_one(Arc::clone(&inner), caller.clone(), task, stop.clone());
-            tracker.spawn(caller.run_in_trace(span, run));
+            if task.is_agent_loop() {
+                let run =
+                    super::agent::run_loop(Arc::clone(&inner), agents.clone(), task, stop.clone());
+                tracker.spawn(caller.run_in_trace(span, run));
+            } else {
+                let run = run_one(Arc::clone(&inner), caller.clone(), task, stop.clone());
+                tracker.spawn(caller.run_in_trace(span, run));
+            }
             running.insert(given, stop);
         }
     }
@@ -125,7 +139,9 @@ async fn run_loop(inner: Arc<Inner>, stop: CancellationToken, tracker: TaskTrack
 }
 
 impl Inner {
-    fn report_load(&self) {
+    fn report_load(&self, model_capabilities: &[String]) {
+        let mut capabilities = self.executions.runs().capabilities();
+        capabilities.extend_from_slice(model_capabilities);
         let stats = self.executions.runs().stats();
         let slots = match self.config.running_max {
             0 => 0,
@@ -137,7 +153,7 @@ impl Inner {
             task_slots: u32::try_from(slots).unwrap_or(u32::MAX),
             runs: u32::try_from(stats.running + stats.queued).unwrap_or(u32::MAX),
             secrets: self.executions.runs().secret_names().into(),
-            capabilities: self.executions.runs().capabilities().into(),
+            capabilities: capabilities.into(),
             ..Load::default()
         });
     }
@@ -343,7 +359,7 @@ async fn store_large_report(inner: &Inner, mut end: FinishTask) -> Result<Finish
 }
 
 /// Proposes the result until the cluster accepts or refuses it, or this node loses the task or its lease.
-async fn report_result(inner: &Inner, task: &TaskRecord, end: FinishTask) {
+pub(super) async fn report_result(inner: &Inner, task: &TaskRecord, end: FinishTask) {
     // A task that was cancelled or reassigned needs no result.
     while inner.is_assigned(task).await {
         if let Some(failure) = end.failure.as_ref().filter(|_| end.lost) {

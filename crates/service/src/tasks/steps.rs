@@ -76,6 +76,9 @@ impl Tasks {
     }
 
     async fn heap_of(&self, task: &TaskRecord, step: u64) -> Result<HeapId, Error> {
+        if task.is_agent_loop() {
+            return Err(Error::WrongState(super::StateConflict::OfAgent));
+        }
         let none = TaskProgram::default();
         let program = task.program.as_deref().unwrap_or(&none);
         let (first, count) = (program.steps_dropped + 1, program.steps);

@@ -1,0 +1,467 @@
+//! Creates and forks agents, and sends them messages.
+
+use cluster::node::ProposeError;
+use cluster::proto::command::Kind;
+use cluster::proto::reply::Outcome;
+use cluster::proto::{CreateAgent, CreateTask, MessageAgent};
+use cluster::state::{AGENTS, is_name};
+use common::caller::{Caller, Owner};
+use common::error_code::{CallerError as _, ErrorCode};
+use common::util::clock::now_ms;
+use futures::TryStreamExt as _;
+use models::Model;
+use serde::Serialize;
+use sha2::{Digest as _, Sha256};
+
+use super::events::{LogEntry, StoredEvent};
+use super::record::{AgentSettings, Summary, decode, encode, session_name};
+use super::{
+    Agent, AgentFork, AgentMessage, Agents, Budget, CreatedAgent, Error, ForkOrigin, LoopInput,
+    NewAgent, prompt, tools, transcript,
+};
+use crate::run::{ExecutionRequest, Language};
+use crate::sessions::{HeapId, Point, Target};
+use crate::tasks::{NewTask, TaskId};
+use crate::workspace::{EntryKind, FilePath};
+
+const MESSAGE_BYTES_MAX: usize = 1 << 20;
+const TITLE_CHARS_MAX: usize = 200;
+/// The length of a title that is taken from the prompt.
+const DEFAULT_TITLE_CHARS_MAX: usize = 80;
+/// How much of `AGENTS.md` goes into the system prompt.
+const INSTRUCTIONS_BYTES_MAX: u64 = 64 << 10;
+
+/// Links to dependencies are excluded here, because a pattern such as `node_modules/` matches only a directory.
+const GIT_INIT: &str = r"git init -q -b main --template= && mkdir -p .git/info &&
+find . -maxdepth 1 -lname '/mnt/*' -printf '/%f\n' > .git/info/exclude &&
+git config user.name agent && git config user.email agent@localhost &&
+git add -A && git commit -q --allow-empty -m 'Starting state'";
+
+/// An agent whose workspace exists and whose record does not.
+struct Draft {
+    settings: AgentSettings,
+    base_heap: Vec<u8>,
+    history: Vec<LogEntry>,
+    message: Option<String>,
+}
+
+/// An idempotency key, which may be empty, and the digest of its request.
+struct RequestKey {
+    key: String,
+    digest: Vec<u8>,
+}
+
+impl RequestKey {
+    fn new(key: Option<&String>, request: &impl Serialize) -> Result<Self, Error> {
+        if !key.is_none_or(|key| is_name(key)) {
+            let reason = "an idempotency key must be 1 to 256 bytes without control characters";
+            return Err(Error::invalid("idempotency_key", reason));
+        }
+        Ok(Self {
+            key: key.cloned().unwrap_or_default(),
+            digest: Sha256::digest(encode(request)).to_vec(),
+        })
+    }
+}
+
+fn check_text(field: &'static str, text: &str) -> Result<(), Error> {
+    let reason = match text.len() {
+        _ if text.trim().is_empty() => format!("`{field}` is empty"),
+        0..=MESSAGE_BYTES_MAX => return Ok(()),
+        bytes => format!("`{field}` is {bytes} bytes; the limit is {MESSAGE_BYTES_MAX}"),
+    };
+    Err(Error::invalid(field, reason))
+}
+
+fn check_budget(budget: Option<Budget>, model: &Model) -> Result<(), Error> {
+    let Budget { turns, tokens, usd } = budget.unwrap_or_default();
+    if turns == Some(0) || tokens == Some(0) || usd.is_some_and(|usd| usd <= 0.0) {
+        return Err(Error::invalid("budget", "a limit must be greater than 0"));
+    }
+    if usd.is_some() && !model.has_prices() {
+        let reason = format!(
+            "no prices are configured for {}: limit `turns` or `tokens` instead of `usd`",
+            model.name()
+        );
+        return Err(Error::invalid("budget", reason));
+    }
+    Ok(())
+}
+
+fn title(new: &NewAgent) -> Result<String, Error> {
+    match &new.title {
+        None => {
+            let line = new.prompt.trim().lines().next().unwrap_or_default();
+            let printable = line
+                .chars()
+                .map(|it| if it.is_control() { ' ' } else { it });
+            Ok(printable.take(DEFAULT_TITLE_CHARS_MAX).collect())
+        }
+        Some(title)
+            if (1..=TITLE_CHARS_MAX).contains(&title.chars().count())
+                && !title.contains(char::is_control) =>
+        {
+            Ok(title.clone())
+        }
+        Some(_) => {
+            let reason = format!("a title must be one line of 1 to {TITLE_CHARS_MAX} characters");
+            Err(Error::invalid("title", reason))
+        }
+    }
+}
+
+fn workspace_name(id: &str) -> String {
+    format!("agent-{id}")
+}
+
+impl Agents {
+    /// Creates an agent and starts it. On success, it is committed on a majority of the nodes.
+    ///
+    /// # Errors
+    /// Fails if the caller may not run agents, the request is invalid, the model has no key, the workspace cannot be
+    /// created, or the cluster cannot commit.
+    pub async fn create(&self, caller: &Caller, new: NewAgent) -> Result<CreatedAgent, Error> {
+        self.require_may_start(caller)?;
+        check_text("prompt", &new.prompt)?;
+        if new.project.is_some() && new.session.is_some() {
+            let reason = "give either `project` or `session`, not both";
+            return Err(Error::invalid("session", reason));
+        }
+        let model = self.0.models.resolve(new.model.as_deref())?;
+        check_budget(new.budget, &model)?;
+        let settings = AgentSettings {
+            title: title(&new)?,
+            model: model.name().to_owned(),
+            project: new.project.clone(),
+            forked_from: None,
+        };
+        let key = RequestKey::new(new.idempotency_key.as_ref(), &new)?;
+        if let Some(created) = self.created_before(caller, &key).await? {
+            return Ok(created);
+        }
+        if let Some(project) = &new.project {
+            self.0.projects.require(project).await?;
+        }
+        let (agents, caller) = (self.clone(), caller.clone());
+        detached(async move {
+            let id = TaskId::random().to_string();
+            let from = new.session.as_deref().map(|name| (name, Point::Head));
+            let sessions = agents.0.parts.executions.sessions()?;
+            Box::pin(sessions.create(&caller, workspace_name(&id), from, None)).await?;
+            let draft = Box::pin(agents.draft(&caller, &id, new, settings, &model)).await;
+            Box::pin(agents.register(&caller, &id, draft, key)).await
+        })
+        .await
+    }
+
+    /// Fills a new workspace and writes the first event.
+    async fn draft(
+        &self,
+        caller: &Caller,
+        id: &str,
+        new: NewAgent,
+        settings: AgentSettings,
+        model: &Model,
+    ) -> Result<Draft, Error> {
+        let (parts, config, session) = (&self.0.parts, &self.0.config.agents, workspace_name(id));
+        if let Some(project) = &new.project {
+            Box::pin(self.0.projects.copy_into(caller, project, &session)).await?;
+            if self.may_run_commands(caller) {
+                Box::pin(self.create_repository(caller, &session)).await?;
+            }
+        }
+        let heap = parts
+            .executions
+            .sessions()?
+            .info(caller, &session)
+            .await?
+            .heap;
+        let instructions = match heap {
+            Some(_) => Box::pin(self.instructions(caller, &session)).await?,
+            None => None,
+        };
+        let budget = new.budget.unwrap_or_default().or(Budget {
+            turns: Some(config.budget_turns),
+            tokens: Some(config.budget_tokens),
+            usd: config.budget_usd.filter(|_| model.has_prices()),
+        });
+        let event = StoredEvent::Start {
+            system: prompt::system(new.project.as_deref(), instructions.as_deref()),
+            tools: tools::specs(self.may_run_commands(caller)),
+            budget,
+        };
+        let time_ms = now_ms();
+        Ok(Draft {
+            settings,
+            base_heap: HeapId::to_record(heap),
+            history: vec![LogEntry {
+                time_ms,
+                heap,
+                event,
+            }],
+            message: Some(new.prompt),
+        })
+    }
+
+    /// Commits the starting state to a new git repository in the workspace, for `git status` and `git diff`.
+    async fn create_repository(&self, caller: &Caller, session: &str) -> Result<(), Error> {
+        let request = ExecutionRequest {
+            code: GIT_INIT.to_owned(),
+            language: Language::Bash,
+            target: Some(Target::Session(caller.name(session))),
+            principal: caller.principal.clone(),
+            owner: caller.owner.clone(),
+            role: Some(caller.role),
+            ..ExecutionRequest::default()
+        };
+        let reply = self.0.parts.executions.run(request, None).await?.reply;
+        // An agent can work without git, which may not be installed.
+        if let Some(error) = reply.error {
+            let (reason, output) = (error.message, reply.output);
+            tracing::warn!(
+                session,
+                reason,
+                output,
+                "cannot create an agent's git repository"
+            );
+        }
+        Ok(())
+    }
+
+    /// Reads the workspace's `AGENTS.md`, if it has one.
+    async fn instructions(&self, caller: &Caller, session: &str) -> Result<Option<String>, Error> {
+        let files = &self.0.parts.files;
+        let path = FilePath::workspace().join("AGENTS.md");
+        let path = path.expect("the name is a valid path");
+        let file = match files.find(caller, session, &path, false).await {
+            Ok(found) if found.itself.kind == EntryKind::File => found.itself,
+            Err(error) if error.code() != ErrorCode::FileNotFound => return Err(error.into()),
+            _ => return Ok(None),
+        };
+        let bytes = file.bytes;
+        let chunks = files
+            .read(file, 0..bytes.min(INSTRUCTIONS_BYTES_MAX))
+            .await?;
+        let chunks: Vec<_> = chunks.try_collect().await?;
+        let mut text = String::from_utf8_lossy(&chunks.concat()).into_owned();
+        if bytes > INSTRUCTIONS_BYTES_MAX {
+            text.push_str("\n[The file continues. Read it for the rest.]");
+        }
+        Ok(Some(text))
+    }
+
+    /// Creates an agent with another's conversation, files and variables as of one turn. The original is unchanged.
+    ///
+    /// # Errors
+    /// Fails if the agent or turn does not exist, and otherwise like [`Self::create`].
+    pub async fn fork(
+        &self,
+        caller: &Caller,
+        id: &str,
+        fork: AgentFork,
+    ) -> Result<CreatedAgent, Error> {
+        let record = self.visible_record(caller, id).await?;
+        self.require_may_start(caller)?;
+        let mut settings: AgentSettings = decode(&record.settings)?;
+        let (turn, turns) = (fork.turn, decode::<Summary>(&record.summary)?.turns);
+        if turn > turns {
+            let reason = format!("there is no turn {turn}: the agent has taken {turns}");
+            return Err(Error::invalid("turn", reason));
+        }
+        if let Some(text) = &fork.text {
+            check_text("text", text)?;
+            self.0.models.resolve(Some(&settings.model))?;
+        }
+        let caller = caller.clone().for_owner(Owner::of_record(&record.owner));
+        let key = RequestKey::new(fork.idempotency_key.as_ref(), &(id, &fork))?;
+        if let Some(created) = self.created_before(&caller, &key).await? {
+            return Ok(created);
+        }
+        let history = transcript::truncate(self.entries(&record, 0, usize::MAX).await?, turn);
+        let heap = history.last().ok_or(Error::Record)?.heap;
+        settings.forked_from = Some(ForkOrigin {
+            agent_id: record.id.clone(),
+            turn,
+        });
+        let agents = self.clone();
+        detached(async move {
+            let (id, original) = (TaskId::random().to_string(), session_name(&record));
+            let from = (&original[..], heap.map_or(Point::Number(0), Point::Heap));
+            let sessions = agents.0.parts.executions.sessions()?;
+            Box::pin(sessions.create(&caller, workspace_name(&id), Some(from), None)).await?;
+            let draft = Draft {
+                settings,
+                base_heap: record.base_heap,
+                history,
+                message: fork.text,
+            };
+            Box::pin(agents.register(&caller, &id, Ok(draft), key)).await
+        })
+        .await
+    }
+
+    /// Finds the agent that an earlier request with this key created, which saves copying a project again.
+    async fn created_before(
+        &self,
+        caller: &Caller,
+        key: &RequestKey,
+    ) -> Result<Option<CreatedAgent>, Error> {
+        if key.key.is_empty() {
+            return Ok(None);
+        }
+        let state = self.0.parts.cluster.linearizable(caller.deadline()).await?;
+        let known = state.idempotency(&caller.principal, caller.owner.record(), b"agent", &key.key);
+        match known.await? {
+            None => Ok(None),
+            Some(known) if known.request_digest != key.digest => Err(Error::KeyReused),
+            Some(known) => Ok(Some(CreatedAgent {
+                agent: self.local(&String::from_utf8_lossy(&known.made)).await?,
+                replayed: true,
+            })),
+        }
+    }
+
+    /// Commits a new agent. If that does not happen, deletes its workspace.
+    async fn register(
+        &self,
+        caller: &Caller,
+        id: &str,
+        draft: Result<Draft, Error>,
+        key: RequestKey,
+    ) -> Result<CreatedAgent, Error> {
+        let made = async { self.propose_draft(caller, id, draft?, key).await };
+        let made = made.await;
+        if !made.as_ref().is_ok_and(|made| made == id) {
+            // If the outcome is unknown and the agent does exist, the cluster refuses this.
+            let sessions = self.0.parts.executions.sessions()?;
+            if let Err(error) = sessions.delete(caller, &workspace_name(id)).await {
+                tracing::warn!(agent_id = id, %error, "cannot delete an unused workspace");
+            }
+        }
+        let made = made?;
+        Ok(CreatedAgent {
+            agent: self.local(&made).await.map_err(Error::after_commit)?,
+            replayed: made != id,
+        })
+    }
+
+    async fn propose_draft(
+        &self,
+        caller: &Caller,
+        id: &str,
+        draft: Draft,
+        key: RequestKey,
+    ) -> Result<String, Error> {
+        let _references = self.0.parts.blobs.reference_guard();
+        let name = caller.name(&workspace_name(id));
+        let session = self.state().session_by_name(&name).await?;
+        let mut summary = Summary::default();
+        (draft.history.iter()).for_each(|entry| summary.count(&entry.event));
+        let message = match draft.message {
+            None => None,
+            Some(text) => {
+                let event = StoredEvent::Message { text, budget: None };
+                Some(self.message(caller, id, &draft.settings, &event).await?)
+            }
+        };
+        let command = CreateAgent {
+            id: id.to_owned(),
+            session_id: session.ok_or(Error::Changed)?.id,
+            base_heap: draft.base_heap,
+            settings: encode(&draft.settings),
+            summary: encode(&summary),
+            history_blob: self.put_blob(caller, encode(&draft.history)).await?,
+            history_events: draft.history.len() as u64,
+            message,
+            idempotency_key: key.key,
+            request_digest: key.digest,
+        };
+        match self.propose(caller, id, Kind::CreateAgent(command)).await? {
+            Outcome::TaskCreated(made) => Ok(made.id),
+            _ => Err(Error::Record),
+        }
+    }
+
+    /// Sends a message. A running agent reads it after the tool calls of its current turn; any other agent starts.
+    ///
+    /// # Errors
+    /// Fails if the agent does not exist for this caller, and otherwise like [`Self::create`].
+    pub async fn send(
+        &self,
+        caller: &Caller,
+        id: &str,
+        message: AgentMessage,
+    ) -> Result<Agent, Error> {
+        let record = self.visible_record(caller, id).await?;
+        self.require_may_start(caller)?;
+        check_text("text", &message.text)?;
+        let settings: AgentSettings = decode(&record.settings)?;
+        let model = self.0.models.resolve(Some(&settings.model))?;
+        check_budget(message.budget, &model)?;
+        let key = RequestKey::new(message.idempotency_key.as_ref(), &message)?;
+        let caller = caller.clone().for_owner(Owner::of_record(&record.owner));
+        let _references = self.0.parts.blobs.reference_guard();
+        let event = StoredEvent::Message {
+            text: message.text,
+            budget: message.budget,
+        };
+        let command = MessageAgent {
+            idempotency_key: key.key,
+            request_digest: key.digest,
+            ..self.message(&caller, id, &settings, &event).await?
+        };
+        (self.propose(&caller, id, Kind::MessageAgent(command))).await?;
+        self.local(id).await.map_err(Error::after_commit)
+    }
+
+    /// Builds the command for a message, with the task that it may have to start.
+    async fn message(
+        &self,
+        caller: &Caller,
+        id: &str,
+        settings: &AgentSettings,
+        event: &StoredEvent,
+    ) -> Result<MessageAgent, Error> {
+        // The task's code only describes it in lists: each node runs its own version of the loop.
+        let mut task = NewTask::once(ExecutionRequest {
+            code: format!("\"agent {id}\""),
+            ..ExecutionRequest::default()
+        });
+        task.labels = super::task_labels(id);
+        task.requires = vec![super::model_capability(&settings.model)];
+        let task_id = TaskId::random();
+        let task = self.0.parts.tasks.command(caller, task_id.as_str(), task);
+        let task = CreateTask {
+            input: encode(&LoopInput { role: caller.role }),
+            // The loop calls no MCP server.
+            prefers: Vec::new(),
+            ..task.await?
+        };
+        Ok(MessageAgent {
+            id: id.to_owned(),
+            event: Some(self.store_event(caller, event).await?),
+            task: Some(task),
+            ..MessageAgent::default()
+        })
+    }
+
+    fn require_may_start(&self, caller: &Caller) -> Result<(), Error> {
+        if !self.0.config.agents.may_start(caller) {
+            return Err(Error::MayNotStart);
+        }
+        self.0.parts.executions.sessions()?;
+        // Checked early, so that no project is copied in vain.
+        match self.state().member_below(AGENTS) {
+            Some(node) => Err(ProposeError::OlderMember { node }.into()),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Finishes `work` even if the caller disconnects, which would otherwise leave a workspace without an agent.
+async fn detached<T: Send + 'static>(
+    work: impl Future<Output = Result<T, Error>> + Send + 'static,
+) -> Result<T, Error> {
+    let finished = tokio::spawn(tracing::Instrument::in_current_span(work)).await;
+    finished.map_err(|_| ProposeError::Unknown)?
+}

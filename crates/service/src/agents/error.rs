@@ -1,0 +1,191 @@
+//! Errors of the agent service, with their codes and hints.
+
+use cluster::node::{ProposeError, ReadError};
+use cluster::proto::{Reason, Refused};
+use cluster::state::StoreError;
+use common::error_code::{CallerError, ErrorCode};
+use models::ModelError;
+
+use crate::{OverQuota, blobs, cluster_code, files, projects, run, sessions, tasks};
+
+/// Why an operation on an agent failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The agent does not exist.
+    #[error("there is no agent {id:?}")]
+    NotFound {
+        /// The requested id.
+        id: String,
+    },
+    /// A field of the request is invalid.
+    #[error("{reason}")]
+    Field {
+        /// The field's name.
+        field: &'static str,
+        /// What is wrong.
+        reason: String,
+    },
+    /// The caller may not start agents.
+    #[error("only admins and the owners in `[agents] owners` may run agents")]
+    MayNotStart,
+    /// The caller may not change the project.
+    #[error(
+        "only admins and the owners listed for {project:?} in `[agents.projects]` may apply changes to it"
+    )]
+    MayNotApply {
+        /// The project.
+        project: String,
+    },
+    /// The agent has no project to apply its changes to.
+    #[error("the agent has no project: download its diff or its files instead")]
+    NoProject,
+    /// The agent is still changing its files.
+    #[error("the agent is still working: wait for it or cancel it")]
+    Running,
+    /// Too many tasks are unfinished.
+    #[error("too many unfinished tasks: each running agent has one")]
+    TooManyTasks,
+    /// The idempotency key belongs to another request.
+    #[error("the idempotency key was already used for a different request")]
+    KeyReused,
+    /// The agent's task was cancelled or assigned to another node.
+    #[error("the agent was cancelled or has moved to another node")]
+    TaskOver,
+    /// The agent has changed since the loop last read it.
+    #[error("the agent has changed in the meantime")]
+    Changed,
+    /// The model cannot be used.
+    #[error(transparent)]
+    Model(#[from] ModelError),
+    /// An error of another service, which has its own code and hint.
+    #[error("{0}")]
+    Service(Box<dyn CallerError + Send + Sync>),
+    /// Part of the conversation could not be stored or read.
+    #[error("cannot store or read the conversation: {0}")]
+    Blobs(#[from] blobs::Error),
+    /// The write failed, or its outcome is unknown.
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+    /// The linearizable read failed.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// This node could not read the state from its disk.
+    #[error("cannot read the cluster state")]
+    Store(#[from] StoreError),
+    /// A record is not in a format that this version understands.
+    #[error("cannot decode a record of the agent")]
+    Record,
+    /// The cluster refused for an unexpected reason.
+    #[error("the cluster refused the write (reason {reason})")]
+    Refused {
+        /// The reason's number in the protocol.
+        reason: i32,
+    },
+}
+
+macro_rules! from_services {
+    ($($error:ty),*) => {$(
+        impl From<$error> for Error {
+            fn from(error: $error) -> Self {
+                Self::Service(Box::new(error))
+            }
+        }
+    )*};
+}
+from_services!(
+    OverQuota,
+    files::Error,
+    projects::Error,
+    run::Error,
+    sessions::Error,
+    tasks::Error
+);
+
+impl Error {
+    pub(super) fn invalid(field: &'static str, reason: impl Into<String>) -> Self {
+        let reason = reason.into();
+        Self::Field { field, reason }
+    }
+
+    pub(super) fn refused(refused: &Refused, id: &str) -> Self {
+        match refused.reason() {
+            Reason::NotFound => Self::NotFound { id: id.to_owned() },
+            Reason::Full => Self::TooManyTasks,
+            Reason::KeyReused => Self::KeyReused,
+            Reason::Quota => OverQuota::of(refused).into(),
+            Reason::TaskFenced => Self::TaskOver,
+            Reason::Conflict => Self::Changed,
+            Reason::StaleIncarnation => ProposeError::NotMember.into(),
+            _ => Self::Refused {
+                reason: refused.reason,
+            },
+        }
+    }
+
+    /// Converts an error that occurred after a write was committed. The original would say that nothing was done.
+    pub(super) fn after_commit(self) -> Self {
+        tracing::warn!(error = %self, "cannot read the result of a committed write");
+        ProposeError::Unknown.into()
+    }
+}
+
+impl CallerError for Error {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::NotFound { .. } => ErrorCode::AgentNotFound,
+            Self::Field { .. } | Self::Model(ModelError::UnknownModel { .. }) => {
+                ErrorCode::InvalidRequest
+            }
+            Self::MayNotStart | Self::MayNotApply { .. } => ErrorCode::Forbidden,
+            Self::NoProject | Self::Running | Self::TaskOver | Self::Changed => {
+                ErrorCode::AgentState
+            }
+            Self::TooManyTasks => ErrorCode::TooManyTasks,
+            Self::KeyReused => ErrorCode::IdempotencyConflict,
+            Self::Model(_) => ErrorCode::ModelUnavailable,
+            Self::Service(error) => error.code(),
+            Self::Blobs(_) => ErrorCode::NotDurable,
+            Self::Propose(error) => cluster_code::of_write(error, ErrorCode::BodyTooLarge),
+            Self::Read(error) => cluster_code::of_read(error),
+            Self::Store(_) | Self::Record | Self::Refused { .. } => ErrorCode::Internal,
+        }
+    }
+
+    fn hint(&self) -> Option<&'static str> {
+        if let Self::Service(error) = self {
+            return error.hint();
+        }
+        Some(match self.code() {
+            ErrorCode::AgentNotFound => "list the agents to find the id",
+            ErrorCode::Forbidden => "ask the server's operator for access",
+            ErrorCode::TooManyTasks => "retry later; an operator can raise --tasks-live-max",
+            ErrorCode::IdempotencyConflict => {
+                "use a new key for a new request, or repeat the first request unchanged"
+            }
+            ErrorCode::OutcomeUnknown => {
+                "check whether the request took effect; with an idempotency_key it can be retried safely"
+            }
+            code @ (ErrorCode::DiskFull | ErrorCode::OlderMember | ErrorCode::Internal) => {
+                return sessions::hint(code);
+            }
+            code if code.retryable() => "nothing was done: retry in a moment",
+            _ => return None,
+        })
+    }
+
+    fn field(&self) -> Option<&'static str> {
+        match self {
+            Self::Field { field, .. } => Some(field),
+            Self::Model(_) => Some("model"),
+            Self::Service(error) => error.field(),
+            _ => None,
+        }
+    }
+
+    fn retry_after_ms(&self) -> Option<u64> {
+        match self {
+            Self::Service(error) => error.retry_after_ms(),
+            _ => self.code().retryable().then_some(1000),
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Follows an agent: its stored events from any node, and the model's streaming text on the node that runs it.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use common::caller::Caller;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use tokio::sync::{broadcast, watch};
+
+use super::{AgentDelta, AgentStatus, AgentUpdate, AgentWait, Agents, Error, record};
+
+/// How long a watcher pauses after a notification that concerned other agents.
+pub(super) const RECHECK_DELAY: Duration = Duration::from_millis(25);
+/// Maximum number of deltas buffered for a follower. A slower follower misses some.
+const DELTAS_MAX: usize = 1024;
+/// Maximum number of events that a follower reads at once.
+const BATCH_MAX: usize = 64;
+
+/// A delta, with the number of the event that it follows.
+type PositionedDelta = (u64, AgentDelta);
+
+/// The delta channels of the agents that have followers on this node.
+#[derive(Default)]
+pub(super) struct DeltaChannels(Mutex<HashMap<String, broadcast::Sender<PositionedDelta>>>);
+
+impl DeltaChannels {
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, broadcast::Sender<PositionedDelta>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn publish(&self, id: &str, after: u64, delta: impl FnOnce() -> AgentDelta) {
+        if let Some(channel) = self.lock().get(id) {
+            let _ = channel.send((after, delta()));
+        }
+    }
+
+    fn subscribe(&self, id: &str) -> broadcast::Receiver<PositionedDelta> {
+        let mut channels = self.lock();
+        let channel = channels.entry(id.to_owned());
+        (channel.or_insert_with(|| broadcast::Sender::new(DELTAS_MAX))).subscribe()
+    }
+}
+
+struct Follower {
+    agents: Agents,
+    id: String,
+    /// The number of the last event sent.
+    cursor: u64,
+    /// The last status sent, with the number of its checkpoint unless the agent was running.
+    status: Option<(AgentStatus, Option<AgentWait>, Option<u64>)>,
+    changed: watch::Receiver<()>,
+    deltas: broadcast::Receiver<PositionedDelta>,
+    /// Deltas that follow events which have not been sent yet.
+    early: VecDeque<PositionedDelta>,
+    ready: VecDeque<AgentUpdate>,
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        let mut channels = self.agents.0.deltas.lock();
+        if (channels.get(&self.id)).is_some_and(|channel| channel.receiver_count() == 1) {
+            channels.remove(&self.id);
+        }
+    }
+}
+
+impl Follower {
+    async fn next(&mut self) -> Option<AgentUpdate> {
+        let mut was_notified = false;
+        while self.ready.is_empty() {
+            let is_current = self.read().await.ok()?;
+            if !is_current || !self.ready.is_empty() {
+                continue;
+            }
+            if was_notified {
+                tokio::time::sleep(RECHECK_DELAY).await;
+            }
+            was_notified = true;
+            tokio::select! {
+                changed = self.changed.changed() => changed.ok()?,
+                delta = self.deltas.recv() => self.early.extend(delta.ok()),
+            }
+        }
+        self.ready.pop_front()
+    }
+
+    /// Queues what has happened since the last call. Returns false if more events remain.
+    async fn read(&mut self) -> Result<bool, Error> {
+        self.changed.mark_unchanged();
+        let record = self.agents.local_record(&self.id).await?;
+        let entries = self.agents.entries(&record, self.cursor, BATCH_MAX).await?;
+        // Taken after the events, so that no delta is sent after its own turn.
+        while !self.deltas.is_empty() {
+            self.early.extend(self.deltas.try_recv().ok());
+        }
+        for entry in entries {
+            self.release_deltas();
+            self.cursor += 1;
+            (self.ready).extend(entry.render(self.cursor).map(AgentUpdate::Event));
+        }
+        if self.cursor < record.events {
+            return Ok(false);
+        }
+        let agent = record::render(&record)?;
+        // An agent may run and stop again between two reads.
+        let stopped_at = (agent.status != AgentStatus::Running).then_some(record.checkpoints);
+        let status = Some((agent.status, agent.waiting.clone(), stopped_at));
+        if self.status != status {
+            self.status = status;
+            self.ready.push_back(AgentUpdate::Status(Box::new(agent)));
+        }
+        self.release_deltas();
+        Ok(true)
+    }
+
+    fn release_deltas(&mut self) {
+        let cursor = self.cursor;
+        let due = self.early.iter().take_while(|(after, _)| *after <= cursor);
+        let due = self.early.drain(..due.count());
+        (self.ready).extend(due.map(|(_, delta)| AgentUpdate::Delta(delta)));
+    }
+}
+
+impl Agents {
+    /// Streams the events after number `after`, then live updates. The stream ends when the agent is deleted, when it
+    /// cannot be read, or when the node stops.
+    ///
+    /// # Errors
+    /// Fails if the agent does not exist for this caller, or if the cluster cannot be read.
+    pub async fn follow(
+        &self,
+        caller: &Caller,
+        id: &str,
+        after: u64,
+    ) -> Result<BoxStream<'static, AgentUpdate>, Error> {
+        let record = self.visible_record(caller, id).await?;
+        let follower = Follower {
+            agents: self.clone(),
+            id: record.id,
+            cursor: after.min(record.events),
+            status: None,
+            changed: self.state().watch_agents(),
+            deltas: self.0.deltas.subscribe(id),
+            early: VecDeque::new(),
+            ready: VecDeque::new(),
+        };
+        let updates = futures::stream::unfold(follower, |mut follower| async move {
+            Some((follower.next().await?, follower))
+        });
+        let node_stops = self.0.parts.streams.clone().cancelled_owned();
+        Ok(updates.take_until(node_stops).boxed())
+    }
+}

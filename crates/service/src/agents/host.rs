@@ -1,0 +1,332 @@
+//! Performs the actions of an agent's loop and commits each result as a checkpoint.
+
+use std::time::Duration;
+
+use cluster::proto::command::Kind;
+use cluster::proto::{AdvanceAgent, AgentRecord, AgentState, CreateTask, TaskRecord};
+use common::caller::{Caller, Identity, Owner, Principal};
+use common::error_code::{CallerError as _, ErrorCode};
+use common::util::clock::{now_ms, rfc3339};
+use models::{StopReason, ToolResult};
+use serde::{Deserialize, Serialize};
+
+use super::events::StoredEvent;
+use super::model_calls::Failure;
+use super::record::{AgentSettings, Stop, Summary, decode, encode, excerpt};
+use super::tools::ToolOutput;
+use super::transcript::Transcript;
+use super::{AgentWait, Agents, Error, LoopInput, WaitReason};
+use crate::run::program::LOSSES_MAX;
+
+/// Delay before another attempt to commit a checkpoint.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// A request of `loop.js`, which documents the reply.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+pub(super) enum Action {
+    /// Only reports the state.
+    State,
+    /// Calls the model.
+    Turn,
+    /// Replaces the conversation with the model's summary of it.
+    Compact,
+    /// Runs the pending call, and adds `remark` to its result.
+    Tool { remark: Option<String> },
+    /// Resolves the pending call with the unread messages.
+    Answer,
+    /// Resolves the pending call with an error, without running it.
+    Reject { text: String },
+    /// Adds a remark for the model.
+    Note { text: String },
+    /// Makes the agent idle.
+    Finish,
+    /// Stops until the next message.
+    Wait { reason: WaitReason, text: String },
+    /// Suspends the agent because the provider is overloaded.
+    Sleep { ms: u64, text: String },
+    /// Stops with an error.
+    Fail { text: String },
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct LoopState {
+    pub is_over: bool,
+    call: Option<PendingCall>,
+    has_unread: bool,
+    stop: Option<StopReason>,
+    context_used: f64,
+    is_compactable: bool,
+    overloads: u32,
+    failure: Option<Failure>,
+}
+
+#[derive(Debug, Serialize)]
+struct PendingCall {
+    name: String,
+    question: Option<String>,
+    repeats: u32,
+    is_stale: bool,
+}
+
+/// What a checkpoint changes.
+pub(super) enum Checkpoint {
+    Event(Box<StoredEvent>),
+    ToolTask(Box<CreateTask>),
+    /// Suspends the task until a time in Unix milliseconds, or until its tool task changes.
+    Suspend(AgentWait, u64),
+    /// Ends the task.
+    Stop(Stop),
+}
+
+/// The node's side of one attempt of an agent's task.
+pub(super) struct LoopHost {
+    pub agents: Agents,
+    /// The sender of the message that started the task. Tools run with this identity.
+    pub caller: Caller,
+    pub record: AgentRecord,
+    pub settings: AgentSettings,
+    pub transcript: Transcript,
+    /// Whether an earlier attempt may have started the pending call.
+    pub is_resumed: bool,
+    summary: Summary,
+    task_id: String,
+    fence: u64,
+    is_over: bool,
+}
+
+impl LoopHost {
+    pub async fn open(agents: &Agents, task: &TaskRecord) -> Result<Self, Error> {
+        let record = agents.local_record(&task.agent).await?;
+        let input: LoopInput = decode(&task.input)?;
+        let identity = Identity {
+            principal: Principal::of_record(&task.principal),
+            owner: Owner::of_record(&task.owner),
+            role: input.role,
+        };
+        let caller = Caller::on_behalf_of(
+            identity.principal.clone(),
+            identity.owner.clone(),
+            &record.id,
+        );
+        Ok(Self {
+            agents: agents.clone(),
+            caller: caller.with_identity(identity),
+            settings: decode(&record.settings)?,
+            summary: decode(&record.summary)?,
+            record,
+            transcript: Transcript::default(),
+            is_resumed: true,
+            task_id: task.id.clone(),
+            fence: task.fence,
+            is_over: false,
+        })
+    }
+
+    pub fn task_id(&self) -> &str {
+        &self.task_id
+    }
+
+    pub async fn perform(&mut self, action: Action) -> Result<LoopState, Error> {
+        let mut failure = None;
+        let wait = |reason, text: &str| AgentWait {
+            reason,
+            message: excerpt(text),
+            task_id: None,
+            until: None,
+        };
+        let checkpoint = match action {
+            Action::State => None,
+            Action::Turn | Action::Compact => {
+                let called = match action {
+                    Action::Turn => Box::pin(self.take_turn()).await,
+                    _ => Box::pin(self.compact()).await,
+                };
+                let called = called.map_err(|it| failure = Some(it));
+                called.ok().map(|it| Checkpoint::Event(Box::new(it)))
+            }
+            Action::Tool { remark } => Some(match Box::pin(self.run_tool()).await? {
+                Ok(mut output) => {
+                    output.text.extend(remark.map(|it| format!("\n\n{it}")));
+                    self.tool_result(output, None)?
+                }
+                Err(wait) => Checkpoint::Suspend(wait, u64::MAX),
+            }),
+            Action::Answer => {
+                let output = ToolOutput {
+                    text: Vec::from(self.transcript.unread.clone()).join("\n\n"),
+                    is_error: false,
+                };
+                Some(self.tool_result(output, Some(self.transcript.messages_total()))?)
+            }
+            Action::Reject { text } => {
+                let is_error = true;
+                Some(self.tool_result(ToolOutput { text, is_error }, None)?)
+            }
+            Action::Note { text } => Some(Checkpoint::Event(Box::new(StoredEvent::Note { text }))),
+            Action::Finish => {
+                let answer = excerpt(&self.transcript.last_text);
+                Some(Checkpoint::Stop(Stop::Answer(answer)))
+            }
+            Action::Wait { reason, text } => {
+                Some(Checkpoint::Stop(Stop::Wait(wait(reason, &text))))
+            }
+            Action::Sleep { ms, text } => {
+                let wake_ms = now_ms().saturating_add(ms);
+                self.summary.overloads = self.summary.overloads.saturating_add(1);
+                let wait = AgentWait {
+                    until: Some(rfc3339(wake_ms)),
+                    ..wait(WaitReason::Overload, &text)
+                };
+                Some(Checkpoint::Suspend(wait, wake_ms))
+            }
+            Action::Fail { text } => Some(Checkpoint::Stop(Stop::Error(excerpt(&text)))),
+        };
+        match checkpoint {
+            Some(checkpoint) => match self.commit(checkpoint).await {
+                // A message has arrived or the tool task has moved on, so the loop must decide again.
+                Err(Error::Changed) => self.catch_up().await?,
+                committed => committed?,
+            },
+            // Unless the loop only asks, it must decide on the state in which its call failed.
+            None if failure.is_some() => {}
+            None => self.catch_up().await?,
+        }
+        Ok(self.state(failure))
+    }
+
+    /// Stops the agent because of an error that another attempt would not fix.
+    pub async fn fail(&mut self, error: &Error) -> Result<(), Error> {
+        let stop = Stop::Error(excerpt(&error.to_string()));
+        self.commit(Checkpoint::Stop(stop)).await
+    }
+
+    fn tool_result(
+        &self,
+        output: ToolOutput,
+        messages_read: Option<u64>,
+    ) -> Result<Checkpoint, Error> {
+        let call = self.transcript.pending.front().ok_or(Error::Record)?;
+        Ok(Checkpoint::Event(Box::new(StoredEvent::ToolResult {
+            turn: self.transcript.turn,
+            name: call.name.clone(),
+            result: ToolResult {
+                call_id: call.id.clone(),
+                text: output.text,
+                is_error: output.is_error,
+            },
+            messages_read,
+        })))
+    }
+
+    fn state(&self, failure: Option<Failure>) -> LoopState {
+        let transcript = &self.transcript;
+        let call = transcript.pending.front().map(|call| PendingCall {
+            name: call.name.clone(),
+            question: call.input["question"].as_str().map(excerpt),
+            repeats: transcript.repeats(),
+            is_stale: transcript.turn_task != self.task_id,
+        });
+        let window = self.model().map_or(u64::MAX, |it| it.context_tokens());
+        LoopState {
+            is_over: self.is_over,
+            call,
+            has_unread: !transcript.unread.is_empty(),
+            stop: transcript.stop,
+            context_used: transcript.context_tokens as f64 / window.max(1) as f64,
+            is_compactable: transcript.is_compactable,
+            overloads: self.summary.overloads,
+            failure,
+        }
+    }
+
+    /// Applies the events that this node has and the transcript lacks.
+    async fn catch_up(&mut self) -> Result<(), Error> {
+        self.record = self.agents.local_record(&self.record.id).await?;
+        if self.record.task != self.task_id {
+            return Err(Error::TaskOver);
+        }
+        let after = self.transcript.events;
+        for entry in self.agents.entries(&self.record, after, usize::MAX).await? {
+            self.transcript.apply(entry.event);
+        }
+        Ok(())
+    }
+
+    /// Commits a checkpoint. Unless that ends the attempt, the transcript includes it afterwards.
+    pub async fn commit(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
+        let references = self.agents.0.parts.blobs.reference_guard();
+        let mut summary = Summary {
+            budget: self.transcript.budget,
+            stop: None,
+            ..self.summary.clone()
+        };
+        let mut command = AdvanceAgent {
+            id: self.record.id.clone(),
+            fence: self.fence,
+            checkpoint: self.record.checkpoints + 1,
+            state: AgentState::Running.into(),
+            events_read: self.transcript.events,
+            losses_max: LOSSES_MAX,
+            ..AdvanceAgent::default()
+        };
+        match checkpoint {
+            Checkpoint::Event(event) => {
+                summary.count(&event);
+                command.event = Some(self.agents.store_event(&self.caller, &event).await?);
+            }
+            Checkpoint::ToolTask(task) => command.tool_task = Some(*task),
+            Checkpoint::Suspend(wait, wake_ms) => {
+                command.set_state(AgentState::Suspended);
+                (command.wake_ms, summary.stop) = (wake_ms, Some(Stop::Wait(wait)));
+            }
+            Checkpoint::Stop(stop) => {
+                command.set_state(match stop {
+                    Stop::Error(_) => AgentState::Failed,
+                    _ => AgentState::Idle,
+                });
+                summary.stop = Some(stop);
+            }
+        }
+        command.summary = encode(&summary);
+        let (agents, caller) = (self.agents.clone(), self.caller.clone());
+        if command.state() != AgentState::Running {
+            // This checkpoint makes the runner drop the attempt, so the webhook cannot be called from there.
+            let committed = tokio::spawn(async move {
+                agents.propose_checkpoint(&caller, &command).await?;
+                agents.announce(&command.id, command.checkpoint).await;
+                Ok::<_, Error>(())
+            });
+            committed.await.map_err(|_| Error::TaskOver)??;
+            self.is_over = true;
+            return Ok(());
+        }
+        agents.propose_checkpoint(&caller, &command).await?;
+        drop(references);
+        (self.summary, self.is_resumed) = (summary, false);
+        self.catch_up().await
+    }
+}
+
+impl Agents {
+    /// Proposes a checkpoint for as long as this node holds its lease, because giving up would waste a model call.
+    async fn propose_checkpoint(
+        &self,
+        caller: &Caller,
+        command: &AdvanceAgent,
+    ) -> Result<(), Error> {
+        loop {
+            let kind = Kind::AdvanceAgent(command.clone());
+            let error = match self.propose(caller, &command.id, kind).await {
+                Ok(_) => return Ok(()),
+                Err(error) => error,
+            };
+            let is_transient = matches!(error, Error::Propose(_))
+                && (error.code().retryable() || error.code() == ErrorCode::OutcomeUnknown);
+            if !is_transient || !self.0.parts.cluster.holds_lease() {
+                return Err(error);
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! Coding agents: stored conversations with a model, each with a workspace session. See `DESIGN.md`.
+//!
+//! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff, apply and report;
+//!   `notify`: the webhook.
+//! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
+//! * `loop.js`: decides what an agent does next; `driver`: runs it; `host`: performs and commits its actions, with
+//!   `model_calls` and `tool_calls`.
+//! * `tools`, `prompt`: what the model is offered and told.
+
+mod create;
+mod driver;
+mod error;
+mod events;
+mod follow;
+mod host;
+mod model_calls;
+mod notify;
+mod prompt;
+mod record;
+mod report;
+mod tool_calls;
+mod tools;
+mod transcript;
+mod types;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cluster::node::{Cluster, ProposeError};
+use cluster::proto::command::Kind;
+use cluster::proto::reply::Outcome;
+use cluster::proto::{AgentRecord, AgentState, CancelAgent, DeleteAgent};
+use cluster::state::{PAGE_ROWS_MAX, StateReader};
+use common::caller::{Caller, Owner, Role, Scope};
+use common::config::Config;
+use egress::Egress;
+use models::Models;
+use serde::{Deserialize, Serialize};
+use supervisor::Workers;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+pub use self::error::Error;
+use self::follow::{DeltaChannels, RECHECK_DELAY};
+use self::notify::Notifier;
+pub use self::types::*;
+use crate::blobs::Blobs;
+use crate::executions::Executions;
+use crate::files::Files;
+use crate::projects::Projects;
+use crate::tasks::Tasks;
+
+/// Maximum number of agents scanned for one page, however few match the filter.
+const SCANNED_MAX: usize = 10_000;
+
+/// The agents of the cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct Agents(Arc<Inner>);
+
+/// The services that agents are built from.
+pub(crate) struct AgentParts {
+    pub cluster: Cluster,
+    pub blobs: Blobs,
+    pub workers: Workers,
+    pub executions: Executions,
+    pub tasks: Tasks,
+    pub files: Files,
+    /// Cancelled when the node stops.
+    pub streams: CancellationToken,
+}
+
+struct Inner {
+    config: Arc<Config>,
+    parts: AgentParts,
+    projects: Projects,
+    models: Models,
+    notifier: Option<Notifier>,
+    /// One permit for each loop that may run on this node.
+    loops: Semaphore,
+    deltas: DeltaChannels,
+}
+
+/// The input of an agent's task.
+#[derive(Serialize, Deserialize)]
+struct LoopInput {
+    /// The role of the caller whose message started the task.
+    role: Role,
+}
+
+fn task_labels(id: &str) -> BTreeMap<String, String> {
+    [("agent".to_owned(), id.to_owned())].into()
+}
+
+/// The capability that a node needs to call a model, given by its full name.
+fn model_capability(model: &str) -> String {
+    let provider = model.split_once('/').map_or(model, |it| it.0);
+    format!("model:{provider}")
+}
+
+impl Agents {
+    /// Creates the service. Fails if the configuration of the models or the webhook is unusable.
+    pub(crate) fn new(config: Arc<Config>, egress: &Egress, parts: AgentParts) -> io::Result<Self> {
+        let webhook = config.agents.webhook.as_deref();
+        Ok(Self(Arc::new(Inner {
+            notifier: webhook.map(|url| Notifier::new(egress, url)).transpose()?,
+            projects: Projects::new(&config, parts.files.clone()),
+            models: Models::new(&config.models, &config.net).map_err(io::Error::other)?,
+            loops: Semaphore::new(config.agents.running_max as usize),
+            deltas: DeltaChannels::default(),
+            config,
+            parts,
+        })))
+    }
+
+    /// Whether this node can run agents: it has sessions, and a key or address for some model.
+    pub fn is_configured(&self) -> bool {
+        self.0.models.is_configured() && self.0.parts.executions.has_sessions()
+    }
+
+    /// The model client, whose metrics the node registers.
+    pub fn models(&self) -> &Models {
+        &self.0.models
+    }
+
+    /// The providers that this node can call, in the form by which tasks are assigned.
+    pub(crate) fn capabilities(&self) -> Vec<String> {
+        let models = ["anthropic/any", "gemini/any", "openai/any", "chat/any"].into_iter();
+        let usable = models.filter(|name| self.models().resolve(Some(name)).is_ok());
+        usable.map(model_capability).collect()
+    }
+
+    /// Returns an agent, after waiting up to `wait` for it to stop running.
+    ///
+    /// # Errors
+    /// Fails if the agent does not exist for this caller, or if the cluster cannot be read.
+    pub async fn get(&self, caller: &Caller, id: &str, wait: Duration) -> Result<Agent, Error> {
+        let mut changed = self.state().watch_agents();
+        let mut record = self.visible_record(caller, id).await?;
+        let until = Instant::now() + wait;
+        while record.state() == AgentState::Running {
+            let changed = tokio::time::timeout_at(until.into(), changed.changed());
+            let changed = self.0.parts.streams.run_until_cancelled(changed).await;
+            if !matches!(changed, Some(Ok(Ok(())))) || Instant::now() >= until {
+                return self.local(id).await;
+            }
+            let before = std::mem::replace(&mut record, self.local_record(id).await?);
+            if before == record {
+                tokio::time::sleep(RECHECK_DELAY).await;
+            }
+        }
+        record::render(&record)
+    }
+
+    /// Lists agents, newest first. A page with a `status` filter may be short even if more follow.
+    ///
+    /// # Errors
+    /// Fails if the cursor or limit is invalid, or if the cluster cannot be read.
+    pub async fn list(
+        &self,
+        caller: &Caller,
+        status: Option<AgentStatus>,
+        cursor: Option<&str>,
+        limit: usize,
+    ) -> Result<AgentList, Error> {
+        check_limit(limit)?;
+        let mut position = cursor.map(parse_cursor).transpose()?;
+        let state = self.0.parts.cluster.linearizable(caller.deadline()).await?;
+        let owner = match caller.scope() {
+            Scope::All => None,
+            Scope::One(owner) => Some(owner.record()),
+        };
+        let (mut agents, mut scanned) = (Vec::new(), 0);
+        loop {
+            let after = position.as_ref().map(|(time_ms, id)| (*time_ms, &id[..]));
+            let page = state.newest_agents(owner, after, limit.max(100)).await?;
+            for record in page.rows {
+                if agents.len() == limit || scanned == SCANNED_MAX {
+                    let next_cursor = position.map(|(time_ms, id)| format!("{time_ms:x}-{id}"));
+                    return Ok(AgentList {
+                        agents,
+                        next_cursor,
+                    });
+                }
+                scanned += 1;
+                let agent = record::render(&record)?;
+                agents.extend(Some(agent).filter(|it| status.is_none_or(|only| it.status == only)));
+                position = Some((record.created_ms, record.id));
+            }
+            if !page.more {
+                return Ok(AgentList {
+                    agents,
+                    next_cursor: None,
+                });
+            }
+        }
+    }
+
+    /// Returns at most `limit` of the events after number `after`.
+    ///
+    /// # Errors
+    /// Fails if the limit is invalid, the agent does not exist for this caller, or its events cannot be read.
+    pub async fn log(
+        &self,
+        caller: &Caller,
+        id: &str,
+        after: u64,
+        limit: usize,
+    ) -> Result<AgentLog, Error> {
+        check_limit(limit)?;
+        let record = self.visible_record(caller, id).await?;
+        // The first event is internal.
+        let after = after.clamp(1, record.events.max(1));
+        let entries = self.entries(&record, after, limit).await?;
+        let last = after + entries.len() as u64;
+        let events = entries.into_iter().zip(after + 1..);
+        Ok(AgentLog {
+            events: events.filter_map(|(it, seq)| it.render(seq)).collect(),
+            next_after: (last < record.events).then_some(last),
+        })
+    }
+
+    /// Stops an agent and its current call. An agent that has already stopped is unchanged.
+    ///
+    /// # Errors
+    /// Fails if the agent does not exist for this caller, or if the cluster cannot commit.
+    pub async fn cancel(&self, caller: &Caller, id: &str) -> Result<Agent, Error> {
+        self.visible_record(caller, id).await?;
+        let cancel = Kind::CancelAgent(CancelAgent { id: id.to_owned() });
+        self.propose(caller, id, cancel).await?;
+        self.local(id).await.map_err(Error::after_commit)
+    }
+
+    /// Stops an agent, and deletes its conversation and its workspace. Its forks are unaffected.
+    ///
+    /// # Errors
+    /// Fails like [`Self::cancel`]. The agent may then be partly deleted.
+    pub async fn delete(&self, caller: &Caller, id: &str) -> Result<(), Error> {
+        self.visible_record(caller, id).await?;
+        let delete = Kind::DeleteAgent(DeleteAgent { id: id.to_owned() });
+        while let Outcome::Expired(_) = self.propose(caller, id, delete.clone()).await? {}
+        Ok(())
+    }
+
+    fn state(&self) -> &StateReader {
+        self.0.parts.cluster.state()
+    }
+
+    fn may_run_commands(&self, caller: &Caller) -> bool {
+        let commands = self.0.config.commands.as_ref();
+        commands.is_some_and(|it| it.roles.contains(&caller.role))
+    }
+
+    /// Reads an agent's record linearizably. Another owner's agent is reported as not found.
+    async fn visible_record(&self, caller: &Caller, id: &str) -> Result<AgentRecord, Error> {
+        self.0.parts.cluster.linearizable(caller.deadline()).await?;
+        let record = self.local_record(id).await?;
+        match caller.can_see(&Owner::of_record(&record.owner)) {
+            true => Ok(record),
+            false => Err(Error::NotFound { id: id.to_owned() }),
+        }
+    }
+
+    async fn local_record(&self, id: &str) -> Result<AgentRecord, Error> {
+        let record = self.state().agent(id).await?;
+        record.ok_or_else(|| Error::NotFound { id: id.to_owned() })
+    }
+
+    async fn local(&self, id: &str) -> Result<Agent, Error> {
+        record::render(&self.local_record(id).await?)
+    }
+
+    /// Commits a command for the agent `id`, and waits until this node has applied it.
+    async fn propose(&self, caller: &Caller, id: &str, kind: Kind) -> Result<Outcome, Error> {
+        let (cluster, deadline) = (&self.0.parts.cluster, caller.deadline());
+        let committed = Box::pin(cluster.propose(kind, caller.writer(), deadline)).await?;
+        let is_applied = self.state().wait_applied(committed.index, deadline).await;
+        match committed.reply.outcome.ok_or(Error::Record)? {
+            Outcome::Refused(refused) => Err(Error::refused(&refused, id)),
+            outcome if is_applied => Ok(outcome),
+            _ => Err(ProposeError::Unknown.into()),
+        }
+    }
+}
+
+fn check_limit(limit: usize) -> Result<(), Error> {
+    let reason = || format!("limit is {limit}, but must be 1 to {PAGE_ROWS_MAX}");
+    match (1..=PAGE_ROWS_MAX).contains(&limit) {
+        true => Ok(()),
+        false => Err(Error::invalid("limit", reason())),
+    }
+}
+
+fn parse_cursor(text: &str) -> Result<(u64, String), Error> {
+    let parsed = text
+        .split_once('-')
+        .and_then(|(time, id)| Some((u64::from_str_radix(time, 16).ok()?, id.to_owned())));
+    let reason = "invalid cursor: pass the cursor from the previous page unchanged";
+    parsed.ok_or_else(|| Error::invalid("cursor", reason))
+}

@@ -1,0 +1,145 @@
+//! The model calls of an agent: turns and compactions. The budget is checked here, outside the loop's process.
+
+use std::sync::Arc;
+
+use models::{Delta, Message, Model, ModelError, Reply, Request};
+use serde::Serialize;
+
+use super::events::StoredEvent;
+use super::host::LoopHost;
+use super::{AgentDelta, DeltaKind, prompt};
+
+/// How often the excerpt of an oversized conversation is halved before compaction fails.
+const HALVINGS_MAX: u32 = 6;
+
+/// Why a model call gave no result.
+#[derive(Debug, Serialize)]
+pub(super) struct Failure {
+    kind: FailureKind,
+    message: String,
+    retry_after_ms: u64,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum FailureKind {
+    Budget,
+    Overload,
+    Context,
+    Fatal,
+}
+
+impl From<ModelError> for Failure {
+    fn from(error: ModelError) -> Self {
+        let kind = match &error {
+            ModelError::SpendLimit { .. } => FailureKind::Budget,
+            ModelError::ContextExceeded { .. } => FailureKind::Context,
+            error if error.is_transient() => FailureKind::Overload,
+            _ => FailureKind::Fatal,
+        };
+        let retry_after = error.retry_after().unwrap_or_default();
+        Self {
+            kind,
+            message: error.to_string(),
+            retry_after_ms: u32::try_from(retry_after.as_millis())
+                .unwrap_or(u32::MAX)
+                .into(),
+        }
+    }
+}
+
+impl Failure {
+    fn new(kind: FailureKind, message: String) -> Self {
+        Self {
+            kind,
+            message,
+            retry_after_ms: 0,
+        }
+    }
+}
+
+impl LoopHost {
+    pub fn model(&self) -> Result<Model, ModelError> {
+        let models = &self.agents.0.models;
+        models.resolve(Some(&self.settings.model))
+    }
+
+    pub async fn take_turn(&self) -> Result<StoredEvent, Failure> {
+        let transcript = &self.transcript;
+        let (reply, cost_usd) = self.call(&transcript.request(), false).await?;
+        Ok(StoredEvent::Turn {
+            turn: transcript.turn + 1,
+            messages_read: transcript.messages_total(),
+            task: self.task_id().to_owned(),
+            reply,
+            cost_usd,
+        })
+    }
+
+    /// Asks for a summary. The whole conversation is tried first, because the provider has it in its cache.
+    pub async fn compact(&self) -> Result<StoredEvent, Failure> {
+        let user = |text| Arc::new(Message::User { text });
+        let mut messages = self.transcript.messages.clone();
+        let text = prompt::plain_text(&messages);
+        messages.push(user(prompt::SUMMARIZE.to_owned()));
+        for halvings in 1..=HALVINGS_MAX + 1 {
+            match self.call(&messages, true).await {
+                Ok((reply, cost_usd)) if !reply.message.text.trim().is_empty() => {
+                    return Ok(StoredEvent::Compaction {
+                        text: reply.message.text,
+                        usage: reply.usage,
+                        cost_usd,
+                    });
+                }
+                Ok(_) => break,
+                Err(failure) if failure.kind == FailureKind::Context => {
+                    let excerpt = prompt::summarize_excerpt(&text, text.len() >> halvings);
+                    messages = vec![user(excerpt)];
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+        let message = "the conversation is too long for the model, which did not summarize it; fork the agent at an \
+                       earlier turn";
+        Err(Failure::new(FailureKind::Fatal, message.to_owned()))
+    }
+
+    async fn call(
+        &self,
+        messages: &[Arc<Message>],
+        is_summary: bool,
+    ) -> Result<(Reply, Option<f64>), Failure> {
+        let transcript = &self.transcript;
+        if let Some(limit) = transcript.exhausted_limit() {
+            let message = format!("the budget of {limit} is used up; send a message to continue");
+            return Err(Failure::new(FailureKind::Budget, message));
+        }
+        let model = self.model()?;
+        let request = Request {
+            system: &transcript.system,
+            tools: &transcript.tools,
+            messages,
+            conversation_id: &self.record.id,
+            text_only: is_summary,
+        };
+        let inner = &self.agents.0;
+        let mut publish = |delta: Delta<'_>| {
+            let (kind, text) = match delta {
+                _ if is_summary => return,
+                Delta::Text(text) => (DeltaKind::Text, text),
+                Delta::Thinking(text) => (DeltaKind::Thinking, text),
+                Delta::Retry => (DeltaKind::Retry, ""),
+            };
+            let delta = || AgentDelta {
+                turn: transcript.turn + 1,
+                kind,
+                text: text.to_owned(),
+            };
+            (inner.deltas).publish(&self.record.id, transcript.events, delta);
+        };
+        let call = inner.models.call(&model, request, &mut publish);
+        let reply = Box::pin(call).await?;
+        let cost_usd = model.cost_usd(&reply.usage);
+        Ok((reply, cost_usd))
+    }
+}

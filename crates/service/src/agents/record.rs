@@ -1,0 +1,147 @@
+//! The JSON that the service stores in an agent's record, and the caller's view of that record.
+
+use cluster::names::Name;
+use cluster::proto::{AgentRecord, AgentState};
+use common::caller::Owner;
+use common::util::clock::rfc3339;
+use models::Usage;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::events::StoredEvent;
+use super::{Agent, AgentStatus, AgentWait, Budget, Error, ForkOrigin};
+
+/// Maximum length of a text in the summary. Even with every byte escaped, the summary fits its record.
+const TEXT_BYTES_MAX: usize = 4096;
+
+/// What an agent was created with. It never changes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct AgentSettings {
+    pub title: String,
+    pub model: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forked_from: Option<ForkOrigin>,
+}
+
+/// What a reader needs to know without loading the conversation. Every checkpoint replaces it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Summary {
+    pub turns: u64,
+    pub usage: Usage,
+    pub cost_usd: Option<f64>,
+    pub budget: Budget,
+    /// The number of model calls in a row that found the provider overloaded.
+    pub overloads: u32,
+    /// Why the loop has stopped, if it has.
+    pub stop: Option<Stop>,
+}
+
+/// Why an agent's loop has stopped.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Stop {
+    Answer(String),
+    Wait(AgentWait),
+    Error(String),
+}
+
+impl Summary {
+    /// Adds an event to the totals.
+    pub fn count(&mut self, event: &StoredEvent) {
+        match event {
+            StoredEvent::Start { budget, .. }
+            | StoredEvent::Message {
+                budget: Some(budget),
+                ..
+            } => self.budget = budget.or(self.budget),
+            StoredEvent::Turn { turn, .. } => self.turns = *turn,
+            _ => {}
+        }
+        if let Some((usage, cost_usd)) = event.spending() {
+            self.usage += usage;
+            self.cost_usd = cost_usd.map(|usd| usd + self.cost_usd.unwrap_or_default());
+            self.overloads = 0;
+        }
+    }
+}
+
+/// Shortens a text for the summary.
+pub(super) fn excerpt(text: &str) -> String {
+    match text.len() <= TEXT_BYTES_MAX {
+        true => text.to_owned(),
+        false => format!("{}…", &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]),
+    }
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("plain data serializes to JSON")
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
+    serde_json::from_slice(bytes).map_err(|error| {
+        tracing::error!(%error, "cannot decode a record of an agent");
+        Error::Record
+    })
+}
+
+/// The name of the workspace in its owner's namespace.
+pub(super) fn session_name(record: &AgentRecord) -> String {
+    Name::from_stored(&record.session).plain().to_owned()
+}
+
+/// Builds the caller's view of an agent.
+pub(super) fn render(record: &AgentRecord) -> Result<Agent, Error> {
+    let settings: AgentSettings = decode(&record.settings)?;
+    let summary: Summary = decode(&record.summary)?;
+    let (mut answer, mut waiting, mut error) = (None, None, None);
+    let status = match (record.state(), summary.stop) {
+        (AgentState::Unspecified, _) => return Err(Error::Record),
+        (AgentState::Cancelled, _) => AgentStatus::Cancelled,
+        (AgentState::Suspended | AgentState::Idle, Some(Stop::Wait(wait))) => {
+            waiting = Some(wait);
+            AgentStatus::Waiting
+        }
+        (AgentState::Running | AgentState::Suspended, _) => AgentStatus::Running,
+        (AgentState::Idle, stop) => {
+            if let Some(Stop::Answer(text)) = stop {
+                answer = Some(text);
+            }
+            AgentStatus::Idle
+        }
+        (AgentState::Failed, stop) => {
+            error = Some(match stop {
+                Some(Stop::Error(text)) if record.task_failure.is_empty() => text,
+                _ => format!("the agent's task gave up: {}", record.task_failure),
+            });
+            AgentStatus::Failed
+        }
+        (AgentState::Deleting, _) => {
+            error = Some("the agent is partly deleted: delete it again".to_owned());
+            AgentStatus::Failed
+        }
+    };
+    Ok(Agent {
+        agent_id: record.id.clone(),
+        status,
+        title: settings.title,
+        model: settings.model,
+        project: settings.project,
+        session: session_name(record),
+        owner: Owner::of_record(&record.owner).non_admin_name(),
+        forked_from: settings.forked_from,
+        turns: summary.turns,
+        events: record.events,
+        usage: summary.usage,
+        cost_usd: summary.cost_usd,
+        budget: summary.budget,
+        answer,
+        waiting,
+        error,
+        task_id: Some(record.task.clone()).filter(|id| !id.is_empty()),
+        created_at: rfc3339(record.created_ms),
+        updated_at: rfc3339(record.changed_ms),
+    })
+}

@@ -1,0 +1,222 @@
+//! Runs an agent's tool calls in its workspace, so that each takes effect at most once.
+//!
+//! | tool | runs as | after a crash |
+//! |---|---|---|
+//! | file tools | a run with an idempotency key | the key finds the result, or the run is repeated |
+//! | `bash` | the same | the key finds the result, or the model learns that the command was interrupted |
+//! | `run_js` | a task | the task continues by itself |
+
+use std::time::{Duration, Instant};
+
+use cluster::names::Name;
+use cluster::proto::{TaskRecord, TaskState};
+use common::error_code::{CallerError as _, ErrorCode};
+
+use super::follow::RECHECK_DELAY;
+use super::host::{Checkpoint, LoopHost};
+use super::record::excerpt;
+use super::tools::{self, ToolOutput};
+use super::{AgentWait, Error, WaitReason};
+use crate::run::{self, ExecutionRequest, StoredReply};
+use crate::sessions::Target;
+use crate::tasks::{NewTask, TaskId};
+
+const INTERRUPTED: &str = "interrupted, outcome unknown, workspace unchanged";
+/// Timeout of one long poll for the end of a run.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a run is retried on this node before the agent's task is given back.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+fn failed(text: impl Into<String>) -> ToolOutput {
+    ToolOutput {
+        text: text.into(),
+        is_error: true,
+    }
+}
+
+/// Whether a run may have started, and was then lost with its node.
+fn is_lost(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::OutcomeUnknown
+            | ErrorCode::ExecutionLost
+            | ErrorCode::ExecutionNotFound
+            | ErrorCode::NodeUnreachable
+            | ErrorCode::NodeStopped
+    )
+}
+
+impl LoopHost {
+    /// Runs the pending call. Returns its output, or what a person must do before it can finish.
+    pub async fn run_tool(&mut self) -> Result<Result<ToolOutput, AgentWait>, Error> {
+        let transcript = &self.transcript;
+        let call = transcript.pending.front().ok_or(Error::Record)?.clone();
+        let (turn, index) = (transcript.turn, transcript.resolved + 1);
+        if transcript.tools.iter().all(|it| it.name != call.name) {
+            return Ok(Ok(failed(format!("There is no tool {:?}.", call.name))));
+        }
+        let request = match tools::request(&call.name, &call.input) {
+            Ok(request) => self.in_workspace(request),
+            Err(text) => return Ok(Ok(failed(text))),
+        };
+        let key = format!("{}:{turn}:{index}", self.record.id);
+        let reply = match &call.name[..] {
+            "run_js" => match Box::pin(self.run_as_task(request)).await {
+                Ok(Err(wait)) => return Ok(Err(wait)),
+                Ok(Ok(reply)) => Ok(Some(reply)),
+                Err(error) => Err(error),
+            },
+            name => self.run(request, &key, name != "bash").await,
+        };
+        let mut output = match reply {
+            Ok(Some(reply)) => tools::result(&call.name, &reply),
+            Ok(None) => failed(INTERRUPTED),
+            // The model can correct a request that exceeds a limit or lacks a permission.
+            Err(error) if matches!(error.code().http_status(), 400 | 403 | 413) => {
+                failed(error.to_string())
+            }
+            Err(error) => return Err(error),
+        };
+        let path = format!("/tmp/output/turn-{turn}-call-{index}.txt");
+        if let Some((text, save)) = tools::cut(&output.text, &path) {
+            let save = self.in_workspace(save);
+            let saved = self.run(save, &format!("{key}:output"), true).await?;
+            output.text = text;
+            if let Some(error) = saved.and_then(|reply| reply.error) {
+                output.text += &format!("\n[{path} could not be written: {}]", error.message);
+            }
+        }
+        Ok(Ok(output))
+    }
+
+    fn in_workspace(&self, request: ExecutionRequest) -> ExecutionRequest {
+        ExecutionRequest {
+            target: Some(Target::Session(Name::from_stored(&self.record.session))),
+            principal: self.caller.principal.clone(),
+            owner: self.caller.owner.clone(),
+            role: Some(self.caller.role),
+            ..request
+        }
+    }
+
+    /// Runs a request with an idempotency key. Returns `None` if it was lost and must not be repeated.
+    async fn run(
+        &self,
+        mut request: ExecutionRequest,
+        key: &str,
+        is_repeatable: bool,
+    ) -> Result<Option<StoredReply>, Error> {
+        request.idempotency_key = Some(key.to_owned());
+        request.only_found = self.is_resumed && !is_repeatable;
+        let mut first_failure = None;
+        loop {
+            let error = match Box::pin(self.run_once(request.clone())).await {
+                Ok(reply) => match &reply.error {
+                    Some(error) if reply.is_not_run() || is_lost(error.code) => {
+                        run::Error::Remote {
+                            code: error.code,
+                            detail: error.message.as_str().into(),
+                        }
+                    }
+                    _ => return Ok(Some(reply)),
+                },
+                Err(error) => error,
+            };
+            let code = error.code();
+            if request.only_found && code == ErrorCode::OutcomeUnknown {
+                return Ok(None);
+            }
+            // A session that moved may have done so in the middle of the run.
+            request.only_found |=
+                !is_repeatable && (is_lost(code) || code == ErrorCode::SessionMoved);
+            let is_transient = is_lost(code) || code.retryable();
+            let is_late = first_failure.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT;
+            if !is_transient || is_late || code == ErrorCode::Draining {
+                return Err(error.into());
+            }
+            tracing::debug!(agent_id = self.record.id, %error, "retrying an agent's tool call");
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Waits for one execution. Dropping the future stops it.
+    async fn run_once(&self, request: ExecutionRequest) -> Result<StoredReply, run::Error> {
+        let executions = &self.agents.0.parts.executions;
+        let mut execution = executions.run(request, Some(Duration::ZERO)).await?;
+        let guard = executions.cancel_on_drop(&self.caller, execution.id);
+        while !execution.reply.status.is_final() {
+            let id = execution.id;
+            execution = match executions.get(&self.caller, &id, LONG_POLL_TIMEOUT).await {
+                Ok(execution) => execution,
+                Err(error) => {
+                    guard.disarm();
+                    return Err(error);
+                }
+            };
+        }
+        guard.disarm();
+        Ok(execution.reply)
+    }
+
+    /// Runs a request as the agent's tool task, unless an earlier attempt has created that task.
+    async fn run_as_task(
+        &mut self,
+        request: ExecutionRequest,
+    ) -> Result<Result<StoredReply, AgentWait>, Error> {
+        let agents = self.agents.clone();
+        let parts = &agents.0.parts;
+        if self.record.tool_task.is_empty() {
+            let id = format!("{}.{}", self.record.id, self.record.checkpoints + 1);
+            let mut task = NewTask::once(request);
+            task.labels = super::task_labels(&self.record.id);
+            let _references = parts.blobs.reference_guard();
+            let command = parts.tasks.command(&self.caller, &id, task).await?;
+            self.commit(Checkpoint::ToolTask(Box::new(command))).await?;
+        }
+        let id: TaskId = self.record.tool_task.parse().map_err(|_| Error::Record)?;
+        let (mut changed, started) = (agents.state().watch_tasks(), Instant::now());
+        while let Some(task) = agents.state().task(id.as_str()).await? {
+            match (task.state(), wait_for_person(&task)) {
+                (TaskState::Waiting, Some(wait)) => return Ok(Err(wait)),
+                (TaskState::Queued | TaskState::Running | TaskState::Waiting, _) => {}
+                _ => break,
+            }
+            // Every task of the cluster triggers a change, so a long call is checked less often.
+            if started.elapsed() > RECHECK_DELAY * 4 {
+                tokio::time::sleep(RECHECK_DELAY).await;
+            }
+            changed.changed().await.map_err(|_| Error::TaskOver)?;
+        }
+        let report = match parts.tasks.get(&self.caller, &id, Duration::ZERO).await {
+            Err(error) if error.code() == ErrorCode::TaskNotFound => None,
+            task => task?.report,
+        };
+        let cancelled = || StoredReply::not_run(ErrorCode::Cancelled, INTERRUPTED.to_owned());
+        Ok(Ok(report.unwrap_or_else(cancelled)))
+    }
+}
+
+/// What a tool task needs from a person, if anything.
+fn wait_for_person(task: &TaskRecord) -> Option<AgentWait> {
+    let (reason, message) = match cluster::state::open_approvals(task).next() {
+        Some(_) => (
+            WaitReason::Approval,
+            "a call in run_js needs an approval".to_owned(),
+        ),
+        None => {
+            let ask = task.program.as_ref()?.asks.first()?;
+            let text = format!(
+                "run_js waits for the signal {:?}. {}",
+                ask.name, ask.question
+            );
+            (WaitReason::Question, excerpt(text.trim_end()))
+        }
+    };
+    Some(AgentWait {
+        reason,
+        message,
+        task_id: Some(task.id.clone()),
+        until: None,
+    })
+}

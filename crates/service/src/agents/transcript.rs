@@ -1,0 +1,210 @@
+//! Derives the model's view of a conversation, and what remains to be done, from the stored events.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use models::{Message, StopReason, ToolCall, ToolSpec};
+
+use super::Budget;
+use super::events::{LogEntry, StoredEvent};
+
+/// A low estimate of the bytes per token, for text that the provider has not counted yet.
+const BYTES_PER_TOKEN: u64 = 3;
+
+/// The state of a conversation after some of its events.
+#[derive(Debug, Default)]
+pub(super) struct Transcript {
+    pub system: String,
+    pub tools: Vec<ToolSpec>,
+    /// What the model has seen or will see next, without the unread messages.
+    pub messages: Vec<Arc<Message>>,
+    /// The messages that have not reached the model. They follow the results of the pending calls.
+    pub unread: VecDeque<String>,
+    messages_read: u64,
+    /// The number of events applied.
+    pub events: u64,
+    pub turn: u64,
+    /// The task that took the latest turn.
+    pub turn_task: String,
+    /// The calls of the latest turn that have no result, and the number that have one.
+    pub pending: VecDeque<ToolCall>,
+    pub resolved: usize,
+    /// Why the model stopped, if its turn is the last entry of `messages`.
+    pub stop: Option<StopReason>,
+    pub last_text: String,
+    /// The latest call that has a result, and how many identical calls in a row end with it.
+    last_call: Option<(ToolCall, u32)>,
+    /// The approximate size of the next request.
+    pub context_tokens: u64,
+    /// Whether the model has taken a turn since the last compaction.
+    pub is_compactable: bool,
+    pub budget: Budget,
+    spent: Spending,
+}
+
+/// What has been used since the latest message.
+#[derive(Debug, Default)]
+struct Spending {
+    turns: u64,
+    tokens: u64,
+    usd: f64,
+}
+
+impl Transcript {
+    pub fn apply(&mut self, event: StoredEvent) {
+        self.events += 1;
+        if let Some((usage, cost_usd)) = event.spending() {
+            self.spent.turns += 1;
+            self.spent.tokens = self.spent.tokens.saturating_add(usage.total_tokens());
+            self.spent.usd += cost_usd.unwrap_or_default();
+        }
+        match event {
+            StoredEvent::Start {
+                system,
+                tools,
+                budget,
+            } => (self.system, self.tools, self.budget) = (system, tools, budget),
+            StoredEvent::Message { text, budget } => {
+                self.budget = budget.unwrap_or_default().or(self.budget);
+                self.spent = Spending::default();
+                self.last_call = None;
+                self.grow(&text);
+                self.unread.push_back(text);
+            }
+            StoredEvent::Turn {
+                turn,
+                messages_read,
+                task,
+                reply,
+                ..
+            } => {
+                let read = self.read_messages(messages_read).into_iter();
+                (self.messages).extend(read.map(|text| Arc::new(Message::User { text })));
+                (self.turn, self.turn_task) = (turn, task);
+                self.pending = reply.message.tool_calls.iter().cloned().collect();
+                self.resolved = 0;
+                self.last_text.clone_from(&reply.message.text);
+                // Some compatible servers report no usage.
+                match reply.usage.total_tokens() {
+                    0 => self.grow(&reply.message.text),
+                    tokens => self.context_tokens = tokens,
+                }
+                self.is_compactable = true;
+                self.push(Message::Assistant(reply.message));
+                self.stop = Some(reply.stop);
+            }
+            StoredEvent::ToolResult {
+                result,
+                messages_read,
+                ..
+            } => {
+                self.read_messages(messages_read.unwrap_or_default());
+                let repeats = self.repeats();
+                self.last_call = self.pending.pop_front().map(|call| (call, repeats + 1));
+                self.resolved += 1;
+                self.grow(&result.text);
+                self.push(Message::Tool(result));
+            }
+            StoredEvent::Note { text } => {
+                self.grow(&text);
+                self.push(Message::User { text });
+            }
+            StoredEvent::Compaction { text, .. } => {
+                self.messages.clear();
+                (self.context_tokens, self.is_compactable) = (0, false);
+                self.grow(&text);
+                let text = super::prompt::after_compaction(&text);
+                self.push(Message::User { text });
+            }
+        }
+    }
+
+    fn push(&mut self, message: Message) {
+        self.messages.push(Arc::new(message));
+        self.stop = None;
+    }
+
+    fn grow(&mut self, text: &str) {
+        let tokens = text.len() as u64 / BYTES_PER_TOKEN;
+        self.context_tokens = self.context_tokens.saturating_add(tokens);
+    }
+
+    /// Removes unread messages until `total` have been read.
+    fn read_messages(&mut self, total: u64) -> Vec<String> {
+        let count = (total.saturating_sub(self.messages_read) as usize).min(self.unread.len());
+        self.messages_read += count as u64;
+        self.unread.drain(..count).collect()
+    }
+
+    /// The number of messages, read or not.
+    pub fn messages_total(&self) -> u64 {
+        self.messages_read + self.unread.len() as u64
+    }
+
+    /// The conversation for the next turn.
+    pub fn request(&self) -> Vec<Arc<Message>> {
+        let unread = self.unread.iter().cloned();
+        let unread = unread.map(|text| Arc::new(Message::User { text }));
+        self.messages.iter().cloned().chain(unread).collect()
+    }
+
+    /// How many calls identical to the next pending one directly precede it.
+    pub fn repeats(&self) -> u32 {
+        match (&self.last_call, self.pending.front()) {
+            (Some((last, count)), Some(next))
+                if last.name == next.name && last.input == next.input =>
+            {
+                *count
+            }
+            _ => 0,
+        }
+    }
+
+    /// Describes the limit of the budget that is reached, if any.
+    pub fn exhausted_limit(&self) -> Option<String> {
+        let (budget, spent) = (self.budget, &self.spent);
+        let turns = budget.turns.filter(|max| spent.turns >= *max);
+        let tokens = budget.tokens.filter(|max| spent.tokens >= *max);
+        let usd = budget.usd.filter(|max| spent.usd >= *max);
+        (turns.map(|max| format!("{max} turns")))
+            .or(tokens.map(|max| format!("{max} tokens")))
+            .or(usd.map(|max| format!("${max}")))
+    }
+}
+
+/// Keeps the entries up to the results of `turn`, without the messages that the model had not read by then. The answer
+/// to a question counts as unread, so that a fork can answer differently.
+pub(super) fn truncate(mut entries: Vec<LogEntry>, turn: u64) -> Vec<LogEntry> {
+    let (mut end, mut read) = (1, 0);
+    for (index, entry) in entries.iter().enumerate() {
+        match &entry.event {
+            StoredEvent::Turn {
+                turn: number,
+                messages_read,
+                ..
+            } if *number <= turn => (end, read) = (index + 1, *messages_read),
+            StoredEvent::Turn { .. } => break,
+            StoredEvent::ToolResult {
+                turn: number,
+                messages_read,
+                ..
+            } => match messages_read {
+                Some(_) if *number == turn => break,
+                _ => end = index + 1,
+            },
+            _ => {}
+        }
+    }
+    entries.truncate(end);
+    let mut messages = 0;
+    entries.retain(|entry| {
+        let is_message = matches!(entry.event, StoredEvent::Message { .. });
+        messages += u64::from(is_message);
+        !is_message || messages <= read
+    });
+    entries
+}
+
+#[cfg(test)]
+#[path = "transcript_test.rs"]
+mod tests;

@@ -1,0 +1,143 @@
+//! Writes changes in the format of `git diff --binary`.
+
+use std::fmt::Write as _;
+use std::io::Write as _;
+use std::time::{Duration, Instant};
+
+use common::util::hex;
+use flate2::Compression;
+use flate2::write::ZlibEncoder;
+use sha1::{Digest as _, Sha1};
+use similar::TextDiff;
+
+use super::changes::{FileChange, FileKind, FileVersion};
+
+/// After this long, the remaining diffs are still correct but no longer minimal.
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
+/// The bytes in one line of a binary patch, and the digits of its base 85.
+const BINARY_LINE_BYTES: usize = 52;
+const DIGITS: &[u8; 85] =
+    b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz!#$%&()*+-;<=>?@^_`{|}~";
+
+type Side<'a> = Option<&'a FileVersion>;
+
+pub(super) fn write(changes: &[FileChange]) -> Vec<u8> {
+    let (mut patch, deadline) = (String::new(), Instant::now() + SEARCH_TIME_MAX);
+    for change in changes {
+        let (before, after) = (change.before.as_ref(), change.after.as_ref());
+        let is_link = |it: &FileVersion| it.kind == FileKind::Link;
+        // Git writes a change between a file and a link as a deletion and an addition.
+        if (before.zip(after)).is_some_and(|(old, new)| is_link(old) != is_link(new)) {
+            write_file(&mut patch, &change.path, before, None, deadline);
+            write_file(&mut patch, &change.path, None, after, deadline);
+        } else {
+            write_file(&mut patch, &change.path, before, after, deadline);
+        }
+    }
+    patch.into_bytes()
+}
+
+fn write_file(patch: &mut String, path: &str, old: Side<'_>, new: Side<'_>, deadline: Instant) {
+    let (a, b) = (quoted("a", path), quoted("b", path));
+    let _ = writeln!(patch, "diff --git {a} {b}");
+    let mut same_mode = String::new();
+    let _ = match (old.map(mode), new.map(mode)) {
+        (Some(old), Some(new)) if old == new => write!(same_mode, " {old}"),
+        (Some(old), Some(new)) => writeln!(patch, "old mode {old}\nnew mode {new}"),
+        (Some(old), None) => writeln!(patch, "deleted file mode {old}"),
+        (None, new) => writeln!(patch, "new file mode {}", new.unwrap_or_default()),
+    };
+    if old
+        .zip(new)
+        .is_some_and(|(old, new)| old.bytes == new.bytes)
+    {
+        return;
+    }
+    let [old_id, new_id] = [old, new].map(object_id);
+    let [old_bytes, new_bytes] = [old, new].map(|it| it.map_or(&[][..], |it| &it.bytes));
+    let Some((old_text, new_text)) = text(old_bytes).zip(text(new_bytes)) else {
+        let _ = writeln!(
+            patch,
+            "index {old_id}..{new_id}{same_mode}\nGIT binary patch"
+        );
+        write_literal(patch, new_bytes);
+        return write_literal(patch, old_bytes);
+    };
+    let _ = writeln!(
+        patch,
+        "index {}..{}{same_mode}",
+        &old_id[..12],
+        &new_id[..12]
+    );
+    // `diff_lines` would also end a line at a lone carriage return, which git does not.
+    let [old_lines, new_lines] =
+        [old_text, new_text].map(|it| it.split_inclusive('\n').collect::<Vec<_>>());
+    let diff = TextDiff::configure()
+        .deadline(deadline)
+        .newline_terminated(true)
+        .diff_slices(&old_lines, &new_lines);
+    let [a, b] = [(old, &a), (new, &b)].map(|(side, name)| side.map_or("/dev/null", |_| name));
+    let _ = write!(patch, "{}", diff.unified_diff().header(a, b));
+}
+
+fn mode(version: &FileVersion) -> &'static str {
+    match version.kind {
+        FileKind::Regular => "100644",
+        FileKind::Executable => "100755",
+        FileKind::Link => "120000",
+    }
+}
+
+/// The contents as text. A final carriage return is excluded, because the diff writer takes it for a line's end.
+fn text(bytes: &[u8]) -> Option<&str> {
+    let text = str::from_utf8(bytes).ok();
+    text.filter(|it| !it.contains('\0') && !it.ends_with('\r'))
+}
+
+/// The id that git gives these contents.
+fn object_id(side: Side<'_>) -> String {
+    let Some(FileVersion { bytes, .. }) = side else {
+        return "0".repeat(40);
+    };
+    let hash = Sha1::new().chain_update(format!("blob {}\0", bytes.len()));
+    hex::encode(&hash.chain_update(bytes).finalize())
+}
+
+/// Prefixes a path, and quotes it as a C string if it has a character that could be misread.
+fn quoted(prefix: &str, path: &str) -> String {
+    let is_special = |it: char| it.is_control() || matches!(it, '"' | '\\');
+    if !path.contains(|it| is_special(it) || it == ' ') {
+        return format!("{prefix}/{path}");
+    }
+    let mut text = format!("\"{prefix}/");
+    for character in path.chars() {
+        match is_special(character) {
+            true => (character.to_string().bytes()).for_each(|it| text += &format!("\\{it:03o}")),
+            false => text.push(character),
+        }
+    }
+    text + "\""
+}
+
+/// Writes contents compressed and in base 85. A line starts with a letter for its number of bytes.
+fn write_literal(patch: &mut String, bytes: &[u8]) {
+    let _ = writeln!(patch, "literal {}", bytes.len());
+    let mut encoder = ZlibEncoder::new(Vec::new(), Compression::fast());
+    let compressed = encoder.write_all(bytes).and_then(|()| encoder.finish());
+    for line in compressed
+        .expect("writing to memory succeeds")
+        .chunks(BINARY_LINE_BYTES)
+    {
+        // The letters start at the digit 10.
+        patch.push(DIGITS[9 + line.len()].into());
+        for group in line.chunks(4) {
+            let mut word = [0; 4];
+            word[..group.len()].copy_from_slice(group);
+            let word = u32::from_be_bytes(word);
+            let digits = (0..5).rev().map(|place| word / 85_u32.pow(place) % 85);
+            patch.extend(digits.map(|digit| char::from(DIGITS[digit as usize])));
+        }
+        patch.push('\n');
+    }
+    patch.push('\n');
+}

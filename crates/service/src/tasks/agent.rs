@@ -1,0 +1,60 @@
+//! The tasks of agents. The agent service creates them inside its own commands.
+
+use std::sync::Arc;
+
+use cluster::proto::{CreateTask, TaskRecord};
+use common::caller::Caller;
+use common::util::clock::now_ms;
+use tokio_util::sync::CancellationToken;
+
+use super::end::{lost_attempt, stopped_failure};
+use super::{Error, Inner, NewTask, TaskId, Tasks, record};
+use crate::agents::Agents;
+use crate::run::program::LOSSES_MAX;
+
+impl Tasks {
+    /// Builds the command that creates a task with a given id, which is due now. The caller must hold a
+    /// [`crate::blobs::ReferenceGuard`] until the command is committed.
+    pub(crate) async fn command(
+        &self,
+        caller: &Caller,
+        id: &str,
+        new: NewTask,
+    ) -> Result<CreateTask, Error> {
+        let inner = &self.inner;
+        inner.executions.runs().check(&new.request)?;
+        let needs = inner.needs_of(&new.request);
+        let (mut command, long) = record::command(&TaskId::of_record(id), new);
+        super::requirements::add_needs(&mut command, needs);
+        if let Some(long) = long {
+            let json = serde_json::to_vec(&long).expect("plain data serializes to JSON");
+            command.request_blob = inner.blobs.put(json, caller.deadline()).await?.0.to_vec();
+        }
+        Ok(CreateTask {
+            attempts_max: LOSSES_MAX,
+            live_max: inner.config.live_max,
+            waiting_max: inner.config.waiting_max,
+            run_at_ms: now_ms(),
+            ..command
+        })
+    }
+}
+
+/// Runs one attempt of an agent's loop. A loop that ends normally has deleted or suspended its own task.
+pub(super) async fn run_loop(
+    inner: Arc<Inner>,
+    agents: Agents,
+    task: TaskRecord,
+    stop: CancellationToken,
+) {
+    let failure = match stop
+        .run_until_cancelled(Box::pin(agents.run_loop(&task)))
+        .await
+    {
+        Some(Ok(())) => return,
+        Some(Err(failure)) => failure,
+        // Nothing is lost but the current call, so this does not count as an attempt.
+        None => stopped_failure(false),
+    };
+    super::runner::report_result(&inner, &task, lost_attempt(&task, failure, false)).await;
+}

@@ -11,6 +11,8 @@ mod directory;
 mod index;
 mod revert;
 mod scan;
+#[cfg(test)]
+mod tests;
 mod tree;
 mod update;
 

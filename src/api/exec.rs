@@ -23,7 +23,7 @@ problems! {
     Problems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge CodeTooLarge UnsupportedMediaType
         IdempotencyConflict QueueFull QuotaExceeded OlderMember Draining Unavailable NotMember SessionsOff SessionNotFound HeapNotFound
         HeapMismatch SessionMoved EngineUnavailable HeapDamaged HeapTooLarge NotDurable NodeUnreachable NoLeader
-        Lagging Overloaded DiskFull OutcomeUnknown FileConflict WorkspaceFull;
+        Lagging Overloaded DiskFull OutcomeUnknown FileConflict WorkspaceFull CommandsOff;
 }
 
 /// The route for running code.

@@ -191,5 +191,8 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::WorkspaceFull => {
             "Delete unneeded files; see the [workspace limits](files.md#limits)."
         }
+        ErrorCode::CommandsOff => "An operator can [enable commands](commands-setup.md).",
+        ErrorCode::CommandFailed => "Read `output` and `exit_code`.",
+        ErrorCode::CommandLimit => "The message names the [limit](commands.md#limits).",
     }
 }

@@ -7,7 +7,7 @@ use super::result_text;
 use crate::support::Node;
 
 /// Calls a tool and returns its result. `header` is the `X-MCP-Session-Id` value, the client's default session.
-pub(super) async fn call(node: &Node, tool: &str, arguments: Value, header: Option<&str>) -> Value {
+pub async fn call(node: &Node, tool: &str, arguments: Value, header: Option<&str>) -> Value {
     let body = json!({
         "jsonrpc": "2.0",
         "id": 7,

@@ -18,7 +18,7 @@ mod history;
 mod hostile;
 mod keys;
 mod mapped;
-mod mcp;
+pub mod mcp;
 mod mcp_replies;
 mod persistence;
 #[path = "../../../crates/supervisor/src/session/tests/programs.rs"]

@@ -75,6 +75,10 @@ impl FeatureProvider for Commands {
         Ok(())
     }
 
+    fn may_call_out(&self) -> bool {
+        self.config().has_writable_mount() || !self.config().allow_net.is_empty()
+    }
+
     fn capabilities(&self) -> Vec<String> {
         vec!["commands".to_owned()]
     }
@@ -84,11 +88,6 @@ impl Commands {
     /// The `[commands]` settings.
     pub fn config(&self) -> &CommandsConfig {
         self.sandbox.config()
-    }
-
-    /// Whether a command can have effects outside its workspace.
-    pub fn may_call_out(&self) -> bool {
-        self.config().has_writable_mount() || !self.config().allow_net.is_empty()
     }
 
     /// Deletes the idle checkouts and waits until they are gone.

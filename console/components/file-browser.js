@@ -77,6 +77,7 @@ export function fileBrowser(session, { query, signal, me }) {
     });
     const rest = entries.slice(ENTRIES_PER_BATCH);
     if (!rest.length) return rows;
+    /** @type {HTMLElement} */
     const more = h("li", "", button(`Show more (${formatCount(rest.length)} left)`, () => more.replaceWith(...entryRows(rest)), { kind: "quiet" }));
     return [...rows, more];
   }

@@ -8,7 +8,7 @@ import { approvalCard, questionCard } from "../components/requests.js";
 import { foldWaits, markSelected, timelineRow } from "../components/timeline.js";
 import { address, ownerOf, path, updateAddress } from "../lib/address.js";
 import { exchange, post, randomId, request } from "../lib/api.js";
-import { fill, h, liveList, liveRegion } from "../lib/dom.js";
+import { h, liveList, liveRegion } from "../lib/dom.js";
 import { capitalize, plural } from "../lib/format.js";
 import { questionsOf } from "../lib/inbox.js";
 import { follow } from "../lib/stream.js";
@@ -45,7 +45,7 @@ function rowsOf(events) {
     const detail = tool_calls.length ? tool_calls.map((call) => `${call.name} ${describeCall(call)}`).join(", ") : text;
     const row = { key: String(seq), time, detail: detail.slice(0, 200) };
     if (type === "message") return [{ ...row, title: "Message", tone: "busy" }];
-    return type === "turn" ? [{ ...row, title: `Turn ${turn}`, resumeAt: turn }] : [];
+    return type === "turn" ? [{ ...row, title: `Turn ${turn}`, tone: "neutral", resumeAt: turn }] : [];
   });
   return foldWaits(rows);
 }

@@ -75,7 +75,7 @@ interface Approval {
   task_id: string;
   kind: "call" | "outcome";
   tool: string;
-  arguments: Json;
+  arguments?: Json;
   requested_at: string;
   requested_by?: string;
   can_decide?: boolean;

@@ -1,11 +1,12 @@
 // Cards for the things that wait for a person: approvals, questions, and calls whose outcome is unknown.
 
 import { address, ownerOf, path } from "../lib/address.js";
-import { post, randomId } from "../lib/api.js";
-import { h } from "../lib/dom.js";
+import { post, randomId, request } from "../lib/api.js";
+import { fill, h, liveList } from "../lib/dom.js";
 import { shortId } from "../lib/format.js";
+import { questionsOf } from "../lib/inbox.js";
 import { button, form, openDialog, submitButton, toast } from "./actions.js";
-import { field, metaItems, timeAgo } from "./basics.js";
+import { field, metaItems, showErrorIn, timeAgo } from "./basics.js";
 import { choicesOf, schemaControl } from "./schema-form.js";
 import { valueTree } from "./value.js";
 
@@ -13,6 +14,7 @@ import { valueTree } from "./value.js";
 const OUTCOME_SIGNAL = "outcome";
 /** A question with at most this many possible answers gets one button for each. */
 const ANSWER_BUTTONS_MAX = 4;
+const APPROVAL_PAGES_MAX = 10;
 const RESPONSE_SCHEMA = {
   type: "object",
   required: ["status"],
@@ -76,7 +78,7 @@ export function approvalCard(approval) {
     approval.kind === "outcome" ? "Call in doubt" : "Approval",
     h("span", "mono", approval.tool),
     [taskLink(approval.task_id), approval.requested_by && `from ${approval.requested_by}`, timeAgo(approval.requested_at)],
-    h("div", "well", valueTree(approval.arguments, 4)),
+    approval.arguments !== undefined && h("div", "well", valueTree(approval.arguments, 4)),
     approval.can_decide ? controls : h("p", "muted", "An approver other than the code's author must decide this."),
   );
 }
@@ -114,4 +116,47 @@ function answerForm(schema, answer) {
   }
   const control = schemaControl(schema, "Answer", schema !== undefined);
   return form(() => answer(control.read()), control.element, submitButton("Send answer"));
+}
+
+/**
+ * Completes a task's approvals from the list of all approvals. Only that list has long arguments, and says whether the
+ * caller may decide.
+ * @param {Approval[]} approvals
+ * @param {AbortSignal} signal
+ */
+async function completeApprovals(approvals, signal) {
+  /** @type {Map<string, Approval>} */
+  const found = new Map();
+  for (let pages = 0, after; found.size < approvals.length && pages < APPROVAL_PAGES_MAX && (after || !pages); pages++) {
+    /** @type {{ approvals: Approval[], next?: string }} */
+    const page = await request("/api/approvals", { query: { after, limit: 1000 }, signal });
+    for (const it of page.approvals) if (it.task_id === approvals[0].task_id) found.set(it.approval_id, it);
+    after = page.next;
+  }
+  return approvals.map((approval) => found.get(approval.approval_id) ?? approval);
+}
+
+/**
+ * The cards for one task's approvals and signals.
+ * @param {View} view
+ */
+export function taskRequests({ signal, me }) {
+  const [errors, approvals, questions] = [h("div", "stack"), h("div", "stack"), h("div", "stack")];
+  const showApprovals = liveList(approvals, approvalCard);
+  const showQuestions = liveList(questions, (/** @type {Question} */ question) => questionCard(question, me));
+  let shownIds = "";
+  return {
+    elements: [errors, approvals, questions],
+    errors,
+    /** @param {Task | undefined} task */
+    update(task) {
+      showQuestions(task ? questionsOf(task) : []);
+      const open = task?.waiting?.approvals ?? [];
+      const ids = open.map((it) => `${it.task_id}/${it.approval_id}/${it.kind}`).join();
+      if (ids === shownIds) return;
+      shownIds = ids;
+      fill(errors);
+      completeApprovals(open, signal).then((complete) => ids === shownIds && showApprovals(complete), showErrorIn(errors));
+    },
+  };
 }

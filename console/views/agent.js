@@ -4,13 +4,12 @@ import { button, form, openDialog, submitButton, toast } from "../components/act
 import { badge, emptyState, field, loading, metaItems, notice, pageHeader, showErrorIn, tabs, withCode } from "../components/basics.js";
 import { patchBlock } from "../components/code.js";
 import { conversation, describeCall } from "../components/conversation.js";
-import { approvalCard, questionCard } from "../components/requests.js";
+import { taskRequests } from "../components/requests.js";
 import { foldWaits, markSelected, timelineRow } from "../components/timeline.js";
 import { address, ownerOf, path, updateAddress } from "../lib/address.js";
-import { exchange, post, randomId, request } from "../lib/api.js";
+import { exchange, hasCode, post, randomId, request } from "../lib/api.js";
 import { h, liveList, liveRegion } from "../lib/dom.js";
 import { capitalize, plural } from "../lib/format.js";
-import { questionsOf } from "../lib/inbox.js";
 import { follow } from "../lib/stream.js";
 import { costOf } from "./agents.js";
 
@@ -54,29 +53,26 @@ function rowsOf(events) {
  * The approvals and questions of the tool call that the agent waits for.
  * @param {View} view
  */
-function pendingRequests({ signal, me }) {
-  const [approvals, questions] = [h("div", "stack"), h("div", "stack")];
-  const showApprovals = liveList(approvals, approvalCard);
-  const showQuestions = liveList(questions, (/** @type {Question} */ question) => questionCard(question, me));
+function pendingRequests(view) {
+  const requests = taskRequests(view);
   let follower = new AbortController();
   /** @type {string | undefined} */
   let followedId;
   return {
-    elements: [approvals, questions],
+    elements: requests.elements,
     /** @param {string | undefined} taskId */
     follow(taskId) {
       if (taskId === followedId) return;
       followedId = taskId;
       follower.abort();
       follower = new AbortController();
-      showApprovals([]);
-      showQuestions([]);
+      requests.update(undefined);
       if (!taskId) return;
-      follow(path`/api/tasks/${taskId}/events`, { signal: AbortSignal.any([signal, follower.signal]) }, (name, /** @type {Task} */ task) => {
-        if (name === "output") return;
-        showApprovals(task.waiting?.approvals ?? []);
-        showQuestions(questionsOf(task));
-      }).catch((error) => error.code === "task_not_found" || showErrorIn(questions)(error));
+      const signal = AbortSignal.any([view.signal, follower.signal]);
+      follow(path`/api/tasks/${taskId}/events`, { signal }, (name, task) => name === "output" || requests.update(task)).catch((error) => {
+        // The agent deletes the task of a tool call once it has the result.
+        if (!hasCode(error, "task_not_found")) showErrorIn(requests.errors)(error);
+      });
     },
   };
 }

@@ -4,13 +4,12 @@ import { button, copyText, openDialog } from "../components/actions.js";
 import { badge, facts, field, metaItems, notice, pageHeader, section, showErrorIn, timeAgo, toneOf, withCode } from "../components/basics.js";
 import { codeBlock } from "../components/code.js";
 import { callTable, liveLog, outcomeView, outputBlock } from "../components/outcome.js";
-import { approvalCard, questionCard } from "../components/requests.js";
+import { taskRequests } from "../components/requests.js";
 import { foldWaits, markSelected, reveal, timelineRow } from "../components/timeline.js";
 import { address, ownerOf, path, updateAddress } from "../lib/address.js";
 import { post, randomId, request } from "../lib/api.js";
 import { fill, h, liveList, liveRegion } from "../lib/dom.js";
 import { capitalize, formatDuration, humanize, plural, shortId } from "../lib/format.js";
-import { questionsOf } from "../lib/inbox.js";
 import { follow } from "../lib/stream.js";
 import { displayStatus } from "./tasks.js";
 
@@ -112,7 +111,8 @@ function stateDetails(task) {
 }
 
 /** @param {View} view */
-export async function taskView({ root, id, query, signal, me }) {
+export async function taskView(view) {
+  const { root, id, query, signal, me } = view;
   const base = path`/api/tasks/${id}`;
   const canWrite = me.role !== "viewer";
   /** @type {Task} */
@@ -178,8 +178,7 @@ export async function taskView({ root, id, query, signal, me }) {
 
   const summary = h("div", "meta");
   const actions = h("div", "actions");
-  const approvals = h("div", "stack");
-  const questions = h("div", "stack");
+  const requests = taskRequests(view);
   const timeline = h("ol", { class: "timeline", "aria-label": "Timeline" });
   const stepErrors = h("div", "stack");
   const details = h("div", "stack");
@@ -201,8 +200,6 @@ export async function taskView({ root, id, query, signal, me }) {
   }
 
   const showRows = liveList(timeline, (/** @type {import("../components/timeline.js").TimelineRow} */ row) => timelineRow(row, { select, resume: canWrite ? resume : undefined }));
-  const showApprovals = liveList(approvals, approvalCard);
-  const showQuestions = liveList(questions, (/** @type {Question} */ question) => questionCard(question, me));
   const showActions = liveRegion(actions, (/** @type {boolean} */ isOpen) => isOpen && button("Cancel task", cancel, { icon: "stop" }));
   const showDetails = liveRegion(details, (/** @type {{ step?: Step, attempt?: FailedAttempt, start?: Task, state?: Task }} */ it) => {
     if (it.step) return stepDetails(it.step);
@@ -214,7 +211,7 @@ export async function taskView({ root, id, query, signal, me }) {
     const duration = task.finished_at && `took ${formatDuration(Date.parse(task.finished_at) - Date.parse(task.created_at))}`;
     fill(summary, badge(displayStatus(task)), metaItems(["created ", timeAgo(task.created_at)], duration, task.steps ? plural(task.steps, "step") : ""));
     showActions(canWrite && !task.finished_at);
-    showQuestions(questionsOf(task));
+    requests.update(task);
     showRows(rowsOf(task, steps));
     markSelected(timeline, selected);
     earlier.hidden = !hasEarlier;
@@ -239,8 +236,7 @@ export async function taskView({ root, id, query, signal, me }) {
 
   root.append(
     pageHeader(`Task ${shortId(id)}`, { parent: ["Tasks", address("tasks")], summary, actions }),
-    approvals,
-    questions,
+    ...requests.elements,
     h("div", "split", h("div", "stack", earlier, stepErrors, timeline, later), detailPane),
   );
   render();
@@ -251,7 +247,6 @@ export async function taskView({ root, id, query, signal, me }) {
       log.replace(output.apply(data));
     } else {
       task = data;
-      showApprovals(task.waiting?.approvals ?? []);
       const count = task.steps ?? 0;
       if (count !== stepsLoaded && (pageEnd === undefined || !steps.length)) turnTo(pageEnd).catch(showErrorIn(stepErrors));
       stepsLoaded = count;

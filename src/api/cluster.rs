@@ -6,8 +6,8 @@ use std::time::Duration;
 use axum::{Extension, Json};
 use cluster::proto::admin_server::Admin;
 use cluster::proto::{
-    AdminEngine, AdminMember, ListEnginesRequest, NodeStatusReply, NodeStatusRequest,
-    StateHashRequest, Target,
+    AdminEngine, AdminMember, ListEnginesRequest, ListMcpServersRequest, McpServerStatus,
+    NodeStatusReply, NodeStatusRequest, StateHashRequest, Target,
 };
 use common::caller::{Caller, Role};
 use common::error_code::ErrorCode;
@@ -79,6 +79,33 @@ struct MemberBody {
     /// What the node reports. Absent if it did not answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<MemberStatusBody>,
+    /// The MCP servers that the node can call. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    mcp_servers: Vec<McpServerBody>,
+}
+
+/// The state of an MCP server on one node.
+#[derive(Debug, Serialize, ToSchema)]
+struct McpServerBody {
+    /// The server's name in the configuration.
+    name: String,
+    /// `stdio` or `http`.
+    transport: String,
+    /// `stopped`, `starting`, `running` or `failed`.
+    state: String,
+    /// The number of tools. Absent until the server has listed them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tools: Option<u64>,
+    /// The number of calls since the node started.
+    calls: u64,
+    /// The number of failures since the node started.
+    failures: u64,
+    /// Why the server last failed to start or exited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_error: Option<String>,
+    /// The last lines of the server's standard error.
+    stderr: Vec<String>,
 }
 
 /// What a node reports about itself.
@@ -162,14 +189,18 @@ pub async fn cluster_status(
         statuses,
     };
     report.overview = report.leader().unwrap_or(&own);
-    let (hashes, engines) =
-        tokio::join!(state_hashes(admin, &report), engines(admin, query.details));
     let members = report.overview.members.iter();
+    let members: Vec<_> = members.map(|it| member_body(admin, it, &report)).collect();
+    let (nodes, hashes, engines) = tokio::join!(
+        join_all(members),
+        state_hashes(admin, &report),
+        Box::pin(engines(admin, query.details))
+    );
     Ok(Json(ClusterBody {
         cluster_id: hex::encode(&own.cluster_id),
         answered_by: own.name.clone(),
         leader: report.leader().map(|leader| leader.name.clone()),
-        nodes: members.map(|it| member_body(it, &report)).collect(),
+        nodes,
         problems: report.problems(&hashes),
         engines,
     }))
@@ -240,7 +271,34 @@ fn engine_body(engine: AdminEngine) -> EngineBody {
     }
 }
 
-fn member_body(member: &AdminMember, report: &ClusterReport<'_>) -> MemberBody {
+async fn mcp_servers(admin: &dyn Admin, node: &str) -> Vec<McpServerBody> {
+    let request = ListMcpServersRequest {
+        target: target(node),
+        start: false,
+    };
+    let reply = answer(admin.list_mcp_servers(tonic::Request::new(request))).await;
+    let servers = reply.unwrap_or_default().servers;
+    servers.into_iter().map(mcp_server_body).collect()
+}
+
+fn mcp_server_body(server: McpServerStatus) -> McpServerBody {
+    McpServerBody {
+        name: server.name,
+        transport: server.transport,
+        state: server.state,
+        tools: server.tools,
+        calls: server.calls,
+        failures: server.failures,
+        last_error: Some(server.last_error).filter(|error| !error.is_empty()),
+        stderr: server.stderr,
+    }
+}
+
+async fn member_body(
+    admin: &dyn Admin,
+    member: &AdminMember,
+    report: &ClusterReport<'_>,
+) -> MemberBody {
     let committed_index = report.overview.committed_index;
     let status = report.status(&member.name).map(|it| MemberStatusBody {
         role: match it.role.is_empty() {
@@ -256,7 +314,12 @@ fn member_body(member: &AdminMember, report: &ClusterReport<'_>) -> MemberBody {
         executions_finished: it.executions_finished,
         executions_duration_us: it.executions_duration_us,
     });
+    let mcp_servers = match status.is_some() {
+        true => mcp_servers(admin, &member.name).await,
+        false => Vec::new(),
+    };
     MemberBody {
+        mcp_servers,
         name: member.name.clone(),
         address: member.address.clone(),
         voter: member.voter,

@@ -1,6 +1,7 @@
 //! End-to-end tests of the HTTP API, using real connections to the built binary.
 
 mod cancel;
+mod console;
 mod events;
 mod exec;
 mod executions;

@@ -86,6 +86,8 @@ pub enum Command {
     Task(Box<TaskArgs>),
     /// List the calls that wait for approval, and approve or deny them
     Approvals(Box<ApprovalsArgs>),
+    /// Run coding agents, inspect their work and apply it to a project
+    Agent(Box<super::agent::AgentArgs>),
     /// Create, list and revoke API keys
     Key(Box<KeyArgs>),
     /// Administer a cluster: its members, leader and state

@@ -1,6 +1,7 @@
 //! The command-line interface: parses arguments, dispatches subcommands and sets the exit code.
 
 mod admin;
+mod agent;
 mod approvals;
 mod args;
 mod copy;
@@ -70,6 +71,7 @@ pub fn main() -> ExitCode {
         Command::Tag(args) => run(tag::tag(args)),
         Command::Task(args) => run(task::task(*args)),
         Command::Approvals(args) => run(approvals::approvals(*args)),
+        Command::Agent(args) => run(agent::agent(*args)),
         Command::Key(args) => run(key::key(*args)),
         Command::Admin(args) => run(admin::admin(*args)),
     }

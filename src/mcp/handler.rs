@@ -424,11 +424,13 @@ impl ServerHandler for McpHandler {
         _request: Option<PaginatedRequestParams>,
         _context: RequestContext<RoleServer>,
     ) -> Result<ListResourceTemplatesResult, ErrorData> {
-        Ok(
-            ListResourceTemplatesResult::with_all_items(resources::templates())
-                .with_ttl_ms(LISTS_TTL_MS)
-                .with_cache_scope(CacheScope::Public),
-        )
+        let mut templates = resources::templates();
+        if self.shared.services.agents.is_configured() {
+            templates.extend(super::agent_resources::templates());
+        }
+        Ok(ListResourceTemplatesResult::with_all_items(templates)
+            .with_ttl_ms(LISTS_TTL_MS)
+            .with_cache_scope(CacheScope::Public))
     }
 
     async fn read_resource(
@@ -438,6 +440,11 @@ impl ServerHandler for McpHandler {
     ) -> Result<ReadResourceResponse, ErrorData> {
         if request.uri == schemas::URI {
             return Ok(schemas::contents(self.shared.tools.result_schemas()).into());
+        }
+        if request.uri.starts_with(super::agent_resources::SCHEME) {
+            let (agents, caller) = (&self.shared.services.agents, caller_of(&context));
+            let read = Box::pin(super::agent_resources::read(agents, &caller, &request.uri));
+            return read.await.map(Into::into);
         }
         if request.uri.starts_with(super::workspace::SCHEME) {
             let (files, caller) = (&self.shared.services.files, caller_of(&context));

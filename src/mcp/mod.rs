@@ -3,6 +3,7 @@
 //! [`McpHandler`] parses a request, makes one service call and renders the response. It is shared by all transports and
 //! protocol versions; `transport` delivers the messages.
 
+mod agent_resources;
 mod approvals;
 mod audit;
 mod console;

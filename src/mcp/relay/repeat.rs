@@ -42,7 +42,7 @@ pub(super) fn is_safe(line: &[u8], is_repeated: bool, may_have_called_out: bool)
         "run_js" | "bash" | "execution_start" => {
             !is_repeated && !may_have_called_out && (has_key || !arguments.contains_key("session"))
         }
-        "task_create" => has_key,
+        "task_create" | "agent_start" | "agent_send" => has_key,
         name => tools::is_read_only(name),
     }
 }

@@ -1,5 +1,6 @@
 //! The MCP tools. Each one parses its arguments, calls a service and renders the reply.
 
+mod agents;
 mod arguments;
 mod attachments;
 mod bash;
@@ -51,6 +52,7 @@ pub(super) fn names() -> Vec<String> {
     all.into_iter()
         .chain([bash::definition(&Default::default(), true)])
         .chain([tool_search::definition()])
+        .chain(agents::definitions())
         .map(|definition| definition.tool.name.into_owned())
         .collect()
 }
@@ -74,6 +76,9 @@ impl Tools {
             servers: &config.tools.servers,
         };
         let mut offered = definitions::all(&config.run, features);
+        if services.agents.is_configured() {
+            offered.extend(agents::definitions());
+        }
         offered.retain(|definition| config.mcp.offers(&definition.tool.name));
         Self {
             answers: schemas::result_schemas(&offered),
@@ -183,6 +188,9 @@ impl Tools {
             name if tasks::is_task_tool(name) => {
                 Box::pin(tasks::call(tasks, name, arguments)).await
             }
+            name if agents::is_agent_tool(name) => {
+                Box::pin(agents::call(&self.services.agents, name, arguments)).await
+            }
             _ => unreachable!("every listed tool has a handler"),
         };
         Ok(result.unwrap_or_else(CallToolResult::from))
@@ -229,6 +237,7 @@ pub(super) fn is_read_only(name: &str) -> bool {
             annotations.is_some_and(|annotations| annotations.read_only_hint == Some(true))
         };
         all.chain([tool_search::definition()])
+            .chain(agents::definitions())
             .map(|definition| definition.tool)
             .filter(reads)
             .map(|tool| tool.name.into_owned())

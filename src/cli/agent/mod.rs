@@ -1,0 +1,244 @@
+//! `mcp-v8 agent`: runs and manages coding agents through the HTTP API.
+
+mod args;
+mod follow;
+mod text;
+
+use std::io::{self, Write as _};
+
+use anyhow::Context as _;
+use axum::http::Method;
+use serde::Serialize;
+use service::agents::{
+    Agent, AgentFork, AgentList, AgentLog, AgentMessage, AgentReport, AgentStatus, AppliedChanges,
+    NewAgent,
+};
+
+pub use self::args::AgentArgs;
+use self::args::AgentCommand;
+use self::text::{Style, Transcript};
+use super::Exit;
+use super::exec::report_refusal;
+use super::http_client::{self, Reply};
+use super::server::Server;
+use super::session::{parse, percent_encode};
+
+/// The server's maximum page size.
+const PAGE: usize = 1000;
+
+/// The server answered with an error.
+#[derive(Debug, thiserror::Error)]
+#[error("the server refused the request with status {}", .0.status)]
+struct Refused(Reply);
+
+/// Runs an `agent` subcommand.
+pub async fn agent(args: AgentArgs) -> anyhow::Result<Exit> {
+    let client = AgentClient {
+        server: args.server,
+    };
+    let outcome = Box::pin(client.run(args.command)).await;
+    outcome.or_else(|error| report_refusal(&error.downcast::<Refused>()?.0))
+}
+
+fn path(agent: &str, rest: &str) -> String {
+    format!("/api/agents/{}{rest}", percent_encode(agent))
+}
+
+fn text_or_stdin(text: String) -> anyhow::Result<String> {
+    match text.as_str() {
+        "-" => io::read_to_string(io::stdin()).context("can't read standard input"),
+        _ => Ok(text),
+    }
+}
+
+/// A client for a server's agent routes.
+struct AgentClient {
+    server: Server,
+}
+
+impl AgentClient {
+    async fn run(&self, command: AgentCommand) -> anyhow::Result<Exit> {
+        match command {
+            AgentCommand::Run {
+                prompt,
+                project,
+                session,
+                model,
+                title,
+                budget,
+                start,
+            } => {
+                let new = NewAgent {
+                    prompt: text_or_stdin(prompt)?,
+                    project,
+                    session,
+                    model,
+                    title,
+                    budget: budget.budget(),
+                    idempotency_key: start.idempotency_key,
+                };
+                let agent = self.post("/api/agents", &new).await?;
+                self.watch(&agent, 0, start.detach).await
+            }
+            AgentCommand::Send {
+                agent,
+                text,
+                budget,
+                start,
+            } => {
+                let message = AgentMessage {
+                    text: text_or_stdin(text)?,
+                    budget: budget.budget(),
+                    idempotency_key: start.idempotency_key,
+                };
+                let before: Agent = parse(&self.send(Method::GET, &path(&agent, "")).await?)?;
+                let agent = self.post(&path(&agent, "/messages"), &message).await?;
+                self.watch(&agent, before.events, start.detach).await
+            }
+            AgentCommand::Fork {
+                agent,
+                turn,
+                text,
+                start,
+            } => {
+                let fork = AgentFork {
+                    turn,
+                    text: text.map(text_or_stdin).transpose()?,
+                    idempotency_key: start.idempotency_key,
+                };
+                let agent = self.post(&path(&agent, "/fork"), &fork).await?;
+                self.watch(&agent, agent.events, start.detach || fork.text.is_none())
+                    .await
+            }
+            AgentCommand::List { status, limit } => self.list(status, limit).await,
+            AgentCommand::Show { agent } => self.show(Method::GET, &path(&agent, "")).await,
+            AgentCommand::Cancel { agent } => {
+                self.show(Method::POST, &path(&agent, "/cancel")).await
+            }
+            AgentCommand::Log {
+                agent,
+                follow,
+                full,
+            } => self.log(&agent, follow, full).await,
+            AgentCommand::Diff { agent } => self.diff(&agent).await.map(|_| Exit::Completed),
+            AgentCommand::Report { agent } => {
+                let reply = self.send(Method::GET, &path(&agent, "/report")).await?;
+                self.server
+                    .print(&parse::<AgentReport>(&reply)?, |report, out| {
+                        out.write_all(text::printable(&report.to_markdown()).as_bytes())
+                    })
+            }
+            AgentCommand::Apply { agent } => {
+                let reply = self.send(Method::POST, &path(&agent, "/apply")).await?;
+                self.server
+                    .print(&parse::<AppliedChanges>(&reply)?, text::write_applied)
+            }
+            AgentCommand::Delete { agent } => {
+                self.send(Method::DELETE, &path(&agent, "")).await?;
+                Ok(Exit::Completed)
+            }
+        }
+    }
+
+    async fn send(&self, method: Method, path: &str) -> anyhow::Result<Reply> {
+        accepted(http_client::send(&self.server.url, method, path, None).await?)
+    }
+
+    async fn post(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Agent> {
+        let json = serde_json::to_vec(body)?.into();
+        parse(&accepted(
+            http_client::call(&self.server.url, path, Some(json)).await?,
+        )?)
+    }
+
+    async fn show(&self, method: Method, path: &str) -> anyhow::Result<Exit> {
+        let agent: Agent = parse(&self.send(method, path).await?)?;
+        self.server.print(&agent, text::write_details)
+    }
+
+    /// Shows the events after number `after` until the agent stops, and then its diff.
+    async fn watch(&self, agent: &Agent, after: u64, detach: bool) -> anyhow::Result<Exit> {
+        let id = &agent.agent_id;
+        if detach {
+            return self.server.print(agent, |_, out| writeln!(out, "{id}"));
+        }
+        let mut transcript = Transcript::new(io::stderr(), Style::of(&io::stderr()), false);
+        transcript.remark(&format!("Agent {id} ({})", agent.model))?;
+        let agent = tokio::select! {
+            agent = follow::follow(&self.server.url, id, after, &mut transcript) => agent?,
+            _ = tokio::signal::ctrl_c() => {
+                eprintln!("\nThe agent continues. Use `mcp-v8 agent log -f {id}` or `mcp-v8 agent cancel {id}`.");
+                return Ok(Exit::Cancelled);
+            }
+        };
+        let has_changes = match self.server.json {
+            true => self.server.print(&agent, |_, _| Ok(())).map(|_| false)?,
+            false => self.diff(id).await?,
+        };
+        transcript.conclusion(&agent, has_changes)?;
+        Ok(match agent.status {
+            AgentStatus::Idle => Exit::Completed,
+            AgentStatus::Cancelled => Exit::Cancelled,
+            AgentStatus::Running | AgentStatus::Waiting | AgentStatus::Failed => Exit::Failed,
+        })
+    }
+
+    /// Prints the diff, and returns whether there are changes.
+    async fn diff(&self, id: &str) -> anyhow::Result<bool> {
+        let patch = self.send(Method::GET, &path(id, "/diff")).await?.body;
+        let json = serde_json::json!({ "diff": String::from_utf8_lossy(&patch) });
+        let style = Style::of(&io::stdout());
+        self.server
+            .print(&json, |_, out| text::write_diff(&patch, style, out))?;
+        Ok(!patch.is_empty())
+    }
+
+    async fn list(&self, status: Option<String>, limit: usize) -> anyhow::Result<Exit> {
+        let status =
+            status.map_or_else(String::new, |it| format!("&status={}", percent_encode(&it)));
+        let (mut agents, mut cursor) = (Vec::new(), String::new());
+        while agents.len() < limit {
+            let path = format!(
+                "/api/agents?limit={}{status}{cursor}",
+                PAGE.min(limit - agents.len())
+            );
+            let page: AgentList = parse(&self.send(Method::GET, &path).await?)?;
+            agents.extend(page.agents);
+            let Some(next) = page.next_cursor else { break };
+            cursor = format!("&cursor={}", percent_encode(&next));
+        }
+        self.server.print(&agents, |agents, out| {
+            agents
+                .iter()
+                .try_for_each(|agent| text::write_line(agent, out))
+        })
+    }
+
+    async fn log(&self, id: &str, follow: bool, is_full: bool) -> anyhow::Result<Exit> {
+        let mut transcript = Transcript::new(io::stdout(), Style::of(&io::stdout()), is_full);
+        transcript.is_json = self.server.json;
+        if follow {
+            let agent = follow::follow(&self.server.url, id, 0, &mut transcript).await?;
+            transcript.conclusion(&agent, false)?;
+            return Ok(Exit::Completed);
+        }
+        let mut next = Some(0);
+        while let Some(after) = next {
+            let path = path(id, &format!("/log?after={after}&limit={PAGE}"));
+            let page: AgentLog = parse(&self.send(Method::GET, &path).await?)?;
+            page.events
+                .iter()
+                .try_for_each(|event| transcript.event(event))?;
+            next = page.next_after;
+        }
+        io::stdout().flush()?;
+        Ok(Exit::Completed)
+    }
+}
+
+fn accepted(reply: Reply) -> anyhow::Result<Reply> {
+    match reply.status.is_success() {
+        true => Ok(reply),
+        false => Err(Refused(reply).into()),
+    }
+}

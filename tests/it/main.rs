@@ -2,6 +2,7 @@
 //! tests also call the crate's public API directly.
 
 mod access;
+mod agent_clients;
 mod api;
 mod cluster;
 mod command_line;

@@ -144,6 +144,11 @@ async fn routes_match_access_table() {
     let document = owner.get("/api/openapi.json").await;
     let table = table();
     let known = table.iter().map(|(route, ..)| (*route).to_owned());
+    let known = known.chain(
+        super::agents::routes()
+            .into_iter()
+            .map(|(route, ..)| route.to_owned()),
+    );
     assert_table_complete("routes", served(&document), known.collect());
 
     owner.runs("taken", "globalThis.n = 1").await;

@@ -3,6 +3,7 @@
 mod node;
 pub mod s3_server;
 mod skip;
+pub mod stand_in;
 pub mod web_server;
 
 use std::time::Duration;

@@ -22,7 +22,10 @@ impl StandIn {
     /// Starts the server with an object that maps phrases to steps.
     pub async fn start(scripts: Value) -> Self {
         let mut process = Command::new("python3")
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/models/standin.py"))
+            .arg(concat!(
+                env!("CARGO_MANIFEST_DIR"),
+                "/tests/models/standin.py"
+            ))
             .arg("--until-stdin-closes")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

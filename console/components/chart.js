@@ -4,11 +4,13 @@ import { h, svg } from "../lib/dom.js";
 
 const WIDTH = 300;
 const HEIGHT = 64;
+/** The first samples are spread over the whole width, so that the chart is readable within seconds. */
+const SAMPLES_SPANNED_MIN = 5;
 
 /**
  * @param {string} title
  * @param {(value: number) => string} format
- * @param {number} samplesMax The number of samples that span the chart's width.
+ * @param {number} samplesMax The number of samples that the chart retains.
  */
 export function liveChart(title, format, samplesMax) {
   /** A sample is undefined if there was nothing to measure. @type {(number | undefined)[]} */
@@ -25,7 +27,7 @@ export function liveChart(title, format, samplesMax) {
       if (samples.push(value) > samplesMax) samples.shift();
       const highest = Math.max(...samples.map((sample) => sample ?? 0));
       const points = samples.flatMap((sample, index) => {
-        const x = WIDTH - ((samples.length - 1 - index) * WIDTH) / (samplesMax - 1);
+        const x = WIDTH - ((samples.length - 1 - index) * WIDTH) / Math.max(samples.length - 1, SAMPLES_SPANNED_MIN);
         return sample === undefined ? [] : [[x, HEIGHT - 1 - (sample / (highest || 1)) * (HEIGHT - 6)]];
       });
       const curve = points.length ? `M${points.join("L")}` : "";

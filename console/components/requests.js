@@ -15,6 +15,7 @@ const OUTCOME_SIGNAL = "outcome";
 /** A question with at most this many possible answers gets one button for each. */
 const ANSWER_BUTTONS_MAX = 4;
 const APPROVAL_PAGES_MAX = 10;
+const SHIFT_GUARD_MS = 500;
 const RESPONSE_SCHEMA = {
   type: "object",
   required: ["status"],
@@ -30,6 +31,18 @@ const RESPONSE_SCHEMA = {
 export function requestCard(kind, title, context, ...content) {
   const heading = h("header", "", h("div", "meta", h("span", "badge warn", kind), metaItems(...context)), h("h2", "", title));
   return h("article", "card request", heading, content);
+}
+
+/**
+ * Ignores the pointer for a moment whenever a card in one of the lists appears or disappears. The other cards move at
+ * that time, so a tap that was meant for one call could approve another.
+ * @param {HTMLElement[]} lists
+ */
+export function guardAgainstShifts(lists) {
+  const observer = new MutationObserver(() => {
+    for (const list of lists) list.animate({ pointerEvents: ["none", "none"] }, SHIFT_GUARD_MS);
+  });
+  for (const list of lists) observer.observe(list, { childList: true });
 }
 
 /** @param {string} id */
@@ -144,6 +157,7 @@ export function taskRequests({ signal, me }) {
   const [errors, approvals, questions] = [h("div", "stack"), h("div", "stack"), h("div", "stack")];
   const showApprovals = liveList(approvals, approvalCard);
   const showQuestions = liveList(questions, (/** @type {Question} */ question) => questionCard(question, me));
+  guardAgainstShifts([approvals, questions]);
   let shownIds = "";
   return {
     elements: [errors, approvals, questions],

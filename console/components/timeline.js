@@ -56,11 +56,3 @@ export function markSelected(timeline, key) {
     opener.setAttribute("aria-current", String(opener.getAttribute("data-key") === key));
   }
 }
-
-/**
- * On a phone the details are below the timeline, where the reader would not notice that they have changed.
- * @param {Element} details
- */
-export function reveal(details) {
-  if (details.getBoundingClientRect().top > innerHeight / 2) details.scrollIntoView({ block: "start" });
-}

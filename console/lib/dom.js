@@ -115,3 +115,11 @@ let lastId = 0;
 export function uniqueId() {
   return `id-${++lastId}`;
 }
+
+/**
+ * Scrolls to an element whose content has just changed. On a phone, it may be below the control that changed it.
+ * @param {Element} element
+ */
+export function reveal(element) {
+  if (element.getBoundingClientRect().top > innerHeight * 0.7) element.scrollIntoView({ block: "center" });
+}

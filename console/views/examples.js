@@ -12,10 +12,11 @@ export const EXAMPLES = [
 ];
 console.log(\`Grouping \${orders.length} orders\`);
 
-Object.entries(Object.groupBy(orders, (order) => order.region)).map(([region, rows]) => ({
+const groups = Object.groupBy(orders, (it) => it.region);
+Object.entries(groups).map(([region, rows]) => ({
   region,
   orders: rows.length,
-  total: rows.reduce((sum, row) => sum + row.amount, 0),
+  total: rows.reduce((sum, it) => sum + it.amount, 0),
 }));`,
   },
   {

@@ -2,7 +2,7 @@
 
 import { form, submitButton, toast } from "../components/actions.js";
 import { emptyState, field, loading, pageHeader } from "../components/basics.js";
-import { approvalCard, questionCard, requestCard } from "../components/requests.js";
+import { approvalCard, guardAgainstShifts, questionCard, requestCard } from "../components/requests.js";
 import { address } from "../lib/address.js";
 import { fill, h, liveList } from "../lib/dom.js";
 import { watchInbox } from "../lib/inbox.js";
@@ -32,6 +32,7 @@ export function inboxView({ root, signal, me }, onInbox) {
   const showApprovals = liveList(approvals, approvalCard);
   const showQuestions = liveList(questions, (/** @type {Question} */ question) => questionCard(question, me));
   const showAgents = liveList(agents, (/** @type {Agent} */ agent) => agentCard(agent, me));
+  guardAgainstShifts([approvals, questions, agents]);
   const footer = h("div", "stack", loading());
   const empty = emptyState("inbox", "Nothing is waiting for you", "Approvals, questions from tasks and agents, and calls whose outcome is unknown appear here.");
   const partial = h("p", "help", "The inbox shows up to 100 items of each kind, and searches the latest 100,000 tasks for questions.");

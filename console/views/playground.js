@@ -6,7 +6,7 @@ import { editor } from "../components/code.js";
 import { liveLog, outcomeView } from "../components/outcome.js";
 import { address, path, updateAddress } from "../lib/address.js";
 import { apiUrl, hasCode, post, randomId, request, storedToken } from "../lib/api.js";
-import { fill, h, uniqueId } from "../lib/dom.js";
+import { fill, h, reveal, uniqueId } from "../lib/dom.js";
 import { toBase64, upload } from "../lib/files.js";
 import { formatDuration, plural } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
@@ -96,6 +96,7 @@ export function playgroundView({ root, query, signal, me }) {
     fill(output, log.element, ending);
     fill(status, badge("running"));
     examplesButton.hidden = true;
+    reveal(status);
     try {
       const accepted = await post("/api/exec", body, { query: { owner }, headers: { Prefer: "respond-async" }, signal });
       const base = path`/api/executions/${accepted.execution_id}`;

@@ -129,11 +129,13 @@ function notebook(session, { signal, me }) {
     ];
     const step = commit.step_of && h("a", { href: address("tasks", commit.step_of) }, "Step of a task");
     const summary = h("div", "meta grow", h("h2", "", `Run ${commit.number}`), commit.status !== "completed" && badge(commit.status), metaItems(timeAgo(commit.committed_at), step));
+    // The file API records an upload as a run whose code is a string literal that describes it.
+    const isDescription = commit.code === JSON.stringify(commit.result);
     return h(
       "article",
       "card cell",
       h("header", "row", summary, h("div", "actions", actions)),
-      codeBlock(commit.code, commit.language),
+      !isDescription && codeBlock(commit.code, commit.language),
       h(
         "div",
         "stack cell-body",

@@ -5,10 +5,10 @@ import { badge, facts, field, metaItems, notice, pageHeader, section, showErrorI
 import { codeBlock } from "../components/code.js";
 import { callTable, liveLog, outcomeView, outputBlock } from "../components/outcome.js";
 import { taskRequests } from "../components/requests.js";
-import { foldWaits, markSelected, reveal, timelineRow } from "../components/timeline.js";
+import { foldWaits, markSelected, timelineRow } from "../components/timeline.js";
 import { address, ownerOf, path, updateAddress } from "../lib/address.js";
 import { post, randomId, request } from "../lib/api.js";
-import { fill, h, liveList, liveRegion } from "../lib/dom.js";
+import { fill, h, liveList, liveRegion, reveal } from "../lib/dom.js";
 import { capitalize, formatDuration, humanize, plural, shortId } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
 import { displayStatus } from "./tasks.js";
@@ -58,7 +58,7 @@ function rowsOf(task, steps) {
     ...steps.map((step) => ({
       key: String(step.step),
       title: `Step ${step.step}`,
-      detail: step.output.trim().split("\n").at(-1)?.slice(0, 200) || step.waits_for.join(", "),
+      detail: step.output.trim().split("\n").at(-1)?.replace(/^\[[A-Z]+\] /, "").slice(0, 200) || step.waits_for.join(", "),
       time: step.committed_at,
       resumeAt: step.step,
     })),

@@ -102,6 +102,8 @@ class Deployment(contextlib.ExitStack):
         environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(self.directory),
+            # A debug build would otherwise verify every state that it stores, which is slow.
+            "MCP_V8_VERIFY_STATES": "false",
             "ANTHROPIC_BASE_URL": self.model_url,
             "ANTHROPIC_API_KEY": "stand-in-key",
             "PROJECTS_PATH": str(self.project.parent),

@@ -3,6 +3,7 @@
 //! `routes`, `tools` and `calls` hold the access tables, which list every operation and who may perform it.
 
 mod agents;
+mod approvals;
 mod audit;
 mod calls;
 mod https;

@@ -121,6 +121,13 @@ fn table() -> Vec<Row> {
             ItsUsers,
             ResourceKind::Step,
         ),
+        plain("GET /api/approvals", Readers, Nothing),
+        (
+            "POST /api/tasks/{id}/approvals/{approval_id}",
+            Audience::Approvers,
+            ResourceKind::Approval,
+            json!({"approve": false}),
+        ),
         plain("POST /api/tasks/{id}/cancel", ItsUsers, LaterTask),
         ("POST /api/tasks/{id}/chown", Admins, LaterTask, to()),
     ]
@@ -138,7 +145,10 @@ fn served(document: &Value) -> BTreeSet<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn routes_match_access_table() {
-    let server = AuthNode::start(&[]).await;
+    let config = tempfile::NamedTempFile::new().expect("a temporary file");
+    let rule = "[net.guarded]\nhosts = ['approval.invalid']\napprove = true\n";
+    std::fs::write(&config, rule).expect("write the configuration");
+    let server = AuthNode::start(&["--config", config.path().to_str().expect("text")]).await;
     let cast = TestCallers::of(&server).await;
     let owner = cast.get(CallerKind::Owner);
     let document = owner.get("/api/openapi.json").await;
@@ -157,7 +167,8 @@ async fn routes_match_access_table() {
     let file = file.bytes().await.expect("a whole file");
     for (number, (route, is_for, thing, body)) in table.into_iter().enumerate() {
         let name = cast.make(thing, &format!("thing-{number}")).await;
-        let what = route.replace("{name}", &name).replace("{id}", &name);
+        let what = route.replace("{id}/approvals/{approval_id}", &name);
+        let what = what.replace("{name}", &name).replace("{id}", &name);
         let what = what.replace("{path}", "file").replace("{step}", "1");
         let mut for_all = None;
         for who in CallerKind::ALL {

@@ -22,6 +22,8 @@ pub enum Audience {
     ItsUsers,
     /// Admins only.
     Admins,
+    /// Admins other than the author of the addressed task. Other owners get "not found".
+    Approvers,
 }
 
 /// The outcome of a request.
@@ -74,6 +76,8 @@ impl Audience {
                 AccessOutcome::Forbidden
             }
             (Self::ItsReaders | Self::ItsUsers, CallerKind::Other) => AccessOutcome::NotFound,
+            (Self::Approvers, CallerKind::Viewer | CallerKind::Owner) => AccessOutcome::Forbidden,
+            (Self::Approvers, CallerKind::Other) => AccessOutcome::NotFound,
             (Self::ItsUsers, CallerKind::Admin) => return None,
             _ => AccessOutcome::Done,
         })
@@ -165,6 +169,17 @@ impl TestCallers {
                     )
                     .await;
             }
+            ResourceKind::Approval => {
+                let id = task(json!({"code": "await fetch('https://approval.invalid')"})).await;
+                let mut approval = Value::Null;
+                crate::support::wait_until("an approval", async || {
+                    let task = owner.get(&format!("/api/tasks/{id}")).await;
+                    approval = task["waiting"]["approvals"][0]["approval_id"].clone();
+                    approval.is_string()
+                })
+                .await;
+                return format!("{id}/approvals/{}", approval.as_str().expect("an id"));
+            }
             ResourceKind::LaterTask => {
                 return task(json!({"code": "1", "delay_ms": 3_600_000})).await;
             }
@@ -190,6 +205,8 @@ pub enum ResourceKind {
     LaterTask,
     /// A task that has committed a step.
     Program,
+    /// A task that waits for approval, addressed as `TASK/approvals/APPROVAL`.
+    Approval,
     /// A session that was forked from a task's step.
     Step,
 }

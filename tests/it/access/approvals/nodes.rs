@@ -1,0 +1,145 @@
+//! Approvals across the loss of all nodes, on nodes with different MCP servers, and during an upgrade.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::super::member_of;
+use super::super::person::Person;
+use super::super::released::binary;
+use super::{approve, create, decision_route, json_lines, parked, result, text};
+use crate::cluster::fleet::Fleet;
+use crate::support::wait_until;
+use crate::support::web_server::WebServer;
+
+fn configure(fleet: &mut Fleet, index: usize, config: &str) {
+    let member = &mut fleet.members[index];
+    let file = member.directory.with_extension("toml");
+    std::fs::write(&file, config).expect("write the configuration");
+    member.flags.retain(|it| !it.starts_with("--config="));
+    member.flags.push(format!("--config={}", file.display()));
+}
+
+/// The ids that the test server was asked to delete.
+fn deleted(log: &Path) -> Vec<Value> {
+    let calls = json_lines(log)
+        .into_iter()
+        .filter(|it| it["tool"] == "delete_item");
+    calls.map(|mut it| it["arguments"]["id"].take()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn approved_calls_arrive_once_after_all_nodes_are_killed() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("calls.jsonl");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/mcp/upstream.py");
+    let rules = "auth = 'keys'\n[tools]\napprove = ['shop.delete_*']\nsafe = ['shop.*']\n";
+    let with_server = format!(
+        "{rules}[mcp_servers.shop]\ncommand = 'python3'\nargs = [{script:?}, '--log', {log:?}]\n"
+    );
+    let mut fleet = Fleet::three_nodes_unstarted();
+    fleet
+        .environment
+        .push(("PATH", std::env::var("PATH").unwrap()));
+    for (index, config) in [rules, &with_server, rules].into_iter().enumerate() {
+        configure(&mut fleet, index, config);
+    }
+    fleet.start_all().await;
+    let author = member_of(&fleet, &["alice"])
+        .await
+        .moved_to(fleet.members[1].url(""));
+    let approver = member_of(&fleet, &["root", "--role", "admin"]).await;
+    let code = "const prefix = Math.random(); console.log('started');
+        const results = await Promise.all(['a', 'b', 'c'].map(name =>
+          tools.shop.delete_item({ id: prefix + name }).then(it => it.deleted, error => `${error.name}: ${error.message}`)));
+        results";
+    let task = create(&author, json!({"code": code})).await;
+    let path = format!("/api/tasks/{task}");
+    let approvals = parked(&author, &task, 3).await;
+    assert!(approvals.iter().all(|it| it["tool"] == "shop.delete_item"));
+    assert_eq!(author.get(&path).await["node"], fleet.members[1].name);
+
+    (0..3).for_each(|index| fleet.kill(index));
+    fleet.launch(0);
+    fleet.start(2).await;
+    fleet.ready(0).await;
+    let author = author.moved_to(fleet.members[2].url(""));
+    approve(&approver, &approvals[0]).await;
+    let denial = json!({"approve": false, "reason": "still needed"});
+    approver
+        .succeeds(&decision_route(&approvals[1]), denial)
+        .await;
+    approve(&approver, &approvals[2]).await;
+    wait_until("the task to report the missing server", async || {
+        let hindrance = author.get(&path).await["waiting"]["hindrance"].to_string();
+        hindrance.contains("mcp:shop")
+    })
+    .await;
+    assert!(deleted(&log).is_empty());
+
+    // The task continues on a node on which it has never run.
+    configure(&mut fleet, 0, &with_server);
+    fleet.kill(0);
+    fleet.start(0).await;
+    let ids: Vec<_> = approvals
+        .iter()
+        .map(|it| it["arguments"]["id"].clone())
+        .collect();
+    wait_until("the task to end", async || {
+        author.ask(&format!("GET {path}"), Value::Null).await.1["finished_at"].is_string()
+    })
+    .await;
+    let denied = "NotAllowedError: an approver denied the call: still needed";
+    assert_eq!(
+        result(&author, &task).await,
+        json!([ids[0], denied, ids[2]])
+    );
+    let mut arrived = deleted(&log);
+    arrived.sort_by_key(Value::to_string);
+    assert_eq!(arrived, [ids[0].clone(), ids[2].clone()]);
+    assert_eq!(author.get(&path).await["report"]["output"], "started\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn approvals_start_once_the_last_node_is_upgraded() {
+    let Some(released) = binary(2) else { return };
+    let web = WebServer::start().await;
+    let mut fleet = Fleet::three_nodes_unstarted();
+    let current = std::mem::replace(&mut fleet.members[2].program, released);
+    fleet.members[2]
+        .flags
+        .push("--tasks-running-max=0".to_owned());
+    let rule = format!("[net.pay]\nhosts = ['{}']\napprove = true\n", web.host());
+    (0..2).for_each(|index| configure(&mut fleet, index, &rule));
+    fleet.start_all().await;
+    let person = Person::at(fleet.members[0].url(""));
+    let code = format!(
+        "await fetch('{}').then(it => it.status, error => error.cause.code)",
+        web.url("/")
+    );
+    let task = create(&person, json!({"code": code})).await;
+    assert_eq!(result(&person, &task).await, "older_member");
+    let with_files = person
+        .refused("POST /api/tasks", json!({"code": "1", "files": {"a": "x"}}))
+        .await;
+    assert_eq!(with_files, (503, "older_member".to_owned()));
+    assert!(web.requests().is_empty());
+
+    fleet.stop(2).await;
+    fleet.members[2].program = current;
+    fleet.start(2).await;
+    wait_until("the cluster to take tasks with files", async || {
+        person
+            .ask("POST /api/tasks", json!({"code": "1", "files": {"a": "x"}}))
+            .await
+            .0
+            == 201
+    })
+    .await;
+    let task = create(&person, json!({"code": code})).await;
+    let approval = parked(&person, &task, 1).await.remove(0);
+    // Without authentication, the author cannot be told apart from an approver.
+    approve(&person, &approval).await;
+    assert_eq!(result(&person, text(&approval["task_id"])).await, 200);
+    fleet.assert_same_state().await;
+}

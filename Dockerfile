@@ -19,8 +19,9 @@ RUN mkdir licences \
 FROM debian:bookworm-slim
 # The init passes signals on and reaps what is orphaned, which a process with the number 1 must do. Buckets are reached
 # by https, which needs the authorities' certificates. A volume takes over whose the directory is that it is mounted at.
+# Bubblewrap and git are for shell commands (docs/commands-setup.md).
 RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates tini \
+ && apt-get install -y --no-install-recommends bubblewrap ca-certificates git tini \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --uid 1000 --create-home --shell /usr/sbin/nologin mcpuser \
  && install --directory --owner mcpuser --group mcpuser /data \

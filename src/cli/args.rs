@@ -331,6 +331,12 @@ pub struct SandboxArgs {
     /// Set how strictly the sandbox is enforced
     #[arg(long, value_enum, value_name = "MODE", default_value_t = SandboxMode::Auto)]
     pub sandbox: SandboxMode,
+    /// Also verify the sandbox of shell commands
+    #[arg(long, env = "MCP_V8_ALLOW_COMMANDS", value_parser = clap::builder::FalseyValueParser::new())]
+    pub allow_commands: bool,
+    /// Take `allow-commands` and the `[commands]` table from this configuration file
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
     /// Print the report as JSON
     #[arg(long)]
     pub json: bool,

@@ -18,6 +18,7 @@ mod package_args;
 mod project;
 mod report;
 mod sandbox;
+mod sandbox_commands;
 mod server;
 mod session;
 mod short_help;
@@ -142,7 +143,10 @@ fn config(args: ServeArgs) -> Result<Config, common::config::Error> {
         .as_deref()
         .map(Settings::from_file)
         .transpose()?;
-    let config = Config::new(args.settings.or(file.unwrap_or_default()), &Machine::read())?;
+    let mut config = Config::new(args.settings.or(file.unwrap_or_default()), &Machine::read())?;
+    if let Some(commands) = &mut config.commands {
+        commands.private_paths.extend(args.config);
+    }
     config.mcp.check(&crate::mcp::tool_names())?;
     Ok(config)
 }

@@ -12,6 +12,7 @@ use worker_protocol::layer;
 
 use super::Exit;
 use super::args::SandboxArgs;
+use super::sandbox_commands;
 
 /// The operations that the sandbox must block, each with its label in the report.
 const PROBES: [(ProbeKind, &str); 11] = [
@@ -46,6 +47,9 @@ struct Report {
     v8_version: String,
     layers: Vec<Layer>,
     attempts: Vec<Attempt>,
+    /// The sandbox of shell commands, if they are enabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    commands: Option<commands::ConfinementReport>,
 }
 
 #[derive(Serialize)]
@@ -85,6 +89,7 @@ pub async fn sandbox(args: SandboxArgs) -> anyhow::Result<Exit> {
             })
             .collect(),
         attempts,
+        commands: Box::pin(sandbox_commands::verify(&args)).await?,
     };
     let mut out = io::stdout().lock();
     if args.json {
@@ -96,7 +101,8 @@ pub async fn sandbox(args: SandboxArgs) -> anyhow::Result<Exit> {
         .attempts
         .iter()
         .all(|attempt| attempt.stopped_by.is_some());
-    Ok(if all_stopped {
+    let is_confined = report.commands.is_none_or(|it| it.is_confined());
+    Ok(if all_stopped && is_confined {
         Exit::Completed
     } else {
         Exit::Failed
@@ -168,6 +174,9 @@ fn print(report: &Report, out: &mut impl io::Write) -> io::Result<()> {
         let stopped = attempt.stopped_by.as_deref().unwrap_or("NOT STOPPED");
         let behind = attempt.without_seccomp.as_deref().unwrap_or("not stopped");
         writeln!(out, "  {:<28} {stopped:<27} {behind}", attempt.what)?;
+    }
+    if let Some(commands) = &report.commands {
+        sandbox_commands::print(commands, out)?;
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ mod agent_clients;
 mod api;
 mod cluster;
 mod command_line;
+mod command_sandbox;
 mod configuration;
 mod deploy;
 mod exec;

@@ -4,6 +4,7 @@
 //! * `launch`: bubblewrap's command line. `running`: a command's thread and handle.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
 //! * `proxy`: the only way out of the network namespace.
+//! * `verify`: the attempts of `mcp-v8 sandbox`.
 
 mod cgroup;
 mod disk;
@@ -15,7 +16,11 @@ mod proxy;
 mod running;
 mod seccomp;
 mod types;
+mod verify;
 mod watchdog;
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,6 +40,7 @@ pub use self::running::RunningCommand;
 pub use self::types::{
     BeforeConnect, CommandSpec, Exit, ExtraMount, Finished, LimitExceeded, WORKSPACE,
 };
+pub use self::verify::{ConfinementAttempt, ConfinementReport, VerifyError, verify_confinement};
 
 /// Bubblewrap keeps one process outside the command's PID namespace, and one as its init.
 const BUBBLEWRAP_PROCESSES: u64 = 2;

@@ -164,6 +164,12 @@ impl Proxy {
         let permit = self.policy.permit(to, Method::CONNECT.as_str(), "/").map_err(|_| {
             denied("it must be in `allow-net` of [commands], and in any `allow_net` of the session or request")
         })?;
+        let node_policy = self.egress.policy(std::iter::empty());
+        if !node_policy.is_ok_and(|policy| !policy.has_approval_rule(to)) {
+            return Err(denied(
+                "requests to this host need approval, so use `fetch` in a task",
+            ));
+        }
         if let Some(before_connect) = &self.before_connect {
             self.recorded.get_or_try_init(|| before_connect()).await?;
         }

@@ -1,0 +1,181 @@
+//! What commands can see and do, and the configurations that the node refuses.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::Path;
+
+use common::config::{CommandsConfig, Mount, NetConfig};
+use egress::Egress;
+
+use super::{Fixture, Sandbox, StartError};
+use crate::verify_confinement;
+
+fn mount(name: &str, directory: &Path, is_writable: bool) -> Mount {
+    let (name, directory) = (name.to_owned(), directory.to_owned());
+    Mount {
+        name,
+        directory,
+        is_writable,
+    }
+}
+
+#[tokio::test]
+async fn every_forbidden_operation_is_stopped() {
+    let report = verify_confinement(CommandsConfig::default()).await.unwrap();
+    assert!(report.is_confined(), "{report:#?}");
+}
+
+#[tokio::test]
+async fn the_environment_has_nothing_of_the_node() {
+    let fixture = Fixture::new(|_| {}).await;
+    let names = fixture.stdout("echo $(compgen -e)").await;
+    assert_eq!(names, "HOME LANG PATH PWD SHLVL TERM USER\n");
+    let data = fixture.data.path().to_str().unwrap();
+    assert!(
+        !fixture
+            .stdout("tr '\\0' ' ' </proc/1/cmdline")
+            .await
+            .contains(data)
+    );
+}
+
+#[tokio::test]
+async fn seccomp_denies_dangerous_system_calls() {
+    let fixture = Fixture::new(|_| {}).await;
+    let socket = |family: i32, protocol: i32| format!("{family}, {}, {protocol}", libc::SOCK_DGRAM);
+    let calls = [
+        (libc::SYS_unshare, "0".to_owned(), libc::EPERM),
+        (
+            libc::SYS_clone,
+            (libc::CLONE_NEWUSER | libc::CLONE_FS).to_string(),
+            libc::EPERM,
+        ),
+        (libc::SYS_keyctl, "-1".to_owned(), libc::EPERM),
+        (libc::SYS_ptrace, "-1, 0".to_owned(), libc::EPERM),
+        (
+            libc::SYS_ioctl,
+            format!("-1, {}", libc::TIOCSTI | 1 << 32),
+            libc::EPERM,
+        ),
+        (libc::SYS_socket, socket(libc::AF_VSOCK, 0), libc::EPERM),
+        (
+            libc::SYS_socket,
+            socket(libc::AF_NETLINK, libc::NETLINK_NETFILTER),
+            libc::EPERM,
+        ),
+        (libc::SYS_clone3, "0, 0".to_owned(), libc::ENOSYS),
+        (libc::SYS_io_uring_setup, "0, 0".to_owned(), libc::ENOSYS),
+        (libc::SYS_getpid | 0x4000_0000, "0".to_owned(), libc::ENOSYS),
+        (libc::SYS_fallocate, "-1".to_owned(), libc::EOPNOTSUPP),
+        (libc::SYS_socket, socket(libc::AF_INET, 0), 0),
+        (
+            libc::SYS_socket,
+            socket(libc::AF_NETLINK, libc::NETLINK_ROUTE),
+            0,
+        ),
+    ];
+    let statement = |(number, arguments, _): &(i64, String, i32)| {
+        format!("print syscall({number}, {arguments}) < 0 ? $! + 0 : 0, qq( );")
+    };
+    let program: String = calls.iter().map(statement).collect();
+    let expected: String = calls.iter().map(|call| format!("{} ", call.2)).collect();
+    assert_eq!(
+        fixture.stdout(&format!("perl -e '{program}'")).await,
+        expected
+    );
+}
+
+#[tokio::test]
+async fn shows_only_the_configured_directories() {
+    let host = tempfile::tempdir().unwrap();
+    fs::set_permissions(host.path(), Permissions::from_mode(0o755)).unwrap();
+    let [tools, input, results, _hidden] = ["tools", "input", "results", "hidden"].map(|name| {
+        let directory = host.path().join(name);
+        fs::create_dir(&directory).unwrap();
+        fs::set_permissions(&directory, Permissions::from_mode(0o777)).unwrap();
+        directory
+    });
+    let fixture = Fixture::new(|config| {
+        config.read_only_paths = vec![tools.clone()];
+        config.mounts = vec![
+            mount("input", &input, false),
+            mount("results", &results, true),
+        ];
+    })
+    .await;
+    let script = format!(
+        "cd {}; ls; for it in tools /mnt/*; do touch $it/file 2>/dev/null && echo wrote $it; done; ls /mnt",
+        host.path().display()
+    );
+    assert_eq!(
+        fixture.stdout(&script).await,
+        "tools\nwrote /mnt/results\ninput\nresults\n"
+    );
+    assert!(results.join("file").exists());
+}
+
+#[tokio::test]
+async fn refuses_paths_that_expose_the_node() {
+    let host = tempfile::tempdir().unwrap();
+    let path = |name: &str| host.path().join(name);
+    fs::create_dir_all(path("parent/data/inside")).unwrap();
+    fs::create_dir(path("etc")).unwrap();
+    symlink(path("parent"), path("link")).unwrap();
+    let egress = Egress::new(&NetConfig::default()).unwrap();
+    for visible in [
+        "parent",
+        "parent/data",
+        "parent/data/inside",
+        "link",
+        "etc",
+        "/",
+        "/proc",
+    ] {
+        for is_mount in [false, true] {
+            let mut config = CommandsConfig::default();
+            config.private_paths.push(path("etc/not-created-yet"));
+            match is_mount {
+                true => config.mounts.push(mount("it", &path(visible), false)),
+                false => config.read_only_paths.push(path(visible)),
+            }
+            let error = Sandbox::start(config, &path("parent/data"), egress.clone())
+                .await
+                .err();
+            assert!(
+                matches!(error, Some(StartError::Exposed { .. })),
+                "{visible}: {error:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn refuses_to_start_without_a_working_sandbox() {
+    type Change = fn(&mut CommandsConfig);
+    let cases: [(Change, &str); 4] = [
+        (
+            |config| config.bubblewrap = Some("/missing/bwrap".into()),
+            "install the package `bubblewrap`",
+        ),
+        // A program that exits with 0 without running the command.
+        (
+            |config| config.bubblewrap = Some("/bin/true".into()),
+            "bubblewrap 0.8 or later",
+        ),
+        (
+            |config| config.read_only_paths.push("/missing".into()),
+            "`read-only-paths`",
+        ),
+        (
+            |config| config.cgroup = Some("/missing".into()),
+            "cgroup v2",
+        ),
+    ];
+    for (change, remedy) in cases {
+        let error = Fixture::try_new(&NetConfig::default(), change)
+            .await
+            .err()
+            .expect(remedy);
+        assert!(error.to_string().contains(remedy), "{error}");
+    }
+}

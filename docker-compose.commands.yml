@@ -1,0 +1,21 @@
+# An overlay for either cluster compose file that enables shell commands. See docs/commands-setup.md.
+#   export COMPOSE_FILE=docker-compose.cluster-stateful.yml:docker-compose.commands.yml
+#   docker compose up --detach --build
+# This needs Compose 2.25 or later. The nodes still run as uid 1000, without capabilities and on a read-only file system.
+x-commands: &commands
+  environment:
+    MCP_V8_ALLOW_COMMANDS: "true"
+  security_opt:
+    # Docker's default profile blocks user namespaces and mounts.
+    - seccomp=./deploy/seccomp-commands.json
+    # The kernel refuses a command its own /proc while parts of the container's are hidden.
+    - systempaths=unconfined
+    # Docker's AppArmor profile blocks mounts. This has no effect on a host without AppArmor.
+    - apparmor=unconfined
+  # Each command may start 512 processes, and must not use up those that the node needs.
+  pids_limit: 8192
+
+services:
+  n1: *commands
+  n2: *commands
+  n3: *commands

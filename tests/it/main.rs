@@ -20,6 +20,7 @@ mod language;
 mod language_errors;
 mod limits;
 mod mcp;
+mod mcp_servers;
 mod module_files;
 mod modules;
 mod net;

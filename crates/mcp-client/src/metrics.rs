@@ -18,7 +18,7 @@ impl McpMetrics {
             "Finished calls to the tools of other MCP servers, by server and outcome.",
         );
         // From 1 ms to about 17 minutes.
-        let buckets = prometheus::exponential_buckets(0.001, 4.0, 11)
+        let buckets = prometheus::exponential_buckets(0.001, 2.0, 21)
             .expect("the bucket parameters are valid");
         let seconds = HistogramOpts::new(
             "mcp_v8_mcp_server_call_seconds",

@@ -1,1 +1,268 @@
 //! Tests for the settings of MCP servers and their tools.
+
+use std::fs;
+
+use super::pattern::glob_matches;
+use super::*;
+use crate::caller::Identity;
+use crate::config::{ServerTransport, Template};
+
+/// Loads a configuration file, and a JSON file in a workspace's `.vscode` directory.
+fn load(toml: &str, json: &str) -> Result<ToolsConfig, String> {
+    let directory = tempfile::tempdir().unwrap();
+    let workspace = directory.path().join("shop");
+    fs::create_dir_all(workspace.join(".vscode")).unwrap();
+    fs::write(workspace.join(".env"), "# keys\nexport A='1 2'\nB=x=y\n").unwrap();
+    let file = workspace.join(".vscode/mcp.json");
+    fs::write(&file, json).unwrap();
+    let mut settings: Settings = toml::from_str(toml).map_err(|it| it.message().to_owned())?;
+    settings.mcp_servers = (!json.is_empty()).then(|| vec![file]);
+    let environment = |name: &str| (name == "TOKEN").then(|| "hunter2".to_owned());
+    ToolsConfig::with_environment(&settings, &environment).map_err(|error| error.to_string())
+}
+
+/// The first server's name, address and variables or headers, on one line.
+fn summary(config: &ToolsConfig) -> String {
+    let render = |it: &Template| it.render(|name| format!("<{name}>").into());
+    let server = &config.servers[0];
+    let mut words = vec![server.name.clone()];
+    let pairs = match &server.transport {
+        ServerTransport::Stdio(stdio) => {
+            words.push(stdio.command.clone());
+            words.extend(stdio.args.iter().map(|it| render(it).reveal().to_owned()));
+            &stdio.env
+        }
+        ServerTransport::Http(http) => {
+            words.push(render(&http.url).reveal().to_owned());
+            &http.headers
+        }
+    };
+    for (name, value) in pairs {
+        words.push(format!("{name}={}", render(value).reveal()));
+    }
+    words.join("|")
+}
+
+#[test]
+fn reads_the_files_of_all_clients() {
+    for (json, expected) in [
+        (
+            r#"{"mcpServers": {"a": {"command": "npx", "args": ["-y", 1], "env": {"T": "${TOKEN}", "P": 80}}}}"#,
+            "a|npx|-y|1|P=80|T=hunter2",
+        ),
+        (
+            r#"{"mcpServers": {"a": {"type": "http", "url": "${URL:-https://a.test/mcp}", "headers": null}}}"#,
+            "a|https://a.test/mcp",
+        ),
+        (
+            r#"{"inputs": [], // A comment.
+                "servers": {"io.acme/db": {"type": "stdio", "command": "db", "envFile": "${workspaceFolder}/.env",
+                "args": ["${workspaceFolderBasename}${/}${env:TOKEN}"],}}}"#,
+            "io_acme_db|db|shop/hunter2|A=1 2|B=x=y",
+        ),
+        (
+            r#"{"mcp": {"servers": {"a": {"url": "http://a.test", "headers": {"K": "${secret:KEY}!"}}}}}"#,
+            "a|http://a.test|K=<KEY>!",
+        ),
+        (
+            r#"{"theme": "dark", "mcp": {"excluded": ["a"]}, "mcpServers": {"a": {"command": "a"},
+                "b": {"httpUrl": "http://b.test", "headers": {"K": "Bearer $TOKEN"}, "trust": true}}}"#,
+            "b|http://b.test|K=Bearer hunter2",
+        ),
+        (
+            r#"{"mcpServers": {"a": {"command": "${UNSET}", "disabled": true},
+                "b": {"command": "mcp-v8", "args": ["--mcp-servers", "mcp.json"]},
+                "c": {"command": "sh", "args": ["echo $HOME $${X}", "$TOKEN"]}}}"#,
+            "c|sh|echo $HOME ${X}|hunter2",
+        ),
+    ] {
+        let config = load("[secrets.KEY]", json).expect(json);
+        assert_eq!(summary(&config), expected);
+        assert!(config.warnings.is_empty(), "{:?}", config.warnings);
+        assert!(!format!("{config:?}").contains("hunter2"));
+    }
+}
+
+#[test]
+fn reads_tables() {
+    let toml = "[mcp_servers.a]\nurl = 'http://a.test'\nbearer_token_env_var = 'TOKEN'\ntool_timeout_sec = 5\n\
+                enabled_tools = ['get_*']\nexclude-tools = ['*_key']\nroles = ['user']\nowners = ['admin']";
+    let config = load(toml, "").unwrap();
+    assert_eq!(
+        summary(&config),
+        "a|http://a.test|Authorization=Bearer hunter2"
+    );
+    let server = config.server("a").unwrap();
+    assert_eq!(server.call_timeout, Some(Duration::from_secs(5)));
+    let offered = ["get_user", "get_key", "put"].map(|tool| server.offers(tool));
+    assert_eq!(offered, [true, false, false]);
+    let allowed = Role::ALL.map(|role| server.allows(&Owner::default(), role));
+    assert_eq!(allowed, [false, true, true]);
+    assert!(!server.allows(&"ada".parse().unwrap(), Role::Admin));
+}
+
+#[test]
+fn errors_name_the_remedy_and_no_value() {
+    for (entry, expected) in [
+        (
+            r#"{"command": "a", "env": {"K": "${UNSET}"}}"#,
+            "${UNSET:-default}",
+        ),
+        (
+            r#"{"command": "a", "env": {"K": "hunter2${"}}"#,
+            "no closing",
+        ),
+        (
+            r#"{"command": "a", "args": ["${input:key}"]}"#,
+            "${env:NAME}",
+        ),
+        (
+            r#"{"command": "a", "args": ["${secret:KEY}"]}"#,
+            "[secrets.KEY]",
+        ),
+        (
+            r#"{"command": "a", "args": "hunter2"}"#,
+            "`args` is not valid: expected a sequence",
+        ),
+        (
+            r#"{"command": "a", "shared": true, "per": "session"}"#,
+            "remove one",
+        ),
+        (
+            r#"{"command": "a", "roles": ["root"]}"#,
+            "`roles` is not valid",
+        ),
+        (r#"{"command": "a", "timeout": 0}"#, "more than zero"),
+        (
+            r#"{"command": "a", "envFile": "missing"}"#,
+            "environment file",
+        ),
+        (
+            r#"{"command": "a", "url": "http://a.test"}"#,
+            "either `command`",
+        ),
+        (
+            r#"{"type": "sse", "url": "http://a.test/sse"}"#,
+            "mcp-remote",
+        ),
+        (r#"{"url": "ws://a.test/hunter2"}"#, "https:// URL"),
+        (r#"{"url": "http://a:hunter2@a.test"}"#, "`headers` instead"),
+        (
+            r#"{"url": "http://a.test", "headers": {"K": "hunter2\n"}}"#,
+            "invalid character",
+        ),
+        (r#""hunter2""#, "expected a map"),
+        (r#"{"command": "a"}, "a_b": {"command": "b"}"#, "rename one"),
+        ("{", "not valid JSON"),
+    ] {
+        let json = format!(r#"{{"mcpServers": {{"a-b": {entry}}}}}"#);
+        let error = load("", &json).expect_err(entry);
+        assert!(
+            error.contains(expected) && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+    assert!(load("", "[]").unwrap_err().contains("mcpServers"));
+    for (line, expected) in [
+        ("safe = 'all'", "\"hints\""),
+        ("safe = true", "\"hints\""),
+        ("approve = ['a.']", "SERVER.TOOL"),
+        ("approvers = []", "is empty"),
+        ("approvers = ['role:root']", "role:admin"),
+        ("webhook = 'a.test'", "https://"),
+        ("result-mb = 0", "from 1 to"),
+    ] {
+        let error = load(&format!("[tools]\n{line}"), "").expect_err(line);
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn warns_of_unknown_keys_and_unused_patterns() {
+    let json = r#"{"mcpServers": {"a": {"command": "a", "oauth": {}}}}"#;
+    let warnings = load("[tools]\napprove = ['b.*']", json).unwrap().warnings;
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
+    assert!(warnings[0].contains("oauth") && warnings[1].contains("b.*"));
+}
+
+#[test]
+fn approval_overrides_safe() {
+    let hinted = load(
+        "[tools]\nsafe = 'hints'\napprove = ['git_hub.delete_*']",
+        "",
+    )
+    .unwrap();
+    assert!(hinted.is_safe("git-hub", "get", true) && !hinted.is_safe("git-hub", "get", false));
+    assert!(hinted.needs_approval("git-hub", "delete-repo"));
+    assert!(!hinted.is_safe("git-hub", "delete-repo", true));
+    let listed = load("[tools]\nsafe = ['time']", "").unwrap();
+    assert!(listed.is_safe("time", "now", false) && !listed.is_safe("other", "now", true));
+}
+
+#[test]
+fn author_never_approves() {
+    let caller = |name: &str, owner: &str, role| {
+        Caller::default().with_identity(Identity {
+            principal: Principal::of_record(name),
+            owner: owner.parse().unwrap(),
+            role,
+        })
+    };
+    let author = Principal::of_record("bot");
+    let default = ToolsConfig::default();
+    assert!(default.may_approve(&caller("root", "admin", Role::Admin), &author));
+    assert!(!default.may_approve(&caller("bot", "admin", Role::Admin), &author));
+    assert!(!default.may_approve(&caller("ada", "ada", Role::User), &author));
+    assert!(default.may_approve(&Caller::default(), &Principal::default()));
+
+    let listed = load("[tools]\napprovers = ['ada', 'owner:ops']", "").unwrap();
+    assert!(listed.may_approve(&caller("ada", "ada", Role::User), &author));
+    assert!(listed.may_approve(&caller("bob", "ops", Role::User), &author));
+    assert!(!listed.may_approve(&caller("eve", "ops", Role::Viewer), &author));
+    assert!(!listed.may_approve(&caller("root", "admin", Role::Admin), &author));
+}
+
+/// Every text of up to five characters from `alphabet`.
+fn all_texts(alphabet: &str) -> Vec<String> {
+    let mut texts = vec![String::new()];
+    let mut next = 0;
+    while texts[next].len() < 5 {
+        let prefix = texts[next].clone();
+        texts.extend(alphabet.chars().map(|letter| format!("{prefix}{letter}")));
+        next += 1;
+    }
+    texts
+}
+
+#[test]
+fn globs_agree_with_their_definition() {
+    fn by_definition(glob: &[u8], name: &[u8]) -> bool {
+        match glob {
+            [] => name.is_empty(),
+            [b'*', rest @ ..] => (0..=name.len()).any(|at| by_definition(rest, &name[at..])),
+            [first, rest @ ..] => name.first() == Some(first) && by_definition(rest, &name[1..]),
+        }
+    }
+    let names = all_texts("ab");
+    for glob in all_texts("ab*") {
+        for name in &names {
+            let expected = by_definition(glob.as_bytes(), name.as_bytes());
+            assert_eq!(glob_matches(&glob, name), expected, "{glob} {name}");
+        }
+    }
+}
+
+#[test]
+fn expansion_accepts_any_text() {
+    let variables = Variables {
+        environment: &|_| Some("x".to_owned()),
+        secrets: Vec::new(),
+        workspace: "/".into(),
+    };
+    for text in all_texts("${}:é") {
+        match variables.expand_plain("command", &text) {
+            Ok(expanded) => assert!(text.contains("${") || expanded == text, "{text}"),
+            Err(error) => assert!(text.contains("${"), "{text}: {error}"),
+        }
+    }
+}

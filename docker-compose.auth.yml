@@ -7,7 +7,7 @@
 # docker-compose.single-auth.yml.
 x-asks: &asks
   environment:
-    MCP_V8_AUTH: keys
+    MCP_V8_AUTH: "${MCP_V8_AUTH:-keys}"
 
 services:
   n1: *asks

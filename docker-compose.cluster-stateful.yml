@@ -32,6 +32,14 @@ x-node: &node
     AWS_S3_FORCE_PATH_STYLE:
     # The hosts that scripts may connect to. If unset, scripts have no network access.
     MCP_V8_ALLOW_NET:
+    PROJECTS_PATH: /data/projects
+    JWT_SECRET:
+    ANTHROPIC_API_KEY:
+    GEMINI_API_KEY:
+    OPENAI_API_KEY:
+    ANTHROPIC_BASE_URL:
+    GOOGLE_GEMINI_BASE_URL:
+    OPENAI_BASE_URL:
     RUST_LOG: "${RUST_LOG:-}"
   # The number of concurrent runs is derived from this limit.
   mem_limit: "${MCP_V8_MEMORY:-2g}"
@@ -67,6 +75,7 @@ services:
       MCP_V8_NODE_ID: n1
     volumes:
       - n1:/data
+      - &projects "${PROJECTS_PATH:-projects}:/data/projects"
       - /var/tmp
   n2:
     <<: *node
@@ -76,6 +85,7 @@ services:
       MCP_V8_NODE_ID: n2
     volumes:
       - n2:/data
+      - *projects
       - /var/tmp
   n3:
     <<: *node
@@ -85,6 +95,7 @@ services:
       MCP_V8_NODE_ID: n3
     volumes:
       - n3:/data
+      - *projects
       - /var/tmp
   # A local S3 server, enabled by `--profile s3`. See .env.example for its variables.
   s3:
@@ -131,3 +142,5 @@ volumes:
   n2:
   n3:
   s3:
+  # Empty, and used only if PROJECTS_PATH is not set.
+  projects:

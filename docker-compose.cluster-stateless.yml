@@ -22,6 +22,14 @@ x-node: &node
     MCP_V8_DRAIN_TIMEOUT_SECS: "30"
     # The hosts that scripts may connect to. If unset, scripts have no network access.
     MCP_V8_ALLOW_NET:
+    PROJECTS_PATH: /data/projects
+    JWT_SECRET:
+    ANTHROPIC_API_KEY:
+    GEMINI_API_KEY:
+    OPENAI_API_KEY:
+    ANTHROPIC_BASE_URL:
+    GOOGLE_GEMINI_BASE_URL:
+    OPENAI_BASE_URL:
     RUST_LOG: "${RUST_LOG:-}"
   # The number of concurrent runs is derived from this limit.
   mem_limit: "${MCP_V8_MEMORY:-2g}"
@@ -57,6 +65,7 @@ services:
       MCP_V8_NODE_ID: n1
     volumes:
       - n1:/data
+      - &projects "${PROJECTS_PATH:-projects}:/data/projects"
   n2:
     <<: *node
     hostname: n2
@@ -65,6 +74,7 @@ services:
       MCP_V8_NODE_ID: n2
     volumes:
       - n2:/data
+      - *projects
   n3:
     <<: *node
     hostname: n3
@@ -73,6 +83,7 @@ services:
       MCP_V8_NODE_ID: n3
     volumes:
       - n3:/data
+      - *projects
   balancer:
     image: haproxy:3.2
     command: ["haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]
@@ -94,3 +105,5 @@ volumes:
   n1:
   n2:
   n3:
+  # Empty, and used only if PROJECTS_PATH is not set.
+  projects:

@@ -7,11 +7,11 @@
 services:
   mcp-v8:
     environment:
-      MCP_V8_AUTH: keys
+      MCP_V8_AUTH: "${MCP_V8_AUTH:-keys}"
       # API keys are stored in this directory, even on a stateless node.
       MCP_V8_DIRECTORY_PATH: /data
     volumes:
-      - data:/data
+      - "${STATE_PATH:-data}:/data"
   # Creates the admin key through the socket in the node's data directory if no key exists yet, then exits.
   key:
     image: mcp-v8:latest
@@ -19,7 +19,7 @@ services:
     environment:
       MCP_V8_DIRECTORY_PATH: /data
     volumes:
-      - data:/data
+      - "${STATE_PATH:-data}:/data"
     depends_on:
       mcp-v8:
         condition: service_healthy

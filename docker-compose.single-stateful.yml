@@ -23,6 +23,14 @@ services:
       AWS_REGION:
       AWS_ENDPOINT_URL:
       AWS_S3_FORCE_PATH_STYLE:
+      PROJECTS_PATH: /data/projects
+      JWT_SECRET:
+      ANTHROPIC_API_KEY:
+      GEMINI_API_KEY:
+      OPENAI_API_KEY:
+      ANTHROPIC_BASE_URL:
+      GOOGLE_GEMINI_BASE_URL:
+      OPENAI_BASE_URL:
       RUST_LOG: "${RUST_LOG:-info}"
     ports:
       - "${MCP_V8_PUBLISH:-127.0.0.1:8080}:8080"
@@ -30,7 +38,8 @@ services:
     mem_limit: "${MCP_V8_MEMORY:-2g}"
     pids_limit: 1024
     volumes:
-      - data:/data
+      - "${STATE_PATH:-data}:/data"
+      - "${PROJECTS_PATH:-projects}:/data/projects"
       - /var/tmp
     read_only: true
     tmpfs:
@@ -81,3 +90,5 @@ services:
 volumes:
   data:
   s3:
+  # Empty, and used only if PROJECTS_PATH is not set.
+  projects:

@@ -12,12 +12,22 @@ services:
     environment:
       MCP_V8_STATELESS: "true"
       MCP_V8_DRAIN_TIMEOUT_SECS: "30"
+      PROJECTS_PATH: /data/projects
+      JWT_SECRET:
+      ANTHROPIC_API_KEY:
+      GEMINI_API_KEY:
+      OPENAI_API_KEY:
+      ANTHROPIC_BASE_URL:
+      GOOGLE_GEMINI_BASE_URL:
+      OPENAI_BASE_URL:
       RUST_LOG: "${RUST_LOG:-info}"
     ports:
       - "${MCP_V8_PUBLISH:-127.0.0.1:8080}:8080"
     # The number of concurrent runs is derived from this limit.
     mem_limit: "${MCP_V8_MEMORY:-2g}"
     pids_limit: 1024
+    volumes:
+      - "${PROJECTS_PATH:-projects}:/data/projects"
     read_only: true
     tmpfs:
       - /tmp
@@ -39,3 +49,7 @@ services:
       options:
         max-size: 10m
         max-file: "3"
+
+volumes:
+  # Empty, and used only if PROJECTS_PATH is not set.
+  projects:

@@ -109,7 +109,7 @@ def links(page):
 
 def variables():
     """What .env.example lacks of the compose files' variables, or has too much."""
-    compose = "".join(file.read_text() for file in ROOT.glob("docker-compose*.yml"))
+    compose = "".join(file.read_text() for file in [*ROOT.glob("docker-compose*.yml"), ROOT / ".env.example"])
     taken = set(re.findall(r"(?<!\$)\$\{(\w+)", compose)) | set(re.findall(r"^ +(?:- )?([A-Z]+_\w+):?$", compose, re.M))
     named = set(re.findall(r"^#?(\w+)=", (ROOT / ".env.example").read_text(), re.M))
     for name in sorted(taken ^ named):

@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use super::Error;
 use super::changes::{FileChange, FileKind, FileVersion};
-use super::directory::{ProjectDirectory, is_absent, is_git_path};
+use super::directory::{ProjectDirectory, is_absent, is_plain_path};
 
 /// Whether the project already has all of these changes.
 pub(super) fn is_applied(
@@ -45,7 +45,7 @@ pub(super) fn write(
     for change in changes {
         let path = &change.path;
         // The paths come from a worker, which is not trusted.
-        if is_git_path(path) || path.split('/').any(|it| matches!(it, "" | "." | "..")) {
+        if !is_plain_path(path) {
             return Err(Error::io(path, io::ErrorKind::InvalidFilename));
         }
         if holds(project, path, &change.before)? {

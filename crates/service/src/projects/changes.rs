@@ -91,8 +91,9 @@ impl Projects {
         let before = Box::pin(self.files.listing(base)).await?;
         let after = Box::pin(self.files.listing(head)).await?;
         let rules = self.ignore_rules(&after).await?;
-        let is_linked = |name: &str| {
-            let target = before.get(name).and_then(|it| it.target.as_deref());
+        let is_linked = |path: &str| {
+            let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
+            let target = before.get(path).and_then(|it| it.target.as_deref());
             DEPENDENCIES.contains(&name) && target.is_some_and(|it| it.starts_with("/mnt/"))
         };
         let (mut changes, mut bytes) = (Vec::new(), 0_u64);
@@ -104,7 +105,10 @@ impl Projects {
             });
             if is_same
                 || is_git_path(path)
-                || path.split('/').next().is_some_and(is_linked)
+                || is_linked(path)
+                || path
+                    .match_indices('/')
+                    .any(|(at, _)| is_linked(&path[..at]))
                 || (old.is_none() && rules.ignores(path))
             {
                 continue;

@@ -1,5 +1,6 @@
 //! Copies what git would track of a project into a workspace.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Read as _, Write};
 use std::os::unix::fs::MetadataExt as _;
 
@@ -12,8 +13,8 @@ use tar::{Builder, EntryType, Header};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::directory::{ProjectDirectory, is_git_path};
-use super::{Error, MOUNT, Projects, blocking};
+use super::directory::{ProjectDirectory, is_git_path, is_plain_path};
+use super::{Error, MOUNT, Projects, blocking, git_index};
 use crate::files::{FileTarget, Upload, UploadFormat};
 use crate::workspace::{Conditions, FilePath};
 
@@ -21,7 +22,7 @@ use crate::workspace::{Conditions, FilePath};
 pub(super) const DEPENDENCIES: [&str; 2] = ["node_modules", ".venv"];
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// Lists the paths of the files and links that the project's ignore files leave, in order.
+/// Lists the paths of the files and links that are not ignored or are in git's index, in order.
 pub(super) fn tracked_paths(
     project: &ProjectDirectory,
     bytes_max: u64,
@@ -33,7 +34,15 @@ pub(super) fn tracked_paths(
         .require_git(false)
         .filter_entry(|entry| !is_git_path(&entry.file_name().to_string_lossy()))
         .build();
-    let (mut paths, mut bytes) = (Vec::new(), 0_u64);
+    let (mut paths, mut bytes) = (BTreeSet::new(), 0_u64);
+    let mut count = |size: u64| {
+        bytes = bytes.saturating_add(size);
+        let what = "the project's files";
+        match bytes > bytes_max {
+            true => Err(Error::TooLarge { what, bytes_max }),
+            false => Ok(()),
+        }
+    };
     for entry in walk {
         let entry = entry.map_err(|error| Error::io(".", io::Error::other(error)))?;
         if !(entry.file_type()).is_some_and(|it| it.is_file() || it.is_symlink()) {
@@ -43,17 +52,46 @@ pub(super) fn tracked_paths(
         let path = path.expect("the walk starts at the project");
         let fails = |why: io::Error| Error::io(&path.to_string_lossy(), why);
         let metadata = entry.metadata().map_err(|it| fails(io::Error::other(it)))?;
-        bytes = bytes.saturating_add(metadata.len());
-        if bytes > bytes_max {
-            let what = "the project's files";
-            return Err(Error::TooLarge { what, bytes_max });
-        }
+        count(metadata.len())?;
         let text = path.to_str();
         let text = text.ok_or_else(|| fails(io::Error::other("the name is not UTF-8")))?;
-        paths.push(text.to_owned());
+        paths.insert(text.to_owned());
     }
-    paths.sort();
-    Ok(paths)
+    for path in git_index::paths(project) {
+        if paths.contains(&path) || !is_plain_path(&path) {
+            continue;
+        }
+        let stat = project.stat(&path).map_err(|it| Error::io(&path, it))?;
+        let kind = stat.map(|it| FileType::from_raw_mode(it.st_mode));
+        if let (Some(stat), Some(FileType::RegularFile | FileType::Symlink)) = (stat, kind) {
+            count(stat.st_size.unsigned_abs())?;
+            paths.insert(path);
+        }
+    }
+    Ok(paths.into_iter().collect())
+}
+
+/// Lists the dependency directories that lie beside copied files and are not copied themselves.
+pub(super) fn linked_dependencies(
+    project: &ProjectDirectory,
+    paths: &[String],
+) -> Result<Vec<String>, Error> {
+    // Each directory has a trailing slash, except the root, which is empty.
+    let mut directories = BTreeSet::from([""]);
+    for path in paths {
+        directories.extend(path.match_indices('/').map(|(at, _)| &path[..=at]));
+    }
+    let mut linked = Vec::new();
+    for directory in &directories {
+        for path in DEPENDENCIES.map(|name| format!("{directory}{name}")) {
+            let stat = project.stat(&path).map_err(|it| Error::io(&path, it))?;
+            let is_directory = stat.is_some_and(|it| FileType::from_raw_mode(it.st_mode).is_dir());
+            if is_directory && !directories.contains(format!("{path}/").as_str()) {
+                linked.push(path);
+            }
+        }
+    }
+    Ok(linked)
 }
 
 fn write_archive(
@@ -65,13 +103,9 @@ fn write_archive(
     for path in paths {
         append(project, path, &mut archive).map_err(|error| Error::io(path, error))?;
     }
-    for name in DEPENDENCIES {
-        let is_copied = paths.iter().any(|it| it.split('/').next() == Some(name));
-        let stat = project.stat(name).map_err(|errno| Error::io(name, errno))?;
-        if !is_copied && stat.is_some_and(|it| FileType::from_raw_mode(it.st_mode).is_dir()) {
-            let target = format!("/mnt/{MOUNT}/{}/{name}", project.name);
-            append_link(name, &target, &mut archive).map_err(|error| Error::io(name, error))?;
-        }
+    for path in linked_dependencies(project, paths)? {
+        let target = format!("/mnt/{MOUNT}/{}/{path}", project.name);
+        append_link(&path, &target, &mut archive).map_err(|error| Error::io(&path, error))?;
     }
     let finished = archive.into_inner().and_then(|mut it| it.flush());
     finished.map_err(|error| Error::io(".", error))

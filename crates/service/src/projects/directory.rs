@@ -46,6 +46,11 @@ pub(super) fn is_git_path(path: &str) -> bool {
     path.split('/').any(|it| it.eq_ignore_ascii_case(".git"))
 }
 
+/// Whether a path from an untrusted source is relative, normalized and outside `.git`.
+pub(super) fn is_plain_path(path: &str) -> bool {
+    !is_git_path(path) && !path.split('/').any(|it| matches!(it, "" | "." | ".."))
+}
+
 /// Whether the error says that a path does not exist, or would lead through a link or a file.
 pub(super) fn is_absent(errno: Errno) -> bool {
     matches!(errno, Errno::NOENT | Errno::NOTDIR | Errno::LOOP)

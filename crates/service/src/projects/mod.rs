@@ -1,6 +1,7 @@
 //! Projects: the directories under `PROJECTS_PATH`, which agents copy, change and write back.
 //!
 //! * `directory`: access to a project that follows no link; `copy`: what a workspace gets of it.
+//! * `git_index`: the files that git tracks in spite of ignore rules.
 //! * `changes`: what differs between two states of a workspace; `patch`: those changes in git's format.
 //! * `apply`: writes changes to a project.
 
@@ -9,6 +10,7 @@ mod changes;
 mod copy;
 mod directory;
 mod error;
+mod git_index;
 mod patch;
 
 use std::path::PathBuf;

@@ -56,7 +56,9 @@ impl Fixture {
                 let context = RunContext {
                     limits: Limits::largest(&RunConfig::default()),
                     calls: CallMode::Repeated(StoredJournal::default()),
+                    commands: Default::default(),
                     call_log: Arc::default(),
+                    features_json: String::new(),
                     workspace: Weak::new(),
                 };
                 let meter = Quotas::new(QuotasConfig::default()).begin(&Owner::default());

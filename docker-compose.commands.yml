@@ -1,7 +1,7 @@
 # An overlay for either cluster compose file that enables shell commands. See docs/commands-setup.md.
 #   export COMPOSE_FILE=docker-compose.cluster-stateful.yml:docker-compose.commands.yml
 #   docker compose up --detach --build
-# This needs Compose 2.25 or later. The nodes still run as uid 1000, without capabilities and on a read-only file system.
+# This needs Compose 2. The nodes still run as uid 1000, without capabilities and on a read-only file system.
 x-commands: &commands
   environment:
     MCP_V8_ALLOW_COMMANDS: "true"

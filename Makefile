@@ -1,5 +1,5 @@
 # `make verify` never modifies source files; `make fix` does.
-.PHONY: help build dist test lint verify fix docs release-check soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container
+.PHONY: help build dist test lint verify fix docs release-check soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents
 
 help: ## List the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
@@ -32,6 +32,10 @@ fix: ## Format the Rust code and apply clippy's fixes
 
 docs: ## Regenerate the settings, errors and routes pages in docs/
 	WRITE_DOCS=1 cargo test --locked --lib -- documentation::
+
+agents: ## Give an agent ten small coding tasks; MODEL=… names the model (default: a scripted one), PROGRAM=… an existing binary
+	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
+	tests/agents/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" $(MODEL)
 
 release-check: ## Build and test the release binary and image from scratch; about an hour on two cores
 	.ci/release-check

@@ -68,6 +68,20 @@ async fn code_calls_and_searches_tools() {
         "{text}"
     );
 
+    // An older engine lacks the globals in the same way.
+    let reply = shop
+        .post(
+            "/api/exec",
+            json!({"code": "delete globalThis.tools; tools"}),
+        )
+        .await;
+    assert!(
+        reply["error"]["hint"]
+            .to_string()
+            .contains("session migrate"),
+        "{reply}"
+    );
+
     // A migration answers calls and lists from what the original run recorded.
     let code = "const paid = await tools.shop.pay({ invoice: '1' }), names = ALL_TOOLS; [paid, names.length]";
     shop.result(json!({"session": "s", "code": code})).await;

@@ -44,7 +44,7 @@ const toolFunction = (name) => async (values, options) => unwrap(name, await cal
 
 /**
  * A read-only object whose properties are computed.
- * @param {object} target
+ * @param {object} target what `console.log` shows, since it does not run traps
  * @param {() => string[]} keys
  * @param {(key: string) => unknown} valueFor
  * @returns {object}
@@ -78,14 +78,14 @@ const member = (key) => {
   const server = known.includes(key) ? key : known.find((name) => normalize(name) === normalize(key));
   if (server !== undefined) {
     const keys = () => listNames(server).map((name) => name.slice(server.length + 1));
-    return computed({}, keys, (tool) => toolFunction(`${server}.${tool}`));
+    return computed({ hint: "Object.keys() lists the tools; searchTools(query) gives signatures" }, keys, (tool) => toolFunction(`${server}.${tool}`));
   }
   if (key.includes(".")) return toolFunction(key);
   // Either a wrong server or a tool without its server.
   return computed(toolFunction(key), () => [], (tool) => toolFunction(`${key}.${tool}`));
 };
 
-exports.tools = computed({}, () => [...servers()], member);
+exports.tools = computed({ hint: "ALL_TOOLS lists the tools; searchTools(query) gives signatures" }, () => [...servers()], member);
 
 /**
  * @param {string} query

@@ -4,6 +4,7 @@
 mod access;
 mod agent_clients;
 mod api;
+mod bash;
 mod cluster;
 mod command_line;
 mod command_sandbox;

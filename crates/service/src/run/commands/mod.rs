@@ -77,11 +77,7 @@ impl RunCommands {
         workspace: &Arc<Workspace>,
         calls: Option<&CallContext>,
     ) -> Reply {
-        let answered = match (
-            serde_json::from_str::<Request>(&call.request),
-            &self.0,
-            calls,
-        ) {
+        let answered = match (parse(call.request).await, &self.0, calls) {
             (Err(error), ..) => Err(CommandFailure::new("EINVAL", error)),
             (_, Mode::Refused(error), _) => Err(CommandFailure::of(error)),
             (Ok(request), Mode::Replayed(commands), _) => commands.answer(request, workspace).await,
@@ -137,6 +133,15 @@ impl RunCommands {
             Mode::Refused(_) | Mode::Replayed(_) => None,
         }
     }
+}
+
+/// The description of a large tree takes too long to parse on the runtime's own threads.
+async fn parse(json: String) -> std::io::Result<Request> {
+    const INLINE_BYTES_MAX: usize = 64 << 10;
+    Ok(match json.len() <= INLINE_BYTES_MAX {
+        true => serde_json::from_str(&json)?,
+        false => tokio::task::spawn_blocking(move || serde_json::from_str(&json)).await??,
+    })
 }
 
 fn reply_with(value: &impl Serialize, bytes: Bytes) -> Reply {

@@ -1,0 +1,119 @@
+//! Commands and the loss of a node.
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::{ShellNode, bash, post, start_in};
+use crate::cluster::fleet::Fleet;
+use crate::sessions::exec_with_retries;
+use crate::support::wait_until;
+use crate::support::web_server::WebServer;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fix_survives_its_node_and_a_fork_predates_it() {
+    let mut fleet = Fleet::three_nodes_unstarted();
+    for member in &mut fleet.members {
+        member.flags.push("--allow-commands".to_owned());
+        member
+            .environment
+            .push(("PATH", std::env::var("PATH").unwrap_or_default()));
+    }
+    fleet.start_all().await;
+    let tests = "(cd py && python3 test_add.py 2>/dev/null); echo $?; (cd js && node test.js 2>/dev/null); echo $?";
+    let mut upload = bash("s", tests);
+    upload["files"] = json!({
+        "py/add.py": "def add(a, b):\n    return a - b\n",
+        "py/test_add.py": "from add import add\nassert add(1, 2) == 3\n",
+        "js/add.js": "module.exports = (a, b) => a - b;\n",
+        "js/test.js": "require('assert').equal(require('./add')(1, 2), 3);\n",
+    });
+    let broken = exec_with_retries(&fleet, 0, &upload).await;
+    assert_eq!(broken["output"], "1\n1\n", "{broken}");
+    exec_with_retries(
+        &fleet,
+        0,
+        &bash("s", "sed -i 's/a - b/a + b/' py/add.py js/add.js"),
+    )
+    .await;
+
+    let (_, session) = fleet.get(0, "/api/sessions/s").await;
+    let owner = fleet
+        .members
+        .iter()
+        .position(|it| session["owner"] == it.name.as_str());
+    let owner = owner.expect("the session has an owner");
+    fleet.kill(owner);
+    let other = (owner + 1) % 3;
+    let fixed = exec_with_retries(&fleet, other, &bash("s", tests)).await;
+    assert_eq!(fixed["output"], "0\n0\n", "{fixed}");
+
+    let fork = json!({"name": "fork", "from": "s", "heap": broken["heap"]});
+    post(&fleet.members[other].url("/api/sessions"), fork).await;
+    let forked = exec_with_retries(&fleet, other, &bash("fork", tests)).await;
+    assert_eq!(forked["output"], "1\n1\n", "{forked}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_task_is_repeated_unless_its_command_used_the_proxy() {
+    let web = WebServer::start().await;
+    let shell = ShellNode::start(&format!("[commands]\nallow-net = ['{}']", web.host())).await;
+    let through_proxy = format!(
+        "exec 3<>/dev/tcp/127.0.0.1/${{HTTP_PROXY##*:}}; printf 'GET {} HTTP/1.1\\r\\nHost: {}\\r\\n\\r\\n' >&3; read -r <&3",
+        web.url("/pay"),
+        web.host()
+    );
+    let mut paths = Vec::new();
+    for (session, script) in [("safe", "true"), ("unsafe", &through_proxy[..])] {
+        let task = shell
+            .post(
+                "/api/tasks",
+                bash(session, &format!("{script}; echo started; sleep 600")),
+            )
+            .await;
+        paths.push(format!(
+            "/api/tasks/{}",
+            task["task_id"].as_str().expect("an id")
+        ));
+    }
+    let has_started = async |shell: &ShellNode, path: &str| {
+        let task = shell.get(path).await;
+        match task["execution_id"].as_str() {
+            Some(id) => shell.get(&format!("/api/executions/{id}")).await["output"] == "started\n",
+            None => false,
+        }
+    };
+    for path in &paths {
+        wait_until("the command to start", async || {
+            has_started(&shell, path).await
+        })
+        .await;
+    }
+    let ShellNode { node, directory } = shell;
+    node.signal(Signal::KILL);
+    node.wait_for_exit().await;
+
+    let node = start_in(directory.path()).await;
+    let shell = ShellNode { node, directory };
+    wait_until("the second attempt", async || {
+        has_started(&shell, &paths[0]).await
+    })
+    .await;
+    let task: Value = shell.get(&format!("{}?wait=60", paths[1])).await;
+    assert_eq!(task["status"], "failed", "{task}");
+    assert!(task.to_string().contains("outcome_unknown"), "{task}");
+    assert_eq!(web.requests().len(), 1);
+
+    // A background command outlives the steps of a durable program.
+    let code = "const child = require('child_process').spawn('cat');
+        await signal('never', {timeout: 1}).catch(() => {});
+        child.stdin.end('alive');
+        (await child.stdout.toArray()).join('')";
+    let task = shell.post("/api/tasks", json!({"code": code})).await;
+    let task = shell
+        .get(&format!(
+            "/api/tasks/{}?wait=60",
+            task["task_id"].as_str().expect("an id")
+        ))
+        .await;
+    assert_eq!(task["report"]["result"], "alive", "{task}");
+}

@@ -45,7 +45,9 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::InvalidRequest => {
             "`field` and `detail` identify the problem; [api.md](api.md) lists all fields."
         }
-        ErrorCode::ProjectNotFound => "`GET /api/projects` lists the [projects](agents.md#projects).",
+        ErrorCode::ProjectNotFound => {
+            "`GET /api/projects` lists the [projects](agents.md#projects)."
+        }
         ErrorCode::ProjectTooLarge => {
             "Add large files to `.gitignore`, or raise `project-mb` in `[agents]`."
         }

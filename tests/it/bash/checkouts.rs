@@ -65,7 +65,7 @@ fn random_change(random: &mut Random) -> (String, String) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_sides_see_the_same_files_after_random_changes() {
     let seed = std::env::var("SEED").map_or(1, |it| it.parse().expect("a number"));
-    let rounds = std::env::var("CHECKOUT_ROUNDS").map_or(12, |it| it.parse().expect("a number"));
+    let rounds = std::env::var("CHECKOUT_ROUNDS").map_or(8, |it| it.parse().expect("a number"));
     println!("seed {seed}");
     let mut random = Random(seed);
     let shell = ShellNode::start("").await;

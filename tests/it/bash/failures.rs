@@ -67,7 +67,7 @@ async fn a_lost_task_is_repeated_unless_its_command_used_the_proxy() {
         let task = shell
             .post(
                 "/api/tasks",
-                bash(session, &format!("{script}; echo started; sleep 600")),
+                bash(session, &format!("{script}; echo {session}; sleep 600")),
             )
             .await;
         paths.push(format!(
@@ -75,16 +75,9 @@ async fn a_lost_task_is_repeated_unless_its_command_used_the_proxy() {
             task["task_id"].as_str().expect("an id")
         ));
     }
-    let has_started = async |shell: &ShellNode, path: &str| {
-        let task = shell.get(path).await;
-        match task["execution_id"].as_str() {
-            Some(id) => shell.get(&format!("/api/executions/{id}")).await["output"] == "started\n",
-            None => false,
-        }
-    };
-    for path in &paths {
+    for session in ["safe", "unsafe"] {
         wait_until("the command to start", async || {
-            has_started(&shell, path).await
+            has_printed(&shell, session).await
         })
         .await;
     }
@@ -95,7 +88,7 @@ async fn a_lost_task_is_repeated_unless_its_command_used_the_proxy() {
     let node = start_in(directory.path()).await;
     let shell = ShellNode { node, directory };
     wait_until("the second attempt", async || {
-        has_started(&shell, &paths[0]).await
+        has_printed(&shell, "safe").await
     })
     .await;
     let task: Value = shell.get(&format!("{}?wait=60", paths[1])).await;
@@ -116,4 +109,16 @@ async fn a_lost_task_is_repeated_unless_its_command_used_the_proxy() {
         ))
         .await;
     assert_eq!(task["report"]["result"], "alive", "{task}");
+}
+
+/// Whether a running execution has printed exactly this line.
+async fn has_printed(shell: &ShellNode, line: &str) -> bool {
+    let running = shell.get("/api/executions?status=running").await;
+    for execution in running["executions"].as_array().into_iter().flatten() {
+        let id = execution["execution_id"].as_str().expect("an id");
+        if shell.get(&format!("/api/executions/{id}")).await["output"] == format!("{line}\n") {
+            return true;
+        }
+    }
+    false
 }

@@ -46,6 +46,12 @@ enum Mode {
     Replayed(Arc<ReplayedCommands>),
 }
 
+impl Default for RunCommands {
+    fn default() -> Self {
+        Self(Mode::Refused(CommandsError::Off))
+    }
+}
+
 impl RunCommands {
     pub fn new(node: &Inner, run: &RunScope<'_>, calls: &CallMode) -> Self {
         Self(match (calls, node.commands.get()) {

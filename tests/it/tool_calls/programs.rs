@@ -20,16 +20,14 @@ async fn a_crash_repeats_only_safe_calls() {
     assert_eq!(shop.logged("delete"), 0);
 
     std::fs::write(shop.path("hold"), "").expect("create a file");
-    let reader = shop
-        .post(
-            "/api/tasks",
-            json!({"code": "await tools.shop.read_item()"}),
-        )
-        .await;
-    let code = "[await tools.shop.get_sum({ first: 1, second: 2 }), await tools.shop.pay({ invoice: '7' })]";
-    let payer = shop.post("/api/tasks", json!({"code": code})).await;
-    shop.wait_for_log("read_item", 1).await;
+    let create = async |code: &str| {
+        let task = json!({"code": code, "timeout_ms": 300_000});
+        shop.post("/api/tasks", task).await
+    };
+    let payer = create("[await tools.shop.get_sum({ first: 1, second: 2 }), await tools.shop.pay({ invoice: '7' })]").await;
     shop.wait_for_log("pay", 1).await;
+    let reader = create("await tools.shop.read_item()").await;
+    shop.wait_for_log("read_item", 1).await;
     let directory = shop.kill().await;
     std::fs::remove_file(directory.path().join("hold")).expect("remove a file");
 

@@ -39,12 +39,14 @@ async fn code_calls_and_searches_tools() {
         json!([150, "calls_limit"])
     );
 
-    let started = shop
-        .post(
-            "/api/exec?wait=0",
-            json!({"code": "await tools.shop.hang()"}),
-        )
+    let request = reqwest::Client::new()
+        .post(shop.node.url("/api/exec"))
+        .header("Prefer", "respond-async");
+    let started = request
+        .json(&json!({"code": "await tools.shop.hang()"}))
+        .send()
         .await;
+    let started: Value = started.expect("a response").json().await.expect("JSON");
     shop.wait_for_log("hang", 1).await;
     let id = started["execution_id"].as_str().expect("an id");
     shop.post(&format!("/api/executions/{id}/cancel"), json!({}))

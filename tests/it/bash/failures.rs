@@ -92,8 +92,8 @@ async fn a_lost_task_is_repeated_unless_its_command_used_the_proxy() {
     })
     .await;
     let task: Value = shell.get(&format!("{}?wait=60", paths[1])).await;
-    assert_eq!(task["status"], "failed", "{task}");
-    assert!(task.to_string().contains("outcome_unknown"), "{task}");
+    assert_eq!(task["status"], "dead", "{task}");
+    assert_eq!(task["attempts"], 1, "{task}");
     assert_eq!(web.requests().len(), 1);
 
     // A background command outlives the steps of a durable program.

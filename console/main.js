@@ -118,7 +118,8 @@ function startShell(me, banner) {
     } catch (error) {
       if (isAbort(error)) return;
       if (!root.hasChildNodes()) root.append(pageHeader("This page cannot be shown"));
-      root.firstElementChild?.after(errorNotice(error));
+      const again = button("Try again", () => showView(true));
+      root.firstElementChild?.after(errorNotice(error), h("div", "actions", again));
     }
   }
 

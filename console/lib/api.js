@@ -9,6 +9,8 @@ const RETRY_DELAY_MS_MAX = 4000;
 const READ_TIMEOUT_MS = 30_000;
 /** Error codes that mean that another node, or this one a little later, can serve the request. */
 const TRANSIENT_CODES = ["no_response", "draining", "lagging", "no_leader", "node_unreachable", "not_member"];
+/** The transient errors after which a write has certainly had no effect. */
+const REFUSAL_CODES = ["draining", "no_leader", "not_member"];
 
 /**
  * Emits `change` when `outageReason()` changes, `unauthorized` when the server rejects the credential, and `write`
@@ -141,8 +143,9 @@ export async function send(path, { method = "GET", query, json, body, headers, s
  * @template T
  * @param {(recovered: () => void) => Promise<T>} attempt A long-lived attempt calls `recovered` once it is connected.
  * @param {AbortSignal} [signal]
+ * @param {string[]} [codes] The errors that count as transient.
  */
-export async function retry(attempt, signal) {
+export async function retry(attempt, signal, codes = TRANSIENT_CODES) {
   const operation = {};
   let delayMs = RETRY_DELAY_MS_MIN;
   const recovered = () => {
@@ -154,7 +157,7 @@ export async function retry(attempt, signal) {
       try {
         return await attempt(recovered);
       } catch (error) {
-        if (!(error instanceof ApiError && TRANSIENT_CODES.includes(error.code))) throw error;
+        if (!(error instanceof ApiError && codes.includes(error.code))) throw error;
         outages.set(operation, error.message);
         connection.dispatchEvent(new Event("change"));
       }
@@ -167,7 +170,7 @@ export async function retry(attempt, signal) {
 }
 
 /**
- * Sends a request and reads the response. Only reads and requests with an idempotency key are retried.
+ * Sends a request and reads the response. A write without an idempotency key is retried only if it was refused.
  * @template T
  * @param {string} path
  * @param {RequestOptions} options
@@ -182,7 +185,7 @@ export function exchange(path, options, read) {
     });
   };
   const isRepeatable = (options.method ?? "GET") === "GET" || options.idempotencyKey !== undefined;
-  return isRepeatable ? retry(attempt, options.signal) : attempt();
+  return retry(attempt, options.signal, isRepeatable ? TRANSIENT_CODES : REFUSAL_CODES);
 }
 
 /**

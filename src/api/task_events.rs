@@ -10,7 +10,7 @@ use common::caller::Caller;
 use futures::{StreamExt as _, stream};
 use service::Services;
 use service::run::OutputQuery;
-use service::tasks::{TaskId, TaskStatus};
+use service::tasks::{TaskId, TaskLog, TaskStatus};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -31,8 +31,9 @@ pub fn routes() -> OpenApiRouter<Services> {
 ///
 /// Sends server-sent events. A `task` event contains the task, at the start and after each change. An `output` event
 /// contains a page of console output that replaces everything from its `start_byte` on, because output that no step
-/// has saved can be lost with its node. The `end` event contains the finished task, and then the stream closes. Send
-/// `Last-Event-ID` to resume on any node.
+/// has saved can be lost with its node. Once the log no longer has the task's earliest output, each `output` event has
+/// `start_byte` 0 and contains the last 256 KiB. The `end` event contains the finished task, and then the stream
+/// closes. Send `Last-Event-ID` to resume on any node.
 #[utoipa::path(
     get,
     path = "/api/tasks/{id}/events",
@@ -72,6 +73,7 @@ pub async fn task_events(
         position,
         sent_task: String::new(),
         execution_id: String::new(),
+        sent_tail_id: String::new(),
         next_read: NextRead::Now,
     };
     let first = task.read_task().await?;
@@ -137,6 +139,8 @@ struct TaskStream {
     sent_task: String,
     /// The execution that produced the unsaved output.
     execution_id: String,
+    /// Identifies the last output that was sent from a log whose beginning is cut.
+    sent_tail_id: String,
     next_read: NextRead,
 }
 
@@ -156,6 +160,10 @@ impl TaskStream {
                 return Some(vec![self.event("error", &json(&problem))]);
             }
         };
+        // Reading the log reads every step, so it is skipped while the task stays parked.
+        if task.event.is_none() && matches!(self.next_read, NextRead::AfterChange) {
+            return Some(Vec::new());
+        }
         let (output, has_more) = self.read_output().await;
         let mut events: Vec<_> = task.event.into_iter().chain(output).collect();
         self.next_read = if has_more {
@@ -197,16 +205,12 @@ impl TaskStream {
 
     /// Returns an event for new output, if there is any, and whether to read again immediately.
     async fn read_output(&mut self) -> (Option<Event>, bool) {
-        let query = OutputQuery::Bytes {
-            offset: self.sent_bytes,
-            limit: OUTPUT_PAGE_BYTES,
-        };
-        let log = self.services.tasks.log(&self.caller, &self.id, query);
-        // The output is unavailable while its node is unreachable or after that node has dropped it. That does not end
-        // the stream: a later read or the task's report provides the output.
-        let Ok(Some(log)) = Box::pin(log).await else {
+        let Some(log) = self.read_log(self.sent_bytes).await else {
             return (None, false);
         };
+        if log.is_cut {
+            return (self.read_tail(log.page.total_bytes).await, false);
+        }
         let execution_id = log.execution.to_string();
         let is_new_execution = execution_id != self.execution_id;
         self.execution_id = execution_id;
@@ -228,6 +232,32 @@ impl TaskStream {
             ..OutputBody::new(&log.execution, page, log.status)
         };
         (Some(self.event("output", &json(&body))), has_more)
+    }
+
+    /// Returns an event that replaces all output with the end of the log, unless the client already has that.
+    async fn read_tail(&mut self, total_bytes: u64) -> Option<Event> {
+        let offset = total_bytes.saturating_sub(OUTPUT_PAGE_BYTES);
+        let log = self.read_log(offset).await?;
+        (self.sent_bytes, self.position.saved_bytes) = (0, 0);
+        let id = live::content_id(log.page.data.as_bytes());
+        if id == self.sent_tail_id {
+            return None;
+        }
+        self.sent_tail_id = id;
+        let mut body = OutputBody::new(&log.execution, log.page, log.status);
+        (body.start_byte, body.end_byte) = (0, body.data.len() as u64);
+        Some(self.event("output", &json(&body)))
+    }
+
+    /// Reads a page of the log. The log is unavailable while its node is unreachable or after that node has dropped
+    /// it. That does not end the stream: a later read or the task's report provides the output.
+    async fn read_log(&self, offset: u64) -> Option<TaskLog> {
+        let query = OutputQuery::Bytes {
+            offset,
+            limit: OUTPUT_PAGE_BYTES,
+        };
+        let log = self.services.tasks.log(&self.caller, &self.id, query);
+        Box::pin(log).await.ok().flatten()
     }
 
     fn event(&self, name: &str, data: &str) -> Event {

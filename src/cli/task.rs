@@ -393,7 +393,7 @@ impl Tasks {
                 );
             }
             if task.status.is_final() {
-                self.print_details(&task)?;
+                self.server.print(&task, write_details)?;
                 return Ok(match task.status {
                     TaskStatus::Succeeded => Exit::Completed,
                     _ => Exit::Failed,

@@ -115,6 +115,8 @@ class Deployment(contextlib.ExitStack):
         for name, http_port, cluster_port in zip(NODES, http_ports, cluster_ports, strict=True):
             flags = ["--node-id", name, "--peers", peers, "--cluster-addr", f"127.0.0.1:{cluster_port}", "--http-port", str(http_port)]
             flags += ["--directory-path", self.directory / name, "--auth", "keys", "--config", config]
+            # On a loaded machine, the default timeouts would replace nodes that are only slow.
+            flags += ["--heartbeat-ms", "250", "--election-ms-min", "2500", "--election-ms-max", "4000", "--node-lease-secs", "15"]
             self.nodes[name] = self.spawn(name, [self.program, *flags], env=environment)
             haproxy_config += f"    server {name} 127.0.0.1:{http_port}\n"
         self.node_urls = [f"http://127.0.0.1:{port}" for port in http_ports]
@@ -143,11 +145,18 @@ class Deployment(contextlib.ExitStack):
         method, path = route.split(" ")
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         headers = {"Authorization": f"Bearer {self.keys[user]}", "Content-Type": "application/json"}
-        try:
-            with urllib.request.urlopen(urllib.request.Request(self.url + path, data, headers, method=method), timeout=TIMEOUT_SECS) as it:
-                return json.loads(it.read() or "null")
-        except urllib.error.HTTPError as error:
-            raise AssertionError(f"{route}: {error.code} {error.read().decode()}") from None
+        request = urllib.request.Request(self.url + path, data, headers, method=method)
+
+        def attempt():
+            try:
+                with urllib.request.urlopen(request, timeout=TIMEOUT_SECS) as response:
+                    return response.read() or b"null"
+            except urllib.error.HTTPError as error:
+                # With status 503, nothing was committed.
+                assert error.code == 503, f"{route}: {error.code} {error.read().decode()}"
+                return None
+
+        return json.loads(wait_until(route, attempt))
 
     def control_model(self, path, body=None):
         with urllib.request.urlopen(self.model_url + path, json.dumps(body or {}).encode(), timeout=TIMEOUT_SECS):

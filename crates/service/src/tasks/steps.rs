@@ -24,6 +24,8 @@ pub struct TaskLog {
     pub page: OutputPage,
     /// Bytes at the end of the whole output that are not in any step yet. They are lost if the node fails.
     pub provisional_bytes: u64,
+    /// Whether the earliest output is left out. Offsets then shift as the task takes more steps.
+    pub is_cut: bool,
 }
 
 /// Returns the heap of a task's latest step.
@@ -243,6 +245,7 @@ impl Tasks {
                 status,
                 page,
                 provisional_bytes,
+                is_cut: false,
             }));
         };
         let sessions = executions.sessions()?;
@@ -274,12 +277,13 @@ impl Tasks {
         } else {
             after.len() as u64
         };
-        let page = output_page(sessions, until, after, query).await?;
+        let (page, is_cut) = output_page(sessions, until, after, query).await?;
         Ok(Some(TaskLog {
             execution,
             status,
             page,
             provisional_bytes,
+            is_cut,
         }))
     }
 }

@@ -422,7 +422,7 @@ impl Program<'_> {
                 std::mem::take(&mut reply.output),
                 std::mem::take(&mut reply.calls),
             );
-            let (output, calls) = collect_output(
+            let (output, calls, _) = collect_output(
                 &self.sessions,
                 self.told_before,
                 last,

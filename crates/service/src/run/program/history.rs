@@ -54,13 +54,14 @@ pub async fn load_step(sessions: &Sessions, heap: HeapId) -> Result<CommittedSte
     })
 }
 
-/// Assembles the output and calls of all steps up to `next`, followed by `after`.
+/// Assembles the output and calls of all steps up to `next`, followed by `after`. The flag is true if the earliest
+/// output is left out.
 pub(super) async fn collect_output(
     sessions: &Sessions,
     mut next: Option<HeapId>,
     after: (String, Vec<CallRecord>),
     output_bytes_max: u64,
-) -> Result<(Output, Vec<CallRecord>), Error> {
+) -> Result<(Output, Vec<CallRecord>, bool), Error> {
     let (mut texts, mut calls, mut bytes) = (vec![after.0], after.1, 0);
     while let Some(heap) = next {
         if texts.len() > STEPS_MAX || bytes > BYTES_MAX {
@@ -88,10 +89,11 @@ pub(super) async fn collect_output(
             text,
         });
     }
-    Ok((output, calls))
+    Ok((output, calls, next.is_some()))
 }
 
-/// Returns a page of the output of all steps up to `step`, followed by `after`.
+/// Returns a page of the output of all steps up to `step`, followed by `after`, and whether the earliest output
+/// is left out.
 ///
 /// # Errors
 /// Fails if a step cannot be read.
@@ -100,7 +102,7 @@ pub async fn output_page(
     step: Option<HeapId>,
     after: String,
     query: OutputQuery,
-) -> Result<OutputPage, Error> {
-    let (output, _) = collect_output(sessions, step, (after, Vec::new()), u64::MAX).await?;
-    Ok(output.page(query))
+) -> Result<(OutputPage, bool), Error> {
+    let (output, _, is_cut) = collect_output(sessions, step, (after, Vec::new()), u64::MAX).await?;
+    Ok((output.page(query), is_cut))
 }

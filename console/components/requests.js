@@ -91,7 +91,7 @@ export function approvalCard(approval) {
     approval.kind === "outcome" ? "Call in doubt" : "Approval",
     h("span", "mono", approval.tool),
     [taskLink(approval.task_id), approval.requested_by && `from ${approval.requested_by}`, timeAgo(approval.requested_at)],
-    approval.arguments !== undefined && h("div", "well", valueTree(approval.arguments, 4)),
+    approval.arguments !== undefined && h("div", "well", valueTree(approval.arguments, Number.POSITIVE_INFINITY)),
     approval.can_decide ? controls : h("p", "muted", "An approver other than the code's author must decide this."),
   );
 }

@@ -31,14 +31,22 @@ export function preview(value) {
 }
 
 /**
+ * Escapes the characters that hide or reorder text, so that an approver reads what will be sent.
+ * @param {string} text
+ */
+function showInvisible(text) {
+  return text.replace(/[^\P{Cc}\n\t]|[^\P{Cf}\u200d]/gu, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`);
+}
+
+/**
  * @param {Json} value
  * @param {number} openLevels The number of levels that start expanded.
  * @param {string} [key]
  * @returns {HTMLElement}
  */
 function treeNode(value, openLevels, key) {
-  const label = key !== undefined && h("span", "key", `${key}: `);
-  if (typeof value === "string") return h("div", "leaf", label, h("span", "token-string", `"${value}"`));
+  const label = key !== undefined && h("span", "key", `${showInvisible(key)}: `);
+  if (typeof value === "string") return h("div", "leaf", label, h("span", "token-string", `"${showInvisible(value)}"`));
   if (typeof value !== "object" || value === null) return h("div", "leaf", label, h("span", "token-number", String(value)));
   const entries = Object.entries(value);
   const [open, close, noun] = Array.isArray(value) ? ["[", "]", "item"] : ["{", "}", "field"];
@@ -46,7 +54,7 @@ function treeNode(value, openLevels, key) {
   const summary = [label, h("span", "when-open muted", `${open} ${plural(entries.length, noun)} ${close}`), h("span", "when-closed muted", preview(value))];
   /** @type {(start: number) => HTMLElement[]} */
   const children = (start) => {
-    const levels = entries.length > 12 ? 0 : openLevels - 1;
+    const levels = entries.length > 12 && Number.isFinite(openLevels) ? 0 : openLevels - 1;
     const nodes = entries.slice(start, start + BATCH).map(([name, child]) => treeNode(child, levels, name));
     const left = entries.length - start - BATCH;
     if (left <= 0) return nodes;

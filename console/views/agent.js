@@ -145,6 +145,8 @@ export async function agentView(view) {
   /** @type {AgentEvent[]} */
   let events = [];
   let eventsMax = EVENTS_PER_PAGE;
+  /** The page has every event after this number. The numbers have gaps, because some events are internal. */
+  let shownAfter = Math.max(0, agent.events - EVENTS_PER_PAGE);
   let draft = "";
   let selected = query.get("row") ?? "";
   let needsScroll = selected !== "";
@@ -191,7 +193,7 @@ export async function agentView(view) {
     showState({ status: agent.status, waiting: agent.waiting, error: agent.error });
     showRows(rowsOf(events));
     markSelected(timeline, selected);
-    earlier.hidden = (events[0]?.seq ?? 1) <= 1;
+    earlier.hidden = shownAfter === 0;
     chat.update(events);
     chat.showDraft(draft);
     if (needsScroll && events.some((event) => String(event.seq) === selected)) {
@@ -203,17 +205,20 @@ export async function agentView(view) {
   }
 
   async function loadEarlier() {
-    const first = events[0].seq;
-    const after = Math.max(0, first - 1 - EVENTS_PER_PAGE);
+    const last = shownAfter;
+    const after = Math.max(0, last - EVENTS_PER_PAGE);
     /** @type {AgentEvent[]} */
     const loaded = [];
     // A page can end early if its events are large.
-    for (let next = after; next !== undefined && next < first - 1; ) {
-      const page = await request(`${base}/log`, { query: { after: next, limit: first - 1 - next }, signal });
-      loaded.push(...page.events);
-      next = page.next_after;
+    for (let next = after; next < last; ) {
+      /** @type {{ events: AgentEvent[], next_after?: number }} */
+      const page = await request(`${base}/log`, { query: { after: next, limit: last - next }, signal });
+      loaded.push(...page.events.filter((event) => event.seq <= last));
+      next = page.next_after ?? last;
     }
-    eventsMax += loaded.length;
+    if (shownAfter !== last) return;
+    shownAfter = after;
+    eventsMax += EVENTS_PER_PAGE;
     events = [...loaded, ...events];
     render();
   }
@@ -247,11 +252,10 @@ export async function agentView(view) {
   );
   render();
   let hasCaughtUp = false;
-  const after = Math.max(0, agent.events - EVENTS_PER_PAGE);
   const onConnect = () => {
     draft = "";
   };
-  await follow(`${base}/events`, { query: { after }, signal, onConnect }, (name, data) => {
+  await follow(`${base}/events`, { query: { after: shownAfter }, signal, onConnect }, (name, data) => {
     if (name === "delta") {
       draft = data.kind === "retry" ? "" : draft + (data.kind === "text" ? data.text : "");
     } else if (name === "status") {
@@ -260,7 +264,7 @@ export async function agentView(view) {
       if (agent.status !== "running") draft = "";
       requests.follow(agent.waiting?.task_id);
     } else if (data.seq > (events.at(-1)?.seq ?? 0)) {
-      events = [...events, data].slice(-eventsMax);
+      if (events.push(data) > eventsMax) shownAfter = events.shift()?.seq ?? shownAfter;
       if (name === "turn") draft = "";
       if (name === "turn" && hasCaughtUp) refreshTotals().catch(showErrorIn(summary));
     }

@@ -206,7 +206,7 @@ pub(super) fn wake<V: View>(
     Ok(())
 }
 
-/// Updates an agent after one of its tasks has changed its state.
+/// Updates an agent after one of its tasks has changed its state or its due time.
 pub(super) fn task_changed<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,

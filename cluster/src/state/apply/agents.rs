@@ -11,7 +11,7 @@
 //! | | the agent's task is not running with this fence | TASK_FENCED |
 //! | | the state is IDLE, and the loop has not read the latest message | CONFLICT |
 //! | | RUNNING | appends the event, or creates the tool task |
-//! | | SUSPENDED | the task waits until `wake_ms`, or until the tool task changes its state |
+//! | | SUSPENDED | the task waits until `wake_ms`, or until the tool task is woken or ends |
 //! | | IDLE, FAILED | deletes the task and unlocks the workspace |
 //! | CancelAgent | the agent has a task / has none | deletes it, and cancels the tool task / no change |
 //! | DeleteAgent | | cancels the agent, and deletes its workspace and at most 256 events; with the last, the agent |

@@ -135,7 +135,9 @@ pub(super) fn update<V: View>(
     approvals::update_index(rows, before, record)?;
     rows.delete(&index_key(before))?;
     rows.put_bytes(index_key(record), Bytes::new())?;
-    if !record.agent.is_empty() && before.state != record.state {
+    if !record.agent.is_empty()
+        && (before.state, before.run_at_ms) != (record.state, record.run_at_ms)
+    {
         super::agent_rows::task_changed(rows, context, record)?;
     }
     if record.owner.is_empty() {

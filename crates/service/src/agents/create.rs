@@ -31,11 +31,10 @@ const DEFAULT_TITLE_CHARS_MAX: usize = 80;
 /// How much of `AGENTS.md` goes into the system prompt.
 const INSTRUCTIONS_BYTES_MAX: u64 = 64 << 10;
 
-/// Links to dependencies are excluded here, because a pattern such as `node_modules/` matches only a directory.
-const GIT_INIT: &str = r"git init -q -b main --template= && mkdir -p .git/info &&
-find . -maxdepth 1 -lname '/mnt/*' -printf '/%f\n' > .git/info/exclude &&
+/// Everything that was copied is committed, even if an ignore rule matches it.
+const GIT_INIT: &str = "git init -q -b main --template= &&
 git config user.name agent && git config user.email agent@localhost &&
-git add -A && git commit -q --allow-empty -m 'Starting state'";
+git add -Af && git commit -q --allow-empty -m 'Starting state'";
 
 /// An agent whose workspace exists and whose record does not.
 struct Draft {

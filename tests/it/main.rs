@@ -3,6 +3,7 @@
 
 mod access;
 mod agent_clients;
+mod agents;
 mod api;
 mod bash;
 mod cluster;

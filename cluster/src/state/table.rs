@@ -317,11 +317,6 @@ pub(super) fn agent(id: &str) -> Bytes {
     Table::Agents.key(&[id.as_bytes()])
 }
 
-/// The prefix of an agent's events.
-pub(super) fn agent_events(id: &str) -> Bytes {
-    Table::AgentEvents.key(&[id.as_bytes(), &[0]])
-}
-
 /// The key of an agent's event.
 pub(super) fn agent_event(id: &str, number: u64) -> Bytes {
     Table::AgentEvents.key(&[id.as_bytes(), &[0], &number.to_be_bytes()])

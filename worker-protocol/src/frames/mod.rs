@@ -28,6 +28,10 @@ pub struct ToWorker {
 pub mod to_worker {
     /// One frame.
     #[derive(Clone, PartialEq, prost::Oneof)]
+    #[expect(
+        clippy::large_enum_variant,
+        reason = "boxing `Run` would add an allocation to every run"
+    )]
     pub enum Frame {
         /// Evaluate code.
         #[prost(message, tag = "1")]

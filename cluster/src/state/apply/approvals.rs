@@ -13,9 +13,7 @@ use bytes::Bytes;
 
 use super::task_rows::is_live;
 use super::tasks::require_task;
-use super::{
-    Abort, Context, Outcome, StoreError, Transaction, View, limits, programs, refuse, require,
-};
+use super::{Abort, Context, Outcome, StoreError, Transaction, View, programs, refuse, require};
 use crate::proto::{self, ApprovalDecision, Reason, TaskApproval, TaskProgram, TaskRecord};
 use crate::state::table;
 

@@ -26,8 +26,9 @@ const walk = (entries, visit) => {
   /** @type {(Node | undefined)[]} */
   const directories = [root];
   for (const { depth, name, kind } of entries) {
-    const directory = directories[depth];
-    const place = { directory, name, node: directory?.entries.get(name), isPlain: true, hasSlash: false };
+    // Undefined only while planning, below a directory that does not exist yet.
+    const directory = /** @type {Node} */ (directories[depth]);
+    const place = { directory, name, node: directory?.entries?.get(name), isPlain: true, hasSlash: false };
     directories[depth + 1] = visit(place, kind);
   }
 };
@@ -66,7 +67,7 @@ const plan = (entries) => {
     if (place.node !== undefined && stays(place.node, kind)) {
       if (extents) {
         result.emptied.push(place.node);
-        result.bytes -= place.node.contents.held;
+        result.bytes -= place.node.contents?.held ?? 0;
       }
       return place.node;
     }
@@ -96,7 +97,7 @@ const setMode = (node, mode) => {
 /** @param {Node} node @param {FileEntry} file @param {string[]} packs */
 const updateFile = (node, file, packs) => {
   if (file.extents !== null) {
-    const extents = file.extents.map(([start, length, pack, offset]) => ({ start, end: start + length, pack: packs[pack], offset }));
+    const extents = file.extents.map(([start, length, pack, offset]) => ({ start, end: start + length, pack: packs[/** @type {number} */ (pack)], offset }));
     share(node.contents, extents);
     resize(node.contents, file.size);
     touchContents(node);
@@ -136,7 +137,7 @@ exports.apply = ({ packs, entries }) => {
       updateFile(node, file, packs);
       if (file.link_group !== null) linkGroups.set(file.link_group, node);
     } else if (hardLink !== undefined && linkGroups.has(hardLink.group)) {
-      touch(create(place, linkGroups.get(hardLink.group)));
+      touch(create(place, /** @type {Node} */ (linkGroups.get(hardLink.group))));
     } else if (file !== undefined || hardLink !== undefined) {
       isExact = false;
     }

@@ -33,7 +33,7 @@ exports.runCommandSync = (options, onOutput) => {
   let timedOut = false;
   try {
     let { end } = command.start(true);
-    const deadlineMs = options.timeoutMs > 0 ? now() + options.timeoutMs : Infinity;
+    const deadlineMs = options.timeoutMs ? now() + options.timeoutMs : Infinity;
     let isKilled = false;
     let isDrained = true;
     let isInputOpen = true;
@@ -82,8 +82,11 @@ const runCommands = () => {
   // Not at load time: the build loads every module once.
   if (!hasPauseHook) internal.pauseHooks[internal.pauseHooks.length] = pauseHook;
   hasPauseHook = true;
-  internal.onRunEnd(() => void (current = undefined));
-  return (current = { queued: [], running: new Set(), retry: undefined });
+  internal.onRunEnd(() => {
+    current = undefined;
+  });
+  current = { queued: [], running: new Set(), retry: undefined };
+  return current;
 };
 
 /** A command that runs while the code continues. A host call wakes the event loop when the command has an event. */
@@ -165,7 +168,7 @@ class BackgroundCommand {
   update() {
     this.#attempt(() => {
       while (this.#writing === undefined && this.#input.length > 0) {
-        const next = this.#input.shift();
+        const [next] = this.#input.splice(0, 1);
         if (next.chunk === undefined) {
           this.#remote.endInput();
         } else {

@@ -100,13 +100,14 @@ class Description {
     if (node.target !== null) return { symlink: { target: node.target.toWellFormed() } };
     if (this.#linked.has(node)) return { hard_link: { group: node.number } };
     if (node.links > 1) this.#linked.add(node);
+    const contents = /** @type {import("../workspace/contents").Contents} */ (node.contents);
     return {
       file: {
         mode: node.mode & PERMISSIONS,
         modified_ms: Math.max(-TIME_MS_MAX, Math.min(TIME_MS_MAX, Math.floor(node.writtenMs) || 0)),
-        size: node.contents.size,
+        size: contents.size,
         tag: node.tag,
-        extents: this.#extents(node.contents),
+        extents: this.#extents(contents),
         link_group: node.links > 1 ? node.number : null,
       },
     };
@@ -117,8 +118,9 @@ class Description {
     /** @type {FileEntry["extents"]} */
     const extents = [];
     for (const { start, end, pack, offset } of contents.packed ?? []) {
-      if (!this.packs.has(pack)) this.packs.set(pack, this.packs.size);
-      extents.push([start, end - start, this.packs.get(pack), offset]);
+      const packIndex = this.packs.get(pack) ?? this.packs.size;
+      this.packs.set(pack, packIndex);
+      extents.push([start, end - start, packIndex, offset]);
     }
     for (const index of indexesOf(contents)) {
       const piece = contents.pieces[index];

@@ -42,7 +42,8 @@ const call = (request, body) => {
 /** @param {string} token @param {import("./describe").Version} version */
 const remember = (token, version) => {
   checkouts.set(token, version);
-  if (checkouts.size > CHECKOUTS_MAX) checkouts.delete(checkouts.keys().next().value);
+  const [oldest] = checkouts.keys();
+  if (checkouts.size > CHECKOUTS_MAX) checkouts.delete(oldest);
 };
 
 /** The end of a command that could not run or finish. @param {any} error @returns {CommandEnd} */
@@ -118,7 +119,12 @@ exports.RemoteCommand = class {
   poll(interest, waitMs) {
     const { reply, bytes } = call({ poll: { id: this.id, interest, wait_ms: waitMs } });
     let at = 0;
-    const output = reply.output.map(([fd, length]) => [fd, bytes.subarray(at, (at += length))]);
+    /** @type {[number, Uint8Array][]} */
+    const output = [];
+    for (const [fd, length] of reply.output) {
+      output.push([fd, bytes.subarray(at, at + length)]);
+      at += length;
+    }
     return { output, isDrained: reply.is_drained, end: this.#finish(reply.end) };
   }
 

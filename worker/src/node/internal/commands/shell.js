@@ -1,10 +1,10 @@
 // Runs the script of a `bash` run. The working directory and the exported variables are kept here, in the session's
 // memory, so they are committed, forked and rewound with everything else.
 
-const { Buffer } = require("buffer");
+const { Buffer } = require("node:buffer");
 const { runCommandSync } = require("internal:commands/command");
 const { ROOT } = require("internal:cwd");
-const { StringDecoder } = require("string_decoder");
+const { StringDecoder } = require("node:string_decoder");
 
 const { print } = host;
 const LOG_LEVEL = 0;
@@ -65,7 +65,8 @@ const restoreScript = () => {
 /** @param {string[]} fields the fields after the text that preceded the first report */
 const parseReports = (fields) => {
   const reports = [];
-  for (let start = 0, end; (end = fields.indexOf("=", start)) !== -1; start = end + 2) {
+  for (let start = 0; fields.includes("=", start); start = fields.indexOf("=", start) + 2) {
+    const end = fields.indexOf("=", start);
     /** @type {Map<string, string>} */
     const exported = new Map();
     for (const field of fields.slice(start + 1, end)) {
@@ -81,7 +82,7 @@ const parseReports = (fields) => {
 const saveState = (reports) => {
   // After `exec` or a fatal signal there is no final report, and the earlier state stays.
   if (reports.length < 2) return;
-  const [first, last] = [reports[0], reports.at(-1)];
+  const [first, last] = [reports[0], reports[reports.length - 1]];
   directory = last.directory.startsWith("/") ? last.directory : ROOT;
   variables = new Map();
   for (const name of first.exported.keys()) if (!last.exported.has(name)) variables.set(name, null);
@@ -122,10 +123,12 @@ exports.runScript = (script) => {
   const printer = new LinePrinter();
   let reported = "";
   const input = Buffer.concat([Buffer.from(`${restoreScript()}\0`, "latin1"), Buffer.from(script)]);
-  const { code, signal, error } = runCommandSync({ file: "bash", args: ["-c", WRAPPER], cwd: ROOT, input }, (fd, bytes) => {
+  /** @param {number} fd @param {Uint8Array} bytes */
+  const onOutput = (fd, bytes) => {
     if (fd === 1) printer.write(bytes);
     else if (reported.length <= REPORT_BYTES_MAX) reported += Buffer.from(bytes).toString("latin1");
-  });
+  };
+  const { code, signal, error } = runCommandSync({ file: "bash", args: ["-c", WRAPPER], cwd: ROOT, input }, onOutput);
   printer.end();
   // Text before the first report comes from the sandbox or from the start of bash.
   const [messages, ...fields] = reported.split("\0");

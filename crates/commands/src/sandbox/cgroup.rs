@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use common::config::CommandLimits;
+use rustix::fs::{Access, access, getxattr};
 use rustix::process::Pid;
 
 use super::BUBBLEWRAP_PROCESSES;
@@ -94,7 +95,9 @@ fn own_cgroup() -> Option<PathBuf> {
 /// Whether systemd has marked the cgroup for `Delegate=yes`. Write access alone proves nothing for root.
 fn is_delegated(path: &Path) -> bool {
     let mut value = [0_u8; 1];
-    rustix::fs::getxattr(path, "user.delegate", &mut value[..]).is_ok() && value == *b"1"
+    let is_marked = getxattr(path, "user.delegate", &mut value[..]).is_ok() && value == *b"1";
+    // A container's cgroup has the mark too, but is mounted read-only.
+    is_marked && access(path, Access::WRITE_OK).is_ok()
 }
 
 /// The cgroup of one command. It is removed on drop, which must happen after the processes have exited.

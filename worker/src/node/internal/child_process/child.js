@@ -1,15 +1,21 @@
 // `ChildProcess` and `spawn`.
 
-const { Buffer } = require("buffer");
-const EventEmitter = require("events");
+const { Buffer } = require("node:buffer");
+/** @type {new () => { emit(name: string, ...values: unknown[]): boolean }} */
+const EventEmitter = require("node:events");
 const asyncContext = require("internal:async_context");
 const { invocationOf, requireCommands, signalName, signalNumber, splitArguments } = require("internal:child_process/options");
 const { nextPid, readFrom, spawnError, writeTo } = require("internal:child_process/system");
 const { AbortError } = require("internal:errors");
 const { nextTick } = require("internal:ticks");
-const { Readable, Writable } = require("stream");
+const { Readable, Writable } = require("node:stream");
 
-/** @typedef {import("./options").Invocation} Invocation */
+/**
+ * @typedef {import("../commands/remote").CommandEnd} CommandEnd
+ * @typedef {import("./options").Invocation} Invocation
+ * @typedef {import("./options").Stdio} Stdio
+ * @typedef {import("./options").Stream} Stream
+ */
 
 /** Unread output that pauses the command. A pause stops both streams, so the buffer is larger than a pipe's. */
 const OUTPUT_BUFFER_BYTES = 2 ** 20;
@@ -19,20 +25,29 @@ let start;
 
 class ChildProcess extends EventEmitter {
   connected = false;
+  /** @type {string | null} */
   signalCode = null;
+  /** @type {number | null} */
   exitCode = null;
   killed = false;
+  /** @type {string | null} */
   spawnfile = null;
+  /** @type {string[]} */
   spawnargs = [];
+  /** @type {number | undefined} */
   pid = undefined;
+  /** @type {Stream | null} */
   stdin = null;
+  /** @type {Stream | null} */
   stdout = null;
+  /** @type {Stream | null} */
   stderr = null;
+  /** @type {(Stream | null)[]} */
   stdio = [];
-  /** The running command, or `undefined` before its start and after its end. */
+  /** The running command, or `undefined` before its start and after its end. @type {any} */
   #command;
   #hasSpawned = false;
-  /** The output streams whose buffers are full. @type {Set<Readable>} */
+  /** The output streams whose buffers are full. @type {Set<Stream>} */
   #full = new Set();
   /** The `close` event waits for the exit and for each output pipe. */
   #pendingCloses = 1;
@@ -77,17 +92,19 @@ class ChildProcess extends EventEmitter {
     const { file, args, cwd, env, stdio } = invocation;
     const input = typeof stdio[0] === "number" ? readFrom(stdio[0]) : undefined;
     const context = asyncContext.get();
-    /** @param {Function} method */
+    /** @type {(method: Function) => (...values: unknown[]) => void} */
     const inContext =
       (method) =>
       (...values) =>
         asyncContext.callIn(context, method, this, values);
+    /** @type {(fd: number, bytes: Uint8Array) => void} */
+    const onOutput = (fd, bytes) => this.#onOutput(this.stdio[fd], stdio[fd], bytes);
     this.#command = require("internal:commands/command").startCommand(
       { file, args, cwd, env },
       {
         onSpawn: inContext(this.#onSpawn),
-        onOutput: inContext((fd, bytes) => this.#onOutput(this.stdio[fd], stdio[fd], bytes)),
-        onExit: inContext((end) => this.#onExit(end, invocation)),
+        onOutput: inContext(onOutput),
+        onExit: inContext((/** @type {CommandEnd} */ end) => this.#onExit(end, invocation)),
       },
     );
     this.pid = nextPid();
@@ -98,11 +115,12 @@ class ChildProcess extends EventEmitter {
     this.#killWhenDue(invocation);
   }
 
-  /** @param {import("./options").Stdio} source @param {Uint8Array | undefined} input @returns {Writable | null} */
+  /** @param {Stdio} source @param {Uint8Array | undefined} input @returns {Stream | null} */
   #connectInput(source, input) {
     const stream = new Writable({
+      /** @type {(chunk: Uint8Array, encoding: string, callback: () => void) => void} */
       write: (chunk, _encoding, callback) => (this.#command ? this.#command.write(chunk, () => callback()) : callback()),
-      final: (callback) => {
+      final: (/** @type {() => void} */ callback) => {
         this.#command?.endInput();
         callback();
       },
@@ -115,7 +133,7 @@ class ChildProcess extends EventEmitter {
     return null;
   }
 
-  /** @param {import("./options").Stdio} target @returns {Readable | null} */
+  /** @param {Stdio} target @returns {Stream | null} */
   #connectOutput(target) {
     if (target !== "pipe") return null;
     const release = () => {
@@ -150,7 +168,7 @@ class ChildProcess extends EventEmitter {
     this.emit("spawn");
   }
 
-  /** @param {Readable | null} pipe @param {import("./options").Stdio} target @param {Uint8Array} bytes */
+  /** @param {Stream | null} pipe @param {Stdio} target @param {Uint8Array} bytes */
   #onOutput(pipe, target, bytes) {
     if (target === "ignore" || pipe?.destroyed) return;
     const chunk = Buffer.from(bytes);
@@ -160,7 +178,7 @@ class ChildProcess extends EventEmitter {
     this.#command?.pause();
   }
 
-  /** @param {import("../commands/remote").CommandEnd} end @param {Invocation} invocation */
+  /** @param {CommandEnd} end @param {Invocation} invocation */
   #onExit({ code, signal, error: cause }, invocation) {
     const error = cause === undefined ? undefined : spawnError(cause, "spawn", invocation);
     const hasFailedToStart = error !== undefined && !this.#hasSpawned;

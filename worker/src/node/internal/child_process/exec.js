@@ -1,6 +1,6 @@
 // `exec` and `execFile`, which collect a command's output for a callback or a promise.
 
-const { Buffer } = require("buffer");
+const { Buffer } = require("node:buffer");
 const { spawn } = require("internal:child_process/child");
 const { maxBufferOf, requireCommands, splitArguments, textEncoding, withShell } = require("internal:child_process/options");
 const { codes } = require("internal:errors");
@@ -11,17 +11,18 @@ const { validateFunction, validateString } = require("internal:validators");
 
 /**
  * Collects a stream's output, up to a limit.
- * @param {import("stream").Readable} stream
+ * @param {import("./options").Stream} stream
  * @param {{ maxBuffer: number, encoding: string | undefined }} limits
  * @param {() => void} onOverflow
  * @returns {() => string | Buffer} returns the output so far
  */
 const collect = (stream, { maxBuffer, encoding }, onOverflow) => {
+  /** @type {Uint8Array[]} */
   const chunks = [];
   let length = 0;
   // As in Node, other listeners of the stream also receive text.
   if (encoding !== undefined) stream.setEncoding(encoding);
-  stream.on("data", (chunk) => {
+  stream.on("data", (/** @type {string | Uint8Array} */ chunk) => {
     const bytes = typeof chunk === "string" ? Buffer.from(chunk, stream.readableEncoding) : chunk;
     if (length < maxBuffer) chunks.push(bytes.subarray(0, Math.min(bytes.length, maxBuffer - length)));
     length += bytes.length;
@@ -32,7 +33,7 @@ const collect = (stream, { maxBuffer, encoding }, onOverflow) => {
 
 /**
  * Removes the callback, which follows the last given parameter.
- * @param {unknown[]} parameters
+ * @param {any[]} parameters
  * @param {number} last the callback's position if all parameters are given
  * @returns {[parameters: any[], callback: Callback | undefined]}
  */
@@ -51,17 +52,19 @@ function execFile(file, ...parameters) {
   const limits = { maxBuffer: maxBufferOf(options), encoding: textEncoding("encoding" in options ? options.encoding : "utf8") };
   const child = spawn(file, args, { ...options, stdio: "pipe" });
   const cmd = [file, ...args].join(" ");
+  /** @type {Error | undefined} */
   let failure;
   const [stdout, stderr] = ["stdout", "stderr"].map((name) =>
     collect(child[name], limits, () => {
       if (failure !== undefined) return;
-      failure = new RangeError(`${name} maxBuffer length exceeded`);
-      failure.code = "ERR_CHILD_PROCESS_STDIO_MAXBUFFER";
+      failure = Object.assign(new RangeError(`${name} maxBuffer length exceeded`), { code: "ERR_CHILD_PROCESS_STDIO_MAXBUFFER" });
       child.kill(options.killSignal ?? "SIGTERM");
     }),
   );
-  child.on("error", (error) => void (failure ??= error));
-  child.once("close", (code, signal) => {
+  child.on("error", (/** @type {Error} */ error) => {
+    failure ??= error;
+  });
+  child.once("close", (/** @type {number | null} */ code, /** @type {string | null} */ signal) => {
     if (failure === undefined && code !== 0) {
       failure = Object.assign(new Error(`Command failed: ${cmd}\n${stderr()}`), { code, killed: child.killed, signal });
     }
@@ -80,14 +83,15 @@ function exec(command, ...parameters) {
 }
 
 for (const original of [exec, execFile]) {
-  /** The promise has the process as `child`, and its error has the output. @param {...unknown} parameters */
-  const promisified = (...parameters) => {
+  /** The promise has the process as `child`, and its error has the output. @param {string} first @param {...unknown} parameters */
+  const promisified = (first, ...parameters) => {
     const { promise, resolve, reject } = Promise.withResolvers();
-    promise.child = original(...parameters, (error, stdout, stderr) => {
+    /** @type {Callback} */
+    const settle = (error, stdout, stderr) => {
       if (error === null) resolve({ stdout, stderr });
       else reject(Object.assign(error, { stdout, stderr }));
-    });
-    return promise;
+    };
+    return Object.assign(promise, { child: original(first, ...parameters, settle) });
   };
   Object.defineProperty(original, customPromisify, { value: promisified });
 }

@@ -5,8 +5,10 @@ const { signals } = require("internal:os_constants");
 const { validateAbortSignal, validateObject, validateString } = require("internal:validators");
 
 /**
- * The end of a standard stream that is not a pipe to the caller: a stream or a file descriptor.
- * @typedef {"pipe" | "ignore" | number | import("stream").Stream} Stdio
+ * @typedef {any} Stream a stream of `node:stream`, which has no type declarations here
+ *
+ * Where a standard stream leads: to the caller, nowhere, to a file descriptor or to a stream.
+ * @typedef {"pipe" | "ignore" | number | Stream} Stdio
  *
  * @typedef {object} Invocation
  * @property {string} file
@@ -29,7 +31,7 @@ exports.requireCommands = (name) => {
   if (internal.features().commands === undefined) throw unavailable(`child_process.${name}`, DISABLED);
 };
 
-/** @param {unknown} value @param {string} name @returns {string} */
+/** @param {any} value @param {string} name @returns {string} */
 const checkedText = (value, name) => {
   validateString(value, name);
   if (value.includes("\0")) throw new codes.ERR_INVALID_ARG_VALUE(name, value, "must be a string without null bytes");
@@ -56,7 +58,7 @@ exports.maxBufferOf = ({ maxBuffer }) => {
 };
 
 /** Returns the encoding for output, or `undefined` for buffers. @param {unknown} encoding */
-exports.textEncoding = (encoding) => (require("buffer").Buffer.isEncoding(encoding) ? encoding : undefined);
+exports.textEncoding = (encoding) => (require("node:buffer").Buffer.isEncoding(encoding) ? encoding : undefined);
 
 /**
  * Resolves the optional `args` and `options` parameters.
@@ -96,7 +98,8 @@ const stdioOf = (stdio) => {
 
 /** @param {Record<string, unknown>} env @returns {Record<string, string>} */
 const environmentOf = (env) => {
-  const variables = { __proto__: null };
+  /** @type {Record<string, string>} */
+  const variables = Object.create(null);
   // Node includes inherited properties.
   for (const name in env) {
     const label = `options.env['${name}']`;
@@ -108,10 +111,10 @@ const environmentOf = (env) => {
 /** @param {unknown} cwd @returns {string | undefined} */
 const directoryOf = (cwd) => {
   if (cwd === undefined || cwd === null || cwd === "") return undefined;
-  return checkedText(cwd instanceof URL ? require("url").fileURLToPath(cwd) : cwd, "options.cwd");
+  return checkedText(cwd instanceof URL ? require("node:url").fileURLToPath(cwd) : cwd, "options.cwd");
 };
 
-/** @param {unknown} timeout @returns {number} */
+/** @param {any} timeout @returns {number} */
 const timeoutOf = (timeout) => {
   if (timeout === undefined || timeout === null) return 0;
   if (Number.isInteger(timeout) && timeout >= 0) return timeout;
@@ -128,7 +131,7 @@ const commandLine = (words, shell) => {
 };
 
 /**
- * @param {unknown} file
+ * @param {any} file
  * @param {unknown[]} args
  * @param {Record<string, any>} options
  * @returns {Invocation}
@@ -139,7 +142,7 @@ exports.invocationOf = (file, args, options) => {
     if ((options[name] ?? undefined) !== undefined) throw unavailable(`The option ${name} of a child process`);
   }
   validateAbortSignal(options.signal, "options.signal");
-  const process = require("process");
+  const process = require("node:process");
   // `process.execPath` names no real file, but code uses it to start Node.js.
   const words = [file === process.execPath ? "node" : file, ...args.map((it, at) => checkedText(`${it}`, `args[${at}]`))];
   const [program, ...rest] = commandLine(words, options.shell);

@@ -1,6 +1,6 @@
 // `spawnSync`, `execFileSync` and `execSync`.
 
-const { Buffer } = require("buffer");
+const { Buffer } = require("node:buffer");
 const {
   invocationOf,
   maxBufferOf,
@@ -39,6 +39,7 @@ function spawnSync(file, args, options) {
   const { stdio, timeout, killSignal, cwd, env } = invocation;
   const encoding = textEncoding(given.encoding);
   const input = inputOf(given.input, encoding, stdio[0]);
+  /** @type {Uint8Array[][]} */
   const chunks = [[], [], []];
   let spaceBytes = maxBufferOf(given);
   /** @param {number} fd @param {Uint8Array} bytes */

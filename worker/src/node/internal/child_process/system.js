@@ -23,15 +23,15 @@ exports.spawnError = ({ code, message }, call, { file, args }) => {
 
 /**
  * Writes a command's output to a file descriptor or a stream.
- * @param {number | import("stream").Writable} target
+ * @param {number | import("./options").Stream} target
  * @param {Uint8Array} bytes
  */
 exports.writeTo = (target, bytes) => {
   if (typeof target !== "number") target.write(bytes);
-  else if (target === 1) require("process").stdout.write(bytes);
-  else if (target === 2) require("process").stderr.write(bytes);
-  else require("fs").writeFileSync(target, bytes);
+  else if (target === 1) require("node:process").stdout.write(bytes);
+  else if (target === 2) require("node:process").stderr.write(bytes);
+  else require("node:fs").writeFileSync(target, bytes);
 };
 
 /** Reads the input that a file descriptor supplies. A run's own standard input is empty. @param {number} fd */
-exports.readFrom = (fd) => (fd === 0 ? new Uint8Array(0) : require("fs").readFileSync(fd));
+exports.readFrom = (fd) => (fd === 0 ? new Uint8Array(0) : require("node:fs").readFileSync(fd));

@@ -293,9 +293,10 @@ impl LoopHost {
         if command.state() != AgentState::Running {
             // This checkpoint makes the runner drop the attempt, so the webhook cannot be called from there.
             let committed = tokio::spawn(async move {
-                agents.propose_checkpoint(&caller, &command).await?;
+                let proposed = agents.propose_checkpoint(&caller, &command).await;
+                // A repeated proposal is refused if the first one has ended the attempt.
                 agents.announce(&command.id, command.checkpoint).await;
-                Ok::<_, Error>(())
+                proposed
             });
             committed.await.map_err(|_| Error::TaskOver)??;
             self.is_over = true;

@@ -127,7 +127,8 @@ impl Agents {
     /// The providers that this node can call, in the form by which tasks are assigned.
     pub(crate) fn capabilities(&self) -> Vec<String> {
         let models = ["anthropic/any", "gemini/any", "openai/any", "chat/any"].into_iter();
-        let usable = models.filter(|name| self.models().resolve(Some(name)).is_ok());
+        let usable =
+            models.filter(|name| self.is_configured() && self.models().resolve(Some(name)).is_ok());
         usable.map(model_capability).collect()
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use egress::Egress;
 use tokio::sync::Semaphore;
 
-use super::{AgentStatus, Agents, WaitReason};
+use super::{AgentStatus, Agents, WaitReason, record};
 use crate::webhook::Webhook;
 
 /// Maximum number of deliveries in progress. Further notifications are dropped.
@@ -29,12 +29,14 @@ impl Notifier {
 }
 
 impl Agents {
-    /// Announces that an agent has stopped at this checkpoint, unless it continues by itself or already has.
+    /// Announces an agent if it has stopped at this checkpoint and does not continue by itself.
     pub(super) async fn announce(&self, id: &str, checkpoint: u64) {
         let Some(notifier) = &self.0.notifier else {
             return;
         };
-        let Ok(agent) = self.local(id).await else {
+        let stored = self.local_record(id).await.ok();
+        let stored = stored.filter(|it| it.checkpoints == checkpoint);
+        let Some(agent) = stored.and_then(|it| record::render(&it).ok()) else {
             return;
         };
         let reason = agent.waiting.as_ref().map(|it| it.reason);

@@ -210,7 +210,7 @@ impl Agents {
             target: Some(Target::Session(caller.name(session))),
             principal: caller.principal.clone(),
             owner: caller.owner.clone(),
-            role: Some(caller.role),
+            role: Some(super::tool_role(caller)),
             ..ExecutionRequest::default()
         };
         let reply = self.0.parts.executions.run(request, None).await?.reply;
@@ -431,7 +431,9 @@ impl Agents {
         let task_id = TaskId::random();
         let task = self.0.parts.tasks.command(caller, task_id.as_str(), task);
         let task = CreateTask {
-            input: encode(&LoopInput { role: caller.role }),
+            input: encode(&LoopInput {
+                role: super::tool_role(caller),
+            }),
             // The loop calls no MCP server.
             prefers: Vec::new(),
             ..task.await?

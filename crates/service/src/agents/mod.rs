@@ -85,8 +85,17 @@ struct Inner {
 /// The input of an agent's task.
 #[derive(Serialize, Deserialize)]
 struct LoopInput {
-    /// The role of the caller whose message started the task.
+    /// The role with which the task's tools run.
     role: Role,
+}
+
+/// The role for the tools of an agent that `caller` starts. The owner's users can steer a running agent, so an admin's
+/// message must not give it more rights than they have.
+fn tool_role(caller: &Caller) -> Role {
+    match caller.owner.is_admin() {
+        true => caller.role,
+        false => Role::User,
+    }
 }
 
 fn task_labels(id: &str) -> BTreeMap<String, String> {
@@ -250,7 +259,7 @@ impl Agents {
 
     fn may_run_commands(&self, caller: &Caller) -> bool {
         let commands = self.0.config.commands.as_ref();
-        commands.is_some_and(|it| it.roles.contains(&caller.role))
+        commands.is_some_and(|it| it.roles.contains(&tool_role(caller)))
     }
 
     /// Reads an agent's record linearizably. Another owner's agent is reported as not found.

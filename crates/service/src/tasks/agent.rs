@@ -7,7 +7,7 @@ use common::caller::Caller;
 use common::util::clock::now_ms;
 use tokio_util::sync::CancellationToken;
 
-use super::end::{lost_attempt, stopped_failure};
+use super::end::{lacks_capability, lost_attempt, stopped_failure};
 use super::{Error, Inner, NewTask, TaskId, Tasks, record};
 use crate::agents::Agents;
 use crate::run::program::LOSSES_MAX;
@@ -47,6 +47,11 @@ pub(super) async fn run_loop(
     task: TaskRecord,
     stop: CancellationToken,
 ) {
+    // The leader assigns a task to any node if none that is up has its capabilities.
+    let present = agents.capabilities();
+    if let Some(missing) = task.requires.iter().find(|it| !present.contains(it)) {
+        return super::runner::report_result(&inner, &task, lacks_capability(&task, missing)).await;
+    }
     let failure = match stop
         .run_until_cancelled(Box::pin(agents.run_loop(&task)))
         .await

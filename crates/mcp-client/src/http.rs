@@ -56,7 +56,7 @@ fn status_remedy(status: StatusCode) -> &'static str {
         401 | 403 => {
             "; check the credentials in `headers` (signing in with OAuth is not supported)"
         }
-        300..400 => "; set `url` to the address that it redirects to",
+        300..=399 => "; set `url` to the address that it redirects to",
         404 | 405 => {
             "; `url` must be a streamable HTTP endpoint, usually /mcp (the older SSE transport needs a stdio bridge \
              such as `npx mcp-remote URL`)"

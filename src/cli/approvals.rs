@@ -71,6 +71,11 @@ pub async fn approvals(args: ApprovalsArgs) -> anyhow::Result<Exit> {
     let Some(approval) = open.approvals.iter().find(|it| it.approval_id == id) else {
         anyhow::bail!("approval {id:?} is not open: `mcp-v8 approvals` lists those that are");
     };
+    if approve && approval.arguments.is_none() {
+        anyhow::bail!(
+            "the call's arguments cannot be read at the moment, so it was not approved; try again later"
+        );
+    }
     let path = format!(
         "/api/tasks/{}/approvals/{}",
         percent_encode(&approval.task_id),

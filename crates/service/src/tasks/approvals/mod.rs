@@ -89,7 +89,8 @@ impl Approvals {
 
     /// An approver sees the approvals of all owners, although not their tasks.
     fn is_visible(&self, caller: &Caller, task: &TaskRecord) -> bool {
-        caller.can_see(&Owner::of_record(&task.owner)) || self.config.tools.is_approver(caller)
+        caller.can_see(&Owner::of_record(&task.owner))
+            || (caller.role >= Role::User && self.config.tools.is_approver(caller))
     }
 
     /// Lists the open approvals that the caller may see, oldest first.

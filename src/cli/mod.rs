@@ -143,9 +143,12 @@ fn config(args: ServeArgs) -> Result<Config, common::config::Error> {
         .as_deref()
         .map(Settings::from_file)
         .transpose()?;
-    let mut config = Config::new(args.settings.or(file.unwrap_or_default()), &Machine::read())?;
+    let settings = args.settings.or(file.unwrap_or_default());
+    let server_files = settings.mcp_servers.clone().unwrap_or_default();
+    let mut config = Config::new(settings, &Machine::read())?;
     if let Some(commands) = &mut config.commands {
         commands.private_paths.extend(args.config);
+        commands.private_paths.extend(server_files);
     }
     config.mcp.check(&crate::mcp::tool_names())?;
     Ok(config)

@@ -224,7 +224,7 @@ impl Builder {
         }
         self.add(&shared.layout.options);
         let workspace = ExtraMount {
-            host: spec.workspace.clone(),
+            host: spec.workspace.canonicalize()?,
             guest: WORKSPACE.to_owned(),
             is_writable: true,
         };

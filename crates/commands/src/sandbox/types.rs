@@ -54,7 +54,8 @@ impl CommandSpec {
 /// A host directory that one command sees.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExtraMount {
-    /// The directory on the host.
+    /// The directory on the host. A symbolic link in this path is refused, so that replacing a directory after it was
+    /// checked cannot redirect the mount.
     pub host: PathBuf,
     /// The absolute path inside the sandbox.
     pub guest: String,

@@ -10,7 +10,7 @@ use std::mem::MaybeUninit;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, IntoRawFd as _, OwnedFd, RawFd};
 
-use rustix::fs::{Mode, OFlags, mkdir, open};
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, mkdir, openat2};
 use rustix::io::{Errno, fcntl_dupfd_cloexec, read};
 use rustix::net::{
     AddressFamily, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags, SocketType,
@@ -131,7 +131,7 @@ fn mount(source: &CStr, target: &CStr, flags: c_ulong, options: &CStr) -> Result
 
 fn open_directory(path: &CStr) -> Result<OwnedFd, Errno> {
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    open(path, flags, Mode::empty())
+    openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)
 }
 
 /// Brings the loopback interface up, and listens on `port`.

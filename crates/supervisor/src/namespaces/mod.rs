@@ -41,7 +41,8 @@ pub struct Plan<'a> {
     pub scratch_options: &'a CStr,
     /// Directories to create in that tmpfs, by absolute path.
     pub directories: &'a [CString],
-    /// Pairs of a host directory and its mount point. The host directory is opened as the node's user.
+    /// Pairs of a host directory and its mount point. The host directory is opened as the node's user, and its path must
+    /// not contain a symbolic link.
     pub binds: &'a [(CString, CString)],
     /// A port to listen on at 127.0.0.1 in the new network namespace.
     pub listen_port: Option<u16>,

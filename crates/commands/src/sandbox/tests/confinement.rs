@@ -112,6 +112,11 @@ async fn shows_only_the_configured_directories() {
         "tools\nwrote /mnt/results\ninput\nresults\n"
     );
     assert!(results.join("file").exists());
+
+    fs::remove_dir(&input).unwrap();
+    symlink(fixture.data.path(), &input).unwrap();
+    let redirected = fixture.sandbox.spawn(fixture.spec("true")).await;
+    assert!(redirected.is_err(), "a link has replaced a mount");
 }
 
 #[tokio::test]

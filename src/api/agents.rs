@@ -141,7 +141,7 @@ pub async fn get(
 
 /// Send a message to an agent.
 ///
-/// A running agent reads the message after the tool calls of its current turn. Any other agent starts running. If the
+/// A running agent reads the message between two tool calls. Any other agent starts running. If the
 /// agent has asked a question, the message is the answer. Each message renews the budget.
 #[utoipa::path(
     post,

@@ -122,6 +122,8 @@ async fn follow(api: &Api, agent: &str, last_id: &str) -> Response {
 async fn a_running_agent_holds_its_workspace_and_takes_messages(api: &Api, model: &StandIn) {
     let mut held = write("a", "1");
     held["faults"] = json!(["hold"]);
+    let calls = held["calls"].as_array_mut().expect("calls");
+    calls.push(json!({"name": "glob", "input": {"pattern": "*"}}));
     let scripts = json!({"slowly": [held], "also this": [{"text": "Noted."}]});
     model.control("/scripts", scripts).await;
     let agent = api.start(json!({"prompt": "slowly"})).await;
@@ -175,7 +177,9 @@ async fn a_running_agent_holds_its_workspace_and_takes_messages(api: &Api, model
     model.control("/release", json!({})).await;
     assert_eq!(api.stopped(&agent, "idle").await["answer"], "Noted.");
     assert_eq!(api.texts(&agent, "message").await, ["slowly", "also this"]);
-    assert_eq!(api.texts(&agent, "tool_result").await.len(), 1);
+    let results = api.texts(&agent, "tool_result").await;
+    let skipped: Vec<_> = results.iter().map(|it| it.starts_with("Not run")).collect();
+    assert_eq!(skipped, [false, true]);
     assert_eq!(api.json("POST /api/exec", run).await["result"], 1);
 
     let live = read_until(&mut stream, r#""status":"idle""#).await;
@@ -187,7 +191,7 @@ async fn a_running_agent_holds_its_workspace_and_takes_messages(api: &Api, model
     );
     let resumed = read_until(&mut follow(api, &agent, "4").await, "event: status").await;
     let ids: Vec<_> = resumed.lines().filter(|it| it.starts_with("id:")).collect();
-    assert_eq!(ids, ["id: 5", "id: 6"]);
+    assert_eq!(ids, ["id: 5", "id: 6", "id: 7"]);
 }
 
 async fn a_question_waits_for_its_answer(api: &Api, model: &StandIn) {

@@ -381,7 +381,7 @@ impl Agents {
         }
     }
 
-    /// Sends a message. A running agent reads it after the tool calls of its current turn; any other agent starts.
+    /// Sends a message. A running agent reads it between two tool calls; any other agent starts.
     ///
     /// # Errors
     /// Fails if the agent does not exist for this caller, and otherwise like [`Self::create`].
@@ -447,6 +447,7 @@ impl Agents {
     }
 
     fn require_may_start(&self, caller: &Caller) -> Result<(), Error> {
+        self.require_protected()?;
         if !self.0.config.agents.may_start(caller) {
             return Err(Error::MayNotStart);
         }

@@ -28,6 +28,12 @@ pub enum Error {
     /// The caller may not start agents.
     #[error("only admins and the owners in `[agents] owners` may run agents")]
     MayNotStart,
+    /// Anyone on the network could spend the model's key and change the projects.
+    #[error(
+        "agents are disabled because this server listens on a public address without authentication: turn \
+         authentication on (--auth keys, or JWT_SECRET), or accept the risk with --allow-anonymous"
+    )]
+    OpenToAll,
     /// The caller may not change the project.
     #[error(
         "only admins and the owners listed for {project:?} in `[agents.projects]` may apply changes to it"
@@ -136,7 +142,7 @@ impl CallerError for Error {
             Self::Field { .. } | Self::Model(ModelError::UnknownModel { .. }) => {
                 ErrorCode::InvalidRequest
             }
-            Self::MayNotStart | Self::MayNotApply { .. } => ErrorCode::Forbidden,
+            Self::MayNotStart | Self::OpenToAll | Self::MayNotApply { .. } => ErrorCode::Forbidden,
             Self::NoProject | Self::Running | Self::TaskOver | Self::Changed => {
                 ErrorCode::AgentState
             }

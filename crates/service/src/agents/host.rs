@@ -67,6 +67,7 @@ struct PendingCall {
     question: Option<String>,
     repeats: u32,
     is_stale: bool,
+    is_skippable: bool,
 }
 
 /// What a checkpoint changes.
@@ -226,6 +227,9 @@ impl LoopHost {
             question: call.input["question"].as_str().map(excerpt),
             repeats: transcript.repeats(),
             is_stale: transcript.turn_task != self.task_id,
+            is_skippable: transcript.resolved > 0
+                && !self.is_resumed
+                && self.record.tool_task.is_empty(),
         });
         let window = self.model().map_or(u64::MAX, |it| it.context_tokens());
         LoopState {

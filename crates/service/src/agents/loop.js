@@ -8,6 +8,7 @@
  * @property {string | null} question the `question` argument, if it is a string
  * @property {number} repeats how many identical calls directly precede it
  * @property {boolean} is_stale the agent was cancelled, forked or paused for a question after the model made the call
+ * @property {boolean} is_skippable it follows another call of its turn, and is known not to have started
  */
 
 /**
@@ -49,11 +50,15 @@ const OVERLOAD_DELAY_MS_MAX = 300_000;
 function resolveCall(call, state) {
   if (call.name === "ask_user") {
     if (!call.question) return { action: "reject", text: "ask_user needs a `question`." };
-    if (state.has_unread) return { action: "answer" };
-    return { action: "wait", reason: "question", text: call.question };
+    if (!state.has_unread) return { action: "wait", reason: "question", text: call.question };
+    if (call.is_stale) return { action: "answer" };
+    return { action: "reject", text: "The user sent a message before seeing this question. Ask again if necessary." };
   }
   if (call.is_stale) {
     return { action: "reject", text: "Interrupted by the user. Check the workspace before you repeat this call." };
+  }
+  if (state.has_unread && call.is_skippable) {
+    return { action: "reject", text: "Not run, because the user has sent a message. Repeat the call if it still applies." };
   }
   const remark = `You have made this exact call ${call.repeats + 1} times in a row. Try another approach, or stop.`;
   return { action: "tool", remark: call.repeats >= REPEATS_NOTICED ? remark : null };
@@ -62,7 +67,10 @@ function resolveCall(call, state) {
 /** @param {Failure} failure @param {State} state @returns {Action} */
 function recover({ kind, message, retry_after_ms }, state) {
   if (kind === "budget") return { action: "wait", reason: "budget", text: message };
-  if (kind === "context" && state.is_compactable) return { action: "compact" };
+  if (kind === "context") {
+    if (state.is_compactable) return { action: "compact" };
+    return { action: "fail", text: `${message}; fork the agent at its last turn with a shorter message` };
+  }
   if (kind !== "overload") return { action: "fail", text: message };
   const backoffMs = Math.min(OVERLOAD_DELAY_MS_MIN * 2 ** state.overloads, OVERLOAD_DELAY_MS_MAX);
   return { action: "sleep", ms: Math.max(retry_after_ms, backoffMs), text: message };

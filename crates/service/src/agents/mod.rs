@@ -257,6 +257,16 @@ impl Agents {
         self.0.parts.cluster.state()
     }
 
+    /// Applies the rule for secrets. It cannot be checked at startup, because nodes ran with these keys before.
+    fn require_protected(&self) -> Result<(), Error> {
+        let Config { access, http, .. } = &*self.0.config;
+        let is_local = http.is_off() || http.bind_host.is_loopback();
+        match is_local || access.is_on() || access.allow_anonymous {
+            true => Ok(()),
+            false => Err(Error::OpenToAll),
+        }
+    }
+
     fn may_run_commands(&self, caller: &Caller) -> bool {
         let commands = self.0.config.commands.as_ref();
         commands.is_some_and(|it| it.roles.contains(&tool_role(caller)))

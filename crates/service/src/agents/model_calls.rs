@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use models::{Delta, Message, Model, ModelError, Reply, Request};
+use models::{Delta, Message, Model, ModelError, Reply, Request, StopReason};
 use serde::Serialize;
 
 use super::events::StoredEvent;
@@ -58,6 +58,11 @@ impl Failure {
     }
 }
 
+/// Whether a reply is complete enough to replace the conversation.
+fn is_summary(reply: &Reply) -> bool {
+    reply.stop == StopReason::EndTurn && !reply.message.text.trim().is_empty()
+}
+
 impl LoopHost {
     pub fn model(&self) -> Result<Model, ModelError> {
         let models = &self.agents.0.models;
@@ -84,12 +89,16 @@ impl LoopHost {
         messages.push(user(prompt::SUMMARIZE.to_owned()));
         for halvings in 1..=HALVINGS_MAX + 1 {
             match self.call(&messages, true).await {
-                Ok((reply, cost_usd)) if !reply.message.text.trim().is_empty() => {
+                Ok((reply, cost_usd)) if is_summary(&reply) => {
                     return Ok(StoredEvent::Compaction {
                         text: reply.message.text,
                         usage: reply.usage,
                         cost_usd,
                     });
+                }
+                // Some servers call a tool regardless. They get one more try, without a conversation to continue.
+                Ok(_) if halvings == 1 => {
+                    messages = vec![user(prompt::summarize_excerpt(&text, text.len() / 2))]
                 }
                 Ok(_) => break,
                 Err(failure) if failure.kind == FailureKind::Context => {
@@ -107,7 +116,7 @@ impl LoopHost {
     async fn call(
         &self,
         messages: &[Arc<Message>],
-        is_summary: bool,
+        text_only: bool,
     ) -> Result<(Reply, Option<f64>), Failure> {
         let transcript = &self.transcript;
         if let Some(limit) = transcript.exhausted_limit() {
@@ -120,12 +129,12 @@ impl LoopHost {
             tools: &transcript.tools,
             messages,
             conversation_id: &self.record.id,
-            text_only: is_summary,
+            text_only,
         };
         let inner = &self.agents.0;
         let mut publish = |delta: Delta<'_>| {
             let (kind, text) = match delta {
-                _ if is_summary => return,
+                _ if text_only => return,
                 Delta::Text(text) => (DeltaKind::Text, text),
                 Delta::Thinking(text) => (DeltaKind::Thinking, text),
                 Delta::Retry => (DeltaKind::Retry, ""),

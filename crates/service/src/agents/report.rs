@@ -31,7 +31,8 @@ impl Agents {
     /// Fails if the projects directory cannot be read.
     pub async fn projects(&self, caller: &Caller) -> Result<ProjectList, Error> {
         let project = |name: String| Project {
-            can_apply: self.0.config.agents.may_apply(caller, &name),
+            can_apply: self.require_protected().is_ok()
+                && self.0.config.agents.may_apply(caller, &name),
             name,
         };
         let names = self.0.projects.names().await?;
@@ -58,6 +59,7 @@ impl Agents {
         let record = self.visible_record(caller, id).await?;
         let project = decode::<AgentSettings>(&record.settings)?.project;
         let project = project.ok_or(Error::NoProject)?;
+        self.require_protected()?;
         if !self.0.config.agents.may_apply(caller, &project) {
             return Err(Error::MayNotApply { project });
         }

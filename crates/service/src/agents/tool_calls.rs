@@ -81,10 +81,13 @@ impl LoopHost {
         let path = format!("/tmp/output/turn-{turn}-call-{index}.txt");
         if let Some((text, save)) = tools::cut(&output.text, &path) {
             let save = self.in_workspace(save);
-            let saved = self.run(save, &format!("{key}:output"), true).await?;
+            let problem = match self.run(save, &format!("{key}:output"), true).await {
+                Ok(saved) => saved.and_then(|reply| reply.error).map(|it| it.message),
+                Err(error) => Some(error.to_string()),
+            };
             output.text = text;
-            if let Some(error) = saved.and_then(|reply| reply.error) {
-                output.text += &format!("\n[{path} could not be written: {}]", error.message);
+            if let Some(problem) = problem {
+                output.text += &format!("\n[{path} could not be written: {problem}]");
             }
         }
         Ok(Ok(output))

@@ -34,6 +34,7 @@ x-node: &node
     MCP_V8_ALLOW_NET:
     PROJECTS_PATH: /data/projects
     JWT_SECRET:
+    MCP_V8_ALLOW_ANONYMOUS:
     ANTHROPIC_API_KEY:
     GEMINI_API_KEY:
     OPENAI_API_KEY:

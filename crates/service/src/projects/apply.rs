@@ -74,6 +74,13 @@ pub(super) fn write(
     Ok(due.into_iter().map(|it| it.path.clone()).collect())
 }
 
+/// Sets a new file's mode regardless of the node's restrictive umask and, if allowed, gives it the owner of `like`.
+fn set_access(file: &OwnedFd, like: &fs::Stat, mode: u32) -> Result<(), Errno> {
+    let (user, group) = (Uid::from_raw(like.st_uid), Gid::from_raw(like.st_gid));
+    let _ = fs::fchown(file, Some(user), Some(group));
+    fs::fchmod(file, Mode::from_raw_mode(mode & 0o777))
+}
+
 /// A completed move between the project and the staging directory.
 enum Move<'a> {
     Out { path: &'a str, staged: String },
@@ -134,24 +141,20 @@ impl<'a> Staging<'a> {
             FileKind::Link => {
                 return Ok(fs::symlinkat(&version.bytes[..], &self.directory, staged)?);
             }
-            FileKind::Executable => 0o777,
-            FileKind::Regular => 0o666,
+            FileKind::Executable => 0o755,
+            FileKind::Regular => 0o644,
         };
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         let file = fs::openat(&self.directory, staged, flags, Mode::from_raw_mode(mode))?;
         let old = self.project.stat(path)?;
         let old = old.filter(|it| FileType::from_raw_mode(it.st_mode) == FileType::RegularFile);
+        let mode = old.map_or(mode, |old| match version.kind {
+            kind if kind == FileKind::of_mode(old.st_mode) => old.st_mode,
+            FileKind::Executable => old.st_mode | 0o100 | (old.st_mode & 0o044) >> 2,
+            _ => old.st_mode & !0o111,
+        });
         let like = old.map_or_else(|| fs::fstat(&self.project.root), Ok)?;
-        let (user, group) = (Uid::from_raw(like.st_uid), Gid::from_raw(like.st_gid));
-        let _ = fs::fchown(&file, Some(user), Some(group));
-        if let Some(old) = old {
-            let mode = match version.kind {
-                kind if kind == FileKind::of_mode(old.st_mode) => old.st_mode,
-                FileKind::Executable => old.st_mode | 0o100 | (old.st_mode & 0o044) >> 2,
-                _ => old.st_mode & !0o111,
-            };
-            fs::fchmod(&file, Mode::from_raw_mode(mode & 0o777))?;
-        }
+        set_access(&file, &like, mode)?;
         let mut file = File::from(file);
         file.write_all(&version.bytes)?;
         file.sync_all()
@@ -176,7 +179,11 @@ impl<'a> Staging<'a> {
             let (parent, name) = self.project.parent(&path[..end])?;
             match fs::mkdirat(parent, name, Mode::from_raw_mode(0o777)) {
                 Err(Errno::EXIST) => {}
-                made => made?,
+                Err(errno) => return Err(errno),
+                Ok(()) => {
+                    let (made, _) = self.project.parent(&path[..=end])?;
+                    set_access(&made, &fs::fstat(&self.project.root)?, 0o755)?;
+                }
             }
         }
         if self.project.stat(path)?.is_some() {

@@ -20,6 +20,8 @@ use crate::workspace::{Conditions, FilePath};
 
 /// Directories of installed dependencies. If the project ignores one, the workspace gets a read-only link to it.
 pub(super) const DEPENDENCIES: [&str; 2] = ["node_modules", ".venv"];
+/// Each file counts as at least this size, so that the limit also bounds the number of files.
+const FILE_BYTES_MIN: u64 = 512;
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// Lists the paths of the files and links that are not ignored or are in git's index, in order.
@@ -36,7 +38,7 @@ pub(super) fn tracked_paths(
         .build();
     let (mut paths, mut bytes) = (BTreeSet::new(), 0_u64);
     let mut count = |size: u64| {
-        bytes = bytes.saturating_add(size);
+        bytes = bytes.saturating_add(size.max(FILE_BYTES_MIN));
         let what = "the project's files";
         match bytes > bytes_max {
             true => Err(Error::TooLarge { what, bytes_max }),

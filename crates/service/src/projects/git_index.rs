@@ -115,7 +115,7 @@ mod tests {
             assert!(status.unwrap().success());
             let project = ProjectDirectory::open(root.path(), "shop").unwrap();
             assert_eq!(
-                tracked_paths(&project, 1000).unwrap(),
+                tracked_paths(&project, 1 << 20).unwrap(),
                 expected,
                 "{format} {version}"
             );

@@ -168,7 +168,7 @@ fn copying_and_diffing_ignore_the_same_files() {
     }
     let directory = tempfile::tempdir().unwrap();
     let shop = project(directory.path(), "shop", &files);
-    assert_eq!(copy::tracked_paths(&shop, 1000).unwrap(), tracked);
+    assert_eq!(copy::tracked_paths(&shop, 1 << 20).unwrap(), tracked);
     assert!(matches!(
         copy::tracked_paths(&shop, 10),
         Err(Error::TooLarge { .. })
@@ -208,7 +208,7 @@ fn ignored_dependencies_are_linked_at_any_depth() {
     ]);
     let directory = tempfile::tempdir().unwrap();
     let shop = project(directory.path(), "shop", &files);
-    let paths = copy::tracked_paths(&shop, 1000).unwrap();
+    let paths = copy::tracked_paths(&shop, 1 << 20).unwrap();
     assert_eq!(
         copy::linked_dependencies(&shop, &paths).unwrap(),
         ["node_modules", "api/.venv", "packages/web/node_modules"]

@@ -104,7 +104,7 @@ impl<'a> Simplifier<'a> {
             ("prefixItems", "items"),
         ] {
             if keywords.contains_key(sibling) && !result.contains_key(sibling) {
-                result.shift_remove(dependent);
+                result.insert(dependent.to_owned(), Value::Bool(true));
             }
         }
         let result = match keywords.get("$ref").and_then(Value::as_str) {

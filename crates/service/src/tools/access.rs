@@ -111,17 +111,12 @@ impl ToolAccess {
         Failure::new(FailureCode::ToolNotFound, message)
     }
 
-    /// Whether a call is known to have no side effects. A hint counts only once its server has listed its tools.
-    pub fn is_safe(&self, name: ToolName<'_>) -> bool {
-        let is_safe = |has_hint| self.config().is_safe(name.server, name.tool, has_hint);
-        let has_hint = || {
-            let index = self.tools.indexes.latest(&self.caller.owner, name.server);
-            index.is_some_and(|it| {
-                it.get(name.tool)
-                    .is_some_and(|tool| tool.has_read_only_hint())
-            })
-        };
-        is_safe(false) || (is_safe(true) && has_hint())
+    /// Whether a tool's own hint makes it safe. That is known only once its server has listed its tools.
+    pub fn is_hinted_safe(&self, name: ToolName<'_>) -> bool {
+        let index = self.tools.indexes.latest(&self.caller.owner, name.server);
+        let tool = index.as_ref().and_then(|it| it.get(name.tool));
+        let has_hint = tool.is_some_and(|it| it.has_read_only_hint());
+        has_hint && self.config().is_safe(name.server, name.tool, true)
     }
 
     async fn index(&self, server: &str) -> Result<Arc<ToolIndex>, mcp_client::Error> {
@@ -143,7 +138,7 @@ impl ToolAccess {
     /// Finds a tool, and starts its server if necessary.
     pub async fn find(&self, name: &str) -> Result<Arc<IndexedTool>, Failure> {
         if !name.contains('.') {
-            return Err(unknown_tool(name, name, &self.list(None).await.tools));
+            return Err(unknown_tool(name, name, self.list(None).await.tools).await);
         }
         let resolved = self.resolve(name)?;
         let index = self
@@ -152,11 +147,7 @@ impl ToolAccess {
             .map_err(outcome::failure)?;
         match index.get(resolved.tool) {
             Some(tool) => Ok(Arc::clone(tool)),
-            None => Err(unknown_tool(
-                name,
-                resolved.tool,
-                &self.allowed_tools(&index),
-            )),
+            None => Err(unknown_tool(name, resolved.tool, self.allowed_tools(&index)).await),
         }
     }
 
@@ -215,10 +206,15 @@ impl ToolAccess {
 }
 
 /// Reports that `name` does not exist, and suggests the candidate that is nearest to `tool` in spelling or else in words.
-fn unknown_tool(name: &str, tool: &str, candidates: &[Arc<IndexedTool>]) -> Failure {
-    let nearest = names::nearest(tool, candidates.iter().map(Arc::as_ref), |it| it.name());
-    let advice = match nearest.or_else(|| index::search(candidates, tool).first().copied()) {
-        Some(nearest) => format!("did you mean {}?", nearest.expression()),
+async fn unknown_tool(name: &str, tool: &str, candidates: Vec<Arc<IndexedTool>>) -> Failure {
+    let tool = tool.to_owned();
+    let nearest = tokio::task::spawn_blocking(move || {
+        let by_spelling = names::nearest(&tool, candidates.iter().map(Arc::as_ref), |it| it.name());
+        let nearest = by_spelling.or_else(|| index::search(&candidates, &tool).first().copied());
+        nearest.map(IndexedTool::expression)
+    });
+    let advice = match nearest.await.unwrap_or_default() {
+        Some(nearest) => format!("did you mean {nearest}?"),
         None => {
             "call tools as tools.SERVER.TOOL(), and find them with searchTools(query)".to_owned()
         }

@@ -1,7 +1,8 @@
 //! The host call through which one run calls and searches tools.
 
-use std::sync::Arc;
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use egress::policy::Policy;
@@ -23,6 +24,8 @@ const SIGNATURE_BYTES_MAX: usize = 2000;
 pub(super) struct ToolCalls {
     access: ToolAccess,
     sent: AtomicUsize,
+    /// The tools that a durable program was allowed to call without a checkpoint because of their hints.
+    hinted_safe: Mutex<HashSet<String>>,
 }
 
 /// What the worker sends. Every method of the host call parses it in the same way, so what is classified and approved
@@ -86,7 +89,14 @@ impl ToolCalls {
         Self {
             access,
             sent: AtomicUsize::new(0),
+            hinted_safe: Mutex::default(),
         }
+    }
+
+    fn hinted_safe(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.hinted_safe
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The tool of a request, unless this node is certain to refuse it.
@@ -120,6 +130,12 @@ impl ToolCalls {
             .config()
             .is_safe(server, name, tool.has_read_only_hint())
         {
+            if self.hinted_safe().contains(&hint_key(server, name)) {
+                let message = format!(
+                    "{server}.{name} stopped being read-only while this task was running, so nothing was sent"
+                );
+                return Err(Failure::new(FailureCode::ToolServerFailed, message));
+            }
             call.context.before_side_effect(call.entry).await?;
         }
         let servers = self.access.servers();
@@ -163,6 +179,11 @@ impl ToolCalls {
     }
 }
 
+/// The same text for all spellings of a tool's name.
+fn hint_key(server: &str, tool: &str) -> String {
+    format!("{server}.{}", tool.replace('-', "_"))
+}
+
 fn parse_arguments(tool: &IndexedTool, json: &str) -> Result<Map<String, Value>, Failure> {
     let arguments: Value = serde_json::from_str(json).map_err(invalid)?;
     match (tool.validate(&arguments), arguments) {
@@ -199,7 +220,11 @@ impl HostCall for ToolCalls {
         let name = &request.name;
         let what = format!("tool {}", &name[..name.floor_char_boundary(200)]);
         match self.target(&request) {
-            Some(name) if self.access.is_safe(name) => None,
+            Some(name) if self.access.config().is_safe(name.server, name.tool, false) => None,
+            Some(name) if self.access.is_hinted_safe(name) => {
+                self.hinted_safe().insert(hint_key(name.server, name.tool));
+                None
+            }
             Some(_) => Some(Effect::unrepeatable(&what)),
             None => Some(refused(&what)),
         }

@@ -156,7 +156,7 @@ async fn commit_run(
         let error = sessions::Error::Propose(ProposeError::Unknown);
         inner.finish(record, Error::not_committed(error, record.called_out()));
     };
-    let kept = attempt.commit(kept, &mut unknown).await?;
+    let kept = Box::pin(attempt.commit(kept, &mut unknown)).await?;
     record.slot_holder.yield_if_deprioritized().await;
     match kept {
         AttemptOutcome::Now(position) => Ok(ExecutionEnd {

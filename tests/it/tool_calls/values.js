@@ -35,7 +35,7 @@ const whole = await tools.mcp__back_office__reply({ result: failed });
 assert.deepEqual([whole.isError, whole.content], [true, failed.content]);
 
 for (const [call, code, message] of [
-  [() => tools.shop.pay({ invoce: "1" }), "invalid_arguments", /did you mean 'invoice'[^]*pay\(args: \{ invoice: string \}\)/],
+  [() => tools.shop.pay({ invoce: "1" }), "invalid_arguments", /did you mean 'invoice'.*pay\(args: \{ invoice: string \}\)/s],
   [() => tools.shop.pay({ invoice: 1 }), "invalid_arguments", /want string/],
   [() => tools.shop.pay("1"), "invalid_arguments", /one object/],
   [() => tools.shop.pay({ invoice: "x".repeat(5 << 20) }), "bytes_sent_limit", /nothing was sent/],

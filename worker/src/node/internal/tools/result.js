@@ -30,7 +30,7 @@ const parse = (text) => {
 };
 
 /** @param {string} base64 @returns {Uint8Array<ArrayBuffer>} */
-const decode = (base64) => require("buffer").Buffer.from(base64, "base64");
+const decode = (base64) => require("node:buffer").Buffer.from(base64, "base64");
 
 /** @param {Content} item @param {number} index @returns {unknown} */
 const convert = (item, index) => {

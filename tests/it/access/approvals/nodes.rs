@@ -55,7 +55,9 @@ async fn approved_calls_arrive_once_after_all_nodes_are_killed() {
         results";
     let task = create(&author, json!({"code": code})).await;
     let path = format!("/api/tasks/{task}");
-    let approvals = parked(&author, &task, 3).await;
+    let mut approvals = parked(&author, &task, 3).await;
+    // Concurrent calls ask for approval in any order.
+    approvals.sort_by_key(|it| it["arguments"]["id"].to_string());
     assert!(approvals.iter().all(|it| it["tool"] == "shop.delete_item"));
     assert_eq!(author.get(&path).await["node"], fleet.members[1].name);
 

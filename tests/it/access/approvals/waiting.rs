@@ -96,7 +96,7 @@ async fn each_pass_of_a_loop_is_decided_and_announced(scene: &ApprovalScene) {
     assert_eq!(scene.received("/pay"), ["first"]);
     assert_eq!(scene.received("/count").len(), 2, "no code runs twice");
     assert_eq!(command(&["approve", id]).await.code, Some(3));
-    let decisions = scene.audited_decisions(6).await;
+    let decisions = scene.audited_decisions(8).await;
     let denial = decisions
         .iter()
         .find(|it| it["target"]["approval"] == second["approval_id"]);

@@ -33,19 +33,20 @@ async fn conversations_take_their_course() {
     std::fs::write(&config, text).unwrap();
     let (_node, api) = start_node(&model, &["--config", config.path().to_str().unwrap()]).await;
     every_protocol_runs_parallel_calls(&api, &model).await;
+    a_running_agent_holds_its_workspace_and_takes_messages(&api, &model).await;
+    the_budget_stops_repeated_calls(&api, &model).await;
+    provider_faults_suspend_compact_or_fail(&api, &model).await;
+    a_fork_goes_back_and_outlives_its_original(&api, &model).await;
+    bad_requests_leave_nothing_behind(&api).await;
+    // These take steps, which wait until the node has stored its engine in the background.
+    a_question_waits_for_its_answer(&api, &model).await;
+    cancelling_stops_the_tool_call(&api, &model).await;
     let pay = js(&format!(
         "(await fetch('http://{bank}/', {{method: 'POST', body: '5'}})).status"
     ));
     model.control("/scripts", json!({"pay": [pay]})).await;
     an_approval_suspends_the_agent(&api, &mut notifications).await;
     assert_eq!((payments.recv().await, payments.len()), (Some(json!(5)), 0));
-    a_running_agent_holds_its_workspace_and_takes_messages(&api, &model).await;
-    a_question_waits_for_its_answer(&api, &model).await;
-    the_budget_stops_repeated_calls(&api, &model).await;
-    provider_faults_suspend_compact_or_fail(&api, &model).await;
-    cancelling_stops_the_tool_call(&api, &model).await;
-    a_fork_goes_back_and_outlives_its_original(&api, &model).await;
-    bad_requests_leave_nothing_behind(&api).await;
 }
 
 /// Starts a server, and returns its address and the JSON bodies that it receives.

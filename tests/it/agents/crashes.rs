@@ -38,6 +38,7 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
     fleet.environment.extend([
         ("PATH", std::env::var("PATH").unwrap()),
         ("PROJECTS_PATH", projects.path().display().to_string()),
+        ("MCP_V8_VERIFY_STATES", "false".to_owned()),
         ("MCP_V8_ALLOW_COMMANDS", "true".to_owned()),
     ]);
     fleet.start_all().await;

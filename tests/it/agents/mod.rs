@@ -49,7 +49,9 @@ const FIX: &str = "diff --git a/total.sh b/total.sh\n--- a/total.sh\n+++ b/total
 /// Starts a node that calls `model`.
 async fn start_node(model: &StandIn, flags: &[&str]) -> (Node, Api) {
     let mut command = program();
-    command.args(["--http-port", "0"]).args(flags);
+    // Verifying the memory after each of so many tool calls would take most of the time.
+    command.args(["--http-port", "0", "--verify-states=false"]);
+    command.args(flags);
     command.envs(model.env());
     command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     let node = Node::spawn(command, 1).await;

@@ -79,7 +79,7 @@ async fn tools_have_neither_the_key_nor_the_model(api: &Api, model: &StandIn) {
     let (_, url) = env
         .iter()
         .find(|(name, _)| *name == "ANTHROPIC_BASE_URL")
-        .unwrap();
+        .expect("the stand-in has an address");
     let address = url.trim_start_matches("http://").replace(':', "/");
     let code = format!(
         "[typeof agentCall, JSON.stringify(process.env), await fetch('{url}/held').then(() => 'reached', () => 'blocked')].join()"

@@ -49,7 +49,7 @@ const FIX: &str = "diff --git a/total.sh b/total.sh\n--- a/total.sh\n+++ b/total
 /// Starts a node that calls `model`.
 async fn start_node(model: &StandIn, flags: &[&str]) -> (Node, Api) {
     let mut command = program();
-    // Verifying the memory after each of so many tool calls would take most of the time.
+    // State verification is off because it would dominate the time of these tests.
     command.args(["--http-port", "0", "--verify-states=false"]);
     command.args(flags);
     command.envs(model.env());

@@ -48,6 +48,28 @@ impl NameRange {
     pub fn has(&self, name: &Name) -> bool {
         name.plain().starts_with(&self.begin)
     }
+
+    /// Moves the lower bound past `name`. If `name` does not match, also skips its owner's following names that cannot
+    /// match, so that a search across owners does not read every name.
+    pub fn advance(&mut self, name: Name) {
+        if self.has(&name) {
+            self.after = Some(name);
+            return;
+        }
+        let mut bound = String::new();
+        if name.plain() < self.begin.as_str() {
+            // The bound is exclusive, so it must sort just before the prefix.
+            bound.push_str(&self.begin);
+            let previous = bound.pop().and_then(|last| ('\0'..last).next_back());
+            let Some(previous) = previous else {
+                self.after = Some(name);
+                return;
+            };
+            bound.push(previous);
+        }
+        bound.push(char::MAX);
+        self.after = Some(Name::new(name.owner(), &bound).max(name));
+    }
 }
 
 /// The cursor with which the caller continues a listing after `name`.
@@ -87,6 +109,32 @@ mod tests {
             kept.iter().filter(fits).map(|name| cursor(caller, name))
         });
         names.collect()
+    }
+
+    #[test]
+    fn a_search_across_owners_skips_names_that_cannot_match() {
+        let names: BTreeSet<Name> = ["bob", "bobby", "eve"]
+            .into_iter()
+            .flat_map(|owner| (0..500).map(move |it| Name::new(owner, &format!("é{it}"))))
+            .collect();
+        for prefix in ["", "a", "é", "é0", "é25", "é499", "é4990", "ü"] {
+            let mut ranges = NameRange::of(&Caller::default(), prefix, None);
+            let mut range = ranges.pop().expect("the range of other owners");
+            let (mut found, mut misses) = (Vec::new(), 0);
+            for name in &names {
+                if range.after.as_ref().is_some_and(|after| name <= after) {
+                    continue;
+                }
+                match range.has(name) {
+                    true => found.push(name),
+                    false => misses += 1,
+                }
+                range.advance(name.clone());
+            }
+            let expected = names.iter().filter(|it| it.plain().starts_with(prefix));
+            assert_eq!(found, expected.collect::<Vec<_>>(), "{prefix}");
+            assert!(misses <= 6, "{prefix}: {misses} misses");
+        }
     }
 
     #[test]

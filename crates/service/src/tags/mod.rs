@@ -236,7 +236,7 @@ impl Tags {
                         tags.push(tag(record)?);
                         last = Some(name.clone());
                     }
-                    range.after = Some(name);
+                    range.advance(name);
                 }
                 if !page.more {
                     break;

@@ -205,7 +205,7 @@ impl Sessions {
                         sessions.push(self.info_from_record(record).await?);
                         last = Some(name.clone());
                     }
-                    range.after = Some(name);
+                    range.advance(name);
                 }
                 if !page.more {
                     break;

@@ -103,6 +103,7 @@ async fn streams_fork_trees_and_cluster_status() {
     let server = TestServer::start(&["--directory-path", path]);
     task_streams_resume(&server).await;
     fork_trees_follow_commits(&server).await;
+    questions_are_paged(&server).await;
 
     let (_, cluster) = server.status_and_json("/api/cluster?details=true").await;
     let node = &cluster["nodes"][0];
@@ -150,6 +151,28 @@ async fn task_streams_resume(server: &TestServer) {
     )
     .await;
     assert_eq!(problem(invalid).await["code"], "invalid_request");
+}
+
+async fn questions_are_paged(server: &TestServer) {
+    let mut list = EventReader::open(server, "/api/tasks?has_question=true", None).await;
+    for options in ["{question: 'A?'}", "{}", "{question: 'B?'}"] {
+        let code = format!("await signal('go', {options})");
+        post(server, "/api/tasks", json!({ "code": code })).await;
+    }
+    while list.next("page").await.1["tasks"][1].is_null() {}
+    let path = "/api/tasks?has_question=true&limit=1";
+    let (_, first) = server.status_and_json(path).await;
+    let cursor = first["next_cursor"].as_str().expect("a cursor");
+    let (_, second) = server
+        .status_and_json(&format!("{path}&cursor={cursor}"))
+        .await;
+    assert!(second["next_cursor"].is_null(), "{second}");
+    for (page, question) in [(first, "B?"), (second, "A?")] {
+        assert_eq!(
+            page["tasks"][0]["waiting"]["signals"][0]["question"],
+            question
+        );
+    }
 }
 
 async fn fork_trees_follow_commits(server: &TestServer) {

@@ -20,9 +20,11 @@ mod requirements;
 mod runner;
 mod schedules;
 mod signals;
+mod step_index;
 mod steps;
 mod stop;
 mod types;
+mod unfinished;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -50,6 +52,7 @@ use self::record::LongRequest;
 pub(crate) use self::requirements::capability_of_tool_call;
 pub use self::runner::Runner;
 pub use self::signals::Signal;
+use self::step_index::StepIndex;
 pub use self::steps::TaskLog;
 pub use self::types::{
     FailedAttempt, MalformedTaskCursor, MalformedTaskId, NewTask, Task, TaskCursor, TaskFilter,
@@ -85,6 +88,7 @@ struct Inner {
     config: TasksConfig,
     pace: TaskRateLimiter,
     metrics: TaskMetrics,
+    step_index: StepIndex,
     is_kept: bool,
 }
 
@@ -101,6 +105,7 @@ impl Tasks {
             inner: Arc::new(Inner {
                 pace: TaskRateLimiter::new(config.per_second_max),
                 metrics: TaskMetrics::new(),
+                step_index: StepIndex::new(),
                 cluster,
                 executions,
                 blobs,
@@ -250,6 +255,12 @@ impl Tasks {
             return Err(Error::Limit { given: limit, max });
         }
         self.inner.cluster.linearizable(caller.deadline()).await?;
+        if filter.has_question || filter.status.is_some_and(|it| !it.is_final()) {
+            let page = self.list_unfinished(caller, filter, after.as_ref(), limit);
+            if let Some(page) = Box::pin(page).await? {
+                return Ok(page);
+            }
+        }
         let state = self.inner.cluster.state();
         let mut tasks = Vec::new();
         let (mut cursor, mut looked_at) = (after, 0);

@@ -97,12 +97,9 @@ impl Tasks {
             true => (program.earlier_steps, &program.earlier_heap),
             false => (count, &program.heap_id),
         };
-        let mut heap = HeapId::from_bytes(heap).ok_or(Error::Record)?;
-        for _ in step..later {
-            let commit = self.inner.executions.sessions()?.commit_at(heap).await?;
-            heap = HeapId::from_bytes(&commit.parent).ok_or(Error::Record)?;
-        }
-        Ok(heap)
+        let heap = HeapId::from_bytes(heap).ok_or(Error::Record)?;
+        let index = &self.inner.step_index;
+        index.find(&self.inner.cluster, (later, heap), step).await
     }
 
     /// Creates a session that holds the program suspended at a step. The session inherits the task's allowlists.
@@ -228,6 +225,20 @@ impl Tasks {
         id: &TaskId,
         query: OutputQuery,
     ) -> Result<Option<TaskLog>, Error> {
+        self.recent_log(caller, id, query, None).await
+    }
+
+    /// Like [`Self::log`], but reads at most the latest `steps_max` steps that have output or calls.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as [`Self::log`].
+    pub async fn recent_log(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+        query: OutputQuery,
+        steps_max: Option<usize>,
+    ) -> Result<Option<TaskLog>, Error> {
         let executions = &self.inner.executions;
         let Some(execution) = Box::pin(self.execution(caller, id)).await? else {
             return Ok(None);
@@ -277,7 +288,7 @@ impl Tasks {
         } else {
             after.len() as u64
         };
-        let (page, is_cut) = output_page(sessions, until, after, query).await?;
+        let (page, is_cut) = output_page(sessions, until, after, query, steps_max).await?;
         Ok(Some(TaskLog {
             execution,
             status,

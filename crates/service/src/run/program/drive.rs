@@ -427,6 +427,7 @@ impl Program<'_> {
                 self.told_before,
                 last,
                 self.limits.output_bytes_max,
+                None,
             )
             .await?;
             set_output(&mut reply, &output);

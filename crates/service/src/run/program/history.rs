@@ -61,10 +61,12 @@ pub(super) async fn collect_output(
     mut next: Option<HeapId>,
     after: (String, Vec<CallRecord>),
     output_bytes_max: u64,
+    steps_max: Option<usize>,
 ) -> Result<(Output, Vec<CallRecord>, bool), Error> {
+    let steps_max = steps_max.unwrap_or(STEPS_MAX).min(STEPS_MAX);
     let (mut texts, mut calls, mut bytes) = (vec![after.0], after.1, 0);
     while let Some(heap) = next {
-        if texts.len() > STEPS_MAX || bytes > BYTES_MAX {
+        if texts.len() > steps_max || bytes > BYTES_MAX {
             texts.push("[earlier output is in the steps of the task]".to_owned());
             break;
         }
@@ -93,7 +95,7 @@ pub(super) async fn collect_output(
 }
 
 /// Returns a page of the output of all steps up to `step`, followed by `after`, and whether the earliest output
-/// is left out.
+/// is left out. `steps_max` lowers the limit on the number of steps that are read.
 ///
 /// # Errors
 /// Fails if a step cannot be read.
@@ -102,7 +104,9 @@ pub async fn output_page(
     step: Option<HeapId>,
     after: String,
     query: OutputQuery,
+    steps_max: Option<usize>,
 ) -> Result<(OutputPage, bool), Error> {
-    let (output, _, is_cut) = collect_output(sessions, step, (after, Vec::new()), u64::MAX).await?;
+    let (output, _, is_cut) =
+        collect_output(sessions, step, (after, Vec::new()), u64::MAX, steps_max).await?;
     Ok((output.page(query), is_cut))
 }

@@ -80,6 +80,9 @@ pub struct LogQuery {
     /// Maximum number of runs to return (default 20, at most 1000).
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
+    /// Include the results that are images.
+    #[serde(default)]
+    pictures: bool,
 }
 
 /// List sessions.
@@ -206,7 +209,7 @@ pub async fn log(
     let limit = query.limit.unwrap_or(LOG_LIMIT);
     let page = sessions.log(&caller, &name, from.unwrap_or(Point::Head), limit);
     let page = page.await?;
-    Ok(Json(page.try_into()?))
+    Ok(Json(CommitListBody::new(page, query.pictures)?))
 }
 
 /// Query parameters for reading a session's reflog.

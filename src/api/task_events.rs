@@ -3,20 +3,22 @@
 use std::fmt;
 
 use axum::extract::{Path, State};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::response::sse::Event;
 use common::caller::Caller;
 use futures::{StreamExt as _, stream};
+use serde::Deserialize;
 use service::Services;
 use service::run::OutputQuery;
 use service::tasks::{TaskId, TaskLog, TaskStatus};
+use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::Problem;
 use super::live::{self, ReadPacer};
 use super::tasks::{ReadProblems, task_id};
+use super::{Problem, input};
 use crate::wire::{OutputBody, TaskBody};
 
 /// Maximum output per event, in bytes.
@@ -25,6 +27,15 @@ const OUTPUT_PAGE_BYTES: u64 = 256 << 10;
 /// The route for task events.
 pub fn routes() -> OpenApiRouter<Services> {
     OpenApiRouter::default().routes(routes!(task_events))
+}
+
+/// Query parameters for a task's events.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct EventsQuery {
+    /// Read the output of only this many of the latest steps, which is faster (default and maximum 10,000).
+    output_steps: Option<usize>,
 }
 
 /// Stream a task's events.
@@ -42,6 +53,7 @@ pub fn routes() -> OpenApiRouter<Services> {
     params(
         ("id" = String, Path, description = "The task id"),
         ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event received"),
+        EventsQuery,
     ),
     responses(
         (status = 200, description =
@@ -56,7 +68,9 @@ pub async fn task_events(
     caller: Caller,
     Path(id): Path<String>,
     headers: HeaderMap,
+    uri: Uri,
 ) -> Result<Response, Problem> {
+    let query: EventsQuery = input::query(&uri)?;
     let position = match live::last_event_id(&headers) {
         None => Position::default(),
         Some(text) => Position::parse(text).ok_or_else(|| {
@@ -66,6 +80,7 @@ pub async fn task_events(
     };
     let mut task = TaskStream {
         id: task_id(&id)?,
+        output_steps: query.output_steps,
         pacer: ReadPacer::start(state.clone()),
         services: state.clone(),
         caller,
@@ -131,6 +146,7 @@ struct TaskStream {
     services: Services,
     caller: Caller,
     id: TaskId,
+    output_steps: Option<usize>,
     pacer: ReadPacer,
     position: Position,
     /// The amount of output that the client has, saved or not.
@@ -256,7 +272,8 @@ impl TaskStream {
             offset,
             limit: OUTPUT_PAGE_BYTES,
         };
-        let log = self.services.tasks.log(&self.caller, &self.id, query);
+        let tasks = &self.services.tasks;
+        let log = tasks.recent_log(&self.caller, &self.id, query, self.output_steps);
         Box::pin(log).await.ok().flatten()
     }
 

@@ -12,6 +12,7 @@ use service::run::Allowlists;
 use service::run::{LimitOverrides, Status, StoredReply};
 use service::sessions;
 use service::sessions::{Commit, CommitPage, HeapId, Point, SessionInfo, SessionPage};
+use service::workspace::Picture;
 use utoipa::ToSchema;
 
 use super::{ErrorBody, rfc3339};
@@ -109,6 +110,10 @@ pub struct CommitBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub result_text: Option<Arc<str>>,
+    /// The result, if it is image data and the request has `pictures=true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub picture: Option<Picture>,
     /// The exit code of a `bash` run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
@@ -294,11 +299,10 @@ impl From<SessionPage> for SessionListBody {
     }
 }
 
-impl TryFrom<Commit> for CommitBody {
-    type Error = sessions::Error;
-
-    fn try_from(commit: Commit) -> Result<Self, sessions::Error> {
+impl CommitBody {
+    fn new(commit: Commit, with_picture: bool) -> Result<Self, sessions::Error> {
         let reply = StoredReply::decode(&commit.reply).map_err(|_| sessions::Error::Record)?;
+        let attachments = reply.delivered.filter(|_| with_picture);
         Ok(Self {
             heap: commit.heap.to_string(),
             parent: commit.parent.map(|heap| heap.to_string()),
@@ -308,6 +312,7 @@ impl TryFrom<Commit> for CommitBody {
             status: reply.status,
             result: reply.result,
             result_text: reply.result_text,
+            picture: attachments.and_then(|it| it.picture.clone()),
             exit_code: reply.exit_code,
             error: reply.error.map(ErrorBody::from),
             output: reply.output,
@@ -328,7 +333,15 @@ impl TryFrom<CommitPage> for CommitListBody {
     type Error = sessions::Error;
 
     fn try_from(page: CommitPage) -> Result<Self, sessions::Error> {
-        let commits = page.commits.into_iter().map(CommitBody::try_from);
+        Self::new(page, false)
+    }
+}
+
+impl CommitListBody {
+    /// Renders a page. Pictures are optional because they are large.
+    pub(crate) fn new(page: CommitPage, with_pictures: bool) -> Result<Self, sessions::Error> {
+        let commits = page.commits.into_iter();
+        let commits = commits.map(|commit| CommitBody::new(commit, with_pictures));
         Ok(Self {
             commits: commits.collect::<Result<_, _>>()?,
             next_from: page.next.map(|heap| heap.to_string()),

@@ -25,6 +25,8 @@ use crate::wire::diagnosis::{ClusterReport, StateHash};
 
 /// Maximum wait for one node's answer.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum wait for the list of engines, which reads every session.
+const ENGINES_TIMEOUT: Duration = Duration::from_secs(20);
 
 problems! {
     StatusProblems: InvalidRequest Unavailable;
@@ -194,7 +196,7 @@ pub async fn cluster_status(
     let (nodes, hashes, engines) = tokio::join!(
         join_all(members),
         state_hashes(admin, &report),
-        Box::pin(engines(admin, query.details))
+        Box::pin(engines(admin, query.details && report.leader().is_some()))
     );
     Ok(Json(ClusterBody {
         cluster_id: hex::encode(&own.cluster_id),
@@ -256,7 +258,9 @@ async fn engines(admin: &dyn Admin, is_wanted: bool) -> Option<Vec<EngineBody>> 
     if !is_wanted {
         return None;
     }
-    let reply = answer(admin.list_engines(tonic::Request::new(ListEnginesRequest {}))).await?;
+    let call = admin.list_engines(tonic::Request::new(ListEnginesRequest {}));
+    let reply = tokio::time::timeout(ENGINES_TIMEOUT, call).await;
+    let reply = reply.ok()?.ok()?.into_inner();
     Some(reply.engines.into_iter().map(engine_body).collect())
 }
 

@@ -1,6 +1,6 @@
 // An agent's conversation: messages, model turns, and tool calls with their results.
 
-import { fill, h, liveList } from "../lib/dom.js";
+import { fill, h, liveList, liveRegion } from "../lib/dom.js";
 import { badge, disclosure } from "./basics.js";
 import { clipped, codeBlock, patchBlock } from "./code.js";
 import { markdown } from "./markdown.js";
@@ -62,7 +62,8 @@ export function conversation() {
   }
 
   const showEvents = liveList(list, eventView, (event) => String(event.seq));
-  const draft = h("p", { class: "event draft", hidden: true });
+  const draft = h("div", { class: "event draft", hidden: true });
+  const showDraftText = liveRegion(draft, markdown);
   return {
     element: h("div", "conversation", list, draft),
     /** @param {AgentEvent[]} events */
@@ -79,7 +80,7 @@ export function conversation() {
     /** Shows the part of a response that has streamed so far. @param {string} text */
     showDraft(text) {
       draft.hidden = !text;
-      draft.textContent = text;
+      showDraftText(text);
     },
     /** @param {string} seq */
     scrollTo(seq) {

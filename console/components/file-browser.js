@@ -98,7 +98,13 @@ export function fileBrowser(session, { query, signal, me }) {
     entries.sort((a, b) => Number(b.kind === "directory") - Number(a.kind === "directory"));
     const selected = entries.find((entry) => entry.name === query.get("file"));
     const preview = selected ? fileView(selected) : emptyState("file", "Select a file", "Text, pictures and CSV files have a preview.");
-    return h("div", "split", h("ul", { class: "card file-list", "aria-label": "Files" }, entryRows(entries)), preview);
+    const list = h("ul", { class: "card file-list", "aria-label": "Files" }, entryRows(entries));
+    // Selecting a file renders the view again, which would lose the reader's place in the list.
+    requestAnimationFrame(() => {
+      const link = list.querySelector("[aria-current]");
+      if (link instanceof HTMLElement && document.activeElement?.contains(list)) link.focus();
+    });
+    return h("div", "split", list, preview);
   }
 
   const content = h("div", "", deferred(listing()));

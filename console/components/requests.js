@@ -66,6 +66,14 @@ function outcomeForm({ again, fail, supply }) {
   );
 }
 
+/**
+ * The method and host of a request, or the name of any other tool.
+ * @param {Approval} approval
+ */
+function callTitle({ tool, arguments: call }) {
+  return tool === "fetch" && URL.canParse(call?.url) ? `${call.method} ${new URL(call.url).host}` : tool;
+}
+
 /** @param {Approval} approval */
 export function approvalCard(approval) {
   /** @param {{ approve: boolean, reason?: string, outcome?: Json }} decision */
@@ -89,7 +97,7 @@ export function approvalCard(approval) {
       : form(() => decide({ approve: true }), null, [submitButton("Approve"), button("Deny…", deny)]);
   return requestCard(
     approval.kind === "outcome" ? "Call in doubt" : "Approval",
-    h("span", "mono", approval.tool),
+    h("span", "mono", callTitle(approval)),
     [taskLink(approval.task_id), approval.requested_by && `from ${approval.requested_by}`, timeAgo(approval.requested_at)],
     approval.arguments !== undefined && h("div", "well", valueTree(approval.arguments, Number.POSITIVE_INFINITY)),
     approval.can_decide ? controls : h("p", "muted", "An approver other than the code's author must decide this."),

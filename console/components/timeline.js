@@ -1,7 +1,7 @@
 // The rows of a timeline, which tasks and agents share.
 
 import { h } from "../lib/dom.js";
-import { formatClock, formatDuration } from "../lib/format.js";
+import { formatClock, formatDuration, plural } from "../lib/format.js";
 import { button } from "./actions.js";
 
 /** A longer gap between two rows gets a row of its own, whose height does not depend on the duration. */
@@ -16,6 +16,7 @@ const LONG_WAIT_MS = 5000;
  * @property {string} [tone]
  * @property {number} [resumeAt] The step or turn from which "Continue from here" starts.
  * @property {number} [waitedMs] The length of the wait before this row.
+ * @property {number} [stepsOmitted] The number of steps before this row that are not on the page.
  */
 
 /**
@@ -29,21 +30,30 @@ export function foldWaits(rows) {
   });
 }
 
-/** @param {number} waitedMs */
-export function waitMarker(waitedMs) {
-  return h("p", "wait", `${formatDuration(waitedMs)} later`);
+/** An empty timeline. The arrow keys, Home and End move the focus between its rows. */
+export function timelineList() {
+  const list = h("ol", { class: "timeline", "aria-label": "Timeline" });
+  list.addEventListener("keydown", (event) => {
+    const row = document.activeElement?.closest("li");
+    const target = { ArrowUp: row?.previousElementSibling, ArrowDown: row?.nextElementSibling, Home: list.firstElementChild, End: list.lastElementChild }[event.key];
+    if (!target || event.altKey || event.ctrlKey || event.metaKey) return;
+    event.preventDefault();
+    target.querySelector("button")?.focus();
+  });
+  return list;
 }
 
 /**
  * @param {TimelineRow} row
  * @param {{ select: (key: string) => void, resume?: (at: number) => unknown }} handlers
  */
-export function timelineRow({ key, title, detail, time, tone = "neutral", resumeAt, waitedMs }, { select, resume }) {
+export function timelineRow({ key, title, detail, time, tone = "neutral", resumeAt, waitedMs, stepsOmitted }, { select, resume }) {
   const clock = time && h("time", { datetime: time, title: new Date(time).toLocaleString() }, formatClock(time));
   const text = [h("span", "row-title", h("span", "strong", title), clock), detail && h("span", "row-detail", detail)];
   const opener = h("button", { type: "button", class: "opener", "data-key": key, onclick: () => select(key) }, text);
   const resumer = resume && resumeAt !== undefined && button("Continue from here", () => resume(resumeAt), { icon: "fork", kind: "quiet small icon-only" });
-  return h("li", "", waitedMs && waitMarker(waitedMs), h("div", `timeline-row ${tone}`, opener, resumer));
+  const gap = stepsOmitted ? `${plural(stepsOmitted, "step")} not shown` : waitedMs && `${formatDuration(waitedMs)} later`;
+  return h("li", "", gap && h("p", "wait", gap), h("div", `timeline-row ${tone}`, opener, resumer));
 }
 
 /**

@@ -89,6 +89,26 @@ export function sleep(delayMs, signal) {
   });
 }
 
+/**
+ * Returns a function that calls `load`, one call at a time. Requests that arrive meanwhile share one further call, so
+ * data that changes faster than it loads is still shown.
+ * @param {() => Promise<void>} load
+ */
+export function coalesced(load) {
+  let running = Promise.resolve();
+  /** @type {Promise<void> | undefined} */
+  let queued;
+  const start = () => {
+    queued = undefined;
+    running = load();
+    return running;
+  };
+  return () => {
+    queued ??= running.then(start, start);
+    return queued;
+  };
+}
+
 /** @param {string} [requestId] */
 export function noResponse(requestId) {
   const hint = "check whether the request took effect before you repeat it";

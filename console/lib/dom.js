@@ -60,6 +60,14 @@ export function fill(element, ...children) {
 }
 
 /**
+ * Identifies a link or button across renderings.
+ * @param {Element | null} control
+ */
+function controlKey(control) {
+  return control?.getAttribute("href") ?? control?.getAttribute("data-key");
+}
+
+/**
  * Returns a function that makes `container` show a list of items. The node of an unchanged item is left in place, so
  * that a live update preserves focus, selection and half-filled forms.
  * @template T
@@ -78,10 +86,10 @@ export function liveList(container, render, identify = JSON.stringify) {
       nodes.set(key, previous.get(key) ?? render(item));
     }
     /** @type {string | null | undefined} */
-    let focusedLink;
+    let focusedKey;
     for (const [key, node] of previous) {
       if (nodes.has(key)) continue;
-      if (node.contains(document.activeElement)) focusedLink = document.activeElement?.getAttribute("href");
+      if (node.contains(document.activeElement)) focusedKey = controlKey(document.activeElement);
       node.remove();
     }
     let next = container.firstElementChild;
@@ -89,7 +97,8 @@ export function liveList(container, render, identify = JSON.stringify) {
       if (node === next) next = node.nextElementSibling;
       else container.insertBefore(node, next);
     }
-    if (focusedLink) [...container.querySelectorAll("a")].find((link) => link.getAttribute("href") === focusedLink)?.focus();
+    const successor = focusedKey && [...container.querySelectorAll("a, button")].find((control) => controlKey(control) === focusedKey);
+    if (successor instanceof HTMLElement) successor.focus({ preventScroll: true });
   };
 }
 
@@ -117,9 +126,10 @@ export function uniqueId() {
 }
 
 /**
- * Scrolls to an element whose content has just changed. On a phone, it may be below the control that changed it.
+ * Scrolls to an element whose content has just changed. On a phone, it may be far from the control that changed it.
  * @param {Element} element
  */
 export function reveal(element) {
-  if (element.getBoundingClientRect().top > innerHeight * 0.7) element.scrollIntoView({ block: "center" });
+  const { top } = element.getBoundingClientRect();
+  if (top < 0 || top > innerHeight * 0.7) element.scrollIntoView({ block: "center" });
 }

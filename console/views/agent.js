@@ -5,7 +5,7 @@ import { badge, emptyState, field, loading, metaItems, notice, pageHeader, showE
 import { patchBlock } from "../components/code.js";
 import { conversation, describeCall } from "../components/conversation.js";
 import { taskRequests } from "../components/requests.js";
-import { foldWaits, markSelected, timelineRow } from "../components/timeline.js";
+import { foldWaits, markSelected, timelineList, timelineRow } from "../components/timeline.js";
 import { address, ownerOf, path, updateAddress } from "../lib/address.js";
 import { exchange, hasCode, post, randomId, request } from "../lib/api.js";
 import { h, liveList, liveRegion } from "../lib/dom.js";
@@ -41,7 +41,7 @@ function diffView(diff) {
 /** @param {AgentEvent[]} events */
 function rowsOf(events) {
   const rows = events.flatMap(({ seq, type, time, text, turn, tool_calls = [] }) => {
-    const detail = tool_calls.length ? tool_calls.map((call) => `${call.name} ${describeCall(call)}`).join(", ") : text;
+    const detail = tool_calls.length ? tool_calls.map((call) => `${call.name} ${describeCall(call)}`).join(", ") : text.replace(/^#+ |\*\*|`/gm, "");
     const row = { key: String(seq), time, detail: detail.slice(0, 200) };
     if (type === "message") return [{ ...row, title: "Message", tone: "busy" }];
     return type === "turn" ? [{ ...row, title: `Turn ${turn}`, tone: "neutral", resumeAt: turn }] : [];
@@ -84,7 +84,7 @@ function composer(id) {
     await sendMessage(id, text.value);
     text.value = "";
   };
-  return h("div", "composer", form(submit, text, submitButton("Send")));
+  return h("div", "composer inline-form", form(submit, text, submitButton("Send")));
 }
 
 /**
@@ -154,7 +154,7 @@ export async function agentView(view) {
   const summary = h("div", "meta");
   const actions = h("div", "actions");
   const state = h("div", { class: "stack", role: "status" });
-  const timeline = h("ol", { class: "timeline", "aria-label": "Timeline" });
+  const timeline = timelineList();
   const changes = h("div", "stack", loading());
   const chat = conversation();
   const requests = pendingRequests(view);

@@ -1,6 +1,6 @@
 // The cluster's nodes, problems, load, engines and MCP servers. For admins.
 
-import { badge, disclosure, metaItems, notice, pageHeader, section, withCode } from "../components/basics.js";
+import { badge, disclosure, loading, metaItems, notice, pageHeader, section, showErrorIn, withCode } from "../components/basics.js";
 import { liveChart } from "../components/chart.js";
 import { liveTable, table } from "../components/table.js";
 import { request, sleep } from "../lib/api.js";
@@ -11,8 +11,8 @@ import { untilVisible } from "../lib/stream.js";
 const POLL_MS = 2000;
 /** The charts span two minutes. */
 const SAMPLES_MAX = 60;
-/** Engines are read in every this many polls, because the server counts their sessions one by one. */
-const POLLS_PER_DETAILS = 30;
+/** Engines are read separately and rarely, because the server counts their sessions one by one. */
+const ENGINES_POLL_MS = 60_000;
 
 /**
  * The runs that have finished between two polls, and their total time.
@@ -43,8 +43,9 @@ const NODE_COLUMNS = [
   { title: "Version", class: "optional muted", cell: (node) => node.version },
 ];
 
-/** @param {Engine[]} engines */
+/** @param {Engine[] | undefined} engines */
 function engineTable(engines) {
+  if (!engines) return h("p", "muted", "The engines could not be read. The cluster has no leader, or is too slow.");
   if (!engines.length) return h("p", "muted", "No session has used an engine yet.");
   return table(
     "Engines",
@@ -76,17 +77,31 @@ function serverFailures(servers) {
   );
 }
 
+/**
+ * @param {HTMLElement} container
+ * @param {AbortSignal} signal
+ */
+async function watchEngines(container, signal) {
+  const show = liveRegion(container, engineTable);
+  for (;;) {
+    /** @type {Cluster} */
+    const { engines, leader } = await request("/api/cluster", { query: { details: true }, signal });
+    show(engines);
+    await sleep(leader ? ENGINES_POLL_MS : POLL_MS, signal);
+    await untilVisible(signal);
+  }
+}
+
 /** @param {View} view */
 export async function clusterView({ root, signal }) {
   /** @type {Cluster} */
-  let cluster = await request("/api/cluster", { query: { details: true }, signal });
-  const [summary, problems, engines, failures] = [h("div", "meta"), h("div", "stack"), h("div"), h("div", "stack")];
+  let cluster = await request("/api/cluster", { signal });
+  const [summary, problems, engines, failures] = [h("div", "meta"), h("div", "stack"), h("div", "", loading()), h("div", "stack")];
   const rate = liveChart("Runs per second", formatRounded, SAMPLES_MAX);
   const latency = liveChart("Mean run time", formatDuration, SAMPLES_MAX);
   const nodes = liveTable("Nodes", NODE_COLUMNS);
   const servers = liveTable("MCP servers", SERVER_COLUMNS);
   const noServers = h("p", "muted", withCode("None is configured. `--mcp-servers FILE` lets code call the tools of other MCP servers."));
-  const showEngines = liveRegion(engines, engineTable);
   const showFailures = liveRegion(failures, serverFailures);
   const showProblems = liveRegion(problems, (/** @type {string[]} */ texts) => texts.map((text) => notice("warn", withCode(/^(no|the|a) /.test(text) ? capitalize(text) : text))));
   const showSummary = liveRegion(summary, (/** @type {string[]} */ [health, ...rest]) => [badge(health), metaItems(...rest)]);
@@ -98,13 +113,13 @@ export async function clusterView({ root, signal }) {
     section("MCP servers", servers.element, noServers, failures),
     section("Engines", engines),
   );
+  watchEngines(engines, signal).catch(showErrorIn(engines));
   let polledMs = performance.now();
-  for (let polls = 1; ; polls++) {
+  for (;;) {
     const leader = cluster.leader ? `leader ${cluster.leader}` : "no leader";
     showSummary([cluster.problems.length ? "degraded" : "healthy", plural(cluster.nodes.length, "node"), leader, `seen from ${cluster.answered_by}`]);
     showProblems(cluster.problems);
     nodes.update(cluster.nodes);
-    if (cluster.engines) showEngines(cluster.engines);
     const allServers = cluster.nodes.flatMap((node) => (node.mcp_servers ?? []).map((server) => ({ ...server, node: node.name })));
     servers.update(allServers);
     servers.element.hidden = !allServers.length;
@@ -114,7 +129,7 @@ export async function clusterView({ root, signal }) {
     await sleep(POLL_MS, signal);
     await untilVisible(signal);
     const previous = cluster;
-    cluster = await request("/api/cluster", { query: { details: polls % POLLS_PER_DETAILS === 0 }, signal });
+    cluster = await request("/api/cluster", { signal });
     const runs = runsBetween(previous, cluster);
     rate.add((runs.count * 1000) / (performance.now() - polledMs));
     latency.add(runs.count ? runs.durationMs / runs.count : undefined);

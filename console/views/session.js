@@ -9,12 +9,14 @@ import { outcomeView, outputBlock } from "../components/outcome.js";
 import { table } from "../components/table.js";
 import { valueTree } from "../components/value.js";
 import { address, path } from "../lib/address.js";
-import { post, request } from "../lib/api.js";
+import { coalesced, post, request } from "../lib/api.js";
 import { fill, h, liveList, liveRegion } from "../lib/dom.js";
-import { formatBytes, plural, shortId } from "../lib/format.js";
+import { formatBytes, formatCount, plural, shortId } from "../lib/format.js";
 import { followList } from "../lib/stream.js";
 
 const RUNS_PER_PAGE = 20;
+/** The number of one session's forks that are rendered at a time. */
+const FORKS_PER_BATCH = 20;
 const CHANGES_SHOWN_MAX = 200;
 
 /** @param {SessionDiff} diff */
@@ -53,15 +55,25 @@ function changesView({ differences, files = [], files_omitted = 0, warnings = []
  */
 function forkTreeView({ sessions, complete }, { name, owner }) {
   const children = Map.groupBy(sessions, (fork) => fork.forked_from);
-  /** @type {(origin: string | undefined) => Child} */
-  const branch = (origin) => {
-    const items = children.get(origin)?.map((fork) => {
+  const origins = new Map(sessions.map((fork) => [fork.name, fork.forked_from]));
+  /** This session and its ancestors, which are always shown. @type {Set<string | undefined>} */
+  const ancestry = new Set([name]);
+  for (const member of ancestry) if (member !== undefined) ancestry.add(origins.get(member));
+  /** @type {(forks: ForkTree["sessions"]) => HTMLElement[]} */
+  const rows = (forks) => {
+    const { shown = [], rest } = Object.groupBy(forks, (fork, index) => (index < FORKS_PER_BATCH || ancestry.has(fork.name) ? "shown" : "rest"));
+    const items = shown.map((fork) => {
       const details = [fork.forked_at !== undefined && `from run ${fork.forked_at} · `, plural(fork.commits, "run")];
       const attributes = { href: address("sessions", fork.name, { owner }), "aria-current": fork.name === name && "true" };
       return h("li", "", h("a", attributes, h("span", "name", fork.name), h("span", "help", details)), branch(fork.name));
     });
-    return items && h("ul", "", items);
+    if (!rest) return items;
+    /** @type {HTMLElement} */
+    const more = h("li", "", button(`Show more (${formatCount(rest.length)} left)`, () => more.replaceWith(...rows(rest)), { kind: "quiet small" }));
+    return [...items, more];
   };
+  /** @type {(origin: string | undefined) => Child} */
+  const branch = (origin) => children.has(origin) && h("ul", "", rows(children.get(origin) ?? []));
   return [
     h("div", "fork-tree", branch(undefined)),
     sessions.length === 1 && complete && h("p", "help", "Fork any run to try something without changing this session."),
@@ -118,7 +130,6 @@ function notebook(session, { signal, me }) {
   const pageStarts = [];
   /** @type {string | undefined} */
   let nextFrom;
-  let loader = new AbortController();
 
   /** @param {Commit} commit */
   function cell(commit) {
@@ -155,18 +166,16 @@ function notebook(session, { signal, me }) {
   const forks = h("div", "stack", loading());
   earlier.hidden = later.hidden = true;
 
-  async function load() {
-    loader.abort();
-    loader = new AbortController();
-    const query = { from: pageStarts.at(-1), limit: RUNS_PER_PAGE, owner };
+  const load = coalesced(async () => {
+    const query = { from: pageStarts.at(-1), limit: RUNS_PER_PAGE, pictures: true, owner };
     /** @type {{ commits: Commit[], next_from?: string }} */
-    const page = await request(`${base}/log`, { query, signal: AbortSignal.any([signal, loader.signal]) });
+    const page = await request(`${base}/log`, { query, signal });
     nextFrom = page.next_from;
     earlier.hidden = !nextFrom;
     later.hidden = !pageStarts.length;
     showCells(page.commits.toReversed());
     fill(message, !page.commits.length && emptyState("code", "No runs yet", "Each run in this session appears here with its code, result and changes."));
-  }
+  });
 
   const loadForks = () => request(`${base}/forks`, { query: { owner }, signal }).then((tree) => fill(forks, forkTreeView(tree, session)), showErrorIn(forks));
   const aside = h("aside", { class: "stack", "aria-label": "Forks" }, h("h2", "label", "Forks"), forks);

@@ -1,19 +1,21 @@
 // One task: a timeline of its steps, and the details of the selected row.
 
-import { button, copyText, openDialog } from "../components/actions.js";
+import { button, copyText, form, openDialog, submitButton } from "../components/actions.js";
 import { badge, facts, field, metaItems, notice, pageHeader, section, showErrorIn, timeAgo, toneOf, withCode } from "../components/basics.js";
 import { codeBlock } from "../components/code.js";
 import { callTable, liveLog, outcomeView, outputBlock } from "../components/outcome.js";
 import { taskRequests } from "../components/requests.js";
-import { foldWaits, markSelected, timelineRow } from "../components/timeline.js";
+import { foldWaits, markSelected, timelineList, timelineRow } from "../components/timeline.js";
 import { address, ownerOf, path, updateAddress } from "../lib/address.js";
-import { post, randomId, request } from "../lib/api.js";
+import { coalesced, post, randomId, request } from "../lib/api.js";
 import { fill, h, liveList, liveRegion, reveal } from "../lib/dom.js";
 import { capitalize, formatDuration, humanize, plural, shortId } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
 import { displayStatus } from "./tasks.js";
 
 const STEPS_PER_PAGE = 50;
+/** The number of latest steps whose output is streamed. Earlier output is shown with its step. */
+const OUTPUT_STEPS = 200;
 /** The number of output bytes that the page retains. */
 const OUTPUT_BYTES_MAX = 1 << 20;
 
@@ -50,17 +52,19 @@ function waitSummary({ waiting, status, run_at }) {
 /**
  * @param {Task} task
  * @param {Step[]} steps
+ * @param {number} stepsAfter The number of steps on later pages.
  */
-function rowsOf(task, steps) {
+function rowsOf(task, steps, stepsAfter) {
   const status = displayStatus(task);
   /** @type {import("../components/timeline.js").TimelineRow[]} */
   const events = [
-    ...steps.map((step) => ({
+    ...steps.map((step, index) => ({
       key: String(step.step),
       title: `Step ${step.step}`,
       detail: step.output.trim().split("\n").at(-1)?.replace(/^\[[A-Z]+\] /, "").slice(0, 200) || step.waits_for.join(", "),
       time: step.committed_at,
       resumeAt: step.step,
+      stepsOmitted: index === 0 ? step.step - 1 : 0,
     })),
     ...(task.failed_attempts ?? []).map((it) => ({ key: `attempt-${it.attempt}`, title: `Attempt ${it.attempt} failed`, detail: it.message, time: it.finished_at, tone: "bad" })),
   ];
@@ -69,7 +73,7 @@ function rowsOf(task, steps) {
   return foldWaits([
     { key: "start", title: "Created", detail: task.summary, time: task.created_at },
     ...events,
-    { key: "latest", title: humanize(status), detail, time: task.finished_at, tone: toneOf(status) },
+    { key: "latest", title: humanize(status), detail, time: task.finished_at, tone: toneOf(status), stepsOmitted: stepsAfter },
   ]);
 }
 
@@ -179,7 +183,7 @@ export async function taskView(view) {
   const summary = h("div", "meta");
   const actions = h("div", "actions");
   const requests = taskRequests(view);
-  const timeline = h("ol", { class: "timeline", "aria-label": "Timeline" });
+  const timeline = timelineList();
   const stepErrors = h("div", "stack");
   const details = h("div", "stack");
   const log = liveLog();
@@ -187,6 +191,8 @@ export async function taskView(view) {
   const detailPane = h("div", "card stack roomy details", details, logSection);
   const earlier = button("Earlier steps", () => turnTo(steps[0].step - 1), { kind: "small" });
   const later = button("Later steps", () => turnTo((pageEnd ?? 0) + STEPS_PER_PAGE), { kind: "small" });
+  const stepNumber = h("input", { type: "number", required: true, min: 1, "aria-label": "Step number", placeholder: "Step number" });
+  const stepFinder = h("div", "inline-form", form(goToStep, stepNumber, submitButton("Go to step", "")));
   const output = new OutputBuffer();
   let hasOutput = false;
   let hasEarlier = false;
@@ -212,8 +218,10 @@ export async function taskView(view) {
     fill(summary, badge(displayStatus(task)), metaItems(["created ", timeAgo(task.created_at)], duration, task.steps ? plural(task.steps, "step") : ""));
     showActions(canWrite && !task.finished_at);
     requests.update(task);
-    showRows(rowsOf(task, steps));
+    showRows(rowsOf(task, steps, pageEnd === undefined ? 0 : (task.steps ?? 0) - pageEnd));
     markSelected(timeline, selected);
+    stepFinder.hidden = (task.steps ?? 0) <= STEPS_PER_PAGE;
+    stepNumber.max = String(task.steps);
     earlier.hidden = !hasEarlier;
     later.hidden = pageEnd === undefined;
     const step = steps.find((it) => String(it.step) === selected);
@@ -222,39 +230,54 @@ export async function taskView(view) {
     logSection.hidden = !hasOutput || selected !== "latest";
   }
 
-  let latestLoad = 0;
-  /** @param {number | undefined} end */
-  async function turnTo(end) {
-    pageEnd = end !== undefined && end < (task.steps ?? 0) ? end : undefined;
-    const load = ++latestLoad;
+  /** @param {string} text */
+  function showOutput(text) {
+    hasOutput = true;
+    // A hidden log could not scroll to its end.
+    logSection.hidden = selected !== "latest";
+    log.replace(text);
+  }
+
+  const loadSteps = coalesced(async () => {
     const page = await request(`${base}/steps`, { query: { before: pageEnd && pageEnd + 1, limit: STEPS_PER_PAGE }, signal });
-    if (load !== latestLoad) return;
+    fill(stepErrors);
     steps = page.steps;
     hasEarlier = page.next_before !== undefined;
     render();
+  });
+
+  /** @param {number} end */
+  function turnTo(end) {
+    pageEnd = end < (task.steps ?? 0) ? end : undefined;
+    return loadSteps();
+  }
+
+  async function goToStep() {
+    const step = stepNumber.valueAsNumber;
+    await turnTo(step + STEPS_PER_PAGE - 1);
+    // A page of large steps is short, and keeps only its last steps.
+    if (steps[0]?.step > step) await turnTo(step);
+    if (!steps.some((it) => it.step === step)) throw new Error(`Step ${step} is no longer retained.`);
+    select(String(step));
   }
 
   root.append(
     pageHeader(`Task ${shortId(id)}`, { parent: ["Tasks", address("tasks")], summary, actions }),
     ...requests.elements,
-    h("div", "split", h("div", "stack", earlier, stepErrors, timeline, later), detailPane),
+    h("div", "split", h("div", "stack", stepFinder, earlier, stepErrors, timeline, later), detailPane),
   );
   render();
   let stepsLoaded = 0;
-  await follow(`${base}/events`, { signal }, (name, data) => {
+  await follow(`${base}/events`, { query: { output_steps: OUTPUT_STEPS }, signal }, (name, data) => {
     if (name === "output") {
-      hasOutput = true;
-      log.replace(output.apply(data));
+      showOutput(output.apply(data));
     } else {
       task = data;
       const count = task.steps ?? 0;
-      if (count !== stepsLoaded && (pageEnd === undefined || !steps.length)) turnTo(pageEnd).catch(showErrorIn(stepErrors));
+      if (count !== stepsLoaded && (pageEnd === undefined || !steps.length)) loadSteps().catch(showErrorIn(stepErrors));
       stepsLoaded = count;
       // The report has the output even after the node that ran the task has dropped it.
-      if (name === "end" && task.report?.output) {
-        hasOutput = true;
-        log.replace(task.report.output);
-      }
+      if (name === "end" && task.report?.output) showOutput(task.report.output);
     }
     render();
   });

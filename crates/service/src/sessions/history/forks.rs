@@ -3,6 +3,7 @@
 //! No record names a session's origin, but each commit names the session that made it. A session's origin is therefore
 //! the newest commit in its history that an older session made.
 
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 
 use cluster::names::Name;
@@ -15,8 +16,8 @@ use super::super::{Error, Sessions};
 /// Maximum number of sessions and commits that one search reads.
 const SESSIONS_SCANNED_MAX: usize = 5_000;
 const COMMITS_SCANNED_MAX: usize = 20_000;
-/// Number of commits per read.
-const COMMIT_BATCH: usize = 32;
+/// Maximum number of commits per read.
+const COMMIT_BATCH_MAX: usize = 32;
 
 /// A session in a fork tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +46,14 @@ struct Lineage {
     origin: Option<(SessionRecord, u64)>,
 }
 
+/// The state that the walks of one search share.
+struct ForkSearch {
+    /// The number of commits that may still be read.
+    commits_left: usize,
+    /// The sessions that made the commits read so far, by id. `None` means that the session was deleted.
+    authors: HashMap<Vec<u8>, Option<SessionRecord>>,
+}
+
 fn creation_order(session: &SessionRecord) -> (u64, &[u8]) {
     (session.created_ms, &session.id[..])
 }
@@ -61,10 +70,13 @@ impl Sessions {
     pub async fn fork_tree(&self, caller: &Caller, name: &str) -> Result<ForkTree, Error> {
         let name = caller.name(name);
         let mut root = self.record_of_name(&name, caller.deadline()).await?;
-        let mut budget = COMMITS_SCANNED_MAX;
+        let mut search = ForkSearch {
+            commits_left: COMMITS_SCANNED_MAX,
+            authors: HashMap::new(),
+        };
         let mut lineages = HashMap::new();
         loop {
-            let lineage = self.lineage(root.clone(), &mut budget).await?;
+            let lineage = self.lineage(root.clone(), &mut search).await?;
             let origin = lineage.origin.as_ref().map(|(origin, _)| origin.clone());
             lineages.insert(root.id.to_vec(), lineage);
             match origin {
@@ -78,27 +90,28 @@ impl Sessions {
         candidates.extend(others);
         for session in candidates {
             let is_younger = creation_order(&session) > creation_order(&root);
-            if budget > 0 && is_younger && !lineages.contains_key(&session.id[..]) {
+            if search.commits_left > 0 && is_younger && !lineages.contains_key(&session.id[..]) {
                 let id = session.id.to_vec();
-                lineages.insert(id, self.lineage(session, &mut budget).await?);
+                lineages.insert(id, self.lineage(session, &mut search).await?);
             }
         }
         Ok(ForkTree {
             sessions: descendants(&root, lineages.into_values().collect()),
-            is_complete: has_all_sessions && budget > 0,
+            is_complete: has_all_sessions && search.commits_left > 0,
         })
     }
 
     /// Reads the sessions of one owner whose names start with `prefix`. The flag is false if some were left out.
     async fn scan_sessions(&self, prefix: &Name) -> Result<(Vec<SessionRecord>, bool), Error> {
         let state = self.inner.cluster.state();
-        let (mut sessions, mut after) = (Vec::new(), None);
+        let mut sessions = Vec::new();
+        // The names of `admin` have no owner prefix, and sort after those of all other owners.
+        let mut after = prefix.owner().is_empty().then(Name::admin_start_cursor);
         for _ in 0..SESSIONS_SCANNED_MAX.div_ceil(PAGE_ROWS_MAX) {
             let page = state.sessions(prefix, after.as_ref(), PAGE_ROWS_MAX);
             let page = page.await?;
             after = page.rows.last().map(|last| Name::from_stored(&last.name));
-            let is_own = |it: &SessionRecord| Name::from_stored(&it.name).owner() == prefix.owner();
-            sessions.extend(page.rows.into_iter().filter(is_own));
+            sessions.extend(page.rows);
             if !page.more {
                 return Ok((sessions, true));
             }
@@ -106,15 +119,22 @@ impl Sessions {
         Ok((sessions, false))
     }
 
-    /// Walks back from the session's head to its origin, and subtracts the commits read from `budget`.
-    async fn lineage(&self, session: SessionRecord, budget: &mut usize) -> Result<Lineage, Error> {
+    /// Walks back from the session's head to its origin.
+    async fn lineage(
+        &self,
+        session: SessionRecord,
+        search: &mut ForkSearch,
+    ) -> Result<Lineage, Error> {
         let state = self.inner.cluster.state();
         let name = Name::from_stored(&session.name);
         let (mut next, mut commits, mut origin) = (session.heap_id.to_vec(), 0, None);
         let mut checked_author = session.id.to_vec();
-        'history: while !next.is_empty() && *budget > 0 {
-            let batch = state.commits_since_image(&next, COMMIT_BATCH).await?;
-            *budget = budget.saturating_sub(batch.len());
+        // Most forks are close to their origin, so the first reads are short.
+        let mut batch_size = 1;
+        'history: while !next.is_empty() && search.commits_left > 0 {
+            let batch = state.commits_since_image(&next, batch_size).await?;
+            batch_size = (batch_size * 4).min(COMMIT_BATCH_MAX);
+            search.commits_left = search.commits_left.saturating_sub(batch.len());
             next.clear();
             for commit in batch {
                 commits = commits.max(commit.number);
@@ -123,8 +143,12 @@ impl Sessions {
                     continue;
                 }
                 checked_author = commit.session_id.to_vec();
+                let author = match search.authors.entry(checked_author.clone()) {
+                    Entry::Occupied(entry) => entry.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(state.session(&checked_author).await?),
+                };
                 // Requiring an older session rules out cycles, which resets could otherwise create.
-                let author = state.session(&checked_author).await?.filter(|author| {
+                let author = author.clone().filter(|author| {
                     creation_order(author) < creation_order(&session)
                         && Name::from_stored(&author.name).owner() == name.owner()
                 });

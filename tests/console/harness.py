@@ -1,4 +1,4 @@
-"""The system under test: three nodes behind HAProxy, a scripted model, and a web service whose calls need approval."""
+"""The system under test: three nodes behind HAProxy, a scripted model, and two web services, one of which needs approval."""
 
 import contextlib
 import json
@@ -60,8 +60,16 @@ def is_ready(url):
 
 
 class RecordingHandler(BaseHTTPRequestHandler):
+    """Records each body. At the path `/lossy`, the first request with a given body gets no response."""
+
     def do_POST(self):
-        self.server.bodies.append(self.rfile.read(int(self.headers["Content-Length"])).decode())
+        body = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        self.server.bodies.append(body)
+        if self.path == "/lossy" and self.server.bodies.count(body) == 1:
+            # Wait until the node closes the connection.
+            with contextlib.suppress(OSError):
+                self.rfile.read()
+            return
         self.send_response(204)
         self.end_headers()
 
@@ -81,25 +89,38 @@ class Deployment(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
+    def start_service(self):
+        service = ThreadingHTTPServer(("127.0.0.1", 0), RecordingHandler)
+        service.bodies = self.bodies
+        threading.Thread(target=service.serve_forever, daemon=True).start()
+        self.callback(service.server_close)
+        self.callback(service.shutdown)
+        return f"127.0.0.1:{service.server_port}"
+
+    def start_single_node(self):
+        """Starts a separate node without authentication or a model, and returns its process and URL."""
+        [port] = free_ports(1)
+        command = [self.program, "--http-port", str(port), "--directory-path", self.directory / "single", "--allow-net", self.open_host]
+        node = self.spawn("single", command, env={"HOME": str(self.directory), "MCP_V8_VERIFY_STATES": "false"})
+        url = f"http://127.0.0.1:{port}"
+        wait_until("the single node", lambda: is_ready(url))
+        return node, url
+
     def start(self):
         self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
         self.project = self.directory / "projects" / "shop"
         self.project.mkdir(parents=True)
         (self.project / "cart.js").write_text("export function total(items) {\n  return items.length;\n}\n")
 
-        self.service = ThreadingHTTPServer(("127.0.0.1", 0), RecordingHandler)
-        self.service.bodies = []
-        threading.Thread(target=self.service.serve_forever, daemon=True).start()
-        self.callback(self.service.server_close)
-        self.callback(self.service.shutdown)
-        self.service_host = f"127.0.0.1:{self.service.server_port}"
+        self.bodies = []
+        self.service_host, self.open_host = self.start_service(), self.start_service()
 
         model = self.spawn("model", [sys.executable, ROOT / "tests/models/standin.py"], stdout=subprocess.PIPE, text=True)
         self.model_url = self.enter_context(model.stdout).readline().strip()
 
         config = self.directory / "config.toml"
-        config.write_text(f'[net.service]\nhosts = ["{self.service_host}"]\napprove = true\n')
-        environment = {
+        config.write_text(f'[net.service]\nhosts = ["{self.service_host}"]\napprove = true\n[net.open]\nhosts = ["{self.open_host}"]\n')
+        self.environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(self.directory),
             # A debug build would otherwise verify every state that it stores, which is slow.
@@ -114,15 +135,13 @@ class Deployment(contextlib.ExitStack):
         self.nodes, haproxy_config = {}, HAPROXY_CONFIG.format(port=front_port)
         for name, http_port, cluster_port in zip(NODES, http_ports, cluster_ports, strict=True):
             flags = ["--node-id", name, "--peers", peers, "--cluster-addr", f"127.0.0.1:{cluster_port}", "--http-port", str(http_port)]
-            flags += ["--directory-path", self.directory / name, "--auth", "keys", "--config", config]
+            flags += ["--directory-path", self.directory / name, "--auth", "keys", "--config", config, "--runs-max", "8"]
             # On a loaded machine, the default timeouts would replace nodes that are only slow.
             flags += ["--heartbeat-ms", "250", "--election-ms-min", "2500", "--election-ms-max", "4000", "--node-lease-secs", "15"]
-            self.nodes[name] = self.spawn(name, [self.program, *flags], env=environment)
+            self.nodes[name] = self.spawn(name, [self.program, *flags], env=self.environment)
             haproxy_config += f"    server {name} 127.0.0.1:{http_port}\n"
         self.node_urls = [f"http://127.0.0.1:{port}" for port in http_ports]
-        for (name, node), url in zip(self.nodes.items(), self.node_urls, strict=True):
-            wait_until(name, lambda node=node, url=url: node.poll() is not None or is_ready(url))
-            assert node.poll() is None, (self.directory / f"{name}.log").read_text()
+        self.wait_for_nodes()
 
         (self.directory / "haproxy.cfg").write_text(haproxy_config)
         haproxy = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
@@ -134,6 +153,18 @@ class Deployment(contextlib.ExitStack):
         create_key = [self.program, "key", "create", "--endpoints", f"127.0.0.1:{cluster_ports[0]}"]
         roles = {"root": ["--role", "admin"], "alice": [], "guest": ["--role", "viewer", "--owner", "alice"]}
         self.keys = {name: self.output_of([*create_key, name, *flags]) for name, flags in roles.items()}
+
+    def wait_for_nodes(self):
+        for (name, node), url in zip(self.nodes.items(), self.node_urls, strict=True):
+            wait_until(name, lambda node=node, url=url: node.poll() is not None or is_ready(url))
+            assert node.poll() is None, (self.directory / f"{name}.log").read_text()
+
+    def kill_and_restart_nodes(self):
+        for node in self.nodes.values():
+            node.kill()
+            node.wait()
+        self.nodes = {name: self.spawn(name, node.args, env=self.environment) for name, node in self.nodes.items()}
+        self.wait_for_nodes()
 
     def output_of(self, command, **options):
         finished = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_SECS, check=False, **options)
@@ -160,4 +191,8 @@ class Deployment(contextlib.ExitStack):
 
     def control_model(self, path, body=None):
         with urllib.request.urlopen(self.model_url + path, json.dumps(body or {}).encode(), timeout=TIMEOUT_SECS):
+            pass
+
+    def wait_for_held_response(self):
+        with urllib.request.urlopen(f"{self.model_url}/held?wait=1", timeout=TIMEOUT_SECS):
             pass

@@ -1,15 +1,22 @@
 # `make verify` never modifies source files; `make fix` does.
-.PHONY: help build dist test lint verify fix docs release-check soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents
+.PHONY: help build dist test lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents
 
 help: ## List the targets
-	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
+	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
 
 build: ## Build the release binary, target/release/mcp-v8
 	cargo build --locked --release
 
-dist: ## Build the archive, Debian package and Python wheel in dist/; PROGRAM=… packages an existing binary
-	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
-	packaging/pack "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}"
+ARCHITECTURES = x86_64 aarch64
+
+dist: ## Build the archives, Debian packages and Python wheels in dist/; ARCHITECTURES=… selects them, PROGRAM=… packages an existing binary
+ifdef PROGRAM
+	packaging/pack "$(PROGRAM)"
+else
+	for architecture in $(ARCHITECTURES); do \
+		program=$$(packaging/build $$architecture) && packaging/pack "$$program" || exit 1; \
+	done
+endif
 
 test: ## Run all tests
 	cargo test --locked
@@ -37,8 +44,14 @@ agents: ## Give an agent ten small coding tasks; MODEL=… names the model (defa
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	tests/agents/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" $(MODEL)
 
-release-check: ## Build and test the release binary and image from scratch; about an hour on two cores
+release-check: ## Build and test the release binary and image from scratch, and run the emulated tests; several hours on two cores
 	.ci/release-check
+
+arm64: ## Cross-build for aarch64 and test under emulation; needs root; PARTS='rules twins' selects parts
+	tests/emulated/run aarch64 $(PARTS)
+
+cpu-models: ## Move twin programs between this CPU and an emulated Haswell; needs root
+	tests/emulated/run x86_64 $(PARTS)
 
 soak: ## Run the long versions of the CI tests overnight: mixed load, failovers, partitions, upgrades, power loss, faults, twin tests
 	bench/soak --seconds 600

@@ -4,7 +4,17 @@
 use std::process::Command;
 use std::{env, fs};
 
+const TARGETS: [&str; 2] = ["x86_64-unknown-linux-gnu", "aarch64-unknown-linux-gnu"];
+
 fn main() {
+    // The check is here because this script has no dependencies, and so compiles on every system.
+    let target = env::var("TARGET").expect("set by cargo");
+    if !TARGETS.contains(&target.as_str()) {
+        println!(
+            "cargo::error=mcp-v8 runs only on x86_64 and aarch64 Linux with glibc, not on {target}. \
+             On macOS and Windows, use Docker: see docs/install.md"
+        );
+    }
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rerun-if-env-changed=BUILD_COMMIT");
     let told = env::var("BUILD_COMMIT").ok().filter(|it| !it.is_empty());

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tells the licences of all that is built into the program, with their texts."""
 import json
+import platform
 import re
 import subprocess
 import sys
@@ -55,7 +56,7 @@ SOFTWARE, EVEN IF ADVISED OF THE POSSIBILITY OF SUCH DAMAGE.
 def built_in() -> list[dict]:
     """The packages that the node and its worker are made of, without those that only their build or tests need."""
     command = ["cargo", "metadata", "--locked", "--format-version", "1"]
-    command += ["--filter-platform", "x86_64-unknown-linux-gnu"]
+    command += ["--filter-platform", f"{sys.argv[1] if sys.argv[1:] else platform.machine()}-unknown-linux-gnu"]
     metadata = json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
     packages = {package["id"]: package for package in metadata["packages"]}
     nodes = {node["id"]: node for node in metadata["resolve"]["nodes"]}

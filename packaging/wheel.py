@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes a Python wheel whose one command is the program. Nothing in it is Python: installers put it among the commands.
 
-    wheel.py DIRECTORY PROGRAM VERSION GLIBC LEVEL LICENCES…
+    wheel.py DIRECTORY PROGRAM VERSION GLIBC ARCHITECTURE LEVEL LICENCES…
 """
 import base64
 import hashlib
@@ -30,8 +30,8 @@ Tag: {tag}
 """
 
 
-def main(directory: str, program: str, version: str, glibc: str, level: str, *licences: str) -> None:
-    tag = f"py3-none-manylinux_{glibc.replace('.', '_')}_x86_64"
+def main(directory: str, program: str, version: str, glibc: str, architecture: str, level: str, *licences: str) -> None:
+    tag = f"py3-none-manylinux_{glibc.replace('.', '_')}_{architecture}"
     name = f"mcp_v8-{version}"
     about = f"{name}.dist-info"
     description = (Path(__file__).parent / "README.md").read_text()

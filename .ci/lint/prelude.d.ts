@@ -9,6 +9,7 @@ declare const internal: Prelude.Internal;
 declare namespace Prelude {
   /** The functions that Rust provides (worker/src/prelude/host/). */
   interface Host {
+    machine: "x86_64" | "aarch64";
     print: (level: number, text: string) => void;
     /** Words that both Rust and JavaScript write (worker/src/prelude/shared.rs). */
     shared: Int32Array;

@@ -7,11 +7,13 @@
 //! * `archive` exports the state and the log, and restores a new cluster from them.
 //! * `peers` has the authenticated channels between nodes; `leader` has the work that only the leader does.
 //! * `files` has helpers for durable file system changes; `majority` decides whether enough voters agree.
+//! * `architecture` tells which engines a node can run.
 //! * `names` determines the owner of a session or a tag.
 //! * `schedule` computes the times of recurring tasks.
 //!
 //! The crate knows nothing of V8, HTTP, MCP or blob stores. DESIGN.md describes the write and read paths.
 
+pub mod architecture;
 pub mod archive;
 pub mod command;
 pub mod files;

@@ -1,14 +1,17 @@
 //! Builds the worker, which unlike the node is a static, fixed-address executable that links V8. The node embeds it, so
 //! one command builds everything and only the worker links V8. This script also captures the base image from a running
-//! worker. Every worker of the node starts from that image.
+//! worker. Every worker of the node starts from that image. If this machine cannot run the worker, as in a cross
+//! build, the node captures the image when it first starts.
+
+#[path = "../../worker/build/wraps.rs"]
+mod wraps;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-/// The only target that the worker supports.
-const TARGET: &str = "x86_64-unknown-linux-gnu";
+use process_image::{base, machine, program};
 
 fn main() {
     let package = PathBuf::from(env::var("CARGO_MANIFEST_DIR").expect("set by cargo"));
@@ -37,11 +40,6 @@ fn main() {
         println!("cargo:rerun-if-env-changed={name}");
     }
     let target = env::var("TARGET").expect("set by cargo");
-    assert!(
-        target == TARGET,
-        "the worker supports {TARGET} only, not {target}"
-    );
-
     let target_dir = target_dir().join("worker");
     let mut cargo = Command::new(env::var("CARGO").expect("set by cargo"));
     cargo
@@ -54,7 +52,7 @@ fn main() {
             "--profile",
             "worker",
         ])
-        .args(["--target", TARGET, "--target-dir"])
+        .args(["--target", &target, "--target-dir"])
         .arg(&target_dir)
         // The flags apply only to the worker. With an explicit `--target`, build scripts and procedural macros keep the
         // default flags.
@@ -71,13 +69,40 @@ fn main() {
     let status = cargo.status().expect("cargo starts");
     assert!(status.success(), "failed to build the worker");
 
-    let built = target_dir.join(TARGET).join("worker").join("worker");
+    let built = target_dir.join(&target).join("worker").join("worker");
     // Use a copy, because the worker's own tests overwrite that executable with one that does not match the base image.
     let out = PathBuf::from(env::var("OUT_DIR").expect("set by cargo"));
     let worker = out.join("worker");
-    let bytes = fs::copy(&built, &worker).expect("a worker was built");
-    assert!(bytes > 0, "the worker is empty");
-    make_base_image(&worker, &out);
+    fs::copy(&built, &worker).expect("a worker was built");
+    let bytes = fs::read(&worker).expect("just written");
+    check_linking(&bytes);
+    let program_sha256 = base::program_sha256(&bytes);
+    let is_native = env::var("HOST").is_ok_and(|host| host == target);
+    let base = match is_native && machine::check().is_ok() {
+        true => format!("Some({})", make_base_image(&worker, program_sha256, &out)),
+        false => "None".to_owned(),
+    };
+    let expression = format!(
+        "BuiltEngine {{ program: include_bytes!({worker:?}), program_sha256: {program_sha256:?}, base: {base} }}"
+    );
+    fs::write(out.join("built_engine.rs"), expression).expect("a writable OUT_DIR");
+}
+
+/// Fails the build if a wrapper is not in effect. Such a worker would start, and then misbehave.
+fn check_linking(worker: &[u8]) {
+    let architecture = env::var("CARGO_CFG_TARGET_ARCH").expect("set by cargo");
+    for (name, symbol) in wraps::of(&architecture) {
+        assert!(
+            program::section(worker, &format!(".wrap.{name}")).is_some(),
+            "--wrap={symbol} is not in effect: either the linker is not lld, or this build of V8 inlines the function"
+        );
+    }
+    // Another linker may have redirected only some of the calls.
+    let tools = program::section(worker, ".comment").unwrap_or_default();
+    assert!(
+        String::from_utf8_lossy(tools).contains("LLD"),
+        "the worker must be linked with lld: remove the setting that selects another linker"
+    );
 }
 
 /// Reads the worker's compiler flags, one per line. They make it static and fixed-address, and select code that runs on
@@ -87,8 +112,8 @@ fn worker_flags(root: &Path) -> String {
     flags.lines().collect::<Vec<_>>().join("\x1f")
 }
 
-/// Writes the base image, and a Rust expression that describes the engine (`built_engine.rs`).
-fn make_base_image(worker: &Path, out: &Path) {
+/// Writes the base image, and returns a Rust expression that describes it.
+fn make_base_image(worker: &Path, program_sha256: [u8; 32], out: &Path) -> String {
     let empty = |path: &Path| {
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(true);
@@ -96,20 +121,19 @@ fn make_base_image(worker: &Path, out: &Path) {
     };
     let (image, scratch) = (out.join("base.image"), out.join("scratch"));
     let file = empty(&image);
-    let (ready, _) = process_image::base::make(worker, "", file)
+    let (ready, _) = base::make(worker, "", file)
         .unwrap_or_else(|error| panic!("failed to create the base image: {error:?}"));
     let bytes = |path: &Path| fs::read(path).expect("just written");
-    let id = process_image::base::engine_id(&bytes(worker), &bytes(&image), &ready.v8_flags);
+    let id = base::engine_id_from_hash(program_sha256, &bytes(&image), &ready.v8_flags);
     let touched = process_image::touched::pages(worker, &bytes(&image), empty(&scratch));
     let touched: Vec<u64> = touched.expect("the base image runs code").pages().collect();
     fs::remove_file(scratch).expect("a writable OUT_DIR");
-    let expression = format!(
-        "BuiltEngine {{ program: include_bytes!({worker:?}), base_image: include_bytes!({image:?}), \
+    format!(
+        "process_image::base::BuiltBase {{ base_image: include_bytes!({image:?}), \
          v8_version: {:?}, v8_flags: {:?}, cpu_baseline: {:?}, constants_used: &{:?}, \
-         pages_touched: &{touched:?}, id: EngineId({:?}) }}",
+         pages_touched: &{touched:?}, id: process_image::EngineId({:?}) }}",
         ready.v8_version, ready.v8_flags, ready.cpu_baseline, ready.constants_used, id.0
-    );
-    fs::write(out.join("built_engine.rs"), expression).expect("a writable OUT_DIR");
+    )
 }
 
 /// Returns the node's target directory, given that `OUT_DIR` is `<target>/<profile>/build/<package>/out`.

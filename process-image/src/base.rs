@@ -1,5 +1,5 @@
 //! Builds an engine's base image: the state of a warmed-up worker that has not run any user code. The image is created
-//! once, at build time, and every process of the engine starts from it.
+//! once, at build time or else at first start, and every process of the engine starts from it.
 
 use std::fs;
 use std::io::{self, Cursor, Seek, Write};
@@ -15,6 +15,7 @@ use crate::capture::{self, CaptureError, Child};
 use crate::ids::{EngineId, StateId};
 use crate::image::{ImageHeader, ImageWriter};
 use crate::layout::{PAGE, REGION_END};
+use crate::machine::{self, UnsupportedMachine};
 use crate::mapping_table::Bounds;
 use crate::page_set::PageSet;
 use crate::process::ProcessMemory;
@@ -28,10 +29,19 @@ pub const BASE_STATE: StateId = StateId([0; 32]);
 /// An engine that was built together with the node and is embedded in its binary.
 #[derive(Clone, Copy)]
 pub struct BuiltEngine {
-    /// The engine id.
-    pub id: EngineId,
     /// The worker executable.
     pub program: &'static [u8],
+    /// The SHA-256 hash of the executable.
+    pub program_sha256: [u8; 32],
+    /// The base image, or `None` if the build could not run the worker.
+    pub base: Option<BuiltBase>,
+}
+
+/// A base image that the build captured.
+#[derive(Clone, Copy)]
+pub struct BuiltBase {
+    /// The engine id.
+    pub id: EngineId,
     /// The base image.
     pub base_image: &'static [u8],
     /// The version of V8.
@@ -61,6 +71,9 @@ pub enum BaseError {
     /// Reading, starting or communicating with the worker executable failed.
     #[error("cannot run the worker")]
     Worker(#[from] io::Error),
+    /// This machine cannot run workers.
+    #[error(transparent)]
+    Machine(#[from] UnsupportedMachine),
     /// The file is not an ELF executable with exactly one segment of global variables.
     #[error("the file is not a worker executable")]
     Program,
@@ -83,6 +96,7 @@ pub fn make<W: Write + Seek>(
     more_v8_flags: &str,
     out: W,
 ) -> Result<(ZygoteReady, W), BaseError> {
+    machine::check()?;
     let bytes = fs::read(program)?;
     let variables = program::variables(&bytes).ok_or(BaseError::Program)?;
     let start = || {
@@ -109,7 +123,7 @@ pub fn make<W: Write + Seek>(
         table: &table,
         scan: &scan,
     };
-    let program_id = EngineId(Sha256::digest(&bytes).into());
+    let program_id = EngineId(program_sha256(&bytes));
     let whole = Cursor::new(Vec::new());
     let (header, whole) = capture::image(program_id, BASE_STATE, child, deadline, whole)?;
     let foreign = ProcessSpecificRanges {
@@ -204,9 +218,19 @@ fn without_pointers_to<W: Write + Seek>(
 
 /// Computes an engine's id: a SHA-256 over the worker executable, its base image and its V8 flags.
 pub fn engine_id(program: &[u8], image: &[u8], v8_flags: &str) -> EngineId {
+    engine_id_from_hash(program_sha256(program), image, v8_flags)
+}
+
+/// Hashes a worker executable.
+pub fn program_sha256(program: &[u8]) -> [u8; 32] {
+    Sha256::digest(program).into()
+}
+
+/// Like [`engine_id`], for an executable whose hash is known.
+pub fn engine_id_from_hash(program_sha256: [u8; 32], image: &[u8], v8_flags: &str) -> EngineId {
     let mut digest = Sha256::new();
     digest.update(b"mcp-v8 engine 1\0");
-    digest.update(Sha256::digest(program));
+    digest.update(program_sha256);
     digest.update(Sha256::digest(image));
     digest.update(v8_flags);
     EngineId(digest.finalize().into())

@@ -16,6 +16,7 @@
 //! | [`DeltaFolder`](fold::DeltaFolder) | applies a chain of deltas to an image |
 //! | [`StateRestorer`](fold::StateRestorer) | applies encoded deltas directly to a file, in parallel |
 //! | [`base`] | builds the image that all processes of an engine start from |
+//! | [`machine`] | checks that this machine can run workers |
 //! | [`touched`] | finds the pages of the base image that every run needs |
 //! | [`entry_plan`] | computes the steps a process follows to load an image |
 //! | [`inspect`] | describes an image and compares two images |
@@ -36,10 +37,10 @@ mod ids;
 mod image;
 pub mod inspect;
 pub mod layout;
+pub mod machine;
 mod mapping_table;
 mod page_set;
 mod process;
-/// Locates the global variables in a worker's ELF executable.
 pub mod program;
 mod shadow;
 #[cfg(test)]

@@ -34,6 +34,11 @@ impl Protection {
     pub fn is_write_and_execute(self) -> bool {
         self.0 & 6 == 6
     }
+
+    /// Returns whether the memory may be executed.
+    pub fn is_executable(self) -> bool {
+        self.0 & 4 != 0
+    }
 }
 
 /// A range of private, anonymous memory with a single protection.

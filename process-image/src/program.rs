@@ -1,4 +1,4 @@
-//! Parses just enough of an ELF file to find its writable segment.
+//! Parses just enough of an ELF file to find its architecture, its writable segment and its sections.
 
 use std::ops::Range;
 
@@ -7,6 +7,7 @@ use crate::layout::PAGE;
 const PAGE_BYTES: u64 = PAGE as u64;
 const HEADER_BYTES: usize = 64;
 const ENTRY_BYTES: usize = 56;
+const SECTION_HEADER_BYTES: usize = 64;
 const PT_LOAD: u32 = 1;
 const PT_GNU_RELRO: u32 = 0x6474_e552;
 const PF_W: u32 = 2;
@@ -38,6 +39,33 @@ pub fn variables(program: &[u8]) -> Option<Range<u64>> {
     Some(start..end.checked_next_multiple_of(PAGE_BYTES)?)
 }
 
+/// Returns an executable's architecture, named as in [`std::env::consts::ARCH`], if workers exist for it.
+pub fn architecture(program: &[u8]) -> Option<&'static str> {
+    match u16_at(program, 18)? {
+        62 => Some("x86_64"),
+        183 => Some("aarch64"),
+        _ => None,
+    }
+}
+
+/// Returns the contents of the section called `name`.
+pub fn section<'a>(program: &'a [u8], name: &str) -> Option<&'a [u8]> {
+    let table = program.get(u64_at(program, 40)? as usize..)?;
+    let mut headers = table
+        .chunks_exact(SECTION_HEADER_BYTES)
+        .take(u16_at(program, 60)?.into());
+    let contents = |header: &[u8]| {
+        let rest = program.get(u64_at(header, 24)? as usize..)?;
+        rest.get(..u64_at(header, 32)? as usize)
+    };
+    let names = contents(headers.clone().nth(u16_at(program, 62)?.into())?)?;
+    let name_of = |header: &[u8]| {
+        let rest = names.get(u32_at(header, 0)? as usize..)?;
+        rest.split(|byte| *byte == 0).next()
+    };
+    contents(headers.find(|header| name_of(header) == Some(name.as_bytes()))?)
+}
+
 fn segments(program: &[u8]) -> Option<Vec<Segment>> {
     const MAGIC: &[u8] = b"\x7fELF\x02\x01";
     let header = program.first_chunk::<HEADER_BYTES>()?;
@@ -58,6 +86,10 @@ fn segments(program: &[u8]) -> Option<Vec<Segment>> {
             })
         })
         .collect()
+}
+
+fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
+    Some(u16::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
@@ -93,6 +125,20 @@ mod tests {
             bytes.extend_from_slice(&entry);
         }
         bytes
+    }
+
+    #[test]
+    fn reads_architecture_and_sections_and_survives_damage() {
+        let mut own = std::fs::read("/proc/self/exe").unwrap();
+        assert_eq!(architecture(&own), Some(std::env::consts::ARCH));
+        assert!(section(&own, ".text").is_some_and(|it| !it.is_empty()));
+        let table = u64_at(&own, 40).unwrap() as usize;
+        for at in (0..HEADER_BYTES).chain(table..table + 8 * SECTION_HEADER_BYTES) {
+            own[at] ^= 0xff;
+            assert_eq!(section(&own, ".tex"), None, "byte {at}");
+            own[at] ^= 0xff;
+        }
+        assert_eq!(section(&own[..table], ".text"), None);
     }
 
     #[test]

@@ -58,7 +58,8 @@ impl Sockets {
 }
 
 /// A glibc tunable that restricts its CPU-specific routines to x86-64-v3. A routine's address can remain on an idle
-/// process's stack and so end up in the base image, which must also load on other CPUs.
+/// process's stack and so end up in the base image, which must also load on other CPUs. On aarch64,
+/// libc ignores it, and the worker restricts libc itself.
 const LIBC_BASELINE: &str = "glibc.cpu.hwcaps=-AVX512F,-AVX512BW,-AVX512VL,-RTM";
 
 impl WorkerProcess {
@@ -99,6 +100,7 @@ impl WorkerProcess {
                 process.layers = ready.layers_active;
                 Ok((process, ready))
             }
+            from_worker::Frame::ZygoteFailed(failed) => Err(io::Error::other(failed.reason)),
             other => Err(io::Error::other(format!("{other:?}"))),
         }
     }

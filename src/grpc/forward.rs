@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use cluster::proto::forward_request::Call;
 use cluster::proto::{
-    ExecuteInSession, FollowItem, FollowRequest, ForwardReply, ForwardRequest, forward_server,
+    ExecuteInSession, FollowItem, FollowRequest, ForwardReply, ForwardRequest, InspectReply,
+    InspectRequest, forward_server,
 };
 use common::caller::Caller;
 use futures::StreamExt as _;
@@ -28,7 +29,7 @@ pub struct ForwardService {
 }
 
 impl ForwardService {
-    /// Serves this node's executions. Only a run from an isolated node is forwarded again.
+    /// Serves this node's executions. Only a delegated run is forwarded again.
     pub fn new(executions: Executions) -> Self {
         let runs = executions.runs().clone();
         Self { executions, runs }
@@ -111,6 +112,15 @@ impl forward_server::Forward for ForwardService {
         Ok(Response::new(ForwardReply {
             json: answered.await?,
         }))
+    }
+
+    async fn inspect(
+        &self,
+        request: Request<InspectRequest>,
+    ) -> Result<Response<InspectReply>, Status> {
+        let sessions = self.executions.sessions().map_err(error_status)?;
+        let reply = sessions.inspect_for_peer(request.into_inner()).await;
+        reply.map(Response::new).map_err(error_status)
     }
 
     type FollowStream = BoxStream<'static, Result<FollowItem, Status>>;

@@ -24,7 +24,12 @@ async fn engine_command_describes_engine() {
     assert_eq!(ended.code, Some(0), "{}", ended.err);
     let told: Value = serde_json::from_str(&ended.out).expect("JSON");
     assert_eq!(told["id"].as_str().expect("an id").len(), 64);
-    assert_eq!(told["cpu_baseline"], "x86-64-v3");
+    let baseline = if cfg!(target_arch = "aarch64") {
+        "armv8-a"
+    } else {
+        "x86-64-v3"
+    };
+    assert_eq!(told["cpu_baseline"], baseline);
     assert_eq!(told["cpu_lacks"].as_array().map(Vec::len), Some(0));
     assert!(
         told["v8_flags"]

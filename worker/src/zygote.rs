@@ -44,13 +44,8 @@ pub fn enter(start: &Start) -> ! {
 }
 
 fn check_cpu() {
-    let missing = arch::missing_features();
-    if !missing.is_empty() {
-        fail_startup(format!(
-            "this CPU lacks {} of {}",
-            missing.join(", "),
-            arch::BASELINE
-        ));
+    if let Err(reason) = arch::check_machine() {
+        fail_startup(reason);
     }
 }
 

@@ -118,7 +118,17 @@ impl Bootstrap<'_> {
             // Another node adopted this one during the calls, so the peers are expected to know its name.
             return Ok(());
         }
-        let (found, missing) = split(&addresses, answers);
+        let (mut found, mut missing) = split(&addresses, answers);
+        let architecture = self.options.facts.architecture();
+        let older: Vec<_> = found
+            .extract_if(.., |peer| !peer.works_with(architecture))
+            .collect();
+        missing.extend(older.iter().map(|peer| {
+            format!(
+                "{} (its version supports only x86_64: upgrade it)",
+                peer.address
+            )
+        }));
         (self.tell)(Phase::Waiting {
             answered: found.iter().map(|peer| peer.name.clone()).collect(),
             missing,
@@ -126,7 +136,10 @@ impl Bootstrap<'_> {
         for peer in &found {
             refuse_if_known(marker, peer)?;
         }
-        if let Some(peer) = found.iter().find(|peer| peer.member) {
+        if !older.is_empty() {
+            // Neither join nor form a cluster until those peers have been upgraded.
+            *majority_since = None;
+        } else if let Some(peer) = found.iter().find(|peer| peer.member) {
             if self.join(marker, peer).await? {
                 return Ok(());
             }
@@ -188,6 +201,7 @@ impl Bootstrap<'_> {
     }
 
     /// The configured peers that replied, plus this node, numbered by their position in the sorted list of names.
+    /// A peer is left out if another one is too old for its architecture.
     fn candidates(&self, marker: &Marker, found: &[PeerInfo]) -> Vec<PlannedMember> {
         let mut named: Vec<_> = self.options.peers.iter().collect();
         named.sort_by(|a, b| a.name.cmp(&b.name));
@@ -199,7 +213,8 @@ impl Bootstrap<'_> {
                 }
                 let answer = found
                     .iter()
-                    .find(|found| found.name == peer.name.as_str())?;
+                    .find(|found| found.name == peer.name.as_str())
+                    .filter(|answer| found.iter().all(|it| it.works_with(answer.architecture)))?;
                 Some(PlannedMember {
                     node,
                     name: peer.name.clone(),
@@ -368,6 +383,7 @@ async fn adopt(peers: &Peers, member: &PlannedMember, plan: &Plan, from: &NodeNa
         from: from.to_string(),
         start: false,
         stay_learner: false,
+        level: crate::state::LEVEL,
     };
     let Ok(channel) = peers.connect(&member.address) else {
         return false;

@@ -81,6 +81,7 @@ impl Members {
             name: name.clone(),
             from: self.0.home.marker().name.to_string(),
             start: true,
+            level: crate::state::LEVEL,
             stay_learner,
         };
         let channel = self.0.peers.connect(address);
@@ -107,6 +108,8 @@ impl Members {
         directory_id: DirectoryId,
         deadline: Instant,
     ) -> Result<u64, ChangeError> {
+        // Followers check this too, because the leader that they would forward to may be the older member.
+        joiner_level::check_architecture(&self.0, joiner.architecture)?;
         let member = self.require_leader()?.parts;
         let (name, address) = (joiner.name.as_str(), joiner.address.as_str());
         let level = joiner_level::check(&self.0, joiner).await?;
@@ -431,6 +434,7 @@ impl From<&ChangeError> for tonic::Status {
             | ChangeError::WouldLoseQuorum { .. }
             | ChangeError::Down { .. }
             | ChangeError::NoVote { .. }
+            | ChangeError::Architecture { .. }
             | ChangeError::TooOld { .. }
             | ChangeError::LastVoter { .. } => Self::failed_precondition(text),
             ChangeError::Unknown => Self::deadline_exceeded(text),

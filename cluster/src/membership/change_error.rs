@@ -72,6 +72,17 @@ pub enum ChangeError {
         /// The highest level that the cluster has applied.
         required: u32,
     },
+    /// A member does not know the architecture of the joining node.
+    #[error(
+        "an {architecture} node cannot join while {member} runs a version that supports only x86_64: upgrade all \
+         nodes first"
+    )]
+    Architecture {
+        /// The architecture of the joining node.
+        architecture: crate::architecture::Architecture,
+        /// The older member.
+        member: String,
+    },
     /// The learner has not caught up with the log yet.
     #[error(
         "{name} has not caught up: its log is at entry {matched}, and the leader's is at {last}"

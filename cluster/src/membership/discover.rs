@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tonic::Code;
 
+use crate::architecture::Architecture;
 use crate::ids::{ClusterId, DirectoryId};
 use crate::peers::Peers;
 use crate::proto::peer_client::PeerClient;
@@ -32,6 +33,8 @@ pub(crate) struct PeerInfo {
     pub asker: Option<(u64, Option<DirectoryId>)>,
     /// The highest command level that the node knows; `None` for releases before 0.3.0.
     pub level: Option<u32>,
+    /// The peer's architecture.
+    pub architecture: Architecture,
 }
 
 impl PeerInfo {
@@ -47,7 +50,13 @@ impl PeerInfo {
             asker: (reply.your_node != 0)
                 .then(|| (reply.your_node, directory(&reply.your_directory_id))),
             level: (reply.level > 0).then_some(reply.level),
+            architecture: Architecture::of_baseline(&reply.cpu_baseline),
         }
+    }
+
+    /// Returns whether the peer's version can be in one cluster with a node of `architecture`.
+    pub fn works_with(&self, architecture: Architecture) -> bool {
+        self.level.unwrap_or_default() >= architecture.required_level()
     }
 }
 

@@ -10,6 +10,7 @@ use tonic::Code;
 
 use super::change_error::ChangeError;
 use super::discover::PeerInfo;
+use crate::architecture::Architecture;
 use crate::node::{Core, Writer};
 use crate::proto::admin_client::AdminClient;
 use crate::proto::command::Kind;
@@ -44,6 +45,23 @@ pub(super) async fn check(core: &Core, joiner: &PeerInfo) -> Result<u32, ChangeE
         });
     }
     Ok(level)
+}
+
+/// Checks that all members can work with a node of `architecture`.
+///
+/// # Errors
+/// A member is too old.
+pub(crate) fn check_architecture(
+    core: &Core,
+    architecture: Architecture,
+) -> Result<(), ChangeError> {
+    match core.state.member_below(architecture.required_level()) {
+        None => Ok(()),
+        Some(node) => Err(ChangeError::Architecture {
+            architecture,
+            member: core.peers.name_of(node),
+        }),
+    }
 }
 
 /// Releases 0.1.0 and 0.2.0 report no level and the same version, but only 0.2.0 implements `ListKeys`.

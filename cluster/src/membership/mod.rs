@@ -7,7 +7,7 @@ mod change_error;
 mod copies;
 mod directory;
 mod discover;
-mod joiner_level;
+pub(crate) mod joiner_level;
 mod joint_consensus;
 mod leader_transfer;
 mod marker;

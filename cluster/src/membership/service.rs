@@ -96,10 +96,22 @@ impl Peer for PeerService {
                 .map(|member| member.address)
                 .unwrap_or_default(),
             level: crate::state::LEVEL,
+            cpu_baseline: self.core.options.facts.cpu_baseline.clone(),
         }))
     }
 
     async fn adopt(&self, request: Request<AdoptRequest>) -> Result<Response<AdoptReply>, Status> {
+        // An older sender has not checked that its cluster can take this node.
+        let architecture = self.core.options.facts.architecture();
+        if request.get_ref().level < architecture.required_level() {
+            let member = request.into_inner().from;
+            let error = ChangeError::Architecture {
+                architecture,
+                member,
+            };
+            tracing::warn!("{error}");
+            return Err(Status::from(&error));
+        }
         let adoption = Adoption::try_from(request.into_inner())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         if adoption.stay_learner {

@@ -140,6 +140,7 @@ impl Cluster {
             connectivity: Connectivity::new(options.timings),
             member: OnceLock::new(),
             load: watch::Sender::new(Load::default()),
+            adopted_engine: OnceLock::new(),
             sessions_in_use: OnceLock::new(),
             confirmed: watch::Sender::new(None),
             phase: watch::Sender::new(Phase::Starting),

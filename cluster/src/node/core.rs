@@ -59,6 +59,8 @@ pub(crate) struct Core {
     pub load: watch::Sender<Load>,
     /// Lists the ids of the sessions in use on this node. Set by the layer that runs sessions.
     pub sessions_in_use: OnceLock<Box<dyn Fn() -> Vec<Vec<u8>> + Send + Sync>>,
+    /// The engine that replaces the one in the options, once the node has adopted it.
+    pub adopted_engine: OnceLock<Vec<u8>>,
     /// When a leader last confirmed this incarnation as alive.
     pub confirmed: watch::Sender<Option<Instant>>,
     pub phase: watch::Sender<Phase>,

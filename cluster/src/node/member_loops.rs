@@ -14,6 +14,7 @@ use super::health::probe::probe_loop;
 use super::leadership::succession::succession_loop;
 use super::leadership::{hand_over_loop, log_leader_changes_loop};
 use super::phase::Failure;
+use super::registration::{is_engine_outdated, register_incarnation};
 use super::task_loop::task_loop;
 use super::writes::propose::{Writer, now_ms};
 use crate::leader::{IdleSessions, Retention};
@@ -21,14 +22,12 @@ use crate::membership::finish_joint_consensus_loop;
 use crate::peers::Purpose;
 use crate::proto::command::Kind;
 use crate::proto::peer_client::PeerClient;
-use crate::proto::reply::Outcome;
 use crate::proto::report_reply::Standing;
-use crate::proto::{NodeDown, NodeUp, PromoteRequest, Reason, RegisterNode, ReportRequest};
-use crate::state::LEVEL;
+use crate::proto::{NodeDown, PromoteRequest, ReportRequest};
 use crate::types::Member;
 
 /// Timeout for one proposal, after which a loop reevaluates what to do.
-const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of liveness reports, and of checks for dead nodes, per lease.
 const BEATS_PER_LEASE: u32 = 5;
 /// Lower and upper bound on the interval between garbage collections.
@@ -39,7 +38,7 @@ const IDLE_PERIOD_MAX: Duration = Duration::from_secs(3600);
 /// Maximum number of garbage collection rounds per interval.
 const GARBAGE_ROUNDS_MAX: u32 = 100;
 /// Delay before a failed call is retried.
-const RETRY: Duration = Duration::from_millis(300);
+pub(super) const RETRY: Duration = Duration::from_millis(300);
 
 /// Spawns all background loops. They stop with the node.
 pub(super) fn spawn_all(core: &Arc<Core>) {
@@ -61,62 +60,6 @@ pub(super) fn spawn_all(core: &Arc<Core>) {
     core.spawn("promotion", promotion_loop(Arc::clone(core)));
     core.spawn("second step", finish_joint_consensus_loop(Arc::clone(core)));
     core.spawn("snapshots", snapshot_loop(Arc::clone(core)));
-}
-
-/// Registers this incarnation with its address and version. Retries until that succeeds or the node is rejected.
-async fn register_incarnation(core: Arc<Core>) {
-    let member = core.member.get().expect("the node is a member");
-    let marker = core.home.marker();
-    let register = RegisterNode {
-        name: marker.name.to_string(),
-        address: core.address.clone(),
-        directory_id: marker.directory_id.to_vec(),
-        node: Some(member.node),
-    };
-    let facts = &core.options.facts;
-    let up = NodeUp {
-        node: member.node,
-        incarnation: core.incarnation,
-        address: core.address.clone(),
-        version: facts.version.clone(),
-        cpu_baseline: facts.cpu_baseline.clone(),
-        engine_id: facts.engine_id.clone(),
-        http_address: facts.http_address.clone(),
-        level: LEVEL,
-    };
-    for kind in [Kind::RegisterNode(register), Kind::NodeUp(up)] {
-        loop {
-            let written = core
-                .propose(
-                    kind.clone(),
-                    Writer::default(),
-                    Instant::now() + PROPOSAL_TIMEOUT,
-                )
-                .await;
-            match written.map(|committed| committed.reply.outcome) {
-                Ok(Some(Outcome::Refused(refused))) => {
-                    let gone = [Reason::NotFound, Reason::WrongState].map(i32::from);
-                    if gone.contains(&refused.reason) {
-                        return core.fail(Failure::Removed { name: marker.name });
-                    }
-                    if refused.reason == i32::from(Reason::Exists) {
-                        let (name, node) = (marker.name.clone(), refused.actual);
-                        return core.fail(Failure::Known { name, node });
-                    }
-                    tracing::warn!(
-                        reason = refused.reason,
-                        "registration of this incarnation was rejected; will retry"
-                    );
-                    tokio::time::sleep(RETRY).await;
-                }
-                Ok(_) => break,
-                Err(error) => {
-                    tracing::info!(%error, "waiting for a leader");
-                    tokio::time::sleep(RETRY).await;
-                }
-            }
-        }
-    }
 }
 
 /// Reports liveness to the leader. Registers again if the node is marked down, and fails if it was removed.
@@ -142,6 +85,9 @@ async fn report_loop(core: Arc<Core>) {
         }
         match status {
             Some(Standing::Down) => register_incarnation(Arc::clone(&core)).await,
+            Some(Standing::Alive) if is_engine_outdated(&core, member.node) => {
+                register_incarnation(Arc::clone(&core)).await;
+            }
             Some(Standing::Removed) => {
                 let name = core.home.marker().name;
                 return core.fail(Failure::Removed { name });

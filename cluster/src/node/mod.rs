@@ -12,6 +12,7 @@ mod members_test;
 mod options;
 mod phase;
 mod read;
+mod registration;
 mod status;
 mod task_loop;
 mod writes;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::architecture::Architecture;
 use crate::ids::NodeName;
 use crate::peers::Credentials;
 use crate::raft::RaftTimings;
@@ -78,6 +79,13 @@ pub struct NodeDetails {
     pub engine_id: Vec<u8>,
     /// The host:port of the node's HTTP listener, or empty if it has none.
     pub http_address: String,
+}
+
+impl NodeDetails {
+    /// The architecture of the node's engine.
+    pub fn architecture(&self) -> Architecture {
+        Architecture::of_baseline(&self.cpu_baseline)
+    }
 }
 
 impl Options {

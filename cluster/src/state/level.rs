@@ -1,12 +1,16 @@
 //! Feature levels, which keep nodes of different versions from applying a command differently.
 
+use crate::architecture::Architecture;
 use crate::proto::command::Kind;
 use crate::proto::{self};
 
 /// The highest feature level that this binary can apply. Any change to how commands are applied, even a single new
 /// field, needs a new level. A command carries its level and is proposed only once all members have reported support
 /// for it. A node that receives a command above its own level stops instead of diverging.
-pub const LEVEL: u32 = 8;
+pub const LEVEL: u32 = 9;
+
+/// First level at which nodes route sessions and tasks by architecture.
+pub(crate) const ARCHITECTURES: u32 = 9;
 
 /// First level at which a retried task releases the heap created by its previous attempt.
 pub(crate) const HEAP_RELEASE_LEVEL: u32 = 3;
@@ -85,6 +89,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::AssignTask(command) if command.forgets_heap => HEAP_RELEASE_LEVEL,
         Kind::FinishTask(command) if command.failure.is_some() => ATTEMPT_HISTORY_LEVEL,
         Kind::CommitHeap(command) if records_failed_attempt(command) => ATTEMPT_HISTORY_LEVEL,
+        Kind::NodeUp(node) => Architecture::of_baseline(&node.cpu_baseline).required_level(),
         _ => 0,
     }
 }

@@ -34,7 +34,7 @@ pub use self::level::{
     APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS,
     PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, TOOLS,
 };
-pub(crate) use self::level::{HEAP_RELEASE_LEVEL, level_of};
+pub(crate) use self::level::{ARCHITECTURES, HEAP_RELEASE_LEVEL, level_of};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
 pub use self::reader::{LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, StateReader};

@@ -2,12 +2,16 @@
 //!
 //! Only the top crate and tests depend on this crate, so a change to the worker does not recompile the other layers.
 
-use process_image::EngineId;
 use process_image::base::BuiltEngine;
 
 /// Returns the embedded engine.
 // Inlining would copy the executable into this crate's metadata and into each caller.
 #[inline(never)]
 pub fn built() -> BuiltEngine {
-    include!(concat!(env!("OUT_DIR"), "/built_engine.rs"))
+    let mut built = include!(concat!(env!("OUT_DIR"), "/built_engine.rs"));
+    // Lets tests treat a native build like a cross build.
+    if std::env::var_os("MCPV8_TEST_NO_BASE_IMAGE").is_some() {
+        built.base = None;
+    }
+    built
 }

@@ -26,6 +26,9 @@ pub enum Error {
 /// Why the workers failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// This machine cannot run workers.
+    #[error(transparent)]
+    Machine(#[from] process_image::machine::UnsupportedMachine),
     /// The embedded program could not be made executable.
     #[error("failed to prepare the worker executable")]
     Program(#[source] io::Error),

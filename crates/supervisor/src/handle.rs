@@ -102,6 +102,7 @@ impl Drop for ChildGuard {
 impl Workers {
     /// Starts an engine's zygote and the loop that forks from it.
     pub async fn start(engine: Arc<Engine>, options: Options) -> Result<Self, StartError> {
+        process_image::machine::check()?;
         let captures = CaptureThread::start().map_err(StartError::Spawn)?;
         let zygote = Zygote::start(&engine, options).await?;
         let report = SandboxReport {

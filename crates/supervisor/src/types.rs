@@ -41,7 +41,7 @@ pub struct DeterministicInputs {
 }
 
 /// The limits of one run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct RunLimits {
     /// Wall-clock time, measured from when the request frame is sent.
     pub timeout: Duration,

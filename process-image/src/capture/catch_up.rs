@@ -6,6 +6,7 @@ use worker_protocol::layout::TABLE_START;
 
 use super::{CachedPages, CapturedDelta};
 use crate::layout::PAGE;
+use crate::mapping_table::MappingTable;
 use crate::page_set::PageSet;
 use crate::process::{Backing, ProcessMemory, Scan};
 
@@ -38,6 +39,20 @@ impl CatchUp {
             changed: encoded.changed.clone(),
             dropped: encoded.dropped.clone(),
         })
+    }
+
+    /// Returns whether the update writes to memory that is executable according to `table`.
+    pub fn writes_code(&self, table: &MappingTable) -> bool {
+        let mappings = table.mappings();
+        self.changed
+            .pages()
+            .chain(self.dropped.pages())
+            .any(|page| {
+                let index = mappings.partition_point(|it| it.end <= page * PAGE as u64);
+                mappings
+                    .get(index)
+                    .is_some_and(|it| it.protection.is_executable())
+            })
     }
 
     /// Writes the changes into the parent, which must be idle and not yet reaped. `known` holds the child's pages.

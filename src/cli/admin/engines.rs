@@ -85,6 +85,7 @@ pub async fn list(connection: &Connection, form: OutputFormat) -> Result<Exit, A
                 vec![
                     engine.id.chars().take(ID_DISPLAY_CHARS).collect(),
                     engine.v8_version.clone(),
+                    engine.cpu_baseline.clone(),
                     engine.state.clone(),
                     if engine.kept { "yes" } else { "not yet" }.to_owned(),
                     engine.sessions.to_string(),
@@ -95,7 +96,7 @@ pub async fn list(connection: &Connection, form: OutputFormat) -> Result<Exit, A
             .collect();
         columns(
             &[
-                "ENGINE", "V8", "STATE", "KEPT", "SESSIONS", "TASKS", "NODES",
+                "ENGINE", "V8", "CPU", "STATE", "KEPT", "SESSIONS", "TASKS", "NODES",
             ],
             &rows,
         )

@@ -13,6 +13,7 @@ mod file_packs;
 mod file_requests;
 mod file_routes;
 mod files;
+mod first_start;
 mod garbage;
 mod history;
 mod hostile;

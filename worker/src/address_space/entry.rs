@@ -14,7 +14,9 @@ use super::layout::{
     REGION_START,
 };
 use super::program_pages;
-use crate::arch::{on_stack, park, restore_thread_state, syscall, thread_pointer};
+use crate::arch::{
+    flush_instruction_cache, on_stack, park, restore_thread_state, syscall, thread_pointer,
+};
 use crate::channel::exit;
 
 /// The stack pointer of the parked process, saved for the process that enters its image.
@@ -221,6 +223,8 @@ unsafe fn execute_step(step: RawStep) -> bool {
                 }
                 done += read as usize;
             }
+            // The pages may hold compiled code, and the kernel wrote them as data.
+            flush_instruction_cache(start, start + bytes);
             true
         } else if kind == StepKind::MapFile as u32 {
             start >= ARENA_START && map_file(start, bytes, value)

@@ -4,16 +4,10 @@ use core::ffi::{c_char, c_int, c_void};
 use core::ptr;
 
 use super::layout::PAGE;
-use crate::arch::{SIMDUTF_IMPLEMENTATION, syscall};
+use crate::arch::{RSEQ_SIGNATURE, SIMDUTF_IMPLEMENTATION, syscall, thread_pointer, vdso_pointers};
 
 unsafe extern "C" {
     static mut environ: *const *const c_char;
-    // Static glibc stores the addresses of the vDSO functions here. When they are null, it makes
-    // system calls instead.
-    static mut _dl_vdso_clock_gettime64: usize;
-    static mut _dl_vdso_gettimeofday: usize;
-    static mut _dl_vdso_time: usize;
-    static mut _dl_vdso_getcpu: usize;
     static __ehdr_start: libc::Elf64_Ehdr;
     static __rseq_offset: isize;
     static __rseq_size: u32;
@@ -40,13 +34,8 @@ pub fn empty_environment() {
 pub fn clear_host_state() {
     // SAFETY: no other thread exists yet, and no pointers into the old environment exist.
     unsafe { environ = ENVIRONMENT.0.as_ptr() };
-    let pointers = [
-        &raw mut _dl_vdso_clock_gettime64,
-        &raw mut _dl_vdso_gettimeofday,
-        &raw mut _dl_vdso_time,
-        &raw mut _dl_vdso_getcpu,
-    ];
-    for pointer in pointers {
+    // When these are null, libc makes system calls instead.
+    for pointer in vdso_pointers() {
         // SAFETY: these libc variables are in pages that the loader made read-only, so they are made writable
         // first. Null is their normal value on a kernel without a vDSO.
         unsafe {
@@ -63,24 +52,20 @@ pub fn clear_host_state() {
 /// thread's memory whenever the thread migrates.
 pub fn unregister_rseq() {
     const UNREGISTER: usize = 1;
-    const SIGNATURE: usize = 0x5305_3053;
     // SAFETY: reads glibc's constants.
     let (offset, size) = unsafe { (__rseq_offset, __rseq_size) };
     if size == 0 {
         return;
     }
-    let thread: usize;
-    // SAFETY: the thread pointer's first word points at itself.
-    unsafe { core::arch::asm!("mov {}, fs:0", out(reg) thread, options(nostack, readonly)) };
     // SAFETY: this is the area that glibc registered, and the worker does not use restartable sequences.
     unsafe {
         syscall(
             libc::SYS_rseq,
             [
-                thread.wrapping_add_signed(offset),
+                thread_pointer().wrapping_add_signed(offset),
                 32,
                 UNREGISTER,
-                SIGNATURE,
+                RSEQ_SIGNATURE,
                 0,
                 0,
             ],

@@ -17,7 +17,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use super::layout::{PAGE, pages};
-use crate::arch::{HUGE_PAGE, syscall};
+use crate::arch::{HUGE_PAGE, flush_instruction_cache, syscall};
 
 unsafe extern "C" {
     static __ehdr_start: libc::Elf64_Ehdr;
@@ -227,6 +227,10 @@ unsafe fn fill_and_move(
     }
     if !advise(&copied, MADV_COLLAPSE) {
         return Err(-(libc::EAGAIN as isize));
+    }
+    if protection == READ_EXECUTE {
+        // SAFETY: the copy is readable.
+        unsafe { flush_instruction_cache(copied.start, copied.end) };
     }
     call(libc::SYS_mprotect, [copy, bytes, protection, 0, 0, 0])?;
     let flags = (libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED) as usize;

@@ -52,6 +52,7 @@ thread_local! {
 
 /// Wraps `ScriptContextTable::Lookup` and overrides the mode of redeclared names.
 #[unsafe(export_name = "__wrap__ZN2v88internal18ScriptContextTable6LookupENS0_12DirectHandleINS0_6StringEEEPNS0_20VariableLookupResultE")]
+#[unsafe(link_section = ".wrap.lookup")]
 unsafe extern "C" fn lookup(
     table: *const c_void,
     name: Handle,

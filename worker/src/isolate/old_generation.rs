@@ -39,6 +39,7 @@ unsafe extern "C" {
 
 /// Wraps `Heap::CollectGarbage`, and upgrades a young-generation collection to a full one when that is due.
 #[unsafe(export_name = "__wrap__ZN2v88internal4Heap14CollectGarbageENS0_15AllocationSpaceENS0_23GarbageCollectionReasonENS_15GCCallbackFlagsENS_4base11StrongAliasINS0_24PerformHeapLimitCheckTagEbEENS6_INS0_37PerformIneffectiveMarkCompactCheckTagEbEE")]
+#[unsafe(link_section = ".wrap.collect")]
 unsafe extern "C" fn collect(
     heap: *mut c_void,
     space: c_int,

@@ -32,6 +32,7 @@ unsafe extern "C" {
 
 /// Wraps `SemiSpaceNewSpace::Grow`, which V8 calls to double the size whenever a semi-space's worth has survived.
 #[unsafe(export_name = "__wrap__ZN2v88internal17SemiSpaceNewSpace4GrowEm")]
+#[unsafe(link_section = ".wrap.grow")]
 unsafe extern "C" fn grow(space: *mut c_void, bytes: usize) {
     let is_small = bytes / 2 < SMALL_BYTES;
     let bytes = if is_small {

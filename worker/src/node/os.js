@@ -16,7 +16,7 @@ const loopback = {
 };
 
 const functions = {
-  arch: () => "x64",
+  arch: () => (host.machine === "aarch64" ? "arm64" : "x64"),
   availableParallelism: () => 1,
   cpus: () => [structuredClone(CPU)],
   endianness: () => "LE",
@@ -28,7 +28,7 @@ const functions = {
   homedir: () => ROOT,
   hostname: () => "localhost",
   loadavg: () => [0, 0, 0],
-  machine: () => "x86_64",
+  machine: () => host.machine,
   networkInterfaces: () => ({ lo: [{ ...loopback }] }),
   platform: () => "linux",
   release: () => "6.1.0",

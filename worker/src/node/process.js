@@ -52,7 +52,7 @@ let title = "node";
 const members = {
   abort: failing("abort", "throw an error to end a run"),
   allowedNodeEnvironmentFlags: new Set(),
-  arch: "x64",
+  arch: host.machine === "aarch64" ? "arm64" : "x64",
   argv: [PATH, `${ROOT}/main.js`],
   argv0: "node",
   availableMemory,

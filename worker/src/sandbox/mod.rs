@@ -13,7 +13,7 @@
 //! 2. The process cannot undo any layer. The limits are hard limits; `no_new_privs`, Landlock and filters are
 //!    irreversible; and the filter allows arming the parent-death signal but not clearing it.
 //! 3. The filter kills the process by default. It returns an error number only for calls that libc or V8 makes
-//!    routinely and can do without; see the table in `seccomp/x86_64.rs`.
+//!    routinely and can do without; see the table in `seccomp/allowlist.rs`.
 //! 4. All state lives in the kernel. This module changes no statics, so a process image holds no sandbox state and
 //!    entering one cannot weaken the sandbox.
 //! 5. Descriptors 0, 1 and 2 are `/dev/null`, 3 to 6 are as in [`worker_protocol::fd`], and no others are open. At

@@ -65,7 +65,12 @@ fn create_file() -> Result<usize, Errno> {
     let flags = libc::O_WRONLY | libc::O_CREAT | libc::O_EXCL;
     let number = open(path, flags)?;
     // SAFETY: the path is a C string, and it names the file that was just created.
-    unsafe { sys::call(libc::SYS_unlink, [path.as_ptr() as usize]) }?;
+    unsafe {
+        sys::call(
+            libc::SYS_unlinkat,
+            [libc::AT_FDCWD as usize, path.as_ptr() as usize, 0],
+        )
+    }?;
     Ok(number)
 }
 

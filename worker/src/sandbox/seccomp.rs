@@ -1,15 +1,13 @@
 //! The `seccomp` layer: an allowlist of system calls and their permitted arguments.
 //!
-//! The BPF program is linear. It checks the architecture and the call number, has one block per listed call in
-//! numeric order, and finally kills the process. Each block ends in a verdict, so it can be read on its own. For calls
+//! The BPF program is linear. It checks the architecture and the call number, has one block per listed call,
+//! and finally kills the process. Each block ends in a verdict, so it can be read on its own. For calls
 //! that are always allowed, the kernel caches the verdict in a bitmap and skips the program.
 
-#[cfg(target_arch = "x86_64")]
-#[path = "seccomp/x86_64.rs"]
+mod allowlist;
+#[cfg_attr(target_arch = "aarch64", path = "seccomp/aarch64.rs")]
+#[cfg_attr(target_arch = "x86_64", path = "seccomp/x86_64.rs")]
 mod arch;
-#[cfg(not(target_arch = "x86_64"))]
-compile_error!("the sandbox has a system call allowlist only for x86_64");
-
 mod program;
 
 use libc::sock_filter;
@@ -132,15 +130,20 @@ pub(super) fn forbid_clone() -> Result<(), Errno> {
     install(&PROGRAM, 0).map(drop)
 }
 
+/// The rules that do not depend on how runs disable `clone`.
+fn main_rules() -> impl Iterator<Item = &'static Rule> {
+    allowlist::RULES.iter().chain(arch::RULES)
+}
+
 fn zygote_program(ban: CloneBan) -> Vec<sock_filter> {
     let ban_rules = match ban {
-        CloneBan::ProcessLimit => arch::BAN_BY_PROCESS_LIMIT,
-        CloneBan::Filter => arch::BAN_BY_FILTER,
+        CloneBan::ProcessLimit => allowlist::BAN_BY_PROCESS_LIMIT,
+        CloneBan::Filter => allowlist::BAN_BY_FILTER,
     };
     let places = FilterAddresses::of_this_program();
     let mut program = Program::new(arch::AUDIT_ARCH, arch::NUMBER_MAX, places);
     // Append the few rules that depend on `ban`, so that both variants share one main list.
-    for rule in arch::RULES.iter().chain(ban_rules) {
+    for rule in main_rules().chain(ban_rules) {
         program.rule(rule);
     }
     program.finish()

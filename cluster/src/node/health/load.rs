@@ -37,6 +37,11 @@ impl Cluster {
         self.0.core.liveness.sharing.register(here, elsewhere);
     }
 
+    /// Reports that new sessions on this node use another engine than the one it started with.
+    pub fn set_adopted_engine(&self, id: Vec<u8>) {
+        self.0.core.adopted_engine.get_or_init(|| id);
+    }
+
     /// The free space level of the node's disk.
     pub fn disk_level(&self) -> DiskLevel {
         self.0.core.disk.level()

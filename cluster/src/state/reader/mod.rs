@@ -1,6 +1,7 @@
 //! Read access to the state from any number of threads.
 
 mod agents;
+mod architectures;
 mod sessions;
 mod tasks;
 

@@ -32,6 +32,12 @@ pub enum Error {
         "the engine is not stored in the cluster yet; start a node of the version that includes it"
     )]
     NotKept,
+    /// The engine belongs to another architecture.
+    #[error("the engine runs only on {required} nodes")]
+    Architecture {
+        /// The engine's architecture.
+        required: cluster::architecture::Architecture,
+    },
     /// The engine is retired and runs no more code.
     #[error("an operator has retired the engine")]
     Retired,

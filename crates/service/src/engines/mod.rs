@@ -2,6 +2,7 @@
 //! and a node that needs one fetches it and starts a zygote for it. A session therefore continues in the engine that
 //! created it, even after the nodes are upgraded.
 
+mod adoption;
 mod error;
 mod list;
 mod others;
@@ -12,6 +13,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use cluster::architecture::Architecture;
 use cluster::node::{Cluster, Writer};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
@@ -41,6 +43,8 @@ pub struct Engines(Arc<Inner>);
 
 struct Inner {
     own: Workers,
+    /// The cluster's capture of the same worker, which replaces `own` for new sessions.
+    adopted: OnceCell<Workers>,
     options: Options,
     cluster: Cluster,
     blobs: Blobs,
@@ -71,6 +75,7 @@ impl Engines {
         };
         let engines = Self(Arc::new(Inner {
             own,
+            adopted: OnceCell::new(),
             options,
             cluster,
             blobs,
@@ -94,9 +99,19 @@ impl Engines {
         engines
     }
 
-    /// Returns this node's own engine, in which new sessions run.
+    /// Returns this node's own engine, in which new sessions run. [`Self::register`] may replace it.
     pub fn own(&self) -> &Arc<Engine> {
+        self.0.adopted.get().unwrap_or(&self.0.own).engine()
+    }
+
+    /// Returns the engine that this node started with. Every other engine was fetched from the cluster.
+    fn local(&self) -> &Arc<Engine> {
         self.0.own.engine()
+    }
+
+    /// Returns the architecture of the engines that this node can run.
+    pub fn architecture(&self) -> Architecture {
+        Architecture::of_baseline(&self.local().facts().cpu_baseline)
     }
 
     /// Registers this node's own engine once, and starts storing it in the background.
@@ -105,6 +120,9 @@ impl Engines {
     /// Fails if the cluster does not confirm the registration.
     pub async fn register(&self) -> Result<(), Error> {
         let registered = self.0.registered.get_or_try_init(|| async {
+            if self.is_captured_locally() {
+                return self.adopt_or_publish().await;
+            }
             let id = self.own().id();
             if self.0.cluster.state().engine(&id.0).await?.is_none() {
                 let engine = self.own();
@@ -134,8 +152,11 @@ impl Engines {
             v8_flags: facts.v8_flags.clone(),
             constants_used: facts.constants_used.clone(),
         };
+        self.write(Kind::PutEngine(put)).await
+    }
+
+    async fn write(&self, kind: Kind) -> Result<(), Error> {
         let deadline = Instant::now() + WRITE_TIMEOUT;
-        let kind = Kind::PutEngine(put);
         let committed = self
             .0
             .cluster
@@ -180,8 +201,13 @@ impl Engines {
         {
             return Err(Error::Retired);
         }
-        if id == self.own().id() {
-            return Ok(self.0.own.clone());
+        let mut running = self.0.adopted.get().into_iter().chain([&self.0.own]);
+        if let Some(workers) = running.find(|it| it.engine().id() == id) {
+            return Ok(workers.clone());
+        }
+        let required = record.as_ref().map(EngineRecord::architecture);
+        if let Some(required) = required.filter(|it| *it != self.architecture()) {
+            return Err(Error::Architecture { required });
         }
         let other = Box::pin(self.0.others.enter(id)).await?;
         let workers = other.workers.get_or_try_init(|| async {
@@ -215,5 +241,8 @@ impl Engines {
         self.0.tasks.close();
         self.0.tasks.wait().await;
         self.0.others.end_all().await;
+        if let Some(adopted) = self.0.adopted.get() {
+            adopted.shutdown().await;
+        }
     }
 }

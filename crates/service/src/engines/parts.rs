@@ -93,7 +93,7 @@ impl Engines {
         let state = self.0.cluster.linearizable(deadline).await?;
         match state.engine(&id.0).await? {
             Some(record) if record.state() != EngineState::Allowed => Err(Error::Closed),
-            _ if id == self.own().id() => self.register().await,
+            _ if id == self.local().id() => self.register_local().await,
             Some(_) => Ok(()),
             None => Err(Error::Unknown),
         }
@@ -114,8 +114,8 @@ impl Engines {
     /// # Errors
     /// Fails if the engine is not registered, its components do not match `id`, or they cannot be stored.
     pub async fn import(&self, id: EngineId, parts: Parts) -> Result<(), Error> {
-        if id == self.own().id() {
-            return self.register().await;
+        if id == self.local().id() {
+            return self.register_local().await;
         }
         let deadline = Instant::now() + WRITE_TIMEOUT;
         let state = self.0.cluster.linearizable(deadline).await?;

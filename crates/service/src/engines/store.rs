@@ -26,14 +26,14 @@ impl Engines {
     /// # Errors
     /// Fails if the engine cannot be compressed or stored.
     pub async fn require_stored(&self, id: EngineId) -> Result<(), Error> {
-        if id != self.own().id() || self.0.kept.initialized() {
+        if id != self.local().id() || self.0.kept.initialized() {
             return Ok(());
         }
         Box::pin(self.store_own(0)).await
     }
 
     async fn store_own(&self, priority: i32) -> Result<(), Error> {
-        let engine = self.own();
+        let engine = self.local();
         let kept = self.0.kept.get_or_try_init(|| async {
             let record = self.0.cluster.state().engine(&engine.id().0).await?;
             if record.is_none_or(|it| it.worker_blob.is_empty()) {
@@ -54,7 +54,11 @@ impl Engines {
         self.0.tasks.spawn(async move {
             let resuming = async {
                 tokio::time::sleep(DELAY).await;
-                let id = engines.own().id();
+                // Adopt the cluster's engine ahead of the first session.
+                if engines.published().await?.is_some() {
+                    return engines.register().await;
+                }
+                let id = engines.local().id();
                 let record = engines.0.cluster.state().engine(&id.0).await?;
                 if record.is_some_and(|it| it.state() != EngineState::Retired) {
                     engines.register().await?;
@@ -98,7 +102,7 @@ async fn store_loop(engines: &Engines) {
 }
 
 async fn store_if_missing(engines: &Engines) -> Result<(), Error> {
-    let engine = engines.own();
+    let engine = engines.local();
     let state = engines.0.cluster.state();
     let record = state.engine(&engine.id().0).await?;
     if record.is_some_and(|it| !it.worker_blob.is_empty() && !it.base_image_blob.is_empty()) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cluster::architecture::Architecture;
 use cluster::node::DiskLevel;
 use common::error_code::{CallerError as _, ErrorCode};
 use egress::StoredJournal;
@@ -22,8 +23,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Origin {
     Client,
-    /// An isolated node delegated the request. It is not delegated again.
-    IsolatedPeer,
+    /// A node that is isolated, or has the wrong architecture, delegated the request.
+    Peer,
 }
 
 impl Executions {
@@ -46,7 +47,9 @@ impl Executions {
         match request.target.clone() {
             None if request.program.is_some() => {
                 let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
-                let turn = sessions.program_turn(request.program.as_ref().and_then(|it| it.step));
+                let turn = sessions
+                    .program_turn(request.program.as_ref().and_then(|it| it.step))
+                    .await?;
                 Box::pin(self.runs.run(request, Some(turn), wait)).await
             }
             None => self.runs.run(request, None, wait).await,
@@ -71,7 +74,7 @@ impl Executions {
         self.runs.run(request, Some(turn), wait).await
     }
 
-    /// Routes a run in a session on behalf of a node that is isolated.
+    /// Routes a run in a session on behalf of a node that is isolated or has the wrong architecture.
     ///
     /// # Errors
     /// As for [`Self::run`].
@@ -81,7 +84,13 @@ impl Executions {
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
         let target = request.target.clone().ok_or(sessions::Error::Record)?;
-        Box::pin(self.route(request, target, wait, Origin::IsolatedPeer)).await
+        // Nodes with different views of a migration would pass the run back and forth.
+        if let Some(sessions) = &self.sessions
+            && self.cluster.state().has_mixed_architectures()
+        {
+            sessions.refresh().await?;
+        }
+        Box::pin(self.route(request, target, wait, Origin::Peer)).await
     }
 
     /// Forwards a run to another node. Returns `None`, without sending the run, if that node does not answer a ping.
@@ -103,6 +112,22 @@ impl Executions {
             awaited.record_answer(Instant::now());
         }
         Some(answer)
+    }
+
+    /// Delegates a run to the first node of an architecture that answers a ping.
+    async fn run_on(
+        &self,
+        architecture: Architecture,
+        request: &ExecutionRequest,
+        wait: Option<Duration>,
+    ) -> Result<Execution, Error> {
+        let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
+        for node in sessions.nodes_of(architecture) {
+            if let Some(answer) = self.run_there(node, request, wait, true).await {
+                return answer;
+            }
+        }
+        Err(sessions.no_node_of(architecture).into())
     }
 
     /// Prepares a request to replay the run that produced `heap`, using that run's call journal and uploaded files.
@@ -206,6 +231,9 @@ impl Executions {
                         let node = cluster.peers().name_of(node);
                         Err(Error::Unreachable { node })
                     })
+                }
+                Ok(SessionOwner::AnyOf(architecture)) => {
+                    Box::pin(self.run_on(architecture, request, wait)).await
                 }
                 Err(error) => Err(error.into()),
             };

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cluster::architecture::Architecture;
 use cluster::node::{ProposeError, ReadError};
 use cluster::proto::{Reason, Refused as Refusal};
 use cluster::state::{NAME_BYTES_MAX, StoreError};
@@ -131,6 +132,14 @@ pub enum Error {
         /// A human-readable explanation.
         reason: Arc<str>,
     },
+    /// The heap's engine belongs to another architecture than this node.
+    #[error(
+        "the heap was created on {required} and runs only there, but no {required} node is available"
+    )]
+    Architecture {
+        /// The engine's architecture.
+        required: Architecture,
+    },
     /// The engine no longer accepts sessions.
     #[error("an operator has forbidden new sessions in this engine, or retired it")]
     EngineClosed,
@@ -247,6 +256,7 @@ impl Error {
             engines::Error::Read(error) => error.into(),
             engines::Error::State(error) => error.into(),
             engines::Error::Retired | engines::Error::Closed => Self::EngineClosed,
+            engines::Error::Architecture { required } => Self::Architecture { required },
             // A blob failure may be temporary, so do not report the engine as unusable.
             engines::Error::Blobs(error) => Self::Unavailable {
                 reason: error.to_string().into(),
@@ -292,7 +302,9 @@ impl CallerError for Error {
             Self::QueueFull { .. } => ErrorCode::QueueFull,
             Self::OverQuota(error) => error.code(),
             Self::KeyReused => ErrorCode::IdempotencyConflict,
-            Self::Engine { .. } | Self::EngineClosed => ErrorCode::EngineUnavailable,
+            Self::Engine { .. } | Self::Architecture { .. } | Self::EngineClosed => {
+                ErrorCode::EngineUnavailable
+            }
             Self::Damaged { .. } => ErrorCode::HeapDamaged,
             Self::NotDurable { .. } => ErrorCode::NotDurable,
             Self::Unavailable { .. } => ErrorCode::Unavailable,
@@ -310,6 +322,9 @@ impl CallerError for Error {
             }
             Self::MayHaveCalled => Some(
                 "check the session and the effects of any external calls before you retry with a new idempotency key",
+            ),
+            Self::Architecture { .. } => Some(
+                "add a node of that architecture, or move the session to this one with `mcp-v8 session migrate`",
             ),
             _ => hint(self.code()),
         }

@@ -93,6 +93,8 @@ struct Inner {
     comparisons: Semaphore,
     /// Limits concurrent read-only inspections.
     looks: Semaphore,
+    /// Permits for the inspections of other nodes. With shared permits, two nodes could wait for each other.
+    peer_inspections: Semaphore,
     tasks: TaskTracker,
 }
 
@@ -135,6 +137,7 @@ impl Sessions {
             engine_exports: Arc::new(Semaphore::new(transfer::ENGINE_EXPORTS_MAX)),
             comparisons: Semaphore::new(history::compare::COMPARISONS_MAX),
             looks: Semaphore::new(history::inspect::INSPECTIONS_MAX),
+            peer_inspections: Semaphore::new(history::inspect::INSPECTIONS_MAX),
             tasks: TaskTracker::new(),
         });
         restore::renewals::Renewals::start(&inner);

@@ -86,7 +86,13 @@ pub struct EarlierRun {
 
 impl Sessions {
     /// Returns a turn for a durable program with private state, starting at its last step or from an empty heap.
-    pub fn program_turn(&self, heap: Option<HeapId>) -> Turn {
+    ///
+    /// # Errors
+    /// Fails if this node first has to agree with the cluster on its engine, and cannot.
+    pub async fn program_turn(&self, heap: Option<HeapId>) -> Result<Turn, Error> {
+        if self.inner.engines.is_captured_locally() {
+            Box::pin(self.inner.register_engine()).await?;
+        }
         let engine = match heap {
             None => self.inner.engines.own().id().0.to_vec(),
             Some(_) => Vec::new(),
@@ -96,10 +102,10 @@ impl Sessions {
             engine,
             ..SlotState::default()
         };
-        Turn {
+        Ok(Turn {
             sessions: self.clone(),
             kind: Kind::Own(Box::new(state)),
-        }
+        })
     }
 
     /// Joins the target's run queue. Runs execute in the order of these calls. Task runs bypass the queue limit,
@@ -125,6 +131,14 @@ impl Sessions {
                     if !record.accepts_run(idempotency_key, task) {
                         return Err(Error::HeldByAgent);
                     }
+                }
+                if self
+                    .inner
+                    .foreign_architecture(&record.engine_id)
+                    .await?
+                    .is_some()
+                {
+                    return Err(Error::Moved);
                 }
                 let id = record.id[..].try_into().map_err(|_| Error::Record)?;
                 Kind::Session {
@@ -448,6 +462,13 @@ impl Inner {
         }
         // If the fence is unchanged, only this node has moved the head, so the cached state is the more recent one.
         if state.fence != record.fence {
+            if self
+                .foreign_architecture(&record.engine_id)
+                .await?
+                .is_some()
+            {
+                return Err(Error::Moved);
+            }
             state.fence = record.fence;
             state.heap = HeapId::from_record(&record.heap_id)?;
             state.engine = record.engine_id;

@@ -178,6 +178,8 @@ pub enum SessionOwner {
     Here,
     /// Another node, by id.
     There(u64),
+    /// Any node of this architecture, which is not this node's.
+    AnyOf(cluster::architecture::Architecture),
 }
 
 #[cfg(test)]

@@ -1,32 +1,32 @@
 //! An engine: a worker executable together with its base image.
 
+mod base_cache;
 pub(super) mod cpu_patch;
+mod embedded;
 pub(super) mod file;
 pub(super) mod program;
 pub(super) mod sealed_file;
 
 use std::borrow::Cow;
+use std::env::consts::ARCH;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use process_image::base::{self, BuiltEngine};
+use process_image::base;
 use process_image::entry_plan::{InitialMemory, plan, plan_with_own};
 use process_image::fold::FoldedState;
 use process_image::{Bounds, EngineId, Extents, ImageHeader};
 use rustix::fs::MemfdFlags;
 use serde::{Deserialize, Serialize};
-use worker_protocol::Step;
 use worker_protocol::layout::{
     CAPABILITIES_OFFSET, CONTINUES_IN_PLACE, MAPS_FILES, PAGE, TABLE_START,
 };
+use worker_protocol::{Step, ZygoteReady};
 
 use self::program::Program;
 use self::sealed_file::{maps_privately, seal, sealable_file, sealed_file};
-
-/// The embedded engine, which is loaded once per process, and the pages of its base image that every run needs.
-static EMBEDDED: OnceLock<(Arc<Engine>, &[u64])> = OnceLock::new();
 
 /// Maximum number of pages in a base image (1 GiB).
 const BASE_PAGES_MAX: u64 = 1 << 18;
@@ -44,6 +44,17 @@ pub struct EngineMetadata {
     pub constants_used: Vec<u64>,
 }
 
+impl From<ZygoteReady> for EngineMetadata {
+    fn from(ready: ZygoteReady) -> Self {
+        Self {
+            v8_version: ready.v8_version,
+            v8_flags: ready.v8_flags,
+            cpu_baseline: ready.cpu_baseline,
+            constants_used: ready.constants_used,
+        }
+    }
+}
+
 /// A worker executable with its base image. All processes of an engine start from the same pages, and their saved
 /// state is valid only for this engine.
 pub struct Engine {
@@ -56,6 +67,9 @@ pub struct Engine {
     program: Program,
     /// The encoded entry plan that loads the base image into a newly started worker.
     plan: Vec<u8>,
+    /// The pages of the base image that every run needs. They are known only for the embedded engine.
+    pages_touched: Vec<u64>,
+    captured_from: Option<[u8; 32]>,
 }
 
 /// Why an engine could not be loaded on this node.
@@ -75,6 +89,14 @@ pub enum EngineError {
         /// The requested id.
         expected: EngineId,
     },
+    /// The engine was built for another architecture.
+    #[error("engine {id} is for {architecture}, but this machine is {ARCH}")]
+    Architecture {
+        /// The engine.
+        id: EngineId,
+        /// The engine's architecture.
+        architecture: &'static str,
+    },
     /// This CPU cannot run the engine.
     #[error("engine {id} requires CPU features that this machine lacks: {}", missing.join(", "))]
     Cpu {
@@ -84,7 +106,7 @@ pub enum EngineError {
         missing: Vec<&'static str>,
     },
     /// The base image could not be created.
-    #[error("failed to create the base image: {0}")]
+    #[error("failed to create the base image")]
     Base(#[from] base::BaseError),
     /// The engine's in-memory files could not be created.
     #[error("failed to allocate memory for the engine: {0}")]
@@ -92,36 +114,6 @@ pub enum EngineError {
 }
 
 impl Engine {
-    /// Returns the engine embedded in this binary.
-    ///
-    /// # Errors
-    /// The in-memory files for its executable and base image could not be created.
-    pub fn embedded(built: BuiltEngine) -> io::Result<Arc<Self>> {
-        if let Some((engine, _)) = EMBEDDED.get() {
-            return Ok(Arc::clone(engine));
-        }
-        let program = Program::load(built.program)?;
-        let facts = EngineMetadata {
-            v8_version: built.v8_version.to_owned(),
-            v8_flags: built.v8_flags.to_owned(),
-            cpu_baseline: built.cpu_baseline.to_owned(),
-            constants_used: built.constants_used.to_vec(),
-        };
-        let engine = Self::assemble(
-            built.id,
-            facts,
-            built.program,
-            program,
-            built.base_image.into(),
-        );
-        let engine = engine.map_err(|error| match error {
-            EngineError::Memory(error) => error,
-            error => unreachable!("the embedded engine should be valid: {error}"),
-        })?;
-        let (engine, _) = EMBEDDED.get_or_init(|| (Arc::new(engine), built.pages_touched));
-        Ok(Arc::clone(engine))
-    }
-
     /// Loads an engine from its executable and base image.
     ///
     /// # Errors
@@ -132,6 +124,11 @@ impl Engine {
         base_image: Vec<u8>,
     ) -> Result<Arc<Self>, EngineError> {
         let id = base::engine_id(program, &base_image, &facts.v8_flags);
+        if let Some(architecture) =
+            process_image::program::architecture(program).filter(|it| *it != ARCH)
+        {
+            return Err(EngineError::Architecture { id, architecture });
+        }
         let missing = Self::missing_features();
         if !missing.is_empty() {
             return Err(EngineError::Cpu { id, missing });
@@ -166,13 +163,7 @@ impl Engine {
         let file = Program::load(program)?;
         let image = io::Cursor::new(Vec::new());
         let (ready, image) = base::make(&file.path(), more_v8_flags, image)?;
-        let facts = EngineMetadata {
-            v8_version: ready.v8_version,
-            v8_flags: ready.v8_flags,
-            cpu_baseline: ready.cpu_baseline,
-            constants_used: ready.constants_used,
-        };
-        Self::load(facts, program, image.into_inner())
+        Self::load(ready.into(), program, image.into_inner())
     }
 
     fn assemble(
@@ -200,6 +191,8 @@ impl Engine {
             image: sealed_file("mcp-v8-base-image", MemfdFlags::empty(), &base_bytes)?,
             base_bytes,
             program,
+            pages_touched: Vec::new(),
+            captured_from: None,
         })
     }
 
@@ -229,16 +222,7 @@ impl Engine {
 
     /// The baseline features that this CPU lacks. The worker runs the same check before it starts V8.
     pub fn missing_features() -> Vec<&'static str> {
-        let mut missing = Vec::new();
-        macro_rules! need {
-            ($($name:tt),*) => {
-                $(if !std::arch::is_x86_feature_detected!($name) { missing.push($name) })*
-            };
-        }
-        need!(
-            "sse4.2", "popcnt", "avx", "avx2", "bmi1", "bmi2", "f16c", "fma", "lzcnt", "movbe"
-        );
-        missing
+        process_image::machine::missing_cpu_features()
     }
 
     /// The header of the base image.
@@ -298,9 +282,7 @@ impl Engine {
         let FoldedState { header, file, .. } =
             FoldedState::of_image((&self.base, &self.base_bytes), out)?;
         seal(&file)?;
-        let embedded = EMBEDDED.get().filter(|(engine, _)| engine.id == self.id);
-        let touched = embedded.into_iter().flat_map(|(_, pages)| *pages);
-        let steps = plan_with_own(&header, &touched.copied().collect());
+        let steps = plan_with_own(&header, &self.pages_touched.iter().copied().collect());
         Ok((file, steps.into_iter().flat_map(Step::encode).collect()))
     }
 

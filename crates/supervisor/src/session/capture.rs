@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use process_image::capture::{self, CatchUp, Child};
 use process_image::layout::PAGE;
+use process_image::machine::HAS_COHERENT_INSTRUCTION_CACHE;
 use process_image::{Delta, DeltaLimits, MappingError, MappingTable, Shadow, StateId, TableError};
 
 use super::commit_refusal::CommitRefusal;
@@ -92,7 +93,10 @@ pub fn successor(
         }
     }
     let can_go_on = engine.supports_spares() && parent.line.get().can_resume();
-    let catch_up = CatchUp::of(&parent.backing, &scan, &encoded).filter(|_| can_go_on);
+    let catch_up = CatchUp::of(&parent.backing, &scan, &encoded)
+        .filter(|_| can_go_on)
+        // The node cannot flush a spare's instruction cache, so the spare could execute stale code.
+        .filter(|it| HAS_COHERENT_INSTRUCTION_CACHE || !it.writes_code(&table));
     let present = parent
         .present
         .difference(&encoded.dropped)

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use rustix::param::clock_ticks_per_second;
@@ -20,7 +21,8 @@ const PARK_TIMEOUT: Duration = Duration::from_millis(500);
 const PARK_POLL_PERIOD: Duration = Duration::from_micros(20);
 
 /// `recvfrom` on the order socket, as it appears in `/proc/<pid>/syscall`.
-const WAITING_CALL: &str = "45 0x5 ";
+static WAITING_CALL: LazyLock<String> =
+    LazyLock::new(|| format!("{} {:#x} ", libc::SYS_recvfrom, worker_protocol::fd::ORDERS));
 
 /// The `/proc` files that show a process's state. They are opened in advance, off the critical path.
 pub struct ProcessProbe {
@@ -121,7 +123,7 @@ impl ProcessProbe {
             return Ok(ObservedState::Waits);
         };
         match proc_file::reread(call) {
-            Ok(call) if call.starts_with(WAITING_CALL) => Ok(ObservedState::Waits),
+            Ok(call) if call.starts_with(&*WAITING_CALL) => Ok(ObservedState::Waits),
             Ok(_) => Ok(ObservedState::SleepsElsewhere),
             Err(error) if is_unavailable(&error) => Ok(ObservedState::Waits),
             Err(error) => Err(error),

@@ -1,6 +1,8 @@
 //! Durable programs, which are tasks that wait and make host calls: normal use (`waits`, `steps`), lost responses
 //! (`losses`), killed workers and nodes (`twins`), and upgrades (`upgrades`).
 
+#[cfg(target_arch = "x86_64")]
+mod architectures;
 mod bank;
 mod endings;
 mod losses;

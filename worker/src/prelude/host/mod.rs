@@ -132,6 +132,7 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
     for pair in [
         ["userAgent", USER_AGENT],
         ["sqliteVersion", &sqlite::VERSION.to_string_lossy()],
+        ["machine", std::env::consts::ARCH],
         ["v8Version", v8::V8::get_version()],
         ["preparedStamp", &prepared::stamp()],
     ] {

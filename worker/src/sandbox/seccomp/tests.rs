@@ -1,6 +1,6 @@
 //! Runs the filter in a BPF interpreter to check its verdict for each system call.
 
-use std::collections::HashMap;
+use std::collections::HashSet;
 
 use super::*;
 
@@ -86,27 +86,23 @@ fn errno(number: i32) -> Verdict {
 }
 
 #[test]
-fn the_list_is_sorted_and_names_each_call_once() {
-    for rules in [arch::RULES, arch::BAN_BY_FILTER, arch::BAN_BY_PROCESS_LIMIT] {
-        for pair in rules.windows(2) {
+fn the_list_has_each_call_once() {
+    for ban_rules in [allowlist::BAN_BY_FILTER, allowlist::BAN_BY_PROCESS_LIMIT] {
+        let (mut names, mut numbers) = (HashSet::new(), HashSet::new());
+        for rule in main_rules().chain(ban_rules) {
             assert!(
-                pair[0].number < pair[1].number,
-                "{} {}",
-                pair[0].name,
-                pair[1].name
+                names.insert(rule.name) && numbers.insert(rule.number),
+                "{}",
+                rule.name
             );
         }
-    }
-    let mut names = HashMap::new();
-    for rule in arch::RULES.iter().chain(arch::BAN_BY_FILTER) {
-        assert_eq!(names.insert(rule.name, rule.number), None, "{}", rule.name);
     }
 }
 
 #[test]
 fn each_call_without_conditions_gets_its_verdict() {
     for ban in BANS {
-        for rule in arch::RULES {
+        for rule in main_rules() {
             if rule.cases.is_empty() {
                 assert_eq!(
                     verdict_for(ban, rule.number, [0; 6]),
@@ -124,12 +120,11 @@ fn kills_unlisted_calls() {
     for ban in BANS {
         let program = zygote_program(ban);
         let ban_rules = match ban {
-            CloneBan::ProcessLimit => arch::BAN_BY_PROCESS_LIMIT,
-            CloneBan::Filter => arch::BAN_BY_FILTER,
+            CloneBan::ProcessLimit => allowlist::BAN_BY_PROCESS_LIMIT,
+            CloneBan::Filter => allowlist::BAN_BY_FILTER,
         };
         let listed = |number: u32| {
-            arch::RULES
-                .iter()
+            main_rules()
                 .chain(ban_rules)
                 .any(|rule| rule.number as u32 == number)
         };
@@ -144,6 +139,7 @@ fn kills_unlisted_calls() {
 #[test]
 fn kills_dangerous_calls() {
     let calls = [
+        #[cfg(target_arch = "x86_64")]
         libc::SYS_open,
         libc::SYS_openat,
         libc::SYS_openat2,
@@ -152,7 +148,9 @@ fn kills_dangerous_calls() {
         libc::SYS_connect,
         libc::SYS_execve,
         libc::SYS_execveat,
+        #[cfg(target_arch = "x86_64")]
         libc::SYS_fork,
+        #[cfg(target_arch = "x86_64")]
         libc::SYS_vfork,
         libc::SYS_clone3,
         libc::SYS_kill,
@@ -171,6 +169,7 @@ fn kills_dangerous_calls() {
         libc::SYS_keyctl,
         libc::SYS_unshare,
         libc::SYS_setns,
+        #[cfg(target_arch = "x86_64")]
         libc::SYS_setrlimit,
         libc::SYS_pkey_mprotect,
         libc::SYS_shmget,
@@ -183,16 +182,16 @@ fn kills_dangerous_calls() {
 }
 
 #[test]
-fn kills_i386_and_x32_calls() {
+fn kills_32_bit_calls() {
     const AUDIT_ARCH_I386: u32 = 0x4000_0003;
+    const AUDIT_ARCH_ARM: u32 = 0x4000_0028;
     const X32: u32 = 1 << 30;
-    for rule in arch::RULES {
+    for rule in main_rules() {
         let program = zygote_program(CloneBan::Filter);
         let number = rule.number as u32;
-        assert_eq!(
-            run(&program, AUDIT_ARCH_I386, number, [0; 6]),
-            Verdict::Kill
-        );
+        for other in [AUDIT_ARCH_I386, AUDIT_ARCH_ARM] {
+            assert_eq!(run(&program, other, number, [0; 6]), Verdict::Kill);
+        }
         assert_eq!(
             run(&program, arch::AUDIT_ARCH, number | X32, [0; 6]),
             Verdict::Kill
@@ -231,6 +230,7 @@ fn only_private_anonymous_memory_can_be_mapped() {
         libc::MAP_HUGETLB,
         libc::MAP_GROWSDOWN,
         libc::MAP_LOCKED,
+        #[cfg(target_arch = "x86_64")]
         libc::MAP_32BIT,
     ] {
         assert_eq!(
@@ -282,6 +282,8 @@ fn protections_are_read_write_execute() {
     assert_eq!(ask(7), Verdict::Allow);
     assert_eq!(ask(0), Verdict::Allow);
     assert_eq!(ask(libc::PROT_GROWSDOWN as u64), Verdict::Kill);
+    // `PROT_BTI` and `PROT_MTE` on aarch64.
+    assert_eq!([ask(0x10), ask(0x20)], [Verdict::Kill; 2]);
     assert_eq!(ask(1 << 40), Verdict::Kill);
 }
 

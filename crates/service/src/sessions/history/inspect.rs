@@ -13,7 +13,7 @@ use supervisor::{EngineId, Language, NullHost, Outcome, RunAction, RunLimits, Ru
 /// Maximum number of concurrent inspections. Each needs a process in addition to those of admitted runs.
 pub(in crate::sessions) const INSPECTIONS_MAX: usize = 2;
 /// Maximum time to wait for other inspections to finish.
-const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A built-in script that inspects a session.
 pub struct HeapInspection {
@@ -108,11 +108,22 @@ impl Inner {
         heap: Option<HeapId>,
         request: RunRequest,
     ) -> Result<(EngineId, Outcome), Error> {
+        let engine_id = match (engine, heap) {
+            (None, Some(heap)) => Box::pin(self.engine_for_routing(heap)).await?,
+            _ => engine.map(<[u8]>::to_vec),
+        };
+        if let Some(id) = engine_id
+            && let Some(architecture) = self.foreign_architecture(&id).await?
+        {
+            let id = EngineId(id.try_into().map_err(|_| Error::Record)?);
+            let done = Box::pin(self.inspect_on(architecture, id, heap, request)).await?;
+            return Ok((id, Outcome::Done(done)));
+        }
         // Boxed because this future is large and is embedded in many others.
         Box::pin(self.run_in(engine, heap, request)).await
     }
 
-    async fn run_in(
+    pub(super) async fn run_in(
         &self,
         engine: Option<&[u8]>,
         heap: Option<HeapId>,

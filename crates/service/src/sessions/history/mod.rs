@@ -7,6 +7,7 @@ pub(super) mod inspect;
 pub(super) mod prefix;
 pub(super) mod reach;
 pub(super) mod reflog;
+mod remote_inspection;
 
 use std::time::Instant;
 

@@ -1,6 +1,7 @@
 //! Decides which node runs a session. A claim is a replicated command whose fence determines whose commits are
 //! accepted. The choice of node affects only performance, never correctness.
 
+mod architecture;
 pub(super) mod closed_ports;
 pub(super) mod head_check;
 
@@ -40,21 +41,41 @@ impl Sessions {
         let inner = &self.inner;
         let name = match target {
             Target::Session(name) => name,
-            // A run in a heap needs no claim, so any node can execute it.
-            Target::Heap(_) => return Ok(SessionOwner::Here),
+            // A run in a heap needs no claim, so any node of its architecture can execute it.
+            Target::Heap(heap) => {
+                if let Some(engine) = Box::pin(inner.engine_for_routing(*heap)).await?
+                    && let Some(required) = inner.foreign_architecture(&engine).await?
+                {
+                    return Ok(SessionOwner::AnyOf(required));
+                }
+                return Ok(SessionOwner::Here);
+            }
         };
         check_name(name.plain())?;
         // An isolated node cannot commit, and its claim would block the nodes that can.
         if inner.cluster.is_isolated() {
             return Err(Error::Isolated);
         }
-        let record = inner.find(name).await?;
-        match record {
+        let mut record = inner.find(name).await?;
+        // Do not claim a session that a node of another architecture has just created.
+        if record.is_none() && inner.cluster.state().has_mixed_architectures() {
+            Box::pin(self.refresh()).await?;
+            record = inner.find(name).await?;
+        }
+        let required = match &record {
+            Some(record) => inner.required_architecture(&record.engine_id).await?,
+            None => None,
+        };
+        // After a migration or a reset, the recorded owner may be unable to run the session.
+        match record.filter(|it| inner.has_architecture(it.owner_node, required)) {
             Some(record) if inner.is_own(&record) => return Ok(SessionOwner::Here),
             Some(record) if !take_over && inner.is_owner_available(&record) => {
                 return Ok(SessionOwner::There(record.owner_node));
             }
             _ => {}
+        }
+        if let Some(required) = required.filter(|it| *it != inner.engines.architecture()) {
+            return Ok(SessionOwner::AnyOf(required));
         }
         let (owner, index) = inner.claim(name, principal, None).await?;
         if owner != SessionOwner::Here

@@ -259,6 +259,10 @@ impl Sessions {
         // This node may not have applied the imported commits yet.
         self.refresh().await?;
         let opened = self.inner.open(Some(&id.0), heap).await;
+        // Accept a session of another architecture, so that it can be migrated. A restore checks its deltas anyway.
+        if matches!(opened, Err(Error::Architecture { .. })) {
+            return Ok(());
+        }
         let live = opened.map_err(|error| match error {
             Error::Damaged { heap, reason } => Error::Unfit { heap, reason },
             error => error,

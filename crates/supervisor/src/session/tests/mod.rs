@@ -1,5 +1,6 @@
 //! Tests of session processes, through the node's worker API.
 
+mod cpu_models;
 mod entry;
 mod garbage;
 mod hostile;

@@ -174,6 +174,11 @@ async fn rule_08_image_has_no_external_pointers() {
     assert!(found.is_empty(), "{found:#x?}");
 }
 
+const STACKS: std::ops::Range<u64> = match cfg!(target_arch = "aarch64") {
+    true => 0xffff_c000_0000..0xffff_ffff_0000,
+    false => 0x7ff0_0000_0000..0x8000_0000_0000,
+};
+
 /// Finds such words in a session of a new zygote, keyed by their address.
 async fn words_that_point_outside() -> BTreeMap<u64, u64> {
     let workers = workers().await;
@@ -201,7 +206,7 @@ async fn words_that_point_outside() -> BTreeMap<u64, u64> {
             let here = foreign.iter().any(|range| range.contains(&word));
             // The range in which kernels place stacks. In V8's own memory a number can look like anything, and so can
             // two adjacent small numbers anywhere.
-            let elsewhere = (0x7ff0_0000_0000..0x8000_0000_0000).contains(&word)
+            let elsewhere = STACKS.contains(&word)
                 && word >> 16 & 0xffff != 0
                 && (variables.contains(&(page * 4096)) || page * 4096 < 0x1000_2800_0000);
             if here || elsewhere {

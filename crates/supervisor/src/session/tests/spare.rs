@@ -204,3 +204,23 @@ async fn rule_25_unread_frames_do_not_reach_a_later_run() {
     session.close().await;
     workers.shutdown().await;
 }
+
+/// Emulators do not model the instruction cache, so this checks the rule instead of its effect.
+#[cfg(target_arch = "aarch64")]
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_26_code_is_never_written_to_a_spare() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    for round in 0..8 {
+        until_spare(&mut session).await;
+        let before = session.living.line.process().pid();
+        // V8 compiles a regular expression to machine code when it runs for the second time.
+        let code = format!("var re = /a+b{round}/; re.test('a'); re.test('b'); re.test('c')");
+        run_and_commit(&mut session, &code).await;
+        let ready = session.take_ready().await.expect("a worker is available");
+        assert_ne!(ready.child.process().pid(), before, "round {round}");
+        session.next = Some(tokio::spawn(async { Ok(ready) }));
+    }
+    session.close().await;
+    workers.shutdown().await;
+}

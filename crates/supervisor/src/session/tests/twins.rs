@@ -19,25 +19,25 @@ use crate::{DeterministicInputs, Engine, VirtualClock, Workers};
 const WAYS: u64 = 4;
 
 /// Reads a setting from an environment variable, for the long runs of `make soak`.
-fn setting(name: &str, usual: u64) -> u64 {
+pub fn setting(name: &str, usual: u64) -> u64 {
     std::env::var(name).map_or(usual, |text| text.parse().expect("parse a number"))
 }
 
 /// A movable session, and the deltas that lead to it from the base image.
-struct MovableSession {
-    session: Session,
-    deltas: Vec<(StateId, Delta)>,
+pub struct MovableSession {
+    pub session: Session,
+    pub deltas: Vec<(StateId, Delta)>,
 }
 
 /// Everything observable about a run.
-#[derive(Debug, PartialEq)]
-struct RunObservation {
-    said: String,
+#[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+pub struct RunObservation {
+    pub said: String,
     console: Vec<String>,
-    refused: Option<String>,
+    pub refused: Option<String>,
 }
 
-fn limits() -> StateLimits {
+pub fn limits() -> StateLimits {
     StateLimits {
         verify: true,
         // A timeout on a busy machine must not show up as a difference between the twins.
@@ -61,7 +61,7 @@ impl MovableSession {
         }
     }
 
-    async fn run(&mut self, code: &str, number: u64) -> RunObservation {
+    pub async fn run(&mut self, code: &str, number: u64) -> RunObservation {
         let mut request = request(code);
         request.limits.array_buffer_bytes_max = 1 << 30;
         request.limits.memory_bytes_max = 1 << 30;

@@ -84,7 +84,7 @@ module.exports = (load) => {
       let exports;
       return () => (exports ??= load(specifier));
     },
-    build: { arch: "x86_64", os: "linux" },
+    build: { arch: host.machine, os: "linux" },
     byteLength: utf8Length,
     encode: utf8Encode,
     getPromiseDetails: promiseDetails,

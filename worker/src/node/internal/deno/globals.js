@@ -10,7 +10,7 @@ function createDeno() {
     toObject: () => ({ ...internal.process.env }),
   };
   return {
-    build: { arch: "x86_64", os: "linux" },
+    build: { arch: host.machine, os: "linux" },
     cwd: () => require("node:process").cwd(),
     env,
     errors: Object.fromEntries(DENO_ERRORS.map((name) => [name, class extends Error {}])),

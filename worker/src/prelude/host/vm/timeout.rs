@@ -29,6 +29,7 @@ unsafe extern "C" {
 
 /// Wraps `Isolate::use_optimizer`, whose only caller outside V8's tests is `TieringManager::OnInterruptTick`.
 #[unsafe(export_name = "__wrap__ZN2v88internal7Isolate13use_optimizerEv")]
+#[unsafe(link_section = ".wrap.use_optimizer")]
 unsafe extern "C" fn use_optimizer(isolate: *mut c_void) -> bool {
     let Some(deadline_ns) = DEADLINE_NS.get() else {
         // SAFETY: the caller's argument is passed on unchanged.

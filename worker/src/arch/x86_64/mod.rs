@@ -1,15 +1,17 @@
 //! x86-64 support: the CPU baseline, raw system calls, and the assembly that parks and forks a process.
 
+#[cfg(test)]
+mod tests;
+
 use core::arch::{asm, naked_asm};
 
 use worker_protocol::layout::{ENTRY_STACK_BYTES, ENTRY_STACK_START};
 use worker_protocol::{ORDER_TO_CONTINUE, fd};
 
+use super::BYTES;
+
 /// The required instruction set level. V8 and simdutf are pinned to it.
 pub const BASELINE: &str = "x86-64-v3";
-
-/// The size of a huge page, which one second-level page table entry maps.
-pub const HUGE_PAGE: usize = 2 << 20;
 
 /// V8 flags that restrict generated code to [`BASELINE`], even if this CPU supports more.
 pub const V8_BASELINE_FLAGS: &str = "--no-enable-avx-vnni --no-enable-avx-vnni-int8 --mcpu=generic --no-intel-jcc-erratum-mitigation";
@@ -97,8 +99,8 @@ pub unsafe fn touch(byte: usize) {
     unsafe { asm!("lock or byte ptr [{}], 0", in(reg) byte, options(nostack)) };
 }
 
-/// Returns the features of [`BASELINE`] that this CPU lacks.
-pub fn missing_features() -> Vec<&'static str> {
+/// Checks that this CPU supports [`BASELINE`].
+pub fn check_machine() -> Result<(), String> {
     let mut missing = Vec::new();
     macro_rules! need {
         ($($name:tt),*) => { $(if !std::arch::is_x86_feature_detected!($name) { missing.push($name) })* };
@@ -106,53 +108,46 @@ pub fn missing_features() -> Vec<&'static str> {
     need!(
         "sse4.2", "popcnt", "avx", "avx2", "bmi1", "bmi2", "f16c", "fma", "lzcnt", "movbe"
     );
-    missing
+    match missing.is_empty() {
+        true => Ok(()),
+        false => Err(format!(
+            "this CPU lacks {} of {BASELINE}",
+            missing.join(", ")
+        )),
+    }
 }
 
 /// The feature bits that V8 detects on a CPU with exactly [`BASELINE`]
 /// (`v8::internal::CpuFeatures::supported_`).
-const V8_FEATURES: u32 = 0x33e7f;
+pub const V8_FEATURES: u32 = 0x33e7f;
 /// The shadow stack bit, which no V8 flag disables. V8 uses it only if the system has enabled shadow stacks.
-const V8_SHADOW_STACKS: u32 = 1 << 16;
+pub const V8_FEATURES_IGNORED: u32 = 1 << 16;
 
-unsafe extern "C" {
-    #[link_name = "_ZN2v88internal11CpuFeatures10supported_E"]
-    static V8_SUPPORTED: u32;
-    #[link_name = "_ZN7simdutf25get_active_implementationEv"]
-    fn simdutf_active() -> *const *const SimdutfImplementation;
-}
+/// The signature with which glibc registers restartable sequences.
+pub const RSEQ_SIGNATURE: usize = 0x5305_3053;
 
-/// The leading fields of simdutf's `implementation` class.
-#[repr(C)]
-struct SimdutfImplementation {
-    methods: usize,
-    name: *const core::ffi::c_char,
-}
-
-/// Checks that V8 and simdutf selected code for exactly [`BASELINE`]. The error names what they selected instead.
-/// Both cache their choice permanently, so every image would inherit it.
-pub fn check_cpu_dispatch() -> Result<(), String> {
-    // SAFETY: V8 writes the variable only once, at startup.
-    let features = unsafe { (&raw const V8_SUPPORTED).read_volatile() };
-    if features & !V8_SHADOW_STACKS != V8_FEATURES & !V8_SHADOW_STACKS {
-        return Err(format!(
-            "V8 selected CPU features {features:#x}, expected {V8_FEATURES:#x}"
-        ));
+/// Returns the variables in which static glibc stores the addresses of the vDSO's functions.
+pub fn vdso_pointers() -> [*mut usize; 4] {
+    unsafe extern "C" {
+        static mut _dl_vdso_clock_gettime64: usize;
+        static mut _dl_vdso_gettimeofday: usize;
+        static mut _dl_vdso_time: usize;
+        static mut _dl_vdso_getcpu: usize;
     }
-    // SAFETY: the function returns a static pointer to one of simdutf's constant objects, which start with a
-    // vtable pointer and a name.
-    let name = unsafe { core::ffi::CStr::from_ptr((**simdutf_active()).name) };
-    let wanted = SIMDUTF_IMPLEMENTATION
-        .to_bytes()
-        .rsplit(|it| *it == b'=')
-        .next();
-    if Some(name.to_bytes()) != wanted {
-        return Err(format!(
-            "simdutf selected {name:?}, expected {SIMDUTF_IMPLEMENTATION:?}"
-        ));
-    }
-    Ok(())
+    [
+        &raw mut _dl_vdso_clock_gettime64,
+        &raw mut _dl_vdso_gettimeofday,
+        &raw mut _dl_vdso_time,
+        &raw mut _dl_vdso_getcpu,
+    ]
 }
+
+/// Does nothing, because this architecture keeps its instruction caches coherent.
+///
+/// # Safety
+/// The range must be readable.
+#[inline(always)]
+pub unsafe fn flush_instruction_cache(_start: usize, _end: usize) {}
 
 /// Makes a raw system call that bypasses libc's `errno`, cancellation points and caches. Returns the result or a
 /// negated `errno`.
@@ -176,17 +171,6 @@ pub unsafe fn syscall(number: i64, args: [usize; 6]) -> isize {
     }
     result
 }
-
-/// A table of all byte values, so that `park` can send an `errno` without writing to memory.
-static BYTES: [u8; 256] = {
-    let mut bytes = [0; 256];
-    let mut index = 0;
-    while index < 256 {
-        bytes[index] = index as u8;
-        index += 1;
-    }
-    bytes
-};
 
 /// Sends `reply` on the channel, then forks with `clone_flags` for each order on the socket `orders`. Returns in
 /// each child, which is set to die with the node, and in this process when it is ordered to resume. Exits the
@@ -329,18 +313,6 @@ pub unsafe extern "C" fn park(
         entry_stack = const ENTRY_STACK_START,
         entry_stack_bytes = const ENTRY_STACK_BYTES,
     )
-}
-
-unsafe extern "C" {
-    #[link_name = "worker_fork_returns_to"]
-    static FORK_RETURNS_TO: u8;
-}
-
-/// Returns the address just after the `clone` call in [`park`], which is the address that a seccomp filter sees.
-pub fn fork_returns_to() -> usize {
-    // The label exists only if `park` is linked in.
-    core::hint::black_box(park as *const ());
-    &raw const FORK_RETURNS_TO as usize
 }
 
 /// The floating-point control words that a new process starts with.

@@ -1,112 +1,25 @@
 //! Simulates compromised workers. Test code replaces what a worker does after its reply, and runs inside the sandbox
 //! with all of the worker's permissions. The node must stop it in time, and the session must be unchanged.
 
-use std::arch::naked_asm;
+#[cfg_attr(target_arch = "aarch64", path = "aarch64.rs")]
+#[cfg_attr(target_arch = "x86_64", path = "x86_64.rs")]
+mod payloads;
+
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
+use self::payloads::*;
 use super::{open, request, run_and_commit, workers};
 use crate::session::{CommitRefusal, Session};
 use crate::{NullHost, Outcome};
 
-/// The code in `arch::park` that follows the reply: `recvfrom` on the order socket.
-const WAIT: &[u8] = &[
-    0xb8, 45, 0, 0, 0, // mov eax, 45
-    0x89, 0xdf, // mov edi, ebx
-    0x31, 0xf6, // xor esi, esi
-    0x31, 0xd2, // xor edx, edx
-    0x41, 0xba, 0x20, 0, 0, 0, // mov r10d, 0x20
-];
-
-/// Bytes to copy: more than any payload below, and less than the rest of that routine.
+/// Bytes to copy: more than any payload, and less than the rest of that routine.
 const CODE_BYTES: usize = 96;
 
-/// A jump whose target is patched in later.
-const JUMP: &[u8] = &[0xe9, 0, 0, 0, 0];
-
 type Code = unsafe extern "C" fn();
-
-/// Never parks, and writes to memory continuously.
-#[unsafe(naked)]
-unsafe extern "C" fn keeps_writing() {
-    naked_asm!("2:", "inc qword ptr [rsp - 64]", "jmp 2b")
-}
-
-/// Sleeps in `recvfrom` like a parked worker, but on the wrong socket.
-#[unsafe(naked)]
-unsafe extern "C" fn waits_elsewhere() {
-    // recvfrom(the channel, …)
-    naked_asm!(
-        "2:",
-        "mov eax, 45",
-        "mov edi, 3",
-        "lea rsi, [rsp - 64]",
-        "mov edx, 1",
-        "xor r10d, r10d",
-        "xor r8d, r8d",
-        "xor r9d, r9d",
-        "syscall",
-        "jmp 2b"
-    )
-}
-
-/// Maps 8 TB and writes to every 2 MB of it. Each write costs a page and a page table.
-#[unsafe(naked)]
-unsafe extern "C" fn maps_8_tb() {
-    // mmap(2^45, 8 TB, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0)
-    naked_asm!(
-        "mov eax, 9",
-        "mov rdi, 1",
-        "shl rdi, 45",
-        "mov rsi, 1",
-        "shl rsi, 43",
-        "mov edx, 3",
-        "mov r10d, 0x4022",
-        "mov r8, -1",
-        "xor r9d, r9d",
-        "syscall",
-        "2:",
-        "mov qword ptr [rax], rax",
-        "add rax, 0x200000",
-        "jmp 2b"
-    )
-}
-
-/// Forks in a loop, as does each child.
-#[unsafe(naked)]
-unsafe extern "C" fn forks_for_ever() {
-    // clone(CLONE_PARENT | SIGCHLD, 0, 0, 0, 0)
-    naked_asm!(
-        "2:",
-        "mov eax, 56",
-        "mov edi, 0x8011",
-        "xor esi, esi",
-        "xor edx, edx",
-        "xor r10d, r10d",
-        "xor r8d, r8d",
-        "syscall",
-        "jmp 2b"
-    )
-}
-
-/// Jumps to the only instruction that may fork, with a stack that returns here. [`run_with_payload`] patches in the jump
-/// target.
-#[unsafe(naked)]
-unsafe extern "C" fn forks_where_it_may() {
-    naked_asm!(
-        "2:",
-        "lea rax, [rip + 2b]",
-        "sub rsp, 64",
-        // The return address lies above six saved registers.
-        "mov [rsp + 48], rax",
-        "mov r12d, 0x8011",
-        ".byte 0xe9, 0, 0, 0, 0",
-        "ud2"
-    )
-}
 
 /// Addresses in `arch::park`: where it sends the reply, where it waits, and where it forks.
 struct Park {
@@ -116,11 +29,6 @@ struct Park {
 }
 
 impl Park {
-    /// `test r15, r15`
-    const ANSWER: &[u8] = &[0x4d, 0x85, 0xff];
-    /// `mov eax, 56`
-    const FORK: &[u8] = &[0xb8, 56, 0, 0, 0];
-
     fn find(session: &Session, memory: &File) -> Self {
         let maps = std::fs::read_to_string(format!("/proc/{}/maps", session.pid()));
         let number = |text| u64::from_str_radix(text, 16).expect("parse a number");
@@ -145,8 +53,8 @@ impl Park {
             None,
             "the parking code should occur only once"
         );
-        let answer = memchr::memmem::rfind(&bytes[..wait], Self::ANSWER);
-        let fork = memchr::memmem::find(&bytes[wait..], Self::FORK);
+        let answer = memchr::memmem::rfind(&bytes[..wait], ANSWER);
+        let fork = memchr::memmem::find(&bytes[wait..], FORK);
         Self {
             answer: start + answer.expect("the reply code precedes the wait") as u64,
             wait: start + wait as u64,
@@ -190,7 +98,7 @@ async fn run_with_payload(
                 memchr::memmem::find(code, JUMP).expect("the payload contains a jump") + JUMP.len();
             let distance = park.fork as i64 - (park.answer + jump as u64) as i64;
             let mut code = code[..jump].to_vec();
-            code[jump - 4..].copy_from_slice(&(distance as i32).to_le_bytes());
+            code[jump - 4..].copy_from_slice(&jump_ending(distance as i32));
             memory
                 .write_all_at(&code, park.answer)
                 .expect("write succeeds");

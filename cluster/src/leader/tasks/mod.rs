@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Liveness;
+use crate::architecture::Architecture;
 use crate::names::Name;
 use crate::node::DiskLevel;
 use crate::proto::command::Kind;
@@ -36,6 +37,7 @@ pub(crate) struct Assignments {
 #[derive(Clone, Debug)]
 struct CandidateNode {
     life: NodeIncarnation,
+    architecture: Option<Architecture>,
     slots: u32,
     /// The number of tasks assigned to the node.
     tasks: u32,
@@ -52,6 +54,7 @@ struct CandidateNode {
 /// How much of what a task needs is missing on a node. The fields are in order of importance, and less is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Shortfall {
+    architecture: bool,
     required: usize,
     secrets: usize,
     preferred: usize,
@@ -83,12 +86,13 @@ impl CandidateNode {
         self.slots > 0 && !self.is_full
     }
 
-    fn shortfall(&self, task: &TaskRecord) -> Shortfall {
+    fn shortfall(&self, task: &TaskRecord, architecture: Option<Architecture>) -> Shortfall {
         let missing = |needed: &[String], present: &[String]| {
             needed.iter().filter(|it| !present.contains(it)).count()
         };
         let secrets = task.program.as_ref().map_or(&[][..], |it| &it.secrets);
         Shortfall {
+            architecture: architecture.is_some() && architecture != self.architecture,
             required: missing(&task.requires, &self.capabilities),
             secrets: missing(secrets, &self.secrets),
             preferred: missing(&task.prefers, &self.capabilities),
@@ -137,7 +141,7 @@ impl Assignments {
                 .into_iter();
             for (id, _) in left.take(ASSIGN_BATCH_MAX) {
                 if let Some(task) = state.task(&id).await? {
-                    due.reassign_lost(&task, &mut takers);
+                    due.reassign_lost(&task, state.task_architecture(&task).await?, &mut takers);
                 }
             }
         }
@@ -153,6 +157,7 @@ impl Assignments {
             let Some(task) = state.task(&next.id).await? else {
                 continue;
             };
+            let architecture = state.task_architecture(&task).await?;
             let mut placement = match task.session.is_empty()
                 && task.parent_heap.is_empty()
                 && task.program.is_none()
@@ -164,29 +169,35 @@ impl Assignments {
                 && let Some(session) = state.session_by_name(&Name::from_stored(&name)).await?
             {
                 let owner = (session.owner_node, session.owner_incarnation);
-                // If the session's node accepts no tasks, has a full disk or lacks a required capability, assign the task
+                // If the session's node accepts no tasks, has a full disk or cannot run this task, assign the task
                 // elsewhere. The assignee then forwards the run to that node or takes the session over.
                 let stays = is_alive(owner).is_some_and(|node| !node.draining)
                     && takers
                         .iter()
                         .find(|taker| taker.life == owner)
                         .is_none_or(|taker| {
-                            taker.is_able() && taker.shortfall(&task).required == 0
+                            let lacks = taker.shortfall(&task, architecture);
+                            taker.is_able() && !lacks.architecture && lacks.required == 0
                         });
                 if stays {
                     placement = Placement::There(owner);
                 }
             }
-            due.assign(&task, placement, &mut takers);
+            due.assign(&task, architecture, placement, &mut takers);
         }
         Ok(due)
     }
 
     /// Reassigns a task whose node was lost, or fails it if it has no attempts left.
-    fn reassign_lost(&mut self, task: &TaskRecord, takers: &mut [CandidateNode]) {
+    fn reassign_lost(
+        &mut self,
+        task: &TaskRecord,
+        architecture: Option<Architecture>,
+        takers: &mut [CandidateNode],
+    ) {
         if task.attempts < task.attempts_max {
             // If the task has a session, the lost node also ran that session, so the task is not pinned to it.
-            self.assign(task, Placement::Kept, takers);
+            self.assign(task, architecture, Placement::Kept, takers);
             return;
         }
         self.commands.push(Kind::FinishTask(FinishTask {
@@ -226,7 +237,9 @@ impl Assignments {
             }
             // If all nodes are configured alike, the record does not affect placement, so skip reading it.
             let are_alike = takers.windows(2).all(|it| {
-                it[0].secrets == it[1].secrets && it[0].capabilities == it[1].capabilities
+                it[0].architecture == it[1].architecture
+                    && it[0].secrets == it[1].secrets
+                    && it[0].capabilities == it[1].capabilities
             });
             let record = match are_alike {
                 true => None,
@@ -236,7 +249,8 @@ impl Assignments {
                 id: waiting.id,
                 ..TaskRecord::default()
             });
-            self.assign(&task, Placement::Kept, takers);
+            let architecture = state.task_architecture(&task).await?;
+            self.assign(&task, architecture, Placement::Kept, takers);
         }
         Ok(())
     }
@@ -270,14 +284,21 @@ impl Assignments {
     ///
     /// If no node has a required capability, the assignee returns the task unstarted, with the reason and a delay. Left
     /// unassigned, such tasks would stay at the head of the queue and block the others.
-    fn assign(&mut self, task: &TaskRecord, placement: Placement, takers: &mut [CandidateNode]) {
+    fn assign(
+        &mut self,
+        task: &TaskRecord,
+        architecture: Option<Architecture>,
+        placement: Placement,
+        takers: &mut [CandidateNode],
+    ) {
         let able = takers.iter().filter(|it| it.is_able());
         let least = match placement {
             Placement::There(_) => None,
-            _ => able.map(|it| it.shortfall(task)).min(),
+            _ => able.map(|it| it.shortfall(task, architecture)).min(),
         };
         let fits = |taker: &&mut CandidateNode| {
-            taker.accepts(placement) && least.is_none_or(|least| taker.shortfall(task) <= least)
+            taker.accepts(placement)
+                && least.is_none_or(|least| taker.shortfall(task, architecture) <= least)
         };
         let free = takers.iter_mut().filter(fits);
         let Some(taker) = free.min_by_key(|taker| (taker.load(), taker.life)) else {
@@ -308,6 +329,7 @@ fn candidate_nodes(
         let tasks = tasks.map_or(0, |(_, tasks)| u32::try_from(*tasks).unwrap_or(u32::MAX));
         Some(CandidateNode {
             life,
+            architecture: node.architecture(),
             slots: load.task_slots,
             tasks,
             others: load.runs.saturating_sub(tasks),
@@ -348,134 +370,4 @@ fn fire(task: &TaskRecord, now_ms: u64) -> Kind {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn candidate(node: u64, slots: u32, tasks: u32, others: u32) -> CandidateNode {
-        CandidateNode {
-            life: (node, node * 10),
-            slots,
-            tasks,
-            others,
-            is_full: false,
-            secrets: Arc::default(),
-            capabilities: Arc::default(),
-        }
-    }
-
-    /// Assigns one task per placement, in order, and returns the chosen nodes.
-    fn assigned_nodes(placements: &[Placement], takers: &mut [CandidateNode]) -> Vec<u64> {
-        let mut due = Assignments::default();
-        for placement in placements {
-            due.assign(&TaskRecord::default(), *placement, takers);
-        }
-        let node = |kind: &Kind| match kind {
-            Kind::AssignTask(assign) => assign.node,
-            _ => panic!("expected an AssignTask command"),
-        };
-        due.commands.iter().map(node).collect()
-    }
-
-    #[test]
-    fn assigns_to_least_loaded_node_within_slots() {
-        let mut takers = [
-            candidate(1, 2, 0, 3),
-            candidate(2, 4, 0, 0),
-            candidate(3, 0, 0, 0),
-            candidate(4, 1, 1, 0),
-        ];
-        let given = assigned_nodes(&[Placement::Anywhere; 10], &mut takers);
-        assert_eq!(given, [2, 2, 2, 2, 1, 1], "one task per free slot");
-    }
-
-    #[test]
-    fn respects_session_node_and_disk_space() {
-        let mut takers = [
-            candidate(1, 1, 0, 9),
-            candidate(2, 4, 0, 0),
-            candidate(3, 9, 0, 0),
-        ];
-        takers[2].is_full = true;
-        let there = Placement::There((1, 10));
-        assert_eq!(
-            assigned_nodes(&[there, there, Placement::Kept], &mut takers),
-            [1, 2]
-        );
-        // A different incarnation of the node does not count as the session's node.
-        assert!(assigned_nodes(&[Placement::There((2, 21))], &mut takers).is_empty());
-    }
-
-    #[test]
-    fn program_waits_for_node_with_its_secrets() {
-        let mut takers = [candidate(1, 9, 0, 0), candidate(2, 1, 0, 5)];
-        takers[1].secrets = ["PAY".to_owned()].into();
-        let program = crate::proto::TaskProgram {
-            secrets: vec!["PAY".to_owned(), "NOBODY_HAS_IT".to_owned()],
-            ..Default::default()
-        };
-        let task = TaskRecord {
-            program: Some(Box::new(program)),
-            ..TaskRecord::default()
-        };
-        let tasks_after = |takers: &mut [CandidateNode; 2]| {
-            Assignments::default().assign(&task, Placement::Kept, takers);
-            [takers[0].tasks, takers[1].tasks]
-        };
-        assert_eq!(tasks_after(&mut takers), [0, 1]);
-        assert_eq!(
-            tasks_after(&mut takers),
-            [0, 1],
-            "the program waits for a free slot"
-        );
-        takers[1].slots = 0;
-        assert_eq!(tasks_after(&mut takers), [1, 1]);
-    }
-
-    #[test]
-    fn required_capabilities_outrank_preferred_ones() {
-        let mut takers = [
-            candidate(1, 9, 0, 0),
-            candidate(2, 9, 0, 3),
-            candidate(3, 1, 0, 5),
-        ];
-        takers[1].capabilities = ["mcp:a".to_owned(), "mcp:b".to_owned()].into();
-        takers[2].capabilities = ["commands".to_owned()].into();
-        let mut task = TaskRecord {
-            prefers: vec!["mcp:a".to_owned(), "mcp:b".to_owned()],
-            ..TaskRecord::default()
-        };
-        let mut tasks_after = |task: &TaskRecord| {
-            Assignments::default().assign(task, Placement::Anywhere, &mut takers);
-            takers.each_ref().map(|it| it.tasks)
-        };
-        assert_eq!(tasks_after(&task), [0, 1, 0]);
-        task.requires = vec!["commands".to_owned()];
-        assert_eq!(tasks_after(&task), [0, 1, 1]);
-        assert_eq!(
-            tasks_after(&task),
-            [0, 1, 1],
-            "the task waits for a free slot"
-        );
-    }
-
-    #[test]
-    fn only_last_missed_time_creates_task() {
-        let minute = 60_000;
-        let mut task = TaskRecord {
-            id: "s".to_owned(),
-            cron: "* * * * *".to_owned(),
-            run_at_ms: 10 * minute,
-            ..TaskRecord::default()
-        };
-        let fired = |task: &TaskRecord, now_ms| match fire(task, now_ms) {
-            Kind::FireTask(fire) => (fire.due_ms / minute, fire.next_ms / minute, fire.task_id),
-            other => panic!("{other:?}"),
-        };
-        assert_eq!(fired(&task, 10 * minute), (10, 11, "s.600000".to_owned()));
-        let late = 15 * minute + 30_000;
-        assert_eq!(fired(&task, late), (10, 16, "s.900000".to_owned()));
-        task.late_ms_max = 20_000;
-        assert_eq!(fired(&task, late), (10, 16, String::new()));
-        assert_eq!(fired(&task, late - 20_000).2, "s.900000");
-    }
-}
+mod tests;

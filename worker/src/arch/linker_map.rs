@@ -1,45 +1,10 @@
-//! Checks that no linked library detects CPU features at run time. The result, or the code selected by it, would be
-//! stored in every image, and images resume on other CPUs.
+//! Finds the libraries of the test binary that contain certain instructions.
 
 use std::collections::BTreeMap;
 use std::fs;
 
 /// The linker map that `build.rs` requests. It describes the most recently linked binary, which is this one.
 const MAP: &str = concat!(env!("OUT_DIR"), "/worker.map");
-
-/// Libraries that may detect CPU features, with the reason. All features that they select are within the baseline.
-const CPUID_ALLOWED: [(&str, &str); 3] = [
-    (
-        "std_detect",
-        "used by `missing_features`; other crates select at most AVX2",
-    ),
-    (
-        "core_detect",
-        "encoding_rs selects AVX2, which is in the baseline",
-    ),
-    (
-        "libm",
-        "V8's calendars select FMA, which is in the baseline",
-    ),
-];
-
-/// Matches the `cpuid` sequence of `core::arch`, which all Rust code uses: `mov r, rbx`, `cpuid`, `xchg r, rbx`. The
-/// bytes of `cpuid` alone would also match inside other instructions.
-fn is_cpuid_sequence(code: &[u8]) -> bool {
-    matches!(
-        code,
-        [
-            0x48 | 0x49,
-            0x89,
-            0xd8..=0xdf,
-            0x0f,
-            0xa2,
-            0x48 | 0x4c,
-            0x87,
-            _
-        ]
-    )
-}
 
 /// Returns the executable mappings that overlap `first..=last`. They are found by address because the text may have
 /// been moved into anonymous memory.
@@ -74,7 +39,7 @@ fn parts() -> BTreeMap<usize, TextSection> {
     let map = fs::read_to_string(MAP).expect("the linker's map");
     // Each line has: address, load address, size, alignment, `/path/libNAME-HASH.rlib(object):(.text.function)`.
     let parts = map.lines().filter_map(|line| {
-        let (path, name) = line.split_once(":(.text.")?;
+        let (path, name) = line.split_once(":(.text")?;
         let address = usize::from_str_radix(line.split_whitespace().next()?, 16).ok()?;
         let file = path.split_once(".rlib(").map_or(path, |(file, _)| file);
         let file = file.rsplit('/').next()?;
@@ -85,16 +50,20 @@ fn parts() -> BTreeMap<usize, TextSection> {
     parts.collect()
 }
 
-#[test]
-fn only_allowed_libraries_use_cpuid() {
+/// Returns each library whose code has a matching sequence of `bytes`, with the name of one such function.
+pub fn libraries_with(
+    bytes: usize,
+    alignment: usize,
+    is_match: fn(&[u8]) -> bool,
+) -> BTreeMap<String, String> {
     let parts = parts();
     let part_at = |address: usize| parts.range(..=address).next_back().map(|(_, part)| part);
-    let here = only_allowed_libraries_use_cpuid as *const () as usize;
+    let here = libraries_with as *const () as usize;
     assert!(
         part_at(here).is_some_and(|part| part.library == env!("CARGO_PKG_NAME")),
         "the linker map belongs to another binary or is not in lld's format"
     );
-    let mut asking = BTreeMap::new();
+    let mut found = BTreeMap::new();
     let first = parts
         .keys()
         .next()
@@ -105,20 +74,15 @@ fn only_allowed_libraries_use_cpuid() {
         .expect("the linker map has text sections");
     for text in text(*first, *last) {
         for (at, _) in text
-            .windows(8)
+            .windows(bytes)
             .enumerate()
-            .filter(|(_, code)| is_cpuid_sequence(code))
+            .step_by(alignment)
+            .filter(|(_, code)| is_match(code))
         {
             let part =
                 part_at(text.as_ptr() as usize + at).expect("the address is in a text section");
-            asking.insert(part.library.as_str(), part.name.as_str());
+            found.insert(part.library.clone(), part.name.clone());
         }
     }
-    // Confirm that the scan works, using a library that is known to execute `cpuid`.
-    assert!(asking.contains_key(CPUID_ALLOWED[0].0), "{asking:?}");
-    asking.retain(|library, _| CPUID_ALLOWED.iter().all(|(may, _)| may != library));
-    assert!(
-        asking.is_empty(),
-        "these libraries detect CPU features; disable that with a crate feature or in worker/rustflags: {asking:?}"
-    );
+    found
 }

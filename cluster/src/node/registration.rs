@@ -1,0 +1,138 @@
+//! Records a running node in the replicated state.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::member_loops::{PROPOSAL_TIMEOUT, RETRY};
+use super::{Core, Failure, Writer};
+use crate::membership::joiner_level::check_architecture;
+use crate::proto::command::Kind;
+use crate::proto::reply::Outcome;
+use crate::proto::{NodeDown, NodeRecord, NodeUp, Reason, RegisterNode};
+use crate::state::LEVEL;
+
+/// Interval between checks whether the older members have been upgraded.
+const UPGRADE_POLL_PERIOD: Duration = Duration::from_secs(2);
+
+/// Registers this incarnation with its address and version. Retries until that succeeds or the node is rejected.
+pub(super) async fn register_incarnation(core: Arc<Core>) {
+    let member = core.member.get().expect("the node is a member");
+    let marker = core.home.marker();
+    let register = RegisterNode {
+        name: marker.name.to_string(),
+        address: core.address.clone(),
+        directory_id: marker.directory_id.to_vec(),
+        node: Some(member.node),
+    };
+    let facts = &core.options.facts;
+    let up = NodeUp {
+        node: member.node,
+        incarnation: core.incarnation,
+        address: core.address.clone(),
+        version: facts.version.clone(),
+        cpu_baseline: facts.cpu_baseline.clone(),
+        engine_id: core
+            .adopted_engine
+            .get()
+            .unwrap_or(&facts.engine_id)
+            .clone(),
+        http_address: facts.http_address.clone(),
+        level: LEVEL,
+    };
+    wait_for_architecture_support(&core, member.node).await;
+    for kind in [Kind::RegisterNode(register), Kind::NodeUp(up)] {
+        loop {
+            let written = core
+                .propose(
+                    kind.clone(),
+                    Writer::default(),
+                    Instant::now() + PROPOSAL_TIMEOUT,
+                )
+                .await;
+            match written.map(|committed| committed.reply.outcome) {
+                Ok(Some(Outcome::Refused(refused))) => {
+                    let gone = [Reason::NotFound, Reason::WrongState].map(i32::from);
+                    if gone.contains(&refused.reason) {
+                        return core.fail(Failure::Removed { name: marker.name });
+                    }
+                    if refused.reason == i32::from(Reason::Exists) {
+                        let (name, node) = (marker.name.clone(), refused.actual);
+                        return core.fail(Failure::Known { name, node });
+                    }
+                    tracing::warn!(
+                        reason = refused.reason,
+                        "registration of this incarnation was rejected; will retry"
+                    );
+                    tokio::time::sleep(RETRY).await;
+                }
+                Ok(_) => break,
+                Err(error) => {
+                    tracing::info!(%error, "waiting for a leader");
+                    tokio::time::sleep(RETRY).await;
+                }
+            }
+        }
+    }
+}
+
+/// Returns whether the node has adopted an engine that its record does not name yet.
+pub(super) fn is_engine_outdated(core: &Core, node: u64) -> bool {
+    core.adopted_engine.get().is_some_and(|adopted| {
+        core.state
+            .known_node(node)
+            .is_some_and(|it| it.engine_id != *adopted)
+    })
+}
+
+/// Waits until every member can apply this node's `NodeUp`. Joining checks the same, but a member's data directory can
+/// also be moved to another architecture.
+async fn wait_for_architecture_support(core: &Core, node: u64) {
+    let architecture = core.options.facts.architecture();
+    let level = architecture.required_level();
+    while core.state.applied_level() < level {
+        // A node that has just joined does not know the members' levels yet.
+        if core
+            .linearizable(Instant::now() + PROPOSAL_TIMEOUT)
+            .await
+            .is_err()
+        {
+            tokio::time::sleep(RETRY).await;
+            continue;
+        }
+        let Err(error) = check_architecture(core, architecture) else {
+            return;
+        };
+        match core.state.known_node(node) {
+            Some(own) if own.incarnation > 0 && own.level < level => {
+                report_level(core, own).await;
+                tokio::time::sleep(RETRY).await;
+            }
+            _ => {
+                tracing::warn!("{error}");
+                tokio::time::sleep(UPGRADE_POLL_PERIOD).await;
+            }
+        }
+    }
+}
+
+/// Raises the level that an older version left in this node's record, with commands that every release knows.
+async fn report_level(core: &Core, own: NodeRecord) {
+    let (node, incarnation) = (own.id, own.incarnation);
+    let up = NodeUp {
+        node,
+        incarnation,
+        address: core.address.clone(),
+        version: core.options.facts.version.clone(),
+        level: LEVEL,
+        ..NodeUp::default()
+    };
+    for kind in [
+        Kind::NodeUp(up),
+        Kind::NodeDown(NodeDown { node, incarnation }),
+    ] {
+        let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+        if let Err(error) = core.propose(kind, Writer::default(), deadline).await {
+            tracing::info!(%error, "failed to report this node's feature level");
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Inspects a heap on a node of its architecture, so that every node can serve a session's files and variables.
+
+use std::time::Duration;
+
+use cluster::architecture::Architecture;
+use cluster::peers::Purpose;
+use cluster::proto::forward_client::ForwardClient;
+use cluster::proto::{InspectReply, InspectRequest};
+use prost::Message as _;
+use supervisor::{EngineId, Language, Outcome, RunRequest};
+use worker_protocol::{Done, Run};
+
+use super::inspect::{INSPECTIONS_MAX, PERMIT_TIMEOUT};
+use crate::executions::{CODE, MESSAGE_BYTES_MAX};
+use crate::sessions::{Error, HeapId, Inner, Sessions};
+
+/// Time that the other node gets for queueing and restoring, in addition to the script's own limit.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Inner {
+    /// Sends an inspection to the nodes of `architecture`, until one answers. It has no effects, so repeating is safe.
+    pub(super) async fn inspect_on(
+        &self,
+        architecture: Architecture,
+        engine: EngineId,
+        heap: Option<HeapId>,
+        request: RunRequest,
+    ) -> Result<Done, Error> {
+        let run = Run {
+            code: request.code,
+            input_json: request.input_json,
+            ask: request.ask.into(),
+            files: request.files,
+            ..Run::default()
+        };
+        let message = InspectRequest {
+            engine_id: engine.0.to_vec(),
+            heap_id: HeapId::to_record(heap),
+            run: run.encode_to_vec(),
+            limits_json: serde_json::to_vec(&request.limits)
+                .expect("plain data serializes to JSON"),
+        };
+        let mut error = self.no_node_of(architecture);
+        for node in self.nodes_of(architecture) {
+            let Ok(channel) = self.cluster.peers().channel(node, Purpose::Forward) else {
+                continue;
+            };
+            let mut client =
+                ForwardClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+            let timeout = request.limits.timeout + RESTORE_TIMEOUT;
+            match tokio::time::timeout(timeout, client.inspect(message.clone())).await {
+                Ok(Ok(reply)) => {
+                    return Done::decode(&reply.get_ref().done[..]).map_err(|_| Error::Record);
+                }
+                Ok(Err(status)) if status.metadata().contains_key(CODE) => {
+                    error = Error::Unavailable {
+                        reason: status.message().into(),
+                    };
+                }
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+        Err(error)
+    }
+}
+
+impl Sessions {
+    /// Inspects a heap for a node of another architecture, which has checked the caller's access.
+    ///
+    /// # Errors
+    /// Fails if the heap cannot be inspected, or the wait for other inspections times out.
+    pub async fn inspect_for_peer(&self, message: InspectRequest) -> Result<InspectReply, Error> {
+        let run = Run::decode(&message.run[..]).map_err(|_| Error::Record)?;
+        let request = RunRequest {
+            ask: run.ask(),
+            code: run.code,
+            language: Language::JavaScript,
+            input_json: run.input_json,
+            limits: serde_json::from_slice(&message.limits_json).map_err(|_| Error::Record)?,
+            reproducible: None,
+            secret_names: Vec::new(),
+            features_json: String::new(),
+            program: None,
+            files: run.files,
+        };
+        let permit =
+            tokio::time::timeout(PERMIT_TIMEOUT, self.inner.peer_inspections.acquire()).await;
+        let _permit = permit.map_err(|_| Error::QueueFull {
+            waiting_max: INSPECTIONS_MAX,
+        })?;
+        self.refresh().await?;
+        let heap = HeapId::from_record(&message.heap_id)?;
+        match Box::pin(self.inner.run_in(Some(&message.engine_id), heap, request)).await? {
+            (_, Outcome::Done(done)) => Ok(InspectReply {
+                done: done.encode_to_vec(),
+            }),
+            (_, outcome) => Err(Error::Unavailable {
+                reason: format!("failed to inspect the heap: {outcome:?}").into(),
+            }),
+        }
+    }
+}

@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""Uses a binary through its commands and HTTP API, with patience for emulation: product.py PROGRAM DIRECTORY CHECK…
+
+`create` leaves a session in DIRECTORY, and `migrate` takes it over on a machine of the other architecture.
+"""
+
+import contextlib
+import json
+import os
+import platform
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+from documentation import BLOCK, ROOT
+
+PROGRAM, SHARED, *CHECKS = sys.argv[1:]
+TIMEOUT_SECS = 900
+
+
+def command(*arguments):
+    return subprocess.run([PROGRAM, *arguments], check=True, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT_SECS).stdout
+
+
+def call(url, body=None):
+    request = urllib.request.Request(url, body and json.dumps(body).encode(), {"Content-Type": "application/json"})
+    try:
+        with urllib.request.urlopen(request, timeout=TIMEOUT_SECS) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        return json.load(error)
+
+
+def run(url, code, **fields):
+    reply = call(f"{url}/api/exec", {"code": code, "session": "s", **fields})
+    assert reply["status"] == "completed", reply
+    return reply.get("result")
+
+
+def wait_for(condition):
+    deadline = time.monotonic() + TIMEOUT_SECS
+    while not (value := condition()):
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.5)
+    return value
+
+
+@contextlib.contextmanager
+def node(directory, *flags, port=0, **variables):
+    """Yields the URL of a ready node, and then kills it with SIGKILL."""
+    with tempfile.NamedTemporaryFile() as log:
+        arguments = [PROGRAM, "--http-port", str(port), "--directory-path", f"{directory}/data", *flags]
+        process = subprocess.Popen(arguments, stdout=log, stderr=log, env=os.environ | variables)
+
+        def ready_url():
+            assert process.poll() is None, "the node exited"
+            found = re.search(r"http://127\.0\.0\.1:\d+", Path(log.name).read_text())
+            return found and call(f"{found[0]}/readyz")["status"] == "ok" and found[0]
+
+        try:
+            yield wait_for(ready_url)
+        except Exception:
+            print(Path(log.name).read_text())
+            raise
+        finally:
+            process.kill()
+            process.wait()
+
+
+def sandbox(_directory):
+    print(command("engine"), command("sandbox", "--sandbox", "require", "--allow-commands"), sep="")
+
+
+def readme(directory):
+    blocks = BLOCK.findall((ROOT / "README.md").read_text())
+    assert any("kill -9" in commands for commands, _ in blocks)
+    script = "".join(f"exec >{number}.out\n{commands}\n" for number, (commands, _) in enumerate(blocks))
+    with node(directory, port=8080), subprocess.Popen(["bash", "-euc", script], cwd=directory, start_new_session=True) as shell:
+        try:
+            assert shell.wait(TIMEOUT_SECS) == 0, "".join(log.read_text() for log in Path(directory).glob("*.log"))
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(shell.pid, signal.SIGKILL)
+    for number, (commands, shown) in enumerate(blocks):
+        printed = Path(directory, f"{number}.out").read_text()
+        print(printed)
+        pattern = ".*".join(map(re.escape, "".join(shown.split()).split("…")))
+        assert not shown or re.fullmatch(pattern, "".join(printed.split())), commands
+
+
+def crash(directory):
+    """The node dies directly after its first run, and its successor captures another base image."""
+    with node(directory) as url:
+        run(url, "var n = 41")
+    with node(directory, XDG_CACHE_HOME=directory) as url:
+        assert run(url, "++n") == 42
+        run(url, "0", session="new")
+        assert call(f"{url}/api/sessions/new")["engine"] == call(f"{url}/api/sessions/s")["engine"]
+
+
+def features(directory):
+    with node(directory, "--allow-commands", "--allow-net", "127.0.0.1:8090", port=8090) as url:
+        assert run(url, "const a: string = process.arch; [a, require('os').machine()]") == ["arm64", "aarch64"]
+        assert run(url, "(await fetch(input)).status", input=f"{url}/health") == 200
+        assert run(url, "new (require('node:sqlite').DatabaseSync)('a.db').prepare('select 6 * 7 n').get().n") == 42
+        run(url, "uname -m >machine", language="bash")
+        assert run(url, "require('fs').readFileSync('machine', 'utf8')") == "aarch64\n"
+        reply = call(f"{url}/api/exec", {"code": "function spin() { for (;;); } spin()", "timeout_ms": 5000})
+        assert reply["status"] == "timed_out", reply
+        task = "/api/tasks/" + call(f"{url}/api/tasks", {"code": "const n = 40; n + await signal('go')"})["task_id"]
+        wait_for(lambda: call(url + task).get("waiting", {}).get("parked"))
+    with node(directory) as url:
+        call(f"{url}{task}/signals/go", 2)
+        wait_for(lambda: call(url + task)["status"] in ("succeeded", "failed"))
+        assert call(url + task)["report"]["result"] == 42
+
+
+def create(_directory):
+    with node(SHARED) as url:
+        run(url, "let n = 0; const next = () => ++n; require('fs').writeFileSync('n', '0')")
+
+
+def migrate(_directory):
+    with node(SHARED) as url:
+        refusal = call(f"{url}/api/exec", {"code": "n", "session": "s"})
+        print(refusal)
+        assert refusal["code"] == "engine_unavailable" and "session migrate" in refusal["hint"]
+        print(command("session", "migrate", "s", "--url", url))
+        count = run(url, "var fs = require('fs'); fs.appendFileSync('n', `${next()}`); fs.readFileSync('n', 'utf8')")
+        assert count == {"aarch64": "01", "x86_64": "012"}[platform.machine()], count
+
+
+for check in CHECKS:
+    started = time.monotonic()
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
+        globals()[check](scratch)
+    print(f"{check} passed on {platform.machine()} in {time.monotonic() - started:.0f} s", flush=True)

@@ -1,0 +1,32 @@
+//! The functions that the linker redirects to the worker's wrappers.
+//!
+//! Each wrapper is alone in a section named `.wrap.NAME`. The linker discards a wrapper that nothing calls, so
+//! `crates/engine/build.rs` can tell from the executable's sections whether every redirection is in effect.
+
+/// `v8::internal::ScriptContextTable::Lookup`
+const LOOKUP: &str = "_ZN2v88internal18ScriptContextTable6LookupENS0_12DirectHandleINS0_6StringEEEPNS0_20VariableLookupResultE";
+/// `v8::internal::SemiSpaceNewSpace::Grow`
+const GROW: &str = "_ZN2v88internal17SemiSpaceNewSpace4GrowEm";
+/// `v8::internal::Heap::CollectGarbage`
+const COLLECT: &str = "_ZN2v88internal4Heap14CollectGarbageENS0_15AllocationSpaceENS0_23GarbageCollectionReasonENS_15GCCallbackFlagsENS_4base11StrongAliasINS0_24PerformHeapLimitCheckTagEbEENS6_INS0_37PerformIneffectiveMarkCompactCheckTagEbEE";
+/// `v8::internal::Isolate::use_optimizer`
+const USE_OPTIMIZER: &str = "_ZN2v88internal7Isolate13use_optimizerEv";
+
+/// Returns the name of each wrapper and the symbol that it replaces.
+pub fn of(architecture: &str) -> Vec<(&'static str, &'static str)> {
+    let mut wraps = vec![
+        // The lookup of how a name was declared: see `src/isolate/names.rs`.
+        ("lookup", LOOKUP),
+        // Growth of the young generation: see `src/isolate/young_generation.rs`.
+        ("grow", GROW),
+        // The choice of which generation to collect: see `src/isolate/old_generation.rs`.
+        ("collect", COLLECT),
+        // The periodic decision whether to optimize a function: see `src/prelude/host/vm/timeout.rs`.
+        ("use_optimizer", USE_OPTIMIZER),
+    ];
+    if architecture == "aarch64" {
+        // See `src/arch/aarch64/baseline.rs`.
+        wraps.push(("memset", "memset"));
+    }
+    wraps
+}

@@ -110,10 +110,14 @@ impl DiskMeter {
             };
             let is_directory = FileType::from_raw_mode(stat.st_mode) == FileType::Directory;
             // Each hard link counts for its share of the file.
+            #[allow(
+                clippy::useless_conversion,
+                reason = "the count has 32 bits on aarch64"
+            )]
             let links = if is_directory {
                 1
             } else {
-                stat.st_nlink.max(1)
+                u64::from(stat.st_nlink).max(1)
             };
             self.walked_bytes += (allocated_bytes(&stat) / links).max(ENTRY_BYTES_MIN);
             if is_directory && depth < DEPTH_MAX {

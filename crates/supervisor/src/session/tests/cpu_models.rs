@@ -102,8 +102,7 @@ async fn run_programs(directory: &Path, leg: u64) {
     // The base image moves too, and it comes from the first CPU.
     let path = directory.join("engine");
     if leg == 0 {
-        let engine = Engine::of_program(embedded_engine::built().program, "");
-        let bytes = engine.expect("capture a base image").to_file_bytes();
+        let bytes = super::engine().to_file_bytes();
         fs::write(&path, bytes.expect("serialize the engine")).expect("save the engine");
     }
     let engine = Engine::from_file_bytes(&fs::read(path).expect("the first leg's engine"));

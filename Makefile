@@ -119,6 +119,7 @@ standards: ## Run the web platform tests and compare with Node; AREAS='fetch URL
 bench: ## Benchmark runs against other servers, and against the binary in BASELINE=…
 	bench/run
 	bench/heaps
+	bench/templates
 
 container: ## Build the image and the packages, and test them
 	cargo build --locked --bin mcp-v8 --example s3_server

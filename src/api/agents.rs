@@ -21,6 +21,7 @@ use super::{Problem, exec};
 
 problems! {
     StartProblems: InvalidRequest InvalidJson BodyTooLarge AgentNotFound SessionNotFound ModelUnavailable SessionsOff
+        TemplateNotFound
         ProjectNotFound ProjectTooLarge ProjectConflict
         IdempotencyConflict TooManyTasks QuotaExceeded OlderMember NotDurable NotMember NoLeader Lagging Overloaded
         DiskFull OutcomeUnknown;

@@ -99,6 +99,7 @@ fn path_target(route: &str, path: &str) -> Target {
         match kind {
             "sessions" => target.session = part,
             "tags" => target.tag = part,
+            "templates" => target.template = part,
             "tasks" => target.task = part,
             "executions" => target.execution = part,
             _ => {}

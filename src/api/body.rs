@@ -32,6 +32,8 @@ with_limits! {
         session: Option<String>,
         /// The heap to start from, as 64 hex digits. Cannot be combined with `session`.
         heap: Option<String>,
+        /// The template to start from. An empty value means none.
+        template: Option<String>,
         /// Comma-separated hosts that the code may reach, among those the node allows. An empty value allows none.
         allow_net: Option<String>,
         /// Comma-separated MCP servers and tools that the code may call. An empty value allows none.
@@ -179,6 +181,7 @@ fn source(
         execution_timeout_secs: options.execution_timeout_secs,
         session: options.session,
         heap: options.heap,
+        template: options.template,
         allow_net: options.allow_net.as_deref().map(split_commas),
         allow_tools: options.allow_tools.as_deref().map(split_commas),
         idempotency_key: options.idempotency_key,

@@ -23,7 +23,7 @@ problems! {
     Problems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge CodeTooLarge UnsupportedMediaType
         IdempotencyConflict QueueFull QuotaExceeded OlderMember Draining Unavailable NotMember SessionsOff SessionNotFound HeapNotFound
         HeapMismatch SessionMoved EngineUnavailable HeapDamaged HeapTooLarge NotDurable NodeUnreachable NoLeader
-        Lagging Overloaded DiskFull OutcomeUnknown FileConflict WorkspaceFull CommandsOff;
+        Lagging Overloaded DiskFull OutcomeUnknown FileConflict WorkspaceFull CommandsOff TemplateNotFound;
 }
 
 /// The route for running code.
@@ -69,7 +69,8 @@ const NOT_DURABLE: &str =
 /// session, on any node. The state is stored on a majority of the nodes before the response is sent. Runs in one
 /// session execute one at a time. If a script throws, its changes up to that point are kept. If a run is killed (by a
 /// limit or by a caller), its changes are discarded. With `heap`, the run starts from a saved state, and the heap that
-/// it produces belongs to no session.
+/// it produces belongs to no session. With `template` and no session, the run starts from that template and commits
+/// nothing.
 #[utoipa::path(
     post,
     path = "/api/exec",

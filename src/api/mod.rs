@@ -39,6 +39,7 @@ mod sessions;
 mod tags;
 mod task_events;
 mod tasks;
+mod templates;
 
 use std::any::Any;
 
@@ -72,6 +73,7 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(agents::routes())
         .merge(projects::routes())
         .merge(tags::routes())
+        .merge(templates::routes())
         .merge(owners::routes())
         .merge(access::routes())
         .merge(about::routes())

@@ -34,6 +34,7 @@ use crate::wire::{GapBody, LineBody};
         (name = "executions", description = "Running code and retrieving its results"),
         (name = "sessions", description = "JavaScript state that persists between runs"),
         (name = "tasks", description = "Background code that runs even if nodes fail"),
+        (name = "templates", description = "Named heaps that runs, sessions, tasks and agents start from"),
         (name = "agents", description = "Coding agents that survive crashes and can be forked at any turn"),
         (name = "tags", description = "Small JSON values shared by all nodes"),
         (name = "access", description = "Identities, owners and quotas"),

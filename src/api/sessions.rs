@@ -28,6 +28,9 @@ problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound HeapDamaged Unavailable NotMember NoLeader Lagging;
     WriteProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff SessionNotFound SessionExists HeapNotFound
         HeapMismatch EngineUnavailable QuotaExceeded OlderMember NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown;
+    CreateProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff SessionNotFound SessionExists HeapNotFound
+        HeapMismatch EngineUnavailable QuotaExceeded OlderMember NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown
+        TemplateNotFound;
     DiffProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound HeapDamaged HeapTooLarge EngineUnavailable
         Unavailable QueueFull NotMember NoLeader Lagging;
     ImportProblems: InvalidRequest SessionsOff SessionExists EngineUnavailable HeapTooLarge NotDurable Unavailable
@@ -117,7 +120,7 @@ pub async fn list(
     operation_id = "createSession",
     tag = "sessions",
     request_body = CreateSessionBody,
-    responses((status = 201, description = "The session", body = SessionBody), WriteProblems)
+    responses((status = 201, description = "The session", body = SessionBody), CreateProblems)
 )]
 pub async fn create(
     State(state): State<Services>,
@@ -160,7 +163,12 @@ pub async fn create(
             return Err(Problem::invalid("commit", detail));
         }
         (None, None) => {
-            let made = sessions.create(&caller, wanted.name, None, allowlists);
+            let made = sessions.create_from_template(
+                &caller,
+                wanted.name,
+                wanted.template.as_deref(),
+                allowlists,
+            );
             made.await
         }
     };

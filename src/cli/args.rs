@@ -80,6 +80,8 @@ pub enum Command {
     Image(ImageArgs),
     /// Manage sessions: view their history, fork, reset, export and import them
     Session(Box<SessionArgs>),
+    /// Manage templates: named heaps that runs, sessions, tasks and agents start from
+    Template(Box<super::template::TemplateArgs>),
     /// Manage tags: small named values and heap names that all nodes share
     Tag(TagArgs),
     /// Create and manage tasks: background code that runs even if nodes fail
@@ -121,7 +123,7 @@ The exit code is 0 if the execution completed, 1 if the script failed, 2 for a
 usage error, 3 if the code could not be run, 124 if it timed out, 130 if it was
 cancelled, 137 if it ran out of memory, and 139 if its process crashed.
 With --language bash, a script that exits passes on its own exit code.")]
-#[command(group = ArgGroup::new("server").args(["url", "session", "heap"]).multiple(true))]
+#[command(group = ArgGroup::new("server").args(["url", "session", "heap", "template"]).multiple(true))]
 pub struct ExecArgs {
     /// The code, a file that contains it, or - for standard input; put -- before code that starts with a minus sign
     #[arg(
@@ -133,13 +135,14 @@ pub struct ExecArgs {
     /// With --test, more test files or directories
     #[arg(value_name = "FILE", requires = "test")]
     pub more_files: Vec<String>,
-    /// Run the code on the server at this URL instead of locally [default with --session or --heap:
+    /// Run the code on the server at this URL instead of locally [default with --session, --heap or --template:
     /// http://127.0.0.1:8080]
     #[arg(
         long,
         env = "MCP_V8_URL",
         value_name = "URL",
         default_value_if("session", ArgPredicate::IsPresent, DEFAULT_URL),
+        default_value_if("template", ArgPredicate::IsPresent, DEFAULT_URL),
         default_value_if("heap", ArgPredicate::IsPresent, DEFAULT_URL)
     )]
     pub url: Option<String>,
@@ -149,6 +152,9 @@ pub struct ExecArgs {
     /// Run the code from this heap, as an unnamed branch
     #[arg(long, value_name = "HEAP")]
     pub heap: Option<String>,
+    /// Start the run, or its session if that is new, from this template on the server
+    #[arg(long, value_name = "NAME", conflicts_with = "heap")]
+    pub template: Option<String>,
     /// Print only the full execution record, as JSON
     #[arg(long)]
     pub json: bool,

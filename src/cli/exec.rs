@@ -137,6 +137,7 @@ async fn local(
         language: source.language.into(),
         input,
         target: None,
+        template: None,
         limits,
         allow_net: None,
         allow_tools: None,
@@ -222,6 +223,7 @@ async fn remote(
         files,
         session: args.session.clone(),
         heap: args.heap.clone(),
+        template: args.template.clone(),
         allow_net: args.allow_net.clone(),
         idempotency_key: args.idempotency_key.clone(),
         ..args.limits.overrides().into()

@@ -27,6 +27,7 @@ mod stdin_probe;
 mod tag;
 mod task;
 mod task_text;
+mod template;
 
 use std::future::Future;
 use std::process::ExitCode;
@@ -69,6 +70,7 @@ pub fn main() -> ExitCode {
         Command::Engine(args) => run(engine::engine(args)),
         Command::Image(args) => run(image::image(args)),
         Command::Session(args) => run(session::session(*args)),
+        Command::Template(args) => run(template::template(*args)),
         Command::Tag(args) => run(tag::tag(args)),
         Command::Task(args) => run(task::task(*args)),
         Command::Approvals(args) => run(approvals::approvals(*args)),

@@ -70,6 +70,7 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
                 heap,
                 commit,
                 allow_net: None,
+                template: None,
                 allow_tools: None,
             };
             client.post("/api/sessions", &body).await

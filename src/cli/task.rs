@@ -131,6 +131,7 @@ pub struct CreateArgs {
     /// Resume from a step of another task instead of running new code
     #[arg(long, value_name = "TASK@STEP", value_parser = step, conflicts_with_all = [
         "code", "input", "session", "run_at", "delay_ms", "cron", "retries", "labels", "idempotency_key", "deadline", "TimeoutArgs",
+        "template",
     ])]
     from: Option<(String, u64)>,
     /// Fail the task if it has not finished this long after it was due to start, such as 30d
@@ -142,6 +143,9 @@ pub struct CreateArgs {
     /// Set the global `input` to this JSON, or to the JSON in @FILE
     #[arg(long, value_name = "JSON|@FILE")]
     input: Option<String>,
+    /// Start the task, or its session if that is new, from this template
+    #[arg(long, value_name = "NAME")]
+    template: Option<String>,
     /// Run the task in this session
     #[arg(long, value_name = "SESSION")]
     session: Option<String>,
@@ -314,6 +318,7 @@ impl Tasks {
             language: Some(source.language.into()),
             input,
             session: args.session,
+            template: args.template,
             run_at: args.run_at,
             delay_ms: args.delay_ms,
             cron: args.cron,

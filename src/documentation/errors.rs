@@ -155,6 +155,10 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::TaskNotFound => {
             "`GET /api/tasks` lists the tasks; they expire after `--task-ttl-secs`."
         }
+        ErrorCode::TemplateNotFound => "`GET /api/templates` lists the templates.",
+        ErrorCode::TemplateFailed => "Correct the code and create the template again.",
+        ErrorCode::TemplateLimit => "Delete unused templates, or raise `size-mb` in `[templates]`.",
+        ErrorCode::TemplateChanged => "Read the template, then decide whether to retry.",
         ErrorCode::AgentNotFound => "`GET /api/agents` lists the agents.",
         ErrorCode::AgentState => {
             "Wait for the [agent](agents.md) or cancel it, or fork its session."

@@ -49,7 +49,7 @@ impl Default for Features<'_> {
 }
 
 /// Joins as many items as fit in `bytes_max`, and says if there are more. The first item is always included.
-fn bounded_list(items: impl IntoIterator<Item = String>, bytes_max: usize) -> String {
+pub(super) fn bounded_list(items: impl IntoIterator<Item = String>, bytes_max: usize) -> String {
     let mut list = String::new();
     for item in items {
         if !list.is_empty() {

@@ -32,6 +32,8 @@ use super::{file_links, resources, schemas, task_updates, tasks, versions};
 
 /// How long a client may cache the lists. They only change with the release or the configuration.
 const LISTS_TTL_MS: u64 = 3_600_000;
+/// How long a client may cache a tool list that depends on the caller's templates.
+const TEMPLATES_TTL_MS: u64 = 60_000;
 
 /// Header that sets a default session, for clients that cannot pass one in their tool calls.
 const SESSION_HEADER: &str = "x-mcp-session-id";
@@ -317,13 +319,20 @@ impl ServerHandler for McpHandler {
     async fn list_tools(
         &self,
         _request: Option<PaginatedRequestParams>,
-        _context: RequestContext<RoleServer>,
+        context: RequestContext<RoleServer>,
     ) -> Result<ListToolsResult, ErrorData> {
-        Ok(
-            ListToolsResult::with_all_items(self.shared.tools.list().to_vec())
-                .with_ttl_ms(LISTS_TTL_MS)
-                .with_cache_scope(CacheScope::Public),
-        )
+        let (mut tools, templates) = (
+            self.shared.tools.list().to_vec(),
+            &self.shared.services.templates,
+        );
+        super::templates::announce(&mut tools, &templates.usable_by(&caller_of(&context).owner));
+        let (ttl_ms, scope) = match templates.are_in_use() {
+            true => (TEMPLATES_TTL_MS, CacheScope::Private),
+            false => (LISTS_TTL_MS, CacheScope::Public),
+        };
+        Ok(ListToolsResult::with_all_items(tools)
+            .with_ttl_ms(ttl_ms)
+            .with_cache_scope(scope))
     }
 
     fn get_tool(&self, name: &str) -> Option<Tool> {

@@ -17,6 +17,7 @@ mod resources;
 mod schemas;
 mod task_updates;
 mod tasks;
+mod templates;
 mod tools;
 pub mod transport;
 mod versions;

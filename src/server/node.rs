@@ -12,6 +12,7 @@ use service::archive::Archive;
 use service::backup::Schedule;
 use service::tasks::Runner;
 use service::tasks::approvals::Announcer;
+use service::templates::Preloader;
 use service::{Services, metrics};
 use supervisor::{Engine, Options, Workers};
 
@@ -26,6 +27,7 @@ pub(super) struct Node {
     archive: Option<Archive>,
     schedule: Option<Schedule>,
     announcer: Option<Announcer>,
+    preloader: Option<Preloader>,
     /// The task runner. Close it before the connections, so that callers still receive their tasks' results.
     pub runner: Runner,
 }
@@ -84,6 +86,7 @@ impl Node {
             archive,
             schedule: keep.map(|keep| Schedule::start(services.backups.clone(), keep)),
             announcer: Announcer::start(&services.approvals, &services.egress),
+            preloader: Preloader::start(&services),
             runner: Runner::start(&services.tasks, &services.agents),
             services,
         };
@@ -99,6 +102,7 @@ impl Node {
     /// Stops the remaining components, each before the components that it depends on.
     pub async fn stop(self) {
         drop(self.announcer);
+        drop(self.preloader);
         let services = self.services;
         if let Some(sessions) = services.sessions {
             sessions.close().await;

@@ -17,6 +17,7 @@ mod request;
 mod session;
 mod tag;
 mod task;
+mod template;
 
 pub use approval::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
 pub use common::util::clock::rfc3339;
@@ -31,7 +32,9 @@ pub use list::{CancelBody, ExecutionListBody, ExecutionSummary};
 pub use output::OutputBody;
 pub use program::{AskBody, ForkedFrom, Overlap, StepBody, StepListBody, WaitingBody};
 pub use reflog::{LEFT_HEAP, LeftByName, LeftHeapBody, ReflogBody};
-pub use request::{ExecutionRequestBody, LARGE_BODY_HINT, LanguageName, ValidationError, target};
+pub use request::{
+    ExecutionRequestBody, LARGE_BODY_HINT, LanguageName, ValidationError, target, template,
+};
 pub use session::{
     CommitBody, CommitListBody, CreateSessionBody, RenameSessionBody, ResetSessionBody,
     SessionBody, SessionListBody, runs,
@@ -40,3 +43,4 @@ pub use tag::{PutTagBody, TagBody, TagListBody, TagVersionBody};
 pub use task::{
     FailedAttemptBody, NewTaskBody, ReportBody, ScheduledRunBody, TaskBody, TaskListBody,
 };
+pub use template::{PutTemplateBody, TemplateListBody};

@@ -64,6 +64,10 @@ with_limits! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 64, max_length = 64)]
         pub heap: Option<String>,
+        /// The template to start from; `""` for none. With `session`, it applies only if the session is new. Defaults
+        /// to the template `default`, if there is one. Cannot be combined with `heap`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub template: Option<String>,
         /// Limits the code to these of the node's allowed hosts, in `--allow-net` syntax; `[]` allows none. Defaults to
         /// all that the node allows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -194,6 +198,23 @@ pub fn target(
     }
 }
 
+/// Validates the template that a request starts from.
+///
+/// # Errors
+/// Fails if the request also names a heap.
+pub fn template(
+    name: Option<String>,
+    heap: Option<&str>,
+) -> Result<Option<String>, ValidationError> {
+    match (name, heap) {
+        (Some(name), Some(_)) if !name.is_empty() => Err(ValidationError::Both {
+            field: "template",
+            other: "heap",
+        }),
+        (name, _) => Ok(name),
+    }
+}
+
 impl From<LanguageName> for Language {
     fn from(name: LanguageName) -> Self {
         match name {
@@ -231,6 +252,7 @@ impl ExecutionRequestBody {
             code: self.code,
             language: self.language.unwrap_or_default().into(),
             input: self.input,
+            template: template(self.template, self.heap.as_deref())?,
             target: target(caller, self.session, self.heap)?,
             limits: LimitOverrides {
                 timeout_ms,

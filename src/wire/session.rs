@@ -161,12 +161,15 @@ pub struct CommitListBody {
 pub struct CreateSessionBody {
     /// The name: 1 to 256 bytes without control characters.
     pub name: String,
-    /// The session or task step to fork. Without `from` or `heap`, the session starts empty.
+    /// The session or task step to fork. Without `from` or `heap`, the session starts from its template or empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<super::ForkedFrom>,
     /// The heap to start from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heap: Option<String>,
+    /// The template to start from; `""` for none. Defaults to the template `default`, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
     /// With `from`, start after this many runs; 0 is before the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<u64>,
@@ -233,6 +236,13 @@ impl CreateSessionBody {
     /// # Errors
     /// Fails if both `heap` and `commit` are set, or if the heap id or an allowlist is malformed.
     pub fn point(&self) -> Result<Option<Point>, super::ValidationError> {
+        if self.template.is_some() && (self.from.is_some() || self.heap.is_some()) {
+            let other = if self.from.is_some() { "from" } else { "heap" };
+            return Err(super::ValidationError::Both {
+                field: "template",
+                other,
+            });
+        }
         HostEntry::list(self.allow_net.as_deref().unwrap_or_default())?;
         Allowlists::check_tools(self.allow_tools.as_deref())?;
         point(self.heap.as_deref(), self.commit)

@@ -66,6 +66,10 @@ with_limits! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 64, max_length = 64)]
         pub heap: Option<String>,
+        /// The template to start from; `""` for none. With `session`, it applies only if the session is new. Defaults
+        /// to the template `default`, if there is one. Cannot be combined with `heap`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub template: Option<String>,
         /// Narrows the hosts that the node allows, in `--allow-net` syntax; `[]` for none. Default: all allowed hosts.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub allow_net: Option<Vec<String>>,
@@ -140,6 +144,7 @@ impl NewTaskBody {
             return_files: self.return_files,
             session: self.session,
             heap: self.heap,
+            template: self.template,
             allow_net: self.allow_net,
             allow_tools: self.allow_tools,
             idempotency_key: self.idempotency_key,

@@ -36,4 +36,5 @@ mod stop;
 mod streams;
 mod support;
 mod tasks;
+mod templates;
 mod tool_calls;

@@ -47,10 +47,15 @@ pub const COMMANDS: u32 = 8;
 /// First level with agents.
 pub const AGENTS: u32 = 8;
 
+/// First level with templates.
+pub const TEMPLATES: u32 = 9;
+
 /// Returns the level that a command requires, or 0 for the base level. A command for an owner other than `admin` also
 /// requires [`OWNERS`], which this function does not check.
 pub(crate) fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::PutTemplate(_) | Kind::DeleteTemplate(_) | Kind::MarkTemplateHeap(_) => TEMPLATES,
+        Kind::PutImage(image) if !image.base_heap.is_empty() => TEMPLATES,
         Kind::DecideApproval(_) => APPROVALS,
         Kind::TaskStep(step) if has_approvals_or_requirements(step) => APPROVALS,
         Kind::CommitHeap(proto::CommitHeap {

@@ -18,6 +18,7 @@ use super::snapshots::Snapshot;
 use super::store::{OpenError, Store, StoreError};
 use super::table::Table;
 use super::task_queue::TaskQueue;
+use super::templates::TemplateIndex;
 use crate::proto::{NodeRecord, Reply};
 use crate::types::{Entry, LogId, SnapshotMeta};
 
@@ -50,6 +51,7 @@ impl StateMachine {
             nodes: watch::Sender::new(Arc::new(nodes)),
             applied_level: AtomicU32::new(store.applied_level()?),
             keys: watch::Sender::new(Arc::new(CallerKeys::load(&store)?)),
+            templates: watch::Sender::new(Arc::new(TemplateIndex::load(&store)?)),
             tasks: watch::Sender::new(0),
             agents: watch::Sender::new(()),
             waiting,
@@ -119,6 +121,7 @@ impl StateMachine {
             shared.refresh_level()?;
             let keys = CallerKeys::load(&shared.store)?;
             shared.keys.send_replace(Arc::new(keys));
+            shared.refresh_templates()?;
             shared.waiting.replace(TaskQueue::load(&shared.store)?);
             shared.applied.send_replace(shared.store.applied());
             shared.tasks.send_modify(|changes| *changes += 1);
@@ -142,6 +145,9 @@ impl Shared {
             self.keys
                 .send_replace(Arc::new(CallerKeys::load(&self.store)?));
         }
+        if touched.templates {
+            self.refresh_templates()?;
+        }
         self.waiting.change(&touched.tasks)?;
         self.applied.send_replace(self.store.applied());
         if touched.agents {
@@ -151,6 +157,12 @@ impl Shared {
             self.tasks.send_modify(|changes| *changes += 1);
         }
         Ok(replies)
+    }
+
+    fn refresh_templates(&self) -> Result<(), StoreError> {
+        let templates = TemplateIndex::load(&self.store)?;
+        self.templates.send_replace(Arc::new(templates));
+        Ok(())
     }
 
     fn refresh_level(&self) -> Result<(), StoreError> {

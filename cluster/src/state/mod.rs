@@ -19,6 +19,7 @@ mod snapshots;
 mod store;
 mod table;
 mod task_queue;
+mod templates;
 
 pub use self::apply::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX};
 pub use self::apply::{
@@ -27,9 +28,10 @@ pub use self::apply::{
     REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX, TASK_INPUT_BYTES_MAX,
     TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, are_labels, is_name, open_approvals,
 };
+pub use self::apply::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
 pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
-pub use self::level::AGENTS;
+pub use self::level::{AGENTS, TEMPLATES};
 pub use self::level::{
     APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS,
     PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, TOOLS,
@@ -43,3 +45,4 @@ pub use self::snapshot_file::{SnapshotFile, SnapshotWriter};
 pub use self::store::{CompactionStats, OpenError, SnapshotFault, StoreError};
 pub use self::table::Table;
 pub(crate) use self::task_queue::NodeIncarnation;
+pub use self::templates::TemplateIndex;

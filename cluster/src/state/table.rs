@@ -80,11 +80,13 @@ pub enum Table {
     AgentEvents = 33,
     /// Agents newest first: once in the list of all, and once in the list of their owner.
     NewestAgents = 34,
+    /// Templates by name.
+    Templates = 35,
 }
 
 impl Table {
     /// All tables, in numeric order.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::Meta,
         Self::Nodes,
         Self::NodeNames,
@@ -119,6 +121,7 @@ impl Table {
         Self::Agents,
         Self::AgentEvents,
         Self::NewestAgents,
+        Self::Templates,
     ];
 
     /// Returns the table that a key belongs to, or `None` if this version has no such table.
@@ -204,6 +207,11 @@ pub(super) fn heap_tags(heap: &[u8]) -> Bytes {
 /// A tag's key in the index of tags by heap.
 pub(super) fn heap_tag(heap: &[u8], name: &str) -> Bytes {
     [&heap_tags(heap)[..], name.as_bytes()].concat().into()
+}
+
+/// A template's key.
+pub(super) fn template(name: &str) -> Bytes {
+    Table::Templates.key(&[name.as_bytes()])
 }
 
 /// An engine's key.

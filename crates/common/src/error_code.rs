@@ -225,6 +225,14 @@ codes! {
     AgentState: "agent_state", 409, -32602, "An agent's state does not allow this operation", before: TaskState;
     /// The server has no key or address for the model.
     ModelUnavailable: "model_unavailable", 409, -32602, "The model is not configured", before: SessionsOff;
+    /// The caller has no template with that name, and none is shared.
+    TemplateNotFound: "template_not_found", 404, -32602, "Template not found", before: HeapNotFound;
+    /// The template's code failed or could not be replayed; the template is unchanged.
+    TemplateFailed: "template_failed", 422, -32602, "The template could not be built", before: InvalidRequest;
+    /// The template is too large, or there are too many templates.
+    TemplateLimit: "template_limit", 409, -32602, "A template limit was exceeded", before: InvalidRequest;
+    /// The template does not have the expected version; nothing was written.
+    TemplateChanged: "template_changed", 409, -32602, "The template has changed", before: VersionMismatch;
 }
 
 impl ErrorCode {

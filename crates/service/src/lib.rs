@@ -22,6 +22,7 @@ mod services;
 pub mod sessions;
 pub mod tags;
 pub mod tasks;
+pub mod templates;
 pub mod tools;
 pub mod webhook;
 pub mod workspace;

@@ -27,6 +27,7 @@ use super::sessions::{self, Sessions};
 use super::tags::Tags;
 use super::tasks::Tasks;
 use super::tasks::approvals::Approvals;
+use super::templates::Templates;
 use super::tools::Tools;
 use super::workspace::Workspaces;
 use crate::quotas::holdings::Holdings;
@@ -64,6 +65,8 @@ pub struct Services {
     pub files: Files,
     /// The tags.
     pub tags: Tags,
+    /// The templates.
+    pub templates: Templates,
     /// The tasks.
     pub tasks: Tasks,
     /// The calls of tasks that wait for approval.
@@ -188,6 +191,7 @@ impl Services {
             streams,
             kept_in: is_kept.then(|| directory.to_owned()),
             tags: Tags::new(cluster.clone(), sessions.clone()),
+            templates: Templates::new(cluster.clone(), executions.clone(), engines.own().id()),
             backups: Backups::new(cluster.clone(), blobs.clone()),
             holdings: Holdings::new(cluster.clone(), quotas),
             files,

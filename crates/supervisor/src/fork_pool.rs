@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{Fuse, FusedFuture};
 use futures::stream::{FuturesUnordered, StreamExt};
+use process_image::PageSet;
 use rustix::process::Pid;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -18,8 +19,9 @@ use tokio_util::task::TaskTracker;
 use tracing::{debug, error, info, warn};
 
 use super::process::Process;
+use super::template::{GroupMonitor, TemplateImage};
 use super::zygote::Zygote;
-use super::{Engine, Error, Options};
+use super::{Engine, Error, Options, StartError};
 use crate::process::child::Child;
 use crate::process::orphans::reap_orphans;
 use crate::process::parked::{FORK_RETRY_DELAY, ParkableChild, ParkedEvent, PendingParkableChild};
@@ -74,6 +76,8 @@ pub struct ForkPool {
     renew: AtomicU64,
     engine: Arc<Engine>,
     options: Options,
+    /// What the zygote holds, if that is not the base image.
+    template: Option<TemplateImage>,
     zygote_starts: AtomicU64,
     zygote_pid: AtomicUsize,
     lines: mpsc::Sender<SessionForkRequest>,
@@ -89,6 +93,46 @@ impl ForkPool {
         options: Options,
         tracker: TaskTracker,
     ) -> Arc<Self> {
+        Self::start_with(
+            zygote,
+            engine,
+            options,
+            None,
+            CancellationToken::new(),
+            tracker,
+        )
+    }
+
+    /// Starts a pool for a template's zygote. It stops with this pool at the latest.
+    pub fn start_for_template(
+        &self,
+        zygote: Zygote,
+        image: TemplateImage,
+        runs_ready: usize,
+    ) -> Arc<Self> {
+        let options = Options {
+            runs_ready,
+            ..self.options
+        };
+        let (stop, tracker) = (self.stop.child_token(), self.tracker.clone());
+        Self::start_with(
+            zygote,
+            self.engine.clone(),
+            options,
+            Some(image),
+            stop,
+            tracker,
+        )
+    }
+
+    fn start_with(
+        zygote: Zygote,
+        engine: Arc<Engine>,
+        options: Options,
+        template: Option<TemplateImage>,
+        stop: CancellationToken,
+        tracker: TaskTracker,
+    ) -> Arc<Self> {
         let (lines, orders) = mpsc::channel(SESSION_FORK_REQUESTS_MAX);
         let supply = Arc::new(Self {
             shelf: Mutex::default(),
@@ -99,7 +143,8 @@ impl ForkPool {
             zygote_starts: AtomicU64::new(0),
             zygote_pid: AtomicUsize::new(0),
             lines,
-            stop: CancellationToken::new(),
+            template,
+            stop,
             tracker: tracker.clone(),
         });
         tracker.spawn(supply.clone().refill_loop(zygote, orders));
@@ -173,6 +218,13 @@ impl ForkPool {
     /// Reaps untracked processes that die in `group`, until the group is empty.
     pub fn watch_group(&self, group: Pid) {
         self.tracker.spawn(reap_orphans(group, self.stop.clone()));
+    }
+
+    /// Kills unauthorized processes in a template's `group`, in which the node orders no more forks.
+    pub fn watch_retired_group(&self, group: Pid) {
+        let watch = GroupMonitor::new(group).watch_until_empty();
+        self.tracker
+            .spawn(self.stop.clone().run_until_cancelled_owned(watch));
     }
 
     /// Requests a replacement for the zygote of this generation. Its idle children are discarded with it.
@@ -271,9 +323,16 @@ impl ForkPool {
             let group = zygote.line.process().pid();
             let pid = group.as_raw_nonzero().get();
             self.zygote_pid.store(pid as usize, Ordering::Relaxed);
-            info!(pid, generation, "zygote ready");
+            match self.template {
+                None => info!(pid, generation, "zygote ready"),
+                Some(_) => debug!(pid, generation, "template zygote ready"),
+            }
             self.watch_group(group);
-            let successor = match self.serve(&zygote, generation, &mut orders).await {
+            let end = self.serve(&zygote, generation, &mut orders).await;
+            if let Some(template) = &self.template {
+                template.engine_pool.watch_retired_group(group);
+            }
+            let successor = match end {
                 ZygoteEnd::Stopped => None,
                 ZygoteEnd::Dead => {
                     warn!(pid, generation, "zygote died, starting another");
@@ -297,11 +356,18 @@ impl ForkPool {
         }
     }
 
+    async fn start_zygote(&self) -> Result<Zygote, StartError> {
+        match &self.template {
+            None => Zygote::start(&self.engine, self.options).await,
+            Some(template) => Box::pin(template.start_zygote()).await,
+        }
+    }
+
     async fn restart_zygote(&self) -> Option<Zygote> {
         let mut delay = RESTART_DELAY_MIN;
         loop {
             let started = tokio::select! {
-                started = Zygote::start(&self.engine, self.options) => started,
+                started = self.start_zygote() => started,
                 () = self.stop.cancelled() => return None,
             };
             match started {
@@ -328,7 +394,12 @@ impl ForkPool {
         let mut successor = pin!(Fuse::terminated());
         let mut forks = 0;
         let renewable = tokio::time::Instant::now() + RENEWAL_PERIOD_MIN;
-        let mut look = tokio::time::interval(CHECK_PERIOD);
+        let (period, likely) = match &self.template {
+            None => (CHECK_PERIOD, PageSet::new()),
+            Some(image) => (GroupMonitor::PERIOD, image.written.clone()),
+        };
+        let mut monitor = GroupMonitor::new(zygote.line.process().pid());
+        let mut look = tokio::time::interval(period);
         look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let end = 'serving: loop {
             let unwanted = self.renew.load(Ordering::Relaxed) >= generation;
@@ -337,7 +408,7 @@ impl ForkPool {
                 successor.set(self.restart_zygote().fuse());
             }
             while forking.len() < self.forks_needed() {
-                match zygote.stateless_parent().fork_run() {
+                match zygote.stateless_parent().fork_run(&likely) {
                     Ok(ordered) => {
                         forks += 1;
                         forking.push(ordered.ready(generation));
@@ -382,7 +453,12 @@ impl ForkPool {
                     }
                 }
                 () = self.wake.notified() => {}
-                _ = look.tick() => self.discard_dead(),
+                _ = look.tick() => {
+                    self.discard_dead();
+                    if self.template.is_some() {
+                        monitor.check(forking.len());
+                    }
+                }
                 () = self.stop.cancelled() => break 'serving ZygoteEnd::Stopped,
             }
         };

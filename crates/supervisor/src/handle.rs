@@ -138,11 +138,23 @@ impl Workers {
         outside: &dyn RunHost,
         cancel: CancellationToken,
     ) -> Result<FinishedRun, Error> {
+        self.run_from(&self.inner.supply, request, outside, cancel)
+            .await
+    }
+
+    /// Like [`Self::run`], in a process from `pool`.
+    pub(super) async fn run_from(
+        &self,
+        pool: &Arc<ForkPool>,
+        request: RunRequest,
+        outside: &dyn RunHost,
+        cancel: CancellationToken,
+    ) -> Result<FinishedRun, Error> {
         let limits = request.limits;
         let frame = run::frame(request);
         for _ in 0..ATTEMPTS_MAX {
             let mut lease = tokio::select! {
-                lease = self.lease() => lease?,
+                lease = self.lease(pool) => lease?,
                 () = cancel.cancelled() => {
                     return Ok(FinishedRun {
                         outcome: Outcome::Cancelled,
@@ -178,7 +190,7 @@ impl Workers {
             };
             if let Outcome::Crashed { signal, .. } = &outcome {
                 debug!(signal, "a run crashed");
-                self.inner.supply.renew(lease.generation);
+                pool.renew(lease.generation);
             }
             return Ok(FinishedRun {
                 outcome,
@@ -196,7 +208,7 @@ impl Workers {
     /// # Errors
     /// No process was available.
     pub async fn probe(&self, kind: ProbeKind) -> Result<ProbeOutcome, Error> {
-        let mut lease = self.lease().await?;
+        let mut lease = self.lease(&self.inner.supply).await?;
         let node_pid = std::process::id();
         let probe = to_worker::Frame::Probe(Probe {
             kind: kind as i32,
@@ -214,8 +226,8 @@ impl Workers {
         })
     }
 
-    async fn lease(&self) -> Result<ChildGuard, Error> {
-        let child = self.inner.supply.take().await?;
+    async fn lease(&self, pool: &ForkPool) -> Result<ChildGuard, Error> {
+        let child = pool.take().await?;
         let running = Some(RunningGuard::new(&self.inner.running));
         let generation = child.generation;
         let supply = self.inner.supply.clone();

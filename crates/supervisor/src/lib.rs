@@ -11,6 +11,7 @@
 //! * `priority`: CPU scheduling of workers and node threads.
 //! * `host`: the host interface available to a run; `call_router`: routes host calls and their replies.
 //! * `run`: drives a run from request frame to outcome, and enforces its deadline and memory limit.
+//! * `template`: a zygote and fork pool for stateless runs that start from a saved heap.
 //! * `tethered`: other programs, in process groups that cannot outlive the node.
 //! * `timeout_report`: asks a run that has timed out where its code is.
 
@@ -24,6 +25,7 @@ pub mod namespaces;
 mod process;
 mod run;
 pub mod session;
+mod template;
 mod tethered;
 mod timeout_report;
 mod types;
@@ -39,6 +41,7 @@ pub use host::{
 };
 pub use process::priority::{SchedulingClass, request_low_latency};
 pub use process_image::EngineId;
+pub use template::TemplateWorkers;
 pub use tethered::TetheredProcess;
 pub use types::{
     DeterministicInputs, FinishedRun, OomCause, Options, Outcome, ProbeOutcome, RunLimits,

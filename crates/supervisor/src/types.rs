@@ -57,6 +57,19 @@ pub struct RunLimits {
     pub result_bytes_max: u64,
 }
 
+impl RunLimits {
+    /// Exempts a template's memory from the limits that the worker applies to its whole state. The limit on private
+    /// memory counts only what the run writes, so it stays.
+    #[must_use]
+    pub fn excluding(self, template_bytes: u64) -> Self {
+        Self {
+            heap_bytes_max: self.heap_bytes_max.saturating_add(template_bytes),
+            array_buffer_bytes_max: self.array_buffer_bytes_max.saturating_add(template_bytes),
+            ..self
+        }
+    }
+}
+
 /// The outcome and timing of a finished run.
 #[derive(Clone, Debug)]
 pub struct FinishedRun {

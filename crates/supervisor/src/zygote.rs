@@ -81,6 +81,15 @@ impl Zygote {
         }
     }
 
+    /// Wraps a process that holds a template. It serves only stateless runs.
+    pub fn of_template(line: ParkedProcess) -> Self {
+        Self {
+            line,
+            of_runs: None,
+            ready: ZygoteReady::default(),
+        }
+    }
+
     /// What the zygote reported when it became ready.
     pub fn ready(&self) -> &ZygoteReady {
         &self.ready
@@ -212,7 +221,7 @@ async fn load_base_image(
 }
 
 /// Sends an entry plan and waits until the process has executed it.
-async fn load_image(child: &mut Child, plan: &[u8]) -> Result<(), StartError> {
+pub async fn load_image(child: &mut Child, plan: &[u8]) -> Result<(), StartError> {
     expect_resting(child).await?;
     child.send_bytes(plan).await.map_err(StartError::Socket)?;
     expect_resting(child).await

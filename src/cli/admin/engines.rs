@@ -28,6 +28,7 @@ struct Engine {
     /// Whether the cluster has stored the engine's program and base image.
     kept: bool,
     sessions: u64,
+    templates: u64,
     /// Number of tasks that will resume in this engine. `program_ids` lists some of them.
     programs: u64,
     program_ids: Vec<String>,
@@ -44,6 +45,7 @@ impl From<AdminEngine> for Engine {
             state: engine.state,
             kept: engine.kept,
             sessions: engine.sessions,
+            templates: engine.templates,
             programs: engine.programs,
             program_ids: engine.program_ids,
             nodes: engine.nodes,
@@ -176,6 +178,14 @@ pub async fn retire(
             message: format!(
                 "{programs} tasks are waiting in engine {engine} and would fail ({some}): let them finish, or use \
                  --force"
+            ),
+        });
+    }
+    let templates: u64 = used.clone().map(|it| it.templates).sum();
+    if templates > 0 && !force {
+        return Err(AdminError::Refused {
+            message: format!(
+                "{templates} templates use engine {engine} and would become unusable: rebuild or delete them, or use --force"
             ),
         });
     }

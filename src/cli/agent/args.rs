@@ -38,6 +38,9 @@ pub enum AgentCommand {
         /// Work on a fork of this session
         #[arg(long, value_name = "SESSION", conflicts_with = "project")]
         session: Option<String>,
+        /// Start the workspace from this template
+        #[arg(long, value_name = "NAME", conflicts_with = "session")]
+        template: Option<String>,
         /// Use this model, such as claude-sonnet-5-6 or chat/qwen3 [default: the server's default model]
         #[arg(long, value_name = "MODEL")]
         model: Option<String>,

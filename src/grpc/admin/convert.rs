@@ -133,6 +133,7 @@ pub fn engine(info: EngineInfo, programs: &BTreeMap<String, Vec<TaskId>>) -> Adm
         v8_flags: info.record.v8_flags,
         cpu_baseline: info.record.cpu_baseline,
         sessions: info.sessions,
+        templates: info.templates,
         nodes: info.nodes,
         programs: programs.len() as u64,
         program_ids: programs

@@ -109,6 +109,7 @@ async fn start(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolE
         prompt: arguments.required_text("prompt")?,
         project: arguments.text("project")?,
         session: arguments.text("session")?,
+        template: arguments.text("template")?,
         model: arguments.text("model")?,
         title: arguments.text("title")?,
         budget: arguments.collection::<Option<Budget>>("budget")?,

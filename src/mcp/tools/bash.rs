@@ -54,6 +54,7 @@ pub(super) async fn call(
 ) -> Result<CallToolResult, ToolError> {
     let code = arguments.required_text("command")?;
     let session = arguments.text("session")?;
+    let template = arguments.text("template")?;
     let timeout_ms = arguments.number("timeout_ms")?;
     let wait_ms = arguments.number_up_to("wait_ms", WAIT_MS_MAX)?;
     let idempotency_key = arguments.text("idempotency_key")?;
@@ -63,6 +64,7 @@ pub(super) async fn call(
         code,
         language: Language::Bash,
         target: target(caller, session, None)?,
+        template,
         limits: LimitOverrides {
             timeout_ms,
             ..LimitOverrides::default()

@@ -21,7 +21,7 @@ use super::arguments::{ArgumentError, Arguments, wrong_type};
 use super::definitions::WAIT_MS_MAX;
 use super::{ToolError, reply};
 use crate::mcp::console::CallNotifier;
-use crate::wire::{ValidationError, target};
+use crate::wire::{ValidationError, target, template};
 
 /// Runs code and waits until it finishes or `wait_ms` elapses.
 pub(super) async fn run_js(
@@ -159,6 +159,7 @@ fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
     let limits = PerLimit::BUILTIN.try_map(|name, _| arguments.number(name))?;
     let limits = apply_limit_aliases(limits.into(), arguments)?;
     let (session, heap) = (arguments.text("session")?, arguments.text("heap")?);
+    let template = template(arguments.text("template")?, heap.as_deref())?;
     let target = target(&arguments.caller, session, heap)?;
     let allow_net = arguments.texts("allow_net")?;
     let allow_tools = arguments.texts("allow_tools")?;
@@ -170,6 +171,7 @@ fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
         language,
         input,
         target,
+        template,
         limits,
         allow_net,
         allow_tools,

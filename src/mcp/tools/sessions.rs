@@ -257,6 +257,7 @@ async fn fork(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolR
     let mut wanted = CreateSessionBody {
         name: arguments.required_text("name")?,
         from: None,
+        template: None,
         heap: arguments.text("heap")?,
         commit: None,
         allow_net: arguments.texts("allow_net")?,

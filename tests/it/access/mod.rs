@@ -10,11 +10,12 @@ mod https;
 mod keys;
 mod names;
 mod oauth;
-mod person;
+pub mod person;
 mod quotas;
 pub mod released;
 mod routes;
 mod table;
+mod templates;
 mod tokens;
 mod tools;
 

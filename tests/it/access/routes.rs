@@ -19,7 +19,7 @@ type Row = (&'static str, Audience, ResourceKind, Value);
 
 fn table() -> Vec<Row> {
     use Audience::{Admins, All, ItsReaders, ItsUsers, Readers, Users};
-    use ResourceKind::{Execution, LaterTask, Nothing, Session, Tag, Task};
+    use ResourceKind::{Execution, LaterTask, Nothing, Session, Tag, Task, Template};
     let to = || json!({"owner": "carol"});
     let code = || json!({"code": "1"});
     let none = Value::Null;
@@ -90,6 +90,11 @@ fn table() -> Vec<Row> {
             json!({"name": "renamed"}),
         ),
         ("POST /api/sessions/{name}/chown", Admins, Session, to()),
+        plain("GET /api/templates", Readers, Nothing),
+        plain("GET /api/templates/{name}", ItsReaders, Template),
+        ("PUT /api/templates/{name}", Users, Nothing, code()),
+        plain("POST /api/templates/{name}/rebuild", ItsUsers, Template),
+        plain("DELETE /api/templates/{name}", ItsUsers, Template),
         plain("GET /api/tags", Readers, Nothing),
         plain("GET /api/tags/{name}", ItsReaders, Tag),
         ("PUT /api/tags/{name}", Users, Nothing, json!({"value": 2})),

@@ -139,6 +139,11 @@ impl TestCallers {
                 let code = "globalThis.n = 1; require('node:fs').writeFileSync('file', 'text')";
                 owner.runs(name, code).await;
             }
+            ResourceKind::Template => {
+                owner
+                    .succeeds(&format!("PUT /api/templates/{name}"), json!({"code": "1"}))
+                    .await;
+            }
             ResourceKind::Tag => {
                 let body = json!({"value": 1});
                 owner.succeeds(&format!("PUT /api/tags/{name}"), body).await;
@@ -197,6 +202,8 @@ pub enum ResourceKind {
     Session,
     /// A tag.
     Tag,
+    /// A template.
+    Template,
     /// A finished execution.
     Execution,
     /// A finished task.

@@ -8,7 +8,7 @@ mod lock;
 mod lockfile;
 mod prepared;
 mod projects;
-mod registry;
+pub mod registry;
 mod test_runner;
 mod versions;
 

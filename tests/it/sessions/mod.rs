@@ -37,7 +37,7 @@ use serde_json::{Value, json};
 use crate::support::{Node, program};
 
 /// Starts a node that stores its data in `directory`, so that the data outlives the node.
-async fn node_in(directory: &std::path::Path, flags: &[&str]) -> Node {
+pub async fn node_in(directory: &std::path::Path, flags: &[&str]) -> Node {
     let mut command = program();
     command.args(["--http-port", "0", "--directory-path"]);
     command.arg(directory).args(flags);

@@ -251,6 +251,7 @@ fn is_allowed_on_low_disk(kind: &Kind) -> bool {
     matches!(
         kind,
         Kind::DeleteTag(_)
+            | Kind::DeleteTemplate(_)
             | Kind::DeleteBlob(_)
             | Kind::DeleteSession(_)
             | Kind::DeleteTask(_)

@@ -65,6 +65,8 @@ fn requires_archiving(kind: &Kind) -> bool {
         Kind::SetSetting(_)
             | Kind::PutTag(_)
             | Kind::DeleteTag(_)
+            | Kind::PutTemplate(_)
+            | Kind::DeleteTemplate(_)
             | Kind::SetEngineState(_)
             | Kind::CommitHeap(_)
             | Kind::CreateSession(_)

@@ -19,7 +19,7 @@
 
 use super::{
     Abort, Context, Outcome, Transaction, View, blobs, done, garbage, idempotency, limits, owners,
-    programs, refuse, refuse_as, require, tasks,
+    programs, refuse, refuse_as, require, tasks, templates,
 };
 use crate::proto::{self, CommitRecord, ImageRecord, Reason, SessionRecord};
 use crate::state::table;
@@ -121,6 +121,7 @@ fn branch<V: View>(
     });
     record(rows, context, command, None, 0)?;
     if let Some((step, made)) = step {
+        templates::carry_over_cut(rows, &step.follows, &heap_id)?;
         programs::step(rows, context, step, Some(made))?;
     }
     finish_task(rows, context, finish, &heap_id)?;
@@ -173,12 +174,12 @@ fn record<V: View>(
             && known.delta_blob == command.delta_blob;
         return require(same, Reason::Exists);
     }
-    let number = match command.parent.is_empty() {
-        true => 0,
+    let (number, template) = match command.parent.is_empty() {
+        true => (0, None),
         false => match rows.record::<CommitRecord>(&table::commit(&command.parent))? {
             Some(parent) => {
                 require(parent.engine_id == command.engine_id, Reason::Invalid)?;
-                parent.number
+                (parent.number, parent.template)
             }
             None => return refuse(Reason::NotFound),
         },
@@ -222,6 +223,7 @@ fn record<V: View>(
         owner: context.owner.to_owned(),
         stored_bytes,
         packs: command.packs,
+        template,
     };
     if references == 0 {
         garbage::mark_unreferenced(rows, &mut record, context.time_ms)?;
@@ -277,6 +279,12 @@ pub(super) fn put_image<V: View>(
         return refuse(Reason::NotFound);
     };
     require(commit.engine_id == command.engine_id, Reason::Invalid)?;
+    // Only an ancestor is retained for as long as the image.
+    let is_ancestor = command.base_heap != command.heap_id
+        && commit
+            .template
+            .is_some_and(|it| it.heap_id == command.base_heap);
+    require(command.base_heap.is_empty() || is_ancestor, Reason::Invalid)?;
     let key = table::image(&command.heap_id);
     if let Some(known) = rows.record::<ImageRecord>(&key)? {
         let same = known.blob == command.blob && known.size == command.size;
@@ -288,6 +296,7 @@ pub(super) fn put_image<V: View>(
         heap_id: command.heap_id,
         blob: command.blob,
         size: command.size,
+        base_heap: command.base_heap,
         engine_id: command.engine_id,
         created_ms: context.time_ms,
         principal: context.principal.to_owned(),

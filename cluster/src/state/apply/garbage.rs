@@ -1,6 +1,6 @@
 //! Garbage collection of unreferenced heaps and blobs.
 //!
-//! A commit's reference count covers the sessions at that heap, its child commits, the tags that point at it, and the
+//! A commit's reference count covers the sessions at that heap, its child commits, its tags and templates, and the
 //! tasks that created it or will run in it. A commit with no references (*loose* in field names) is indexed by the time
 //! it became unreferenced. Deleting it releases its parent with the same timestamp. A long chain is therefore collected
 //! by a series of bounded commands, without any scan.

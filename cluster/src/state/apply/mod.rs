@@ -32,6 +32,7 @@ mod settlement;
 mod tags;
 mod task_rows;
 mod tasks;
+mod templates;
 mod transaction;
 
 use bytes::Bytes;
@@ -45,6 +46,7 @@ pub use self::limits::{
     TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, labels as are_labels,
     name as is_name,
 };
+pub use self::templates::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
 pub(super) use self::transaction::{Change, Transaction, View};
 use super::StoreError;
 use crate::command::Command;
@@ -265,6 +267,11 @@ fn dispatch<V: View>(
         Kind::AdvanceAgent(command) => agents::advance(rows, context, command),
         Kind::CancelAgent(command) => agents::cancel(rows, context, &command),
         Kind::DeleteAgent(command) => agents::delete(rows, context, &command),
+        Kind::PutTemplate(command) => templates::put(rows, context, command),
+        Kind::DeleteTemplate(command) => templates::delete(rows, context, &command),
+        Kind::MarkTemplateHeap(command) => {
+            templates::mark(rows, &command.heap_id, command.memory_bytes).map(|_| done())
+        }
         Kind::PutKey(command) => keys::put(rows, context, command),
         Kind::DeleteKey(command) => keys::delete(rows, &command),
         Kind::HandOver(command) => owners::hand_over(rows, context, command),

@@ -43,6 +43,11 @@ impl Change {
         Table::of(&self.key) == Some(Table::Keys)
     }
 
+    /// Returns whether the row is a template record.
+    pub fn is_of_template(&self) -> bool {
+        Table::of(&self.key) == Some(Table::Templates)
+    }
+
     /// Returns whether the row is an agent record.
     pub fn is_of_agent(&self) -> bool {
         Table::of(&self.key) == Some(Table::Agents)

@@ -23,6 +23,7 @@ use super::snapshot_file::SnapshotFile;
 use super::store::{CompactionStats, Store, StoreError};
 use super::table::{self, Table};
 use super::task_queue::TaskQueue;
+use super::templates::TemplateIndex;
 use crate::names::Name;
 use crate::proto::{
     BlobRecord, EngineRecord, NodeRecord, OwnerRecord, PackageRecord, SettingRecord, TagRecord,
@@ -42,6 +43,8 @@ pub(super) struct Shared {
     pub applied_level: AtomicU32,
     /// All API keys.
     pub keys: watch::Sender<Arc<CallerKeys>>,
+    /// All templates.
+    pub templates: watch::Sender<Arc<TemplateIndex>>,
     /// A counter that is incremented whenever a task changes.
     pub tasks: watch::Sender<u64>,
     /// Notified whenever an agent changes.
@@ -203,6 +206,16 @@ impl StateReader {
     /// Subscribes to changes of the node records.
     pub fn watch_nodes(&self) -> watch::Receiver<Arc<BTreeMap<u64, NodeRecord>>> {
         self.0.nodes.subscribe()
+    }
+
+    /// Returns all templates, from memory.
+    pub fn templates(&self) -> Arc<TemplateIndex> {
+        Arc::clone(&self.0.templates.borrow())
+    }
+
+    /// Subscribes to changes of the templates.
+    pub fn watch_templates(&self) -> watch::Receiver<Arc<TemplateIndex>> {
+        self.0.templates.subscribe()
     }
 
     /// Subscribes to the in-memory index of API keys.

@@ -98,6 +98,8 @@ pub struct ChangeSummary {
     pub level: bool,
     /// Whether an API key changed.
     pub keys: bool,
+    /// Whether a template changed.
+    pub templates: bool,
     /// Whether an agent changed.
     pub agents: bool,
     /// The changed task rows with their new values.
@@ -184,6 +186,7 @@ impl Store {
         touched.nodes |= changes.iter().any(Change::is_of_node);
         touched.level |= changes.iter().any(Change::is_of_level);
         touched.keys |= changes.iter().any(Change::is_of_key);
+        touched.templates |= changes.iter().any(Change::is_of_template);
         touched.agents |= changes.iter().any(Change::is_of_agent);
         let tasks = changes.iter().filter(|change| change.is_of_task());
         touched

@@ -7,12 +7,12 @@ use cluster::proto::command::Kind;
 use cluster::proto::{self, EngineState, Origin};
 use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
-use super::agents;
 use super::commands::{
     approval_step, assign, branch, cancel, claim, commit, commit_step, create, create_scheduled,
     create_session, decide, failure, finish, fire, hash, id, inbox_message, package, register,
     step, up,
 };
+use super::{agents, templates};
 use crate::rng::SeededRng;
 
 /// The log indexes at which the prelude claims a session and assigns tasks. They serve as fences.
@@ -68,6 +68,8 @@ impl LogGenerator {
             _ => "",
         };
         let level = match &kind {
+            Kind::PutTemplate(_) | Kind::DeleteTemplate(_) | Kind::MarkTemplateHeap(_) => 9,
+            Kind::PutImage(image) if !image.base_heap.is_empty() => 9,
             Kind::DecideApproval(_) => 8,
             Kind::CreateAgent(_)
             | Kind::MessageAgent(_)
@@ -184,6 +186,7 @@ pub fn prelude() -> Vec<Kind> {
             blob: hash(0),
             size: 100,
             engine_id: engine(),
+            base_heap: Vec::new(),
         }),
         Kind::CreateTask(create(0)),
         Kind::AssignTask(assign(0, 2, 1)),
@@ -369,6 +372,16 @@ pub fn prelude() -> Vec<Kind> {
         agents::cancel_agent(),
         Kind::MessageAgent(agents::message()),
         agents::delete_agent("none"),
+        Kind::CommitHeap(branch(25, 0)),
+        Kind::PutTemplate(proto::PutTemplate {
+            if_version: Some(0),
+            ..templates::put("template-0", 25)
+        }),
+        Kind::CommitHeap(branch(26, 25)),
+        templates::image(26, 25),
+        templates::mark(26, 7),
+        Kind::PutTemplate(templates::put("template-1", 26)),
+        templates::delete("template-1"),
     ]
 }
 
@@ -392,6 +405,10 @@ fn random_command(draws: &mut SeededRng) -> Kind {
             name: format!("setting-{few}"),
             value: ["", "x"][draws.below(2) as usize].to_owned(),
         }),
+        6 if draws.once_in(2) => match draws.below(3) {
+            0 => templates::delete(&format!("template-{few}")),
+            _ => Kind::PutTemplate(templates::put(&format!("template-{few}"), draws.below(27))),
+        },
         6 => Kind::DeleteTag(proto::DeleteTag {
             name: tag,
             if_version,

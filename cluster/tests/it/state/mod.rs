@@ -14,3 +14,4 @@ mod references;
 mod replicas;
 mod snapshots;
 mod tasks;
+mod templates;

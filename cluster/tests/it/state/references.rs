@@ -15,7 +15,7 @@ use super::harness::StateHarness;
 const HEAPS: u64 = 32;
 const ROWS_MAX: usize = 1000;
 
-/// Counts the references to each heap from commits, sessions, tags, tasks and agents.
+/// Counts the references to each heap from commits, sessions, tags, tasks, agents and templates.
 async fn recount_references(reader: &StateReader) -> BTreeMap<Vec<u8>, u64> {
     let mut named = Vec::new();
     for heap in (0..HEAPS).map(id) {
@@ -58,6 +58,7 @@ async fn recount_references(reader: &StateReader) -> BTreeMap<Vec<u8>, u64> {
         }
         named.extend([agent.base_heap, agent.history_heap]);
     }
+    named.extend(reader.templates().all().map(|it| it.heap_id.clone()));
     let mut counts = BTreeMap::new();
     for heap in named {
         *counts.entry(heap).or_default() += 1;

@@ -72,6 +72,9 @@ pub struct Target {
     /// The tag name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tag: Option<String>,
+    /// The template name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
     /// The task id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub task: Option<String>,
@@ -95,18 +98,19 @@ impl Target {
         *self == Self::default()
     }
 
-    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 6] {
+    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 7] {
         let Self {
             belongs_to: _,
             session,
             tag,
+            template,
             task,
             execution,
             heap,
             approval,
             decision: _,
         } = self;
-        [session, tag, task, execution, heap, approval]
+        [session, tag, template, task, execution, heap, approval]
     }
 }
 

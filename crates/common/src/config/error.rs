@@ -168,6 +168,9 @@ pub enum Error {
     /// An invalid `[agents]` table.
     #[error(transparent)]
     Agents(#[from] super::AgentsError),
+    /// The template settings are invalid.
+    #[error(transparent)]
+    Templates(#[from] super::TemplatesError),
     /// Invalid quota settings.
     #[error(transparent)]
     Quotas(#[from] QuotasError),

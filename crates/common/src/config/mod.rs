@@ -18,6 +18,7 @@ mod net;
 mod packages;
 mod range;
 mod sources;
+mod templates;
 mod tools;
 mod traces;
 
@@ -60,6 +61,7 @@ pub use packages::npmrc::Credential;
 pub use packages::{PackagesConfig, PackagesError, is_package_name};
 use serde::Deserialize;
 pub use sources::settings::Settings;
+pub use templates::{TemplatesConfig, TemplatesError, TemplatesTable};
 pub use tools::error::{ServerProblem, ToolsError};
 pub use tools::pattern::ToolPattern;
 pub use tools::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport, StdioServer};

@@ -126,6 +126,10 @@ impl Agents {
             let reason = "give either `project` or `session`, not both";
             return Err(Error::invalid("session", reason));
         }
+        if new.template.is_some() && new.session.is_some() {
+            let reason = "give either `template` or `session`, not both";
+            return Err(Error::invalid("template", reason));
+        }
         let model = self.0.models.resolve(new.model.as_deref())?;
         check_budget(new.budget, &model)?;
         let settings = AgentSettings {
@@ -146,7 +150,13 @@ impl Agents {
             let id = TaskId::random().to_string();
             let from = new.session.as_deref().map(|name| (name, Point::Head));
             let sessions = agents.0.parts.executions.sessions()?;
-            Box::pin(sessions.create(&caller, workspace_name(&id), from, None)).await?;
+            let (name, template) = (workspace_name(&id), new.template.as_deref());
+            match from {
+                Some(_) => Box::pin(sessions.create(&caller, name, from, None)).await?,
+                None => {
+                    Box::pin(sessions.create_from_template(&caller, name, template, None)).await?
+                }
+            };
             let draft = Box::pin(agents.draft(&caller, &id, new, settings, &model)).await;
             Box::pin(agents.register(&caller, &id, draft, key)).await
         })

@@ -18,6 +18,9 @@ pub struct NewAgent {
     /// Instead of `project`: the session of which the agent gets a fork. With neither, the workspace starts empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
+    /// The template that the workspace starts from, before the project is copied. Cannot be combined with `session`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
     /// The model. Defaults to the server's default model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,

@@ -56,8 +56,9 @@ impl Heaps<'_> {
                 break *known;
             }
             let image = self.state.image(&heap).await?;
-            if image.is_some_and(|image| self.has(&image.blob)) {
-                break true;
+            if let Some(image) = image.filter(|image| self.has(&image.blob)) {
+                passed.push(std::mem::replace(&mut heap, image.base_heap));
+                continue;
             }
             let commit: Option<CommitRecord> = self.state.commit(&heap).await?;
             let Some(commit) =

@@ -20,6 +20,8 @@ pub struct EngineInfo {
     pub record: EngineRecord,
     /// Number of sessions that use the engine.
     pub sessions: u64,
+    /// Number of templates that use the engine.
+    pub templates: u64,
     /// Names of the nodes that have this as their own engine.
     pub nodes: Vec<String>,
 }
@@ -58,6 +60,11 @@ impl Engines {
                 let own = nodes.iter().filter(|node| node.engine_id == record.id);
                 EngineInfo {
                     sessions: sessions.get(&record.id).copied().unwrap_or(0),
+                    templates: state
+                        .templates()
+                        .all()
+                        .filter(|it| it.engine_id == record.id)
+                        .count() as u64,
                     nodes: own.map(|node| node.name.clone()).collect(),
                     record,
                 }

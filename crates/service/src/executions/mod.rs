@@ -7,6 +7,7 @@ mod location;
 mod peer_activity;
 mod remote;
 mod routing;
+mod templates;
 
 use std::time::Duration;
 

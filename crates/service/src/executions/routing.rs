@@ -41,19 +41,31 @@ impl Executions {
         mut request: ExecutionRequest,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
-        if let Some(heap) = request.replies_of.take() {
+        let replayed = request.replies_of.take();
+        if let Some(heap) = replayed {
             Box::pin(self.prepare_replay(&mut request, heap)).await?;
         }
         match request.target.clone() {
             None if request.program.is_some() => {
                 let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
-                let turn = sessions
-                    .program_turn(request.program.as_ref().and_then(|it| it.step))
-                    .await?;
+                let heap = match request.program.as_ref().and_then(|it| it.step) {
+                    None => self.template_of(&request).await?.map(|it| it.template.heap),
+                    step => step,
+                };
+                let turn = sessions.program_turn(heap).await?;
                 Box::pin(self.runs.run(request, Some(turn), wait)).await
             }
-            None => self.runs.run(request, None, wait).await,
-            Some(target) => Box::pin(self.route(request, target, wait, Origin::Client)).await,
+            None => {
+                let template = self.template_of(&request).await?;
+                self.runs.run_from(template, request, None, wait).await
+            }
+            Some(target) => {
+                let execution = Box::pin(self.route(request, target, wait, Origin::Client)).await?;
+                if let Some(original) = replayed {
+                    Box::pin(self.copy_template_mark(original, &execution)).await;
+                }
+                Ok(execution)
+            }
         }
     }
 
@@ -131,7 +143,7 @@ impl Executions {
     }
 
     /// Prepares a request to replay the run that produced `heap`, using that run's call journal and uploaded files.
-    async fn prepare_replay(
+    pub(super) async fn prepare_replay(
         &self,
         request: &mut ExecutionRequest,
         heap: HeapId,
@@ -220,6 +232,7 @@ impl Executions {
         let mut relieved = false;
         let mut is_first = true;
         loop {
+            sessions.create_if_from_template(request).await?;
             let owner = sessions.owner(target, &request.principal, take_over);
             take_over = false;
             let answer = match owner.await {

@@ -16,7 +16,8 @@ use super::record::{ExecutionRecord, Retention};
 use super::registry::Inserted;
 use super::stateful::run_stateful;
 use super::{
-    Error, Execution, ExecutionId, ExecutionRequest, RequestSummary, RunInputs, Runs, key,
+    Error, Execution, ExecutionId, ExecutionRequest, RequestSummary, RunInputs, Runs,
+    TemplateStart, key,
 };
 use crate::quotas::MeteredRun;
 use crate::sessions::{StatefulRun, Target, Turn};
@@ -53,11 +54,22 @@ impl Runs {
         turn: Option<Turn>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
+        self.run_from(None, request, turn, wait).await
+    }
+
+    /// Like [`Self::run`]. Without a `turn`, the run starts from `template`.
+    pub(crate) async fn run_from(
+        &self,
+        template: Option<TemplateStart>,
+        request: ExecutionRequest,
+        turn: Option<Turn>,
+        wait: Option<Duration>,
+    ) -> Result<Execution, Error> {
         let retention = match wait {
             None => Retention::Answered,
             Some(_) => Retention::Awaited,
         };
-        let (record, drive) = self.accept(request, turn, retention)?;
+        let (record, drive) = self.accept(template, request, turn, retention)?;
         let is_known = drive.is_none();
         match drive {
             // Poll inline, so that no other tokio task has to be woken before the reply is sent.
@@ -86,6 +98,7 @@ impl Runs {
     /// Validates and enqueues a request. Returns no future to drive if the execution already exists.
     fn accept(
         &self,
+        template: Option<TemplateStart>,
         request: ExecutionRequest,
         turn: Option<Turn>,
         retention: Retention,
@@ -127,7 +140,7 @@ impl Runs {
             workspace,
             _request: admitted.request_bytes,
         };
-        let drive = self.launch(guard, admitted.first_wait, request, keyed);
+        let drive = self.launch(guard, admitted.first_wait, template, request, keyed);
         Ok((record, Some(drive)))
     }
 
@@ -159,6 +172,7 @@ impl Runs {
         &self,
         guard: FinishGuard,
         first_wait: FirstWait,
+        template: Option<TemplateStart>,
         request: ExecutionRequest,
         keyed: Option<(String, Digest)>,
     ) -> ExecutionFuture {
@@ -187,7 +201,7 @@ impl Runs {
         };
         match first_wait {
             FirstWait::Slot(admitted) => {
-                Box::pin(run_stateless(guard, admitted, run, limits).instrument(span))
+                Box::pin(run_stateless(guard, admitted, template, run, limits).instrument(span))
             }
             FirstWait::Turn(turn) => {
                 let run = StatefulRun {

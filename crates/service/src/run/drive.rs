@@ -13,7 +13,7 @@ use super::commands::script::ScriptOutcome;
 use super::limits::Limits;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::runs::Inner;
-use super::{Error, StoredReply, outcome, script_hints, svg};
+use super::{Error, StoredReply, TemplateStart, outcome, script_hints, svg};
 use crate::workspace::Workspace;
 use supervisor::{Outcome, RunRequest};
 
@@ -131,6 +131,7 @@ impl FinishGuard {
 pub(super) async fn run_stateless(
     guard: FinishGuard,
     admitted: Admitted,
+    template: Option<TemplateStart>,
     mut request: RunRequest,
     limits: Limits,
 ) {
@@ -143,11 +144,16 @@ pub(super) async fn run_stateless(
     }
     record.slot_holder.take(run_slot);
     request.files = Some(guard.workspace.terms(false).await);
-    let ended = inner
-        .workers
-        .run(request, &**record, record.cancel.clone())
-        .instrument(tracing::debug_span!("run"))
-        .await;
+    let run = async {
+        match template {
+            Some(template) => Box::pin(template.run(&inner.config, request, record)).await,
+            None => Ok(inner
+                .workers
+                .run(request, &**record, record.cancel.clone())
+                .await?),
+        }
+    };
+    let ended = run.instrument(tracing::debug_span!("run")).await;
     record.slot_holder.leave();
     match ended {
         Ok(ended) => {
@@ -159,8 +165,7 @@ pub(super) async fn run_stateless(
         }
         Err(error) => {
             tracing::warn!(execution_id = %record.id, %error, "no worker available for execution");
-            let reason = error.to_string().into();
-            inner.finish(record, Error::Unavailable { reason });
+            inner.finish(record, error);
         }
     }
 }

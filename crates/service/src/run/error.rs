@@ -171,6 +171,13 @@ impl Error {
     }
 }
 
+impl From<supervisor::Error> for Error {
+    fn from(error: supervisor::Error) -> Self {
+        let reason = error.to_string().into();
+        Self::Unavailable { reason }
+    }
+}
+
 impl CallerError for Error {
     fn code(&self) -> ErrorCode {
         match self {

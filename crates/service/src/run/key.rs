@@ -67,6 +67,11 @@ pub(super) fn of(
         hash.update(b"allow_tools");
         hash.update(serde_json::to_vec(tools).expect("plain data serializes to JSON"));
     }
+    if let Some(template) = &request.template {
+        hash.update(b"template");
+        hash.update((template.len() as u64).to_le_bytes());
+        hash.update(template);
+    }
     if let Some(files) = &request.files {
         hash.update(serde_json::to_vec(files).expect("plain data serializes to JSON"));
     }
@@ -95,6 +100,7 @@ mod tests {
             language: Language::Auto,
             input: None,
             target: None,
+            template: None,
             limits: LimitOverrides::default(),
             allow_net: None,
             allow_tools: None,
@@ -161,6 +167,7 @@ mod tests {
             language: Language::Auto,
             input: None,
             target: None,
+            template: None,
             limits: LimitOverrides::default(),
             allow_net: None,
             allow_tools: None,

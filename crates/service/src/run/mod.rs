@@ -32,6 +32,7 @@ mod side_effects;
 mod slot_holder;
 mod stateful;
 mod svg;
+mod template;
 mod types;
 
 pub use self::commands::{Commands, CommandsError};
@@ -46,4 +47,5 @@ pub use outcome::is_permanent_error;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};
 pub use reply::{RunInputs, StoredReply};
 pub use runs::Runs;
+pub(crate) use template::TemplateStart;
 pub use types::*;

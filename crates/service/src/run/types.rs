@@ -28,6 +28,10 @@ pub struct ExecutionRequest {
     pub input: Option<Arc<RawValue>>,
     /// The session or heap to run in. Without one, the run starts from a fresh state that is discarded afterwards.
     pub target: Option<Target>,
+    /// The template that the run, or its session if that is new, starts from. `None` means the default template, and
+    /// an empty name means none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
     /// Overrides of the configured limits.
     pub limits: LimitOverrides,
     /// Restricts the run to these hosts, among those that the node allows. Defaults to all allowed hosts.

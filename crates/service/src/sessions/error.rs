@@ -43,6 +43,12 @@ pub enum Error {
         /// The name.
         name: String,
     },
+    /// The owner has no template with this name, and none is shared.
+    #[error("there is no template {name:?}")]
+    TemplateNotFound {
+        /// The name.
+        name: String,
+    },
     /// A session with this name already exists.
     #[error("session {name:?} already exists")]
     Exists {
@@ -289,6 +295,7 @@ impl CallerError for Error {
             | Self::File(_)
             | Self::Unfit { .. } => ErrorCode::InvalidRequest,
             Self::NotFound { .. } | Self::Deleted => ErrorCode::SessionNotFound,
+            Self::TemplateNotFound { .. } => ErrorCode::TemplateNotFound,
             Self::Exists { .. } => ErrorCode::SessionExists,
             Self::HeapNotFound { .. } | Self::NoneBegins { .. } | Self::NoSuchCommit { .. } => {
                 ErrorCode::HeapNotFound
@@ -361,6 +368,9 @@ pub fn hint(code: ErrorCode) -> Option<&'static str> {
             "omit `session` and `heap`, or start the node without --stateless"
         }
         ErrorCode::SessionNotFound => Hint::ListSessions.http(),
+        ErrorCode::TemplateNotFound => {
+            "`mcp-v8 template list` shows the templates that you can use"
+        }
         ErrorCode::SessionExists => "choose another name, or delete the existing session first",
         ErrorCode::AgentState => "wait for the agent, cancel it, or work in a fork of the session",
         ErrorCode::HeapNotFound => Hint::ListHeaps.http(),

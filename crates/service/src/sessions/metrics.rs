@@ -18,6 +18,54 @@ pub struct SessionMetrics {
     warm: IntGauge,
     warm_bytes: IntGauge,
     cache_bytes: IntGauge,
+    pub(super) templates: TemplateMetrics,
+}
+
+/// Metrics for the processes of templates.
+#[derive(Clone, Debug)]
+pub(super) struct TemplateMetrics {
+    pub runs: IntCounter,
+    pub evictions: IntCounter,
+    pub load: Histogram,
+    pub warm: IntGauge,
+    pub warm_bytes: IntGauge,
+}
+
+impl TemplateMetrics {
+    fn new() -> Self {
+        Self {
+            runs: counter(
+                "mcp_v8_template_runs_total",
+                "Runs without a session that started from a template's process.",
+            ),
+            evictions: counter(
+                "mcp_v8_template_evictions_total",
+                "Template processes that were stopped to stay within a limit.",
+            ),
+            load: histogram(
+                "mcp_v8_template_load_seconds",
+                "Time to start a template's process, in seconds.",
+                1e-2,
+                12,
+            ),
+            warm: gauge(
+                "mcp_v8_template_warm_processes",
+                "Templates that have a process on this node.",
+            ),
+            warm_bytes: gauge(
+                "mcp_v8_template_warm_bytes",
+                "Memory used by the processes of templates, in bytes.",
+            ),
+        }
+    }
+
+    fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
+        registry.register(Box::new(self.runs.clone()))?;
+        registry.register(Box::new(self.evictions.clone()))?;
+        registry.register(Box::new(self.load.clone()))?;
+        registry.register(Box::new(self.warm.clone()))?;
+        registry.register(Box::new(self.warm_bytes.clone()))
+    }
 }
 
 fn counter(name: &str, help: &str) -> IntCounter {
@@ -37,6 +85,7 @@ fn histogram(name: &str, help: &str, first: f64, count: usize) -> Histogram {
 impl SessionMetrics {
     pub(super) fn new() -> Self {
         Self {
+            templates: TemplateMetrics::new(),
             kept: counter(
                 "mcp_v8_session_runs_kept_total",
                 "Runs in sessions and heaps that were committed.",
@@ -95,6 +144,7 @@ impl SessionMetrics {
     /// # Errors
     /// Fails if session metrics are already registered there.
     pub fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
+        self.templates.register(registry)?;
         for counter in [
             &self.kept,
             &self.not_kept,

@@ -13,6 +13,7 @@
 //! * `warm`: the pool of warm processes and its eviction order; `usage`: their resource usage.
 //! * `prefix`: resolves heap id prefixes.
 //! * `inspect`: read-only inspection of a heap; `compare`: compares the globals of two heaps.
+//! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
 //! * `transfer`: exports and imports a session as a file.
 //! * `reflog`: the reflog of heads that sessions had before they were moved or deleted.
 //! * `create`: creates empty and forked sessions.
@@ -24,6 +25,8 @@ mod history;
 mod metrics;
 mod ownership;
 mod restore;
+mod template_heaps;
+mod template_pool;
 mod transfer;
 mod turn;
 mod types;
@@ -51,6 +54,8 @@ pub use self::history::{Commit, CommitPage, MalformedPoint, Point, SessionInfo, 
 use self::metrics::SessionMetrics;
 use self::restore::heap_cache::HeapCache;
 use self::restore::memory_budget::RestoreBudget;
+pub use self::template_heaps::{DEFAULT_TEMPLATE, TemplateHeap};
+use self::template_pool::TemplatePool;
 pub use self::transfer::engine_in;
 pub use self::turn::{EarlierRun, Scope, StatefulRun, Turn, TurnOutcome};
 pub use self::types::{HeapId, MalformedHeap, Position, Reply, SessionOwner, Target, TaskFence};
@@ -77,6 +82,7 @@ struct Inner {
     scratch: PathBuf,
     room: RestoreBudget,
     warm: WarmPool,
+    templates: TemplatePool,
     closed_ports: ownership::closed_ports::ClosedPorts,
     heap_cache: Arc<HeapCache>,
     /// The log index of this node's latest commit.
@@ -123,6 +129,7 @@ impl Sessions {
                 metrics.clone(),
             ),
             room: RestoreBudget::new(config.memory_bytes),
+            templates: TemplatePool::new(config.templates.clone(), metrics.templates.clone()),
             warm: WarmPool::new(config),
             closed_ports: ownership::closed_ports::ClosedPorts::default(),
             committed: AtomicU64::new(0),
@@ -141,6 +148,7 @@ impl Sessions {
             tasks: TaskTracker::new(),
         });
         restore::renewals::Renewals::start(&inner);
+        TemplatePool::start(&inner);
         let weak = Arc::downgrade(&inner);
         inner.cluster.set_sessions_in_use(move || {
             let inner = weak.upgrade();
@@ -174,6 +182,7 @@ impl Sessions {
     pub async fn close(&self) {
         self.inner.tasks.close();
         self.inner.heap_cache.close();
+        self.inner.templates.close();
         self.inner.warm.renewals.close().await;
         self.inner.warm.close().await;
         // An image may still be in progress. Images are optional, so wait only briefly.

@@ -48,7 +48,7 @@ enum Kind {
         allowlists: Allowlists,
     },
     Heap(HeapId),
-    /// State that is private to one durable program.
+    /// State that is private to one durable program, or to the setup of a template.
     Own(Box<SlotState>),
 }
 
@@ -100,6 +100,23 @@ impl Sessions {
         let state = SlotState {
             heap,
             engine,
+            ..SlotState::default()
+        };
+        Ok(Turn {
+            sessions: self.clone(),
+            kind: Kind::Own(Box::new(state)),
+        })
+    }
+
+    /// Returns a turn for the run that builds a template, from an empty heap in this node's engine.
+    pub(crate) async fn setup_turn(&self) -> Result<Turn, Error> {
+        let engines = &self.inner.engines;
+        let engine = engines.own().id();
+        let accepted = engines.require_accepts_sessions(engine).await;
+        accepted.map_err(|error| Error::engine(engine, error))?;
+        let state = SlotState {
+            engine: engine.0.to_vec(),
+            is_template_setup: true,
             ..SlotState::default()
         };
         Ok(Turn {
@@ -208,7 +225,7 @@ impl Turn {
     /// be restored. Nothing is committed in these cases.
     pub async fn run(
         mut self,
-        run: StatefulRun,
+        mut run: StatefulRun,
         outside: &dyn RunHost,
         cancel: CancellationToken,
     ) -> Result<TurnOutcome, Error> {
@@ -231,6 +248,11 @@ impl Turn {
             return Err(Error::MayHaveCalled);
         }
         let mut live = self.process(&mut state).await?;
+        inner.sync_with_template(&mut live).await?;
+        run.request.limits = run.request.limits.excluding(live.template_bytes);
+        if state.is_template_setup {
+            live.session.allow_setup(self.sessions.template_bytes_max());
+        }
         let engine = live.session.engine().id();
         // Opening a process already rejects a retired engine, but a warm process may predate the retirement.
         let runs = inner.engines.refuse_retired(engine).await;

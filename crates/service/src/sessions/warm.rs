@@ -47,6 +47,8 @@ pub struct SlotState {
     pub heap: Option<HeapId>,
     /// A warm process that holds the head.
     pub live: Option<WarmProcess>,
+    /// Whether the next run builds a template, and may therefore change more than other runs.
+    pub is_template_setup: bool,
 }
 
 /// A warm process, and how far its state has moved from the last image.
@@ -55,6 +57,8 @@ pub struct WarmProcess {
     pub session: Session,
     /// The deltas that a restore would have to read.
     pub chain: Chain,
+    /// The memory of the template that the state descends from.
+    pub template_bytes: u64,
     _process: UsageGuard,
     bytes: UsageGuard,
     file: Option<Arc<SharedHeapFile>>,
@@ -237,6 +241,7 @@ impl WarmPool {
         let mut live = WarmProcess {
             session,
             chain,
+            template_bytes: 0,
             _process: self.processes.count(1),
             bytes: self.bytes.count(0),
             file: None,

@@ -44,6 +44,10 @@ impl Tasks {
         if let Some(Target::Heap(heap)) = new.request.target {
             inner.executions.require_heap_access(caller, heap).await?;
         }
+        // The name is resolved again when the task starts, so a schedule follows a template that is replaced.
+        if new.request.template.is_some() {
+            Box::pin(inner.executions.template_of(&new.request)).await?;
+        }
         if !inner.pace.take(Instant::now()) {
             return Err(Error::TooFast {
                 per_second: inner.config.per_second_max,

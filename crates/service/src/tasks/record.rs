@@ -33,6 +33,8 @@ pub(super) struct TaskOptions {
     allow_tools: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     role: Option<Role>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    template: Option<String>,
     /// The summary of the code, if the code itself is in a blob.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     summary: String,
@@ -73,6 +75,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         allow_net: request.allow_net,
         allow_tools: request.allow_tools,
         role: request.role,
+        template: request.template,
         resumes: request.program,
         summary: match fits {
             true => String::new(),
@@ -158,6 +161,7 @@ pub(super) fn request(
         allow_net: options.allow_net,
         allow_tools: options.allow_tools,
         role: options.role,
+        template: options.template,
         replies_of: None,
         told: None,
         files,
@@ -310,6 +314,7 @@ mod tests {
                 language: Language::TypeScript,
                 input,
                 target,
+                template: Some("data".to_owned()),
                 limits: LimitOverrides {
                     timeout_ms: Some(7),
                     ..LimitOverrides::default()

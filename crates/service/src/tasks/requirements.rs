@@ -107,6 +107,7 @@ impl Inner {
             .filter(|_| !task.requires.is_empty())
         {
             let sessions = self.executions.sessions()?;
+            Box::pin(sessions.create_if_from_template(request)).await?;
             let owner = Box::pin(sessions.owner(target, &request.principal, true)).await?;
             if owner != crate::sessions::SessionOwner::Here {
                 let reason = "another node has just claimed the task's session".into();

@@ -66,6 +66,11 @@ impl<T: HasProcess> Guard<T> {
         self.get().process()
     }
 
+    /// Returns the guarded value. The caller must kill and reap its process.
+    pub fn into_inner(mut self) -> T {
+        self.held.take().expect("taken only when the guard ends")
+    }
+
     /// Converts the guarded value into another type.
     pub fn try_map<U: HasProcess>(
         mut self,

@@ -111,10 +111,10 @@ impl ParkedProcess {
     }
 
     /// Orders a fork for one run. The child reads its end of a new channel from the hand-off socket, so the parent
-    /// never has to read or write memory.
-    pub fn fork_run(&self) -> io::Result<PendingChild> {
+    /// never has to read or write memory. If `likely` is empty, the child prefaults the base image's usual pages.
+    pub fn fork_run(&self, likely: &PageSet) -> io::Result<PendingChild> {
         let (forking, channel) = PendingChild::pair()?;
-        self.send_descriptors(Role::Run, &[channel.as_fd()], &PageSet::new())?;
+        self.send_descriptors(Role::Run, &[channel.as_fd()], likely)?;
         self.order()?;
         Ok(forking)
     }

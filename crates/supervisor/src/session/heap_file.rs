@@ -55,6 +55,15 @@ impl HeapFile {
         Ok(made)
     }
 
+    /// Adds the base image's pages to a folded state, so that its file can be read like an image. Blocks.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn into_image(folded: FoldedState, engine: &Engine) -> io::Result<(ImageHeader, File)> {
+        let whole = Self::on_disk(folded, engine, true)?;
+        Ok((whole.header.clone(), whole.file().try_clone()?))
+    }
+
     pub(super) fn file(&self) -> &File {
         self.file.as_ref().expect("taken only on drop")
     }

@@ -24,11 +24,12 @@ mod limits;
 mod page_overhead;
 mod prefork;
 mod probe;
-mod process_group;
+pub(crate) mod process_group;
 mod remap;
 mod session_process;
 mod spare;
 mod teardown;
+mod template;
 
 use std::fs::File;
 use std::io;

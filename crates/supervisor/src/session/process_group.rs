@@ -86,6 +86,11 @@ pub async fn kill_untracked_and_wait(member: Pid) -> io::Result<()> {
     }
 }
 
+/// Counts the live untracked processes in a group, and reaps the dead ones.
+pub fn count_untracked(group: Pid) -> io::Result<usize> {
+    Ok(find_untracked(group)?.living.len())
+}
+
 /// The untracked processes found in a group.
 struct UntrackedProcesses {
     living: Vec<Pid>,

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use process_image::Extents;
 use process_image::capture::CaptureError;
 use process_image::fold::FoldedState;
+use process_image::{Extents, PageSet};
 
 use super::entry::blocking;
 use super::{Engine, HeapFile, Origin, RemapUrgency, Session, SessionError};
@@ -36,7 +36,9 @@ impl Session {
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<Self, SessionError> {
         let file = Engine::heap_file().map_err(SessionError::Entry)?;
-        let folded = self.folded(file, extents, is_wanted).await?;
+        let folded = self
+            .folded(file, extents, self.living.as_base.clone(), is_wanted)
+            .await?;
         let origin = Origin::Folded(HeapFile::new(folded));
         let renewed = Self::open(&self.workers, origin, self.limits).await?;
         // The new session's shadow comes from the copy itself. Verify against the old one, which comes from the deltas.
@@ -62,22 +64,26 @@ impl Session {
         file: File,
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<Arc<HeapFile>, SessionError> {
-        let folded = self.folded(file, Extents::LARGE, is_wanted).await?;
+        let folded = self
+            .folded(file, Extents::LARGE, self.living.as_base.clone(), is_wanted)
+            .await?;
         let engine = Arc::clone(self.engine());
         let is_whole = self.limits.verify;
         blocking(move || HeapFile::on_disk(folded, &engine, is_whole).map_err(SessionError::Entry))
             .await
     }
 
-    async fn folded(
+    /// Copies the state, except for the `omitted` pages, into an empty file.
+    pub(super) async fn folded(
         &self,
         file: File,
         extents: Extents,
+        omitted: PageSet,
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<FoldedState, SessionError> {
         let (living, engine, state) = (self.living.clone(), self.engine().clone(), self.state);
         blocking(move || {
-            let base = (engine.base().engine(), living.as_base.clone());
+            let base = (engine.base().engine(), omitted);
             let (process, out) = (living.as_parent(state), (file, extents));
             let folded =
                 FoldedState::of_process(process, base, out, Instant::now() + TIMEOUT, is_wanted);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::config::range::{Range, number};
-use crate::config::{Error, Machine, Settings};
+use crate::config::{Error, Machine, Settings, TemplatesConfig};
 
 const DAY_SECS: u64 = 86_400;
 /// By default, warm sessions may use the node's memory divided by this number. Runs use the rest.
@@ -32,6 +32,8 @@ pub struct SessionsConfig {
     pub heap_ttl: Duration,
     /// How long an unused session is retained, or `None` to retain it indefinitely.
     pub idle: Option<Duration>,
+    /// The limits of templates, and the packages of the default one.
+    pub templates: TemplatesConfig,
 }
 
 impl Default for SessionsConfig {
@@ -46,6 +48,7 @@ impl Default for SessionsConfig {
             waiting_max: 64,
             heap_ttl: Duration::from_secs(7 * DAY_SECS),
             idle: None,
+            templates: TemplatesConfig::default(),
         }
     }
 }
@@ -78,6 +81,7 @@ impl SessionsConfig {
             cache_mb_max,
             engines_max,
             memory_bytes: machine.memory_bytes,
+            templates: TemplatesConfig::new(settings, share.max(WARM_MB_MIN))?,
             waiting_max,
         })
     }

@@ -516,6 +516,14 @@ settings! {
     /// The dependencies of an allowed package are installed with it.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Packages")]
     allow_packages: Vec<String>,
+    /// Load these npm packages into the default template, comma-separated: zod, yaml@2 [default: none]
+    ///
+    /// Runs then start with the packages already evaluated. The packages are also allowed.
+    #[arg(long, value_name = "PACKAGES", value_delimiter = ',', help_heading = "Packages")]
+    preload: Vec<String>,
+    /// The `[templates]` table of the configuration file.
+    #[arg(skip)]
+    templates: crate::config::TemplatesTable,
     /// Install packages from this registry
     /// [default: the npm_config_registry environment variable, then the registry in --npmrc, then npm's default]
     #[arg(long, value_name = "URL", hide_env_values = true, help_heading = "Packages")]

@@ -65,6 +65,7 @@ pub fn is_permanent_error(code: ErrorCode) -> bool {
             | ErrorCode::SessionsOff
             | ErrorCode::Forbidden
             | ErrorCode::HeapNotFound
+            | ErrorCode::TemplateNotFound
     )
 }
 

@@ -127,12 +127,14 @@ impl Inner {
         &self,
         engine: Option<&[u8]>,
         heap: Option<HeapId>,
-        request: RunRequest,
+        mut request: RunRequest,
     ) -> Result<(EngineId, Outcome), Error> {
         let mut live = match heap.and_then(|heap| self.warm.take_branch(&heap)) {
             Some(live) => live,
             None => self.open(engine, heap).await?,
         };
+        self.sync_with_template(&mut live).await?;
+        request.limits = request.limits.excluding(live.template_bytes);
         let mut attempt = live
             .session
             .run(request.clone(), &NullHost, CancellationToken::new())

@@ -161,7 +161,9 @@ impl Sessions {
         let (mut next, mut bytes) = (heap, 0);
         while let Some(heap) = next {
             if let Some(image) = self.inner.cluster.state().image(&heap.0).await? {
-                return Ok(bytes + image.size);
+                bytes += image.size;
+                next = HeapId::from_record(&image.base_heap)?;
+                continue;
             }
             let commit = self.commit_at(heap).await?;
             bytes += self.delta_bytes(&commit).await?;

@@ -1,5 +1,5 @@
-//! Access control for heaps: a heap is accessible to its creator and to any owner whose session, tag or task has it in
-//! its history.
+//! Access control for heaps: a heap is accessible to its creator and to any owner whose session, tag, task or usable
+//! template has it in its history.
 
 use std::collections::HashSet;
 
@@ -94,6 +94,12 @@ struct Search<'a> {
 impl Search<'_> {
     async fn search_owner(&mut self, owner: &Owner) -> Result<bool, Error> {
         let state = self.state;
+        let templates = state.templates();
+        for template in templates.usable_by(owner.record()) {
+            if self.is_in_history_of(template.heap_id.clone()).await? {
+                return Ok(true);
+            }
+        }
         let prefix = Name::new(owner.record(), "");
         let mut after = None;
         loop {

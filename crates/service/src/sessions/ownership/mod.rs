@@ -249,6 +249,7 @@ impl Inner {
                 .flatten()
             {
                 Some(live) => Box::pin(live.into_session().close()).await,
+                None if is_crowded && self.templates.evict_oldest(is_other) => {}
                 None => return Err(Error::engine(id, error)),
             }
         }

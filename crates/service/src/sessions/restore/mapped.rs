@@ -40,8 +40,12 @@ pub struct SharedHeapFile {
 #[derive(Default)]
 pub struct MappedHeaps {
     files: Mutex<HashMap<HeapId, Weak<SharedHeapFile>>>,
-    making: Mutex<HashMap<HeapId, Weak<tokio::sync::Mutex<()>>>>,
+    making: HeapLocks,
 }
+
+/// One lock for each heap.
+#[derive(Default)]
+pub struct HeapLocks(Mutex<HashMap<HeapId, Weak<tokio::sync::Mutex<()>>>>);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -91,8 +95,14 @@ impl MappedHeaps {
 
     /// Waits for other restores of the same heap to finish, because they leave a file that can be reused.
     pub async fn lock_restore(&self, heap: HeapId) -> OwnedMutexGuard<()> {
+        self.making.lock(heap).await
+    }
+}
+
+impl HeapLocks {
+    pub async fn lock(&self, heap: HeapId) -> OwnedMutexGuard<()> {
         let turn = {
-            let mut making = lock(&self.making);
+            let mut making = lock(&self.0);
             making.retain(|_, it| it.strong_count() > 0);
             let turn = making.get(&heap).and_then(Weak::upgrade);
             let turn = turn.unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Restores a heap into a process from the nearest image and the deltas after it. An image is stored as a single delta
-//! from the engine's base image, so the memory that all sessions have in common is stored only once.
+//! from the engine's base image, so the memory that all sessions have in common is stored only once. The image
+//! of a heap that descends from a template is a delta from the template's heap.
 
 pub(super) mod heap_cache;
 pub(super) mod mapped;
@@ -26,7 +27,7 @@ use supervisor::{Engine, EngineId};
 use tokio::task::spawn_blocking;
 
 use self::memory_budget::HeapSizeLimit;
-use super::warm::{Chain, Image, WarmProcess};
+use super::warm::{Chain, WarmProcess};
 use super::{Error, HeapId, Inner, Sessions};
 
 /// Limits for decoding a committed delta. The committing node enforced its own, so these only contain corruption.
@@ -157,17 +158,22 @@ impl Inner {
         let mut engine = Vec::new();
         let mut links = Vec::new();
         let mut chain = Chain::default();
+        // The totals decide when an image is due, so they exclude what a new image would not replace.
+        let mut is_counted = true;
+        let template = self.template_base(heap).await?;
         let mut next = heap;
         while let Some(heap) = next {
             if let Some(image) = state.image(&heap.0).await? {
                 match self.blob(heap, &image.blob).await {
                     Ok(encoded) => {
                         engine = image.engine_id;
-                        chain.image = Arc::new(Image::default());
-                        let bytes = encoded.len() as u64;
-                        chain.image.bytes.store(bytes, Ordering::Relaxed);
+                        if std::mem::take(&mut is_counted) && Some(heap) != template {
+                            let bytes = encoded.len() as u64;
+                            chain.image.bytes.store(bytes, Ordering::Relaxed);
+                        }
                         links.push(Link { heap, encoded });
-                        break;
+                        next = HeapId::from_record(&image.base_heap)?;
+                        continue;
                     }
                     // The deltas lead to the same state, only more slowly.
                     Err(error) => {
@@ -186,8 +192,11 @@ impl Inner {
             });
             let mut read = read.buffered(BLOBS_AT_ONCE);
             while let Some(link) = read.try_next().await? {
-                chain.deltas += 1;
-                chain.bytes += link.encoded.len() as u64;
+                is_counted &= Some(link.heap) != template;
+                if is_counted {
+                    chain.deltas += 1;
+                    chain.bytes += link.encoded.len() as u64;
+                }
                 links.push(link);
             }
         }
@@ -258,10 +267,25 @@ impl Inner {
         let (engine, mut links, _) = self.chain(Some(heap)).await?;
         // The heap that `then` produces has no id yet. Squashing does not need one, so reuse the parent's.
         links.extend(then.map(|encoded| Link { heap, encoded }));
-        let engine = Arc::clone(self.workers(&engine).await?.engine());
+        self.squash(&engine, Vec::new(), links).await
+    }
+
+    /// Squashes `links` into one delta from the state that `base` leads to.
+    async fn squash(
+        &self,
+        engine: &[u8],
+        base: Vec<Link>,
+        links: Vec<Link>,
+    ) -> Result<(EngineId, Vec<u8>), Error> {
+        let engine = Arc::clone(self.workers(engine).await?.engine());
         let (id, capacity) = (engine.id(), self.room.largest);
-        let _place = self.room.take(memory_bytes(&links)).await;
-        let encoded = spawn_blocking(move || squash_links(&engine, links, capacity)).await;
+        let _place = self
+            .room
+            .take(memory_bytes(&base).saturating_add(memory_bytes(&links)))
+            .await;
+        let scratch = self.scratch.clone();
+        let encoded =
+            spawn_blocking(move || squash_links(&engine, &base, links, capacity, &scratch)).await;
         Ok((id, encoded.expect("folding does not panic")?))
     }
 
@@ -269,7 +293,15 @@ impl Inner {
         let deadline = Instant::now() + IMAGE_TIMEOUT;
         // This node may not have applied the heap's commit yet.
         self.cluster.linearizable(deadline).await?;
-        let (engine_id, image) = self.image(heap, None).await?;
+        let template = self
+            .template_base(Some(heap))
+            .await?
+            .filter(|it| *it != heap);
+        let (engine, mut base, _) = self.chain(Some(heap)).await?;
+        let template_at = base.iter().position(|link| Some(link.heap) == template);
+        let links = base.split_off(template_at.map_or(0, |at| at + 1));
+        let base_heap = HeapId::to_record(base.last().map(|link| link.heap));
+        let (engine_id, image) = self.squash(&engine, base, links).await?;
         let size = image.len() as u64;
         let _references = self.blobs.reference_guard();
         let blob = self.blobs.put(image, deadline).await;
@@ -278,6 +310,7 @@ impl Inner {
             blob: blob.map_err(Error::not_durable)?.0.to_vec(),
             size,
             engine_id: engine_id.0.to_vec(),
+            base_heap,
         };
         let committed = self
             .cluster
@@ -326,18 +359,25 @@ fn reserve_delta(
     capacity.fits(*bytes_max)
 }
 
-/// Squashes `links` into one delta from the base image.
+/// Squashes `links` into one delta from the state after `base`, which is the base image if `base` is empty.
 fn squash_links(
     engine: &Engine,
+    base: &[Link],
     links: Vec<Link>,
     capacity: HeapSizeLimit,
+    scratch: &Path,
 ) -> Result<Vec<u8>, Error> {
     // Re-encoding a single delta would split it differently, and it would be stored as a second blob.
     if let [only] = &links[..] {
         return Ok(only.encoded.to_vec());
     }
-    let base = engine.base().with_engine(engine.id());
-    let image = engine.image_file().map_err(|error| unavailable(&error))?;
+    let start = match base {
+        [] => engine
+            .image_file()
+            .map(|file| (engine.base().with_engine(engine.id()), file)),
+        _ => HeapFile::into_image(restore_to_file(engine, base, capacity, scratch)?, engine),
+    };
+    let (base, image) = start.map_err(|error| unavailable(&error))?;
     let mut folding = DeltaFolder::new(&base, &image, engine.bounds());
     let mut bytes_max = 0;
     for link in links {

@@ -161,6 +161,7 @@ impl Sessions {
         Ok(SessionFileCommit {
             heap_id: heap.0.to_vec(),
             packs: record.packs.clone(),
+            template_bytes: record.own_template_bytes(),
             delta: inner.delta(heap, record).await?.to_vec(),
             reply,
             code,
@@ -222,7 +223,12 @@ impl Sessions {
                         if commits == 0 {
                             self.require_open_engine(*id).await?;
                         }
-                        heap = Some(self.import_commit(caller, *id, heap, commit).await?);
+                        let template_bytes = commit.template_bytes;
+                        let imported = self.import_commit(caller, *id, heap, commit).await?;
+                        if let Some(bytes) = template_bytes {
+                            Box::pin(self.mark_template_heap(imported, bytes)).await?;
+                        }
+                        heap = Some(imported);
                         commits += 1;
                     }
                     (Record::End(_), Some((header, _))) if header.commits == commits => {

@@ -10,6 +10,7 @@ mod memory;
 mod programs;
 mod rules;
 mod spare;
+mod templates;
 mod twins;
 
 use std::os::fd::AsFd;

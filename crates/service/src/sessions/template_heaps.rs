@@ -1,0 +1,266 @@
+//! Resolves template names, and handles the sessions and heaps that descend from a template.
+
+use std::time::Instant;
+
+use cluster::node::{ProposeError, Writer};
+use cluster::proto::command::Kind;
+use cluster::proto::reply::Outcome;
+use cluster::proto::{MarkTemplateHeap, TemplateRecord};
+use cluster::state::TEMPLATES;
+use common::caller::{Caller, Owner};
+use supervisor::EngineId;
+
+use super::commit::language_of;
+use super::history::create::InitialState;
+use super::ownership::check_name;
+use super::warm::{Chain, WarmProcess};
+use super::{CLAIM_TIMEOUT, Error, HeapId, Inner, SessionInfo, Sessions, Target};
+use crate::run::{Allowlists, ExecutionRequest, Language};
+
+/// The template of requests that name none.
+pub const DEFAULT_TEMPLATE: &str = "default";
+
+/// The heap that a template's name stood for when a run started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TemplateHeap {
+    /// The heap.
+    pub heap: HeapId,
+    /// The heap's engine.
+    pub engine: EngineId,
+    /// The memory that does not count towards a run's limits.
+    pub memory_bytes: u64,
+}
+
+impl TemplateHeap {
+    fn of(record: &TemplateRecord) -> Result<Self, Error> {
+        Ok(Self {
+            heap: HeapId::from_bytes(&record.heap_id).ok_or(Error::Record)?,
+            engine: EngineId(record.engine_id[..].try_into().map_err(|_| Error::Record)?),
+            memory_bytes: record.memory_bytes,
+        })
+    }
+}
+
+impl Sessions {
+    /// Finds the template that a request asks for. No name means the default template, and an empty name means none.
+    /// Only an unknown name needs the leader.
+    pub(crate) async fn resolve_template(
+        &self,
+        owner: &Owner,
+        name: Option<&str>,
+    ) -> Result<Option<TemplateHeap>, Error> {
+        let found = self.local_template(owner, name)?;
+        let Some(unknown) = name.filter(|it| found.is_none() && !it.is_empty()) else {
+            return Ok(found);
+        };
+        Box::pin(self.refresh()).await?;
+        self.require_template_support()?;
+        let found = self.local_template(owner, name)?;
+        found.map(Some).ok_or_else(|| Error::TemplateNotFound {
+            name: unknown.to_owned(),
+        })
+    }
+
+    fn local_template(
+        &self,
+        owner: &Owner,
+        name: Option<&str>,
+    ) -> Result<Option<TemplateHeap>, Error> {
+        let templates = self.inner.cluster.state().templates();
+        let record = templates.resolve(owner.record(), name.unwrap_or(DEFAULT_TEMPLATE));
+        // Preloading only saves time, so it must not keep the runs of an upgraded node in an older engine.
+        let is_outdated = |it: &TemplateRecord| {
+            !it.preload.is_empty() && it.engine_id != self.inner.engines.own().id().0
+        };
+        record
+            .filter(|it| name.is_some() || !is_outdated(it))
+            .map(TemplateHeap::of)
+            .transpose()
+    }
+
+    /// Fails while a member of the cluster does not know templates.
+    pub(crate) fn require_template_support(&self) -> Result<(), Error> {
+        match self.inner.cluster.state().member_below(TEMPLATES) {
+            Some(node) => Err(ProposeError::OlderMember { node }.into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the template that a request would start from. A heap or an existing session has none.
+    pub(crate) async fn template_of(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Result<Option<TemplateHeap>, Error> {
+        let (owner, name) = (&request.owner, request.template.as_deref());
+        // A migration replays a whole history, including the runs of its template.
+        let is_replay = request.told.is_some();
+        if name.is_none() && (is_replay || self.local_template(owner, None)?.is_none()) {
+            return Ok(None);
+        }
+        match &request.target {
+            None => {}
+            Some(Target::Heap(_)) => return Ok(None),
+            Some(Target::Session(session)) => {
+                check_name(session.plain())?;
+                if self.inner.find(session).await?.is_some() {
+                    return Ok(None);
+                }
+                Box::pin(self.refresh()).await?;
+                if self.inner.find(session).await?.is_some() {
+                    return Ok(None);
+                }
+            }
+        }
+        self.resolve_template(owner, name).await
+    }
+
+    /// Creates the request's session if it does not exist and should start from a template.
+    pub(crate) async fn create_if_from_template(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Result<(), Error> {
+        // An isolated node delegates the request, and the peer creates the session.
+        if let Some(Target::Session(name)) = &request.target
+            && !self.is_isolated()
+            && let Some(template) = self.template_of(request).await?
+        {
+            let caller = Caller::on_behalf_of(request.principal.clone(), request.owner.clone(), "");
+            match Box::pin(self.create_on(&caller, name.plain(), template, Allowlists::default()))
+                .await
+            {
+                Ok(_) | Err(Error::Exists { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates a session from the named template, from the default one, or empty if there is no default.
+    ///
+    /// # Errors
+    /// Fails if the template does not exist, and otherwise like [`Self::create`].
+    pub async fn create_from_template(
+        &self,
+        caller: &Caller,
+        name: String,
+        template: Option<&str>,
+        allowlists: Option<Allowlists>,
+    ) -> Result<SessionInfo, Error> {
+        check_name(&name)?;
+        match self.resolve_template(&caller.owner, template).await? {
+            Some(template) => {
+                self.create_on(caller, &name, template, allowlists.unwrap_or_default())
+                    .await
+            }
+            None => self.create(caller, name, None, allowlists).await,
+        }
+    }
+
+    async fn create_on(
+        &self,
+        caller: &Caller,
+        name: &str,
+        template: TemplateHeap,
+        allowlists: Allowlists,
+    ) -> Result<SessionInfo, Error> {
+        let initial = InitialState {
+            heap: Some(template.heap),
+            engine_id: template.engine.0.to_vec(),
+            allowlists,
+        };
+        self.create_at(caller, name, initial, caller.deadline())
+            .await
+    }
+
+    /// Returns the code, the language and the reply of the run that produced `heap`.
+    pub(crate) async fn run_of(&self, heap: HeapId) -> Result<(String, Language, Vec<u8>), Error> {
+        let commit = self.commit_at(heap).await?;
+        let (code, reply) = self.inner.record_of(heap, &commit).await?;
+        Ok((
+            code,
+            language_of(&commit.language).ok_or(Error::Record)?,
+            reply,
+        ))
+    }
+
+    /// Maximum memory of one template.
+    pub(crate) fn template_bytes_max(&self) -> u64 {
+        self.inner.templates.config.size_mb_max << 20
+    }
+
+    /// Restores a heap, which proves that it can be opened, and returns what it adds to the base image.
+    pub(crate) async fn measure_heap(&self, heap: HeapId) -> Result<u64, Error> {
+        Box::pin(self.inner.keep_warm(heap)).await
+    }
+
+    /// Records that an imported or replayed heap was a template, if the cluster supports that.
+    pub(crate) async fn mark_template_heap(&self, heap: HeapId, bytes: u64) -> Result<(), Error> {
+        if self.require_template_support().is_err() {
+            return Ok(());
+        }
+        let mark = Kind::MarkTemplateHeap(MarkTemplateHeap {
+            heap_id: heap.0.to_vec(),
+            memory_bytes: bytes.min(self.template_bytes_max()),
+        });
+        let deadline = Instant::now() + CLAIM_TIMEOUT;
+        let committed = self
+            .inner
+            .cluster
+            .propose(mark, Writer::default(), deadline)
+            .await?;
+        match committed.reply.outcome {
+            Some(Outcome::Done(_)) => self.inner.applied(committed.index).await,
+            _ => Err(Error::HeapNotFound { heap }),
+        }
+    }
+}
+
+impl Inner {
+    fn has_used_templates(&self) -> bool {
+        self.cluster.state().applied_level() >= TEMPLATES
+    }
+
+    /// Returns the nearest template heap in the history of `heap`, which may be `heap` itself.
+    pub(super) async fn template_base(
+        &self,
+        heap: Option<HeapId>,
+    ) -> Result<Option<HeapId>, Error> {
+        let Some(heap) = heap.filter(|_| self.has_used_templates()) else {
+            return Ok(None);
+        };
+        let commit = self.cluster.state().commit(&heap.0).await?;
+        Ok(commit.and_then(|it| HeapId::from_bytes(&it.template?.heap_id)))
+    }
+
+    /// Updates what a process knows about its template. Its heap may have become one since the last run.
+    pub(super) async fn sync_with_template(&self, live: &mut WarmProcess) -> Result<(), Error> {
+        let heap = HeapId(live.session.state().0);
+        // A commit that this node has not applied yet has the same template as the one before it.
+        if self.has_used_templates()
+            && let Some(commit) = self.cluster.state().commit(&heap.0).await?
+            && let Some(base) = commit.template
+        {
+            live.template_bytes = base.memory_bytes;
+            if base.heap_id == heap.0 {
+                live.chain = Chain::default();
+                // An idle process keeps the file mapped, so that the next session or task needs no restore.
+                if self.warm.mapped.get(heap).is_some() {
+                    Box::pin(self.keep_warm(heap)).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves an idle process of `heap` among the warm ones, and returns what the heap adds to the base image.
+    async fn keep_warm(&self, heap: HeapId) -> Result<u64, Error> {
+        let live = match self.warm.take_branch(&heap) {
+            Some(live) => live,
+            None => self.open(None, Some(heap)).await?,
+        };
+        let bytes = live.session.added_bytes();
+        self.warm.put_branch(heap, live);
+        self.evict_excess(0);
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,103 @@
+//! Creates the default template from `--preload` when the node starts.
+
+use std::time::Duration;
+
+use common::caller::Caller;
+use serde_json::Value;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Error, TemplateOptions, TemplateSource, Templates};
+use crate::Services;
+use crate::run::ExecutionRequest;
+use crate::sessions::DEFAULT_TEMPLATE;
+
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+/// How much of the package list the description repeats.
+const LISTED_CHARS_MAX: usize = 200;
+
+/// The background task that creates the default template. Dropping it stops the task.
+pub struct Preloader {
+    _task: AbortOnDropHandle<()>,
+}
+
+impl Preloader {
+    /// Starts the task if the node has packages to preload. Until it succeeds, runs import the packages themselves.
+    pub fn start(services: &Services) -> Option<Self> {
+        let packages = services.config.sessions.templates.preload.clone();
+        if packages.is_empty() {
+            return None;
+        }
+        let (templates, ready) = (services.templates.clone(), services.ready.clone());
+        let task = tokio::spawn(async move {
+            ready.ok().await;
+            let mut delay = RETRY_DELAY_MIN;
+            while let Err(error) = Box::pin(templates.preload(&packages)).await {
+                // Nodes that start together race to create the template.
+                if !matches!(error, Error::Changed { .. }) {
+                    tracing::warn!(%error, retry_secs = delay.as_secs(), "cannot preload packages");
+                }
+                tokio::time::sleep(delay).await;
+                delay = (delay * 2).min(RETRY_DELAY_MAX);
+            }
+        });
+        Some(Self {
+            _task: AbortOnDropHandle::new(task),
+        })
+    }
+}
+
+/// Imports an entry of `--preload`, and then its specifier as code writes it, so that runs find that resolved too.
+fn import_statements(entry: &str) -> String {
+    let bare = match entry.rsplit_once('@') {
+        Some((name, range)) if !name.is_empty() => {
+            format!("{name}{}", range.find('/').map_or("", |at| &range[at..]))
+        }
+        _ => entry.to_owned(),
+    };
+    format!(
+        "import {}; import {};",
+        Value::from(format!("npm:{entry}")),
+        Value::from(bare)
+    )
+}
+
+impl Templates {
+    async fn preload(&self, packages: &[String]) -> Result<(), Error> {
+        let (caller, list) = (Caller::default(), packages.join(","));
+        let index = self.index(&caller).await?;
+        let version = match index.owned("", DEFAULT_TEMPLATE) {
+            None => 0,
+            Some(it) if it.preload.is_empty() => {
+                tracing::warn!(
+                    "ignoring --preload, because an admin has created the template `default`; delete it and restart"
+                );
+                return Ok(());
+            }
+            Some(it) if it.preload == list && it.engine_id == self.own_engine.0 => return Ok(()),
+            Some(it) => it.version,
+        };
+        let imports: Vec<_> = packages.iter().map(|it| import_statements(it)).collect();
+        let request = ExecutionRequest {
+            code: imports.join("\n"),
+            ..ExecutionRequest::default()
+        };
+        let options = TemplateOptions {
+            shared: Some(true),
+            description: Some(format!(
+                "Preloaded, import as usual: {list:.LISTED_CHARS_MAX$}"
+            )),
+            if_version: Some(version),
+            preload: Some(list),
+        };
+        Box::pin(self.put(
+            &caller,
+            DEFAULT_TEMPLATE,
+            TemplateSource::Code(Box::new(request)),
+            options,
+        ))
+        .await?;
+        tracing::info!(?packages, "created the default template");
+        Ok(())
+    }
+}

@@ -1,0 +1,200 @@
+//! `mcp-v8 template`: manages templates through the HTTP API.
+
+use std::io;
+
+use anyhow::{anyhow, bail};
+use axum::http::Method;
+use clap::{Args, Subcommand};
+use service::templates::Template;
+use service::workspace::{FileContents, FilePath};
+
+use super::Exit;
+use super::args::{LanguageArg, LimitArgs};
+use super::exec::{report_refusal, usage_error};
+use super::http_client::{self, Reply};
+use super::server::Server;
+use super::session::{self, parse, percent_encode};
+use super::source::{self, Source};
+use crate::wire::{PutTemplateBody, SessionBody, TemplateListBody};
+
+/// Arguments of `template`.
+#[derive(Debug, Args)]
+pub struct TemplateArgs {
+    #[command(flatten)]
+    server: Server,
+    #[command(subcommand)]
+    command: TemplateCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum TemplateCommand {
+    /// Create or replace a template, from setup code, a session or a heap
+    Create(Box<CreateArgs>),
+    /// List your templates and the shared ones
+    List,
+    /// Show a template's heap, engine and size
+    Show { name: String },
+    /// Let all owners use and read a template (admins only)
+    Share { name: String },
+    /// Stop sharing a template (admins only)
+    Unshare { name: String },
+    /// Move a template to the server's current engine by replaying its runs
+    Rebuild { name: String },
+    /// Delete a template; sessions that started from it are unaffected
+    Delete { name: String },
+}
+
+#[derive(Debug, Args)]
+struct CreateArgs {
+    /// The name; the template `default` applies to requests that name none
+    name: String,
+    /// The setup code, a file that contains it, or - for standard input; its top-level names become globals
+    #[arg(value_name = "CODE|FILE|-", required_unless_present_any = ["from", "heap"])]
+    code: Option<String>,
+    /// Use the current state of this session
+    #[arg(long, value_name = "SESSION", conflicts_with_all = ["code", "heap", "input", "file"])]
+    from: Option<String>,
+    /// Use this heap
+    #[arg(long, value_name = "HEAP", conflicts_with_all = ["code", "input", "file"])]
+    heap: Option<String>,
+    /// Pass this JSON to the code as `input`
+    #[arg(long, value_name = "JSON|@FILE")]
+    input: Option<String>,
+    /// Copy this file to the same relative path in the workspace before the code runs; repeatable
+    #[arg(long, value_name = "PATH")]
+    file: Vec<String>,
+    /// Tell MCP clients what the template provides
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// Let all owners use and read the template (admins only)
+    #[arg(long)]
+    shared: bool,
+    #[command(flatten)]
+    limits: LimitArgs,
+}
+
+/// Runs a `template` subcommand.
+pub async fn template(TemplateArgs { server, command }: TemplateArgs) -> anyhow::Result<Exit> {
+    let url = &server.url;
+    let reply = match &command {
+        TemplateCommand::Create(args) => match args.body() {
+            Ok(body) => create(url, args, body).await?,
+            Err(error) => return Ok(usage_error(&error)),
+        },
+        TemplateCommand::List => http_client::call(url, "/api/templates", None).await?,
+        TemplateCommand::Show { name } => http_client::call(url, &path(name), None).await?,
+        TemplateCommand::Share { name } => set_shared(url, name, true).await?,
+        TemplateCommand::Unshare { name } => set_shared(url, name, false).await?,
+        TemplateCommand::Rebuild { name } => {
+            http_client::send(url, Method::POST, &(path(name) + "/rebuild"), None).await?
+        }
+        TemplateCommand::Delete { name } => {
+            http_client::send(url, Method::DELETE, &path(name), None).await?
+        }
+    };
+    if !reply.status.is_success() {
+        return report_refusal(&reply);
+    }
+    match command {
+        TemplateCommand::Delete { .. } => Ok(Exit::Completed),
+        TemplateCommand::List => server.print(&parse::<TemplateListBody>(&reply)?, |list, out| {
+            list.templates
+                .iter()
+                .try_for_each(|it| write_summary(it, out))
+        }),
+        TemplateCommand::Show { .. } => server.print(&parse(&reply)?, write_details),
+        _ => server.print(&parse(&reply)?, write_summary),
+    }
+}
+
+impl CreateArgs {
+    fn body(&self) -> anyhow::Result<PutTemplateBody> {
+        let code = self
+            .code
+            .as_deref()
+            .map(|it| Source::read(it, LanguageArg::Auto));
+        let (code, language) = code
+            .transpose()?
+            .map(|it| (it.code, it.language.into()))
+            .unzip();
+        Ok(PutTemplateBody {
+            code,
+            language,
+            input: source::json("--input", self.input.clone())?,
+            files: self
+                .file
+                .iter()
+                .map(|it| read_file(it))
+                .collect::<anyhow::Result<_>>()?,
+            heap: self.heap.clone(),
+            description: self.description.clone(),
+            shared: self.shared.then_some(true),
+            ..self.limits.overrides().into()
+        })
+    }
+}
+
+fn read_file(path: &str) -> anyhow::Result<(FilePath, FileContents)> {
+    let target = FilePath::try_from(path.to_owned()).map_err(|error| anyhow!("--file: {error}"))?;
+    let contents = std::fs::read(path).map_err(|error| anyhow!("can't read {path}: {error}"))?;
+    Ok((target, contents.into()))
+}
+
+async fn create(url: &str, args: &CreateArgs, mut body: PutTemplateBody) -> anyhow::Result<Reply> {
+    if let Some(name) = &args.from {
+        let reply = http_client::call(url, &session::path(name, ""), None).await?;
+        if !reply.status.is_success() {
+            return Ok(reply);
+        }
+        body.heap = parse::<SessionBody>(&reply)?.heap;
+        if body.heap.is_none() {
+            bail!("session {name:?} is empty: run the setup code in it first");
+        }
+    }
+    put(url, &args.name, &body).await
+}
+
+async fn set_shared(url: &str, name: &str, shared: bool) -> anyhow::Result<Reply> {
+    let reply = http_client::call(url, &path(name), None).await?;
+    if !reply.status.is_success() {
+        return Ok(reply);
+    }
+    let Template { heap, version, .. } = parse(&reply)?;
+    let body = PutTemplateBody {
+        heap: Some(heap),
+        shared: Some(shared),
+        if_version: Some(version),
+        ..PutTemplateBody::default()
+    };
+    put(url, name, &body).await
+}
+
+async fn put(url: &str, name: &str, body: &PutTemplateBody) -> anyhow::Result<Reply> {
+    let body = Some(("application/json", serde_json::to_vec(body)?.into()));
+    Ok(http_client::send(url, Method::PUT, &path(name), body).await?)
+}
+
+fn path(name: &str) -> String {
+    format!("/api/templates/{}", percent_encode(name))
+}
+
+fn write_summary(template: &Template, out: &mut dyn io::Write) -> io::Result<()> {
+    let mut parts = vec![
+        template.name.clone(),
+        format!("{} MiB", template.memory_bytes.div_ceil(1 << 20)),
+    ];
+    parts.extend(template.belongs_to.as_ref().map(|it| format!("owner {it}")));
+    parts.extend(template.shared.then(|| "shared".to_owned()));
+    parts.extend((!template.engine_current).then(|| "other engine".to_owned()));
+    parts.push(template.description.clone());
+    writeln!(out, "{}", parts.join("  ").trim_end())
+}
+
+fn write_details(template: &Template, out: &mut dyn io::Write) -> io::Result<()> {
+    write_summary(template, out)?;
+    writeln!(out, "heap     {}", template.heap)?;
+    writeln!(out, "engine   {}", template.engine)?;
+    writeln!(out, "version  {}", template.version)?;
+    writeln!(out, "changed  {}", template.changed_at)?;
+    writeln!(out, "warm     {}", if template.warm { "yes" } else { "no" })
+}

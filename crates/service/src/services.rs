@@ -191,7 +191,7 @@ impl Services {
             streams,
             kept_in: is_kept.then(|| directory.to_owned()),
             tags: Tags::new(cluster.clone(), sessions.clone()),
-            templates: Templates::new(cluster.clone(), executions.clone(), engines.own().id()),
+            templates: Templates::new(cluster.clone(), executions.clone(), engines.clone()),
             backups: Backups::new(cluster.clone(), blobs.clone()),
             holdings: Holdings::new(cluster.clone(), quotas),
             files,

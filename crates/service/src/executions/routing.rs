@@ -46,19 +46,7 @@ impl Executions {
             Box::pin(self.prepare_replay(&mut request, heap)).await?;
         }
         match request.target.clone() {
-            None if request.program.is_some() => {
-                let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
-                let heap = match request.program.as_ref().and_then(|it| it.step) {
-                    None => self.template_of(&request).await?.map(|it| it.template.heap),
-                    step => step,
-                };
-                let turn = sessions.program_turn(heap).await?;
-                Box::pin(self.runs.run(request, Some(turn), wait)).await
-            }
-            None => {
-                let template = self.template_of(&request).await?;
-                self.runs.run_from(template, request, None, wait).await
-            }
+            None => self.run_without_target(request, wait).await,
             Some(target) => {
                 let execution = Box::pin(self.route(request, target, wait, Origin::Client)).await?;
                 if let Some(original) = replayed {
@@ -67,6 +55,33 @@ impl Executions {
                 Ok(execution)
             }
         }
+    }
+
+    /// Runs a request that names no session or heap. It runs here unless its template needs another architecture.
+    async fn run_without_target(
+        &self,
+        request: ExecutionRequest,
+        wait: Option<Duration>,
+    ) -> Result<Execution, Error> {
+        let step = request.program.as_ref().and_then(|it| it.step);
+        let template = match step {
+            None => self.template_of(&request).await?,
+            Some(_) => None,
+        };
+        if let Some(start) = &template
+            && let Some(architecture) = start
+                .sessions
+                .foreign_architecture(&start.template.engine.0)
+                .await?
+        {
+            return Box::pin(self.run_on(architecture, &request, wait)).await;
+        }
+        if request.program.is_none() {
+            return self.runs.run_from(template, request, None, wait).await;
+        }
+        let heap = step.or(template.map(|it| it.template.heap));
+        let turn = self.sessions()?.program_turn(heap).await?;
+        Box::pin(self.runs.run(request, Some(turn), wait)).await
     }
 
     /// Runs a request in a session on this node. Other nodes also call this for sessions that they believe are here.
@@ -86,7 +101,7 @@ impl Executions {
         self.runs.run(request, Some(turn), wait).await
     }
 
-    /// Routes a run in a session on behalf of a node that is isolated or has the wrong architecture.
+    /// Routes a run on behalf of a node that is isolated or has the wrong architecture.
     ///
     /// # Errors
     /// As for [`Self::run`].
@@ -95,14 +110,16 @@ impl Executions {
         request: ExecutionRequest,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
-        let target = request.target.clone().ok_or(sessions::Error::Record)?;
         // Nodes with different views of a migration would pass the run back and forth.
         if let Some(sessions) = &self.sessions
             && self.cluster.state().has_mixed_architectures()
         {
             sessions.refresh().await?;
         }
-        Box::pin(self.route(request, target, wait, Origin::Peer)).await
+        match request.target.clone() {
+            Some(target) => Box::pin(self.route(request, target, wait, Origin::Peer)).await,
+            None => Box::pin(self.run_without_target(request, wait)).await,
+        }
     }
 
     /// Forwards a run to another node. Returns `None`, without sending the run, if that node does not answer a ping.

@@ -90,11 +90,8 @@ impl Sessions {
     /// # Errors
     /// Fails if this node first has to agree with the cluster on its engine, and cannot.
     pub async fn program_turn(&self, heap: Option<HeapId>) -> Result<Turn, Error> {
-        if self.inner.engines.is_captured_locally() {
-            Box::pin(self.inner.register_engine()).await?;
-        }
         let engine = match heap {
-            None => self.inner.engines.own().id().0.to_vec(),
+            None => self.current_engine().await?.0.to_vec(),
             Some(_) => Vec::new(),
         };
         let state = SlotState {
@@ -111,7 +108,7 @@ impl Sessions {
     /// Returns a turn for the run that builds a template, from an empty heap in this node's engine.
     pub(crate) async fn setup_turn(&self) -> Result<Turn, Error> {
         let engines = &self.inner.engines;
-        let engine = engines.own().id();
+        let engine = self.current_engine().await?;
         let accepted = engines.require_accepts_sessions(engine).await;
         accepted.map_err(|error| Error::engine(engine, error))?;
         let state = SlotState {

@@ -68,7 +68,7 @@ impl Templates {
     pub async fn rebuild(&self, caller: &Caller, name: &str) -> Result<Template, Error> {
         let record = self.record(caller, name).await?;
         require_may_write(caller, record.shared)?;
-        if record.engine_id == self.own_engine.0 {
+        if record.engine_id == self.executions.sessions()?.current_engine().await?.0 {
             return Ok(self.describe(&record));
         }
         let sessions = self.executions.sessions()?;

@@ -17,11 +17,11 @@ use common::caller::{Caller, Owner, Role, Scope};
 use common::util::clock::rfc3339;
 use common::util::hex;
 use serde::{Deserialize, Serialize};
-use supervisor::EngineId;
 use utoipa::ToSchema;
 
 pub use self::error::Error;
 pub use self::preload::Preloader;
+use crate::engines::Engines;
 use crate::executions::Executions;
 use crate::run::ExecutionRequest;
 use crate::sessions::{self, HeapId};
@@ -82,7 +82,7 @@ pub struct TemplateOptions {
 pub struct Templates {
     cluster: Cluster,
     executions: Executions,
-    own_engine: EngineId,
+    engines: Engines,
 }
 
 fn check_name(name: &str) -> Result<(), Error> {
@@ -104,11 +104,11 @@ fn require_may_write(caller: &Caller, is_shared: bool) -> Result<(), Error> {
 }
 
 impl Templates {
-    pub(crate) fn new(cluster: Cluster, executions: Executions, own_engine: EngineId) -> Self {
+    pub(crate) fn new(cluster: Cluster, executions: Executions, engines: Engines) -> Self {
         Self {
             cluster,
             executions,
-            own_engine,
+            engines,
         }
     }
 
@@ -291,7 +291,7 @@ impl Templates {
             description: record.description.clone(),
             heap: hex::encode(&record.heap_id),
             engine: hex::encode(&record.engine_id),
-            engine_current: record.engine_id == self.own_engine.0,
+            engine_current: record.engine_id == self.engines.own().id().0,
             memory_bytes: record.memory_bytes,
             warm: local.is_some_and(|(sessions, heap)| sessions.is_template_warm(heap)),
             version: record.version,

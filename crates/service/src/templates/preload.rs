@@ -65,6 +65,7 @@ fn import_statements(entry: &str) -> String {
 impl Templates {
     async fn preload(&self, packages: &[String]) -> Result<(), Error> {
         let (caller, list) = (Caller::default(), packages.join(","));
+        let engine = self.executions.sessions()?.current_engine().await?;
         let index = self.index(&caller).await?;
         let version = match index.owned("", DEFAULT_TEMPLATE) {
             None => 0,
@@ -74,7 +75,7 @@ impl Templates {
                 );
                 return Ok(());
             }
-            Some(it) if it.preload == list && it.engine_id == self.own_engine.0 => return Ok(()),
+            Some(it) if it.preload == list && it.engine_id == engine.0 => return Ok(()),
             Some(it) => it.version,
         };
         let imports: Vec<_> = packages.iter().map(|it| import_statements(it)).collect();

@@ -76,6 +76,20 @@ async fn state_runs_only_on_its_architecture_and_migrates() {
             .expect("text"),
         "text"
     );
+    let template = scene
+        .fleet
+        .client
+        .put(scene.fleet.members[2].url("/api/templates/t"));
+    let created = template.json(&json!({"heap": first["heap"]})).send().await;
+    assert!(created.expect("a response").status().is_success());
+    let (_, stateless) = scene
+        .post("/api/exec", json!({"template": "t", "code": "n"}))
+        .await;
+    assert_eq!(stateless["result"], 1, "{stateless}");
+    let task = scene
+        .create(json!({"template": "t", "code": "await sleep(300); n"}))
+        .await;
+    assert_eq!(scene.result(&task).await, 1);
     let diff = scene.get("/api/sessions/s/diff").await;
     assert!(diff.to_string().contains(r#""name":"n""#), "{diff}");
     let task = scene

@@ -6,6 +6,14 @@ use cluster::proto::NodeRecord;
 use crate::sessions::{Error, HeapId, Inner, Sessions};
 
 impl Sessions {
+    /// Returns the architecture that an engine needs, if it is that of other nodes.
+    pub(crate) async fn foreign_architecture(
+        &self,
+        engine: &[u8],
+    ) -> Result<Option<Architecture>, Error> {
+        self.inner.foreign_architecture(engine).await
+    }
+
     /// Returns the live nodes of an architecture, starting with a random one.
     pub(crate) fn nodes_of(&self, architecture: Architecture) -> Vec<u64> {
         self.inner.nodes_of(architecture)

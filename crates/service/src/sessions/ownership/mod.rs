@@ -86,6 +86,14 @@ impl Sessions {
         Ok(owner)
     }
 
+    /// Returns the engine for new heaps. A cross-built node first has to agree on it with the cluster.
+    pub(crate) async fn current_engine(&self) -> Result<EngineId, Error> {
+        if self.inner.engines.is_captured_locally() {
+            Box::pin(self.inner.register_engine()).await?;
+        }
+        Ok(self.inner.engines.own().id())
+    }
+
     /// Whether this node has released its sessions because it is cut off from the cluster.
     pub fn is_isolated(&self) -> bool {
         self.inner.cluster.is_isolated()

@@ -155,12 +155,15 @@ impl AgentClient {
 
     async fn show(&self, method: Method, path: &str) -> anyhow::Result<Exit> {
         let agent: Agent = parse(&self.send(method, path).await?)?;
+        self.server
+            .print_console_address(&format!("agents/{}", agent.agent_id));
         self.server.print(&agent, text::write_details)
     }
 
     /// Shows the events after number `after` until the agent stops, and then its diff.
     async fn watch(&self, agent: &Agent, after: u64, detach: bool) -> anyhow::Result<Exit> {
         let id = &agent.agent_id;
+        self.server.print_console_address(&format!("agents/{id}"));
         if detach {
             return self.server.print(agent, |_, out| writeln!(out, "{id}"));
         }

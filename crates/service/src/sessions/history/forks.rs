@@ -3,13 +3,14 @@
 //! No record names a session's origin, but each commit names the session that made it. A session's origin is therefore
 //! the newest commit in its history that an older session made.
 
-use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cluster::names::Name;
 use cluster::proto::SessionRecord;
 use cluster::state::PAGE_ROWS_MAX;
 use common::caller::Caller;
+use futures::future::try_join_all;
 
 use super::super::{Error, Sessions};
 
@@ -18,6 +19,8 @@ const SESSIONS_SCANNED_MAX: usize = 5_000;
 const COMMITS_SCANNED_MAX: usize = 20_000;
 /// Maximum number of commits per read.
 const COMMIT_BATCH_MAX: usize = 32;
+/// Number of histories that are read concurrently. A read mostly waits for a switch between threads.
+const CONCURRENT_WALKS: usize = 32;
 
 /// A session in a fork tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,11 +50,17 @@ struct Lineage {
 }
 
 /// The state that the walks of one search share.
+#[derive(Default)]
 struct ForkSearch {
-    /// The number of commits that may still be read.
-    commits_left: usize,
-    /// The sessions that made the commits read so far, by id. `None` means that the session was deleted.
-    authors: HashMap<Vec<u8>, Option<SessionRecord>>,
+    commits_read: AtomicUsize,
+    /// The finished walks, by session id.
+    lineages: HashMap<Vec<u8>, Lineage>,
+}
+
+impl ForkSearch {
+    fn has_budget(&self) -> bool {
+        self.commits_read.load(Ordering::Relaxed) < COMMITS_SCANNED_MAX
+    }
 }
 
 fn creation_order(session: &SessionRecord) -> (u64, &[u8]) {
@@ -70,15 +79,11 @@ impl Sessions {
     pub async fn fork_tree(&self, caller: &Caller, name: &str) -> Result<ForkTree, Error> {
         let name = caller.name(name);
         let mut root = self.record_of_name(&name, caller.deadline()).await?;
-        let mut search = ForkSearch {
-            commits_left: COMMITS_SCANNED_MAX,
-            authors: HashMap::new(),
-        };
-        let mut lineages = HashMap::new();
+        let mut search = ForkSearch::default();
         loop {
-            let lineage = self.lineage(root.clone(), &mut search).await?;
+            let lineage = self.lineage(root.clone(), &search).await?;
             let origin = lineage.origin.as_ref().map(|(origin, _)| origin.clone());
-            lineages.insert(root.id.to_vec(), lineage);
+            search.lineages.insert(root.id.to_vec(), lineage);
             match origin {
                 Some(origin) => root = origin,
                 None => break,
@@ -88,16 +93,22 @@ impl Sessions {
         let (mut candidates, _) = self.scan_sessions(&Name::from_stored(&root.name)).await?;
         let (others, has_all_sessions) = self.scan_sessions(&caller.name("")).await?;
         candidates.extend(others);
-        for session in candidates {
-            let is_younger = creation_order(&session) > creation_order(&root);
-            if search.commits_left > 0 && is_younger && !lineages.contains_key(&session.id[..]) {
-                let id = session.id.to_vec();
-                lineages.insert(id, self.lineage(session, &mut search).await?);
+        let mut seen: HashSet<_> = search.lineages.keys().cloned().collect();
+        candidates
+            .retain(|it| creation_order(it) > creation_order(&root) && seen.insert(it.id.to_vec()));
+        for sessions in candidates.chunks(CONCURRENT_WALKS) {
+            let mut walks = Vec::new();
+            for session in sessions {
+                walks.push(self.lineage(session.clone(), &search));
+            }
+            let lineages = try_join_all(walks).await?;
+            for lineage in lineages {
+                search.lineages.insert(lineage.session.id.to_vec(), lineage);
             }
         }
         Ok(ForkTree {
-            sessions: descendants(&root, lineages.into_values().collect()),
-            is_complete: has_all_sessions && search.commits_left > 0,
+            is_complete: has_all_sessions && search.has_budget(),
+            sessions: descendants(&root, search.lineages.into_values().collect()),
         })
     }
 
@@ -120,21 +131,19 @@ impl Sessions {
     }
 
     /// Walks back from the session's head to its origin.
-    async fn lineage(
-        &self,
-        session: SessionRecord,
-        search: &mut ForkSearch,
-    ) -> Result<Lineage, Error> {
+    async fn lineage(&self, session: SessionRecord, search: &ForkSearch) -> Result<Lineage, Error> {
         let state = self.inner.cluster.state();
         let name = Name::from_stored(&session.name);
         let (mut next, mut commits, mut origin) = (session.heap_id.to_vec(), 0, None);
         let mut checked_author = session.id.to_vec();
         // Most forks are close to their origin, so the first reads are short.
         let mut batch_size = 1;
-        'history: while !next.is_empty() && search.commits_left > 0 {
+        'history: while !next.is_empty() && search.has_budget() {
             let batch = state.commits_since_image(&next, batch_size).await?;
             batch_size = (batch_size * 4).min(COMMIT_BATCH_MAX);
-            search.commits_left = search.commits_left.saturating_sub(batch.len());
+            search
+                .commits_read
+                .fetch_add(batch.len(), Ordering::Relaxed);
             next.clear();
             for commit in batch {
                 commits = commits.max(commit.number);
@@ -143,12 +152,12 @@ impl Sessions {
                     continue;
                 }
                 checked_author = commit.session_id.to_vec();
-                let author = match search.authors.entry(checked_author.clone()) {
-                    Entry::Occupied(entry) => entry.into_mut(),
-                    Entry::Vacant(entry) => entry.insert(state.session(&checked_author).await?),
+                let author = match search.lineages.get(&checked_author) {
+                    Some(known) => Some(known.session.clone()),
+                    None => state.session(&checked_author).await?,
                 };
                 // Requiring an older session rules out cycles, which resets could otherwise create.
-                let author = author.clone().filter(|author| {
+                let author = author.filter(|author| {
                     creation_order(author) < creation_order(&session)
                         && Name::from_stored(&author.name).owner() == name.owner()
                 });

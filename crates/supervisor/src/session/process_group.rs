@@ -107,7 +107,9 @@ impl UntrackedProcesses {
 fn scan_untracked(group: Pid) -> io::Result<UntrackedProcesses> {
     let mut found = children()?;
     retain_untracked(&mut found);
-    found.retain(|child| getpgid(Some(*child)) == Ok(group));
+    // A zygote that is starting is still in the node's group. That can be 0, which rustix's `getpgid` does not allow.
+    // SAFETY: the call takes no pointers.
+    found.retain(|child| unsafe { libc::getpgid(child.as_raw_pid()) } == group.as_raw_pid());
     let (dead, living) = found.into_iter().partition(|child| {
         let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG;
         matches!(waitid(WaitId::Pid(*child), look), Ok(Some(_)))

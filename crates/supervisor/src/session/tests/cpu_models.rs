@@ -36,7 +36,8 @@ fn program(seed: u64, leg_runs: u64) -> Vec<String> {
     let kinds = Program::new(&mut random);
     let code = |number| match number {
         0 => OPENING.to_owned(),
-        _ if number % leg_runs == 1 => NATIVE_CODE.to_owned(),
+        // It is slow under emulation, and does not vary.
+        _ if seed.is_multiple_of(10) && number % leg_runs == 1 => NATIVE_CODE.to_owned(),
         _ => kinds.code(&mut random),
     };
     (0..LEGS * leg_runs).map(code).collect()
@@ -94,6 +95,7 @@ async fn run_leg(workers: &Workers, directory: &Path, seed: u64, leg: u64) {
         fs::write(output, serde_json::to_vec(&expected).expect("JSON")).expect("record the output");
     }
     twin.session.close().await;
+    println!("seed {seed} passed");
 }
 
 async fn run_programs(directory: &Path, leg: u64) {

@@ -56,10 +56,15 @@ impl RunHost for ConsoleRecorder {
     }
 }
 
+/// The factor by which an emulated machine stretches the durations in these tests.
+pub fn slowdown() -> u64 {
+    twins::setting("TESTS_SLOWDOWN", 1)
+}
+
 /// The run limits used in these tests.
 pub fn run_limits() -> RunLimits {
     RunLimits {
-        timeout: Duration::from_secs(60),
+        timeout: Duration::from_secs(60 * slowdown()),
         heap_bytes_max: 256 << 20,
         array_buffer_bytes_max: 256 << 20,
         memory_bytes_max: 512 << 20,
@@ -106,6 +111,7 @@ pub fn engine() -> Arc<Engine> {
 pub async fn open(workers: &Workers) -> Session {
     let limits = StateLimits {
         verify: true,
+        capture_timeout: StateLimits::default().capture_timeout * slowdown() as u32,
         ..StateLimits::default()
     };
     Session::open(workers, Origin::Base, limits)
@@ -164,6 +170,7 @@ pub async fn move_to_fresh(session: Session, workers: &Workers) -> Session {
     session.close().await;
     let limits = StateLimits {
         verify: true,
+        capture_timeout: StateLimits::default().capture_timeout * slowdown() as u32,
         ..StateLimits::default()
     };
     Session::open(workers, Origin::Image(file), limits)

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use process_image::{PageSet, StateId};
 use tokio_util::sync::CancellationToken;
 
-use super::{move_to_fresh, open, outcome_text, request, run_and_commit, workers};
+use super::{move_to_fresh, open, outcome_text, request, run_and_commit, slowdown, workers};
 use crate::session::{CommitRefusal, Origin, Session, StateLimits};
 use crate::{NullHost, OomCause, Outcome};
 
@@ -287,9 +287,12 @@ async fn rule_12_the_clock_never_goes_back() {
     run_and_commit(&mut session, code).await;
     // Let real time pass by running another session.
     let mut other = open(&workers).await;
-    let work = "{ const end = performance.now() + 700; while (performance.now() < end); } 0";
+    let work = format!(
+        "await new Promise(r => setTimeout(r, {}))",
+        700 * slowdown()
+    );
     for _ in 0..3 {
-        run_and_commit(&mut other, work).await;
+        run_and_commit(&mut other, &work).await;
         session = move_to_fresh(session, &workers).await;
         let result = run_and_commit(&mut session, code).await.0;
         let after: f64 = result
@@ -299,7 +302,10 @@ async fn rule_12_the_clock_never_goes_back() {
             .and_then(|number| number.parse().ok())
             .expect("parse a number");
         // A run takes a few milliseconds. The time between runs does not count.
-        assert!(result.contains("true") && after < 600.0, "{result}");
+        assert!(
+            result.contains("true") && after < 600.0 * slowdown() as f64,
+            "{result}"
+        );
     }
     other.close().await;
     session.close().await;
@@ -481,8 +487,12 @@ async fn rule_18_unauthorized_process_is_killed() {
         .fork_parkable(&PageSet::new())
         .expect("order a fork");
     rogue.wait_until_ready().await;
-    let (refused, _) = refuse(&mut session, "n = 2").await;
-    assert!(matches!(refused, CommitRefusal::Family), "{refused:?}");
+    // The node checks during a slow run as well as after each run.
+    let reason = match refuse(&mut session, "n = 2").await {
+        (_, Outcome::Crashed { message, .. }) => message,
+        (refused, _) => Some(refused.to_string()),
+    };
+    assert_eq!(reason, Some(CommitRefusal::Family.to_string()));
     drop(rogue);
     assert_eq!(run_and_commit(&mut session, "n").await.0, "1");
     session.close().await;

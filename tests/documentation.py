@@ -123,4 +123,5 @@ def main():
     sys.exit("\n\n".join(faults) or 0)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -24,6 +25,7 @@ from documentation import BLOCK, ROOT
 
 PROGRAM, SHARED, *CHECKS = sys.argv[1:]
 TIMEOUT_SECS = 900
+NODE_ARCH = {"aarch64": "arm64", "x86_64": "x64"}[platform.machine()]
 
 
 def command(*arguments):
@@ -45,6 +47,14 @@ def run(url, code, **fields):
     return reply.get("result")
 
 
+def is_ready(url):
+    try:
+        with urllib.request.urlopen(f"{url}/readyz", timeout=TIMEOUT_SECS):
+            return True
+    except urllib.error.HTTPError:
+        return False
+
+
 def wait_for(condition):
     deadline = time.monotonic() + TIMEOUT_SECS
     while not (value := condition()):
@@ -63,7 +73,7 @@ def node(directory, *flags, port=0, **variables):
         def ready_url():
             assert process.poll() is None, "the node exited"
             found = re.search(r"http://127\.0\.0\.1:\d+", Path(log.name).read_text())
-            return found and call(f"{found[0]}/readyz")["status"] == "ok" and found[0]
+            return found and is_ready(found[0]) and found[0]
 
         try:
             yield wait_for(ready_url)
@@ -108,11 +118,11 @@ def crash(directory):
 
 def features(directory):
     with node(directory, "--allow-commands", "--allow-net", "127.0.0.1:8090", port=8090) as url:
-        assert run(url, "const a: string = process.arch; [a, require('os').machine()]") == ["arm64", "aarch64"]
+        assert run(url, "const a: string = process.arch; [a, require('os').machine()]") == [NODE_ARCH, platform.machine()]
         assert run(url, "(await fetch(input)).status", input=f"{url}/health") == 200
         assert run(url, "new (require('node:sqlite').DatabaseSync)('a.db').prepare('select 6 * 7 n').get().n") == 42
         run(url, "uname -m >machine", language="bash")
-        assert run(url, "require('fs').readFileSync('machine', 'utf8')") == "aarch64\n"
+        assert run(url, "require('fs').readFileSync('machine', 'utf8')") == f"{platform.machine()}\n"
         reply = call(f"{url}/api/exec", {"code": "function spin() { for (;;); } spin()", "timeout_ms": 5000})
         assert reply["status"] == "timed_out", reply
         task = "/api/tasks/" + call(f"{url}/api/tasks", {"code": "const n = 40; n + await signal('go')"})["task_id"]
@@ -138,8 +148,14 @@ def migrate(_directory):
         assert count == {"aarch64": "01", "x86_64": "012"}[platform.machine()], count
 
 
+failed = []
 for check in CHECKS:
     started = time.monotonic()
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
-        globals()[check](scratch)
-    print(f"{check} passed on {platform.machine()} in {time.monotonic() - started:.0f} s", flush=True)
+    try:
+        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
+            globals()[check](scratch)
+        print(f"{check} passed on {platform.machine()} in {time.monotonic() - started:.0f} s", flush=True)
+    except (AssertionError, KeyError, OSError, subprocess.SubprocessError):
+        traceback.print_exc()
+        failed.append(check)
+sys.exit(f"failed: {', '.join(failed)}" if failed else 0)

@@ -84,8 +84,8 @@ impl MovableSession {
         let said = outcome_text(&attempt.ended().outcome);
         let refused = match attempt.commit(state(number)) {
             Ok(_) => {
-                self.deltas
-                    .push((state(number), delta.expect("a committed run has a delta")));
+                // Only a session with verification decodes its deltas.
+                self.deltas.extend(delta.map(|it| (state(number), it)));
                 None
             }
             Err(refused) => Some(format!("{refused:?}")),

@@ -86,7 +86,7 @@ def node(directory, *flags, port=0, **variables):
 
 
 def sandbox(_directory):
-    print(command("engine"), command("sandbox", "--sandbox", "require", "--allow-commands"), sep="")
+    subprocess.run([PROGRAM, "sandbox", "--sandbox", "require", "--allow-commands"], check=True, timeout=TIMEOUT_SECS)
 
 
 def readme(directory):

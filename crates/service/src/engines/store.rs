@@ -29,16 +29,20 @@ impl Engines {
         if id != self.local().id() || self.0.kept.initialized() {
             return Ok(());
         }
-        Box::pin(self.store_own(0)).await
+        Box::pin(self.store_own(None)).await
     }
 
-    async fn store_own(&self, priority: i32) -> Result<(), Error> {
+    /// Stores the local engine unless the cluster has it. Without `parts`, compresses it at normal priority.
+    async fn store_own(&self, parts: Option<Parts>) -> Result<(), Error> {
         let engine = self.local();
         let kept = self.0.kept.get_or_try_init(|| async {
             let record = self.0.cluster.state().engine(&engine.id().0).await?;
             if record.is_none_or(|it| it.worker_blob.is_empty()) {
-                self.store(engine.id(), compress(Arc::clone(engine), priority).await?)
-                    .await?;
+                let parts = match parts {
+                    Some(parts) => parts,
+                    None => compress(Arc::clone(engine), 0).await?,
+                };
+                self.store(engine.id(), parts).await?;
                 tracing::info!(engine = %engine.id(), "stored the engine in the cluster");
             }
             Ok(())
@@ -104,8 +108,7 @@ async fn store_loop(engines: &Engines) {
 async fn store_if_missing(engines: &Engines) -> Result<(), Error> {
     let engine = engines.local();
     let state = engines.0.cluster.state();
-    let record = state.engine(&engine.id().0).await?;
-    if record.is_some_and(|it| !it.worker_blob.is_empty() && !it.base_image_blob.is_empty()) {
+    if is_stored(engines).await? {
         return Ok(());
     }
     // Nodes of one version have the same engine, so give the first of them time to store it for all.
@@ -115,8 +118,24 @@ async fn store_if_missing(engines: &Engines) -> Result<(), Error> {
         .find(|node| node.alive && !node.draining && node.engine_id == engine.id().0);
     if first.is_some_and(|node| Some(node.id) != engines.0.cluster.node()) {
         tokio::time::sleep(RETRY).await;
+        if is_stored(engines).await? {
+            return Ok(());
+        }
     }
-    engines.store_own(PRIORITY).await
+    // Compress before taking the lock in `store_own`. On a busy node this thread starves, and a program's first step
+    // must not wait for it.
+    let parts = compress(Arc::clone(engine), PRIORITY).await?;
+    engines.store_own(Some(parts)).await
+}
+
+async fn is_stored(engines: &Engines) -> Result<bool, Error> {
+    let record = engines
+        .0
+        .cluster
+        .state()
+        .engine(&engines.local().id().0)
+        .await?;
+    Ok(record.is_some_and(|it| !it.worker_blob.is_empty()))
 }
 
 /// Compresses an engine at the given nice value, which takes most of a second. This uses a dedicated thread, because

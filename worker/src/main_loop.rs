@@ -58,11 +58,13 @@ pub fn enter() -> ! {
 /// The node's page list differs between processes, as does whether this process is a fork or a spare. Neither may
 /// leave a trace in memory.
 fn prepare_child(usual: &WrittenPages) -> Role {
-    stack::call_on_discardable_stack(|| {
+    // A reference fills its whole register. With a one-byte result, the other bytes would hold leftovers of the path
+    // taken, and the caller could spill them.
+    *stack::call_on_discardable_stack(|| {
         let mut likely = [0; PAGE_RUNS_MAX];
         let (handoff, runs) = take_role(&mut likely);
         if handoff.role == Role::Again {
-            return Role::Line;
+            return &Role::Line;
         }
         if handoff.role != Role::Enter {
             // A session writes different pages than `usual`, so the node's list takes precedence.
@@ -71,7 +73,11 @@ fn prepare_child(usual: &WrittenPages) -> Role {
             }
             written_pages::fetch_runs(&likely[..runs]);
         }
-        handoff.role
+        match handoff.role {
+            Role::Run => &Role::Run,
+            Role::Line | Role::Again => &Role::Line,
+            Role::Enter => &Role::Enter,
+        }
     })
 }
 

@@ -74,6 +74,7 @@ const TABLE: [(&str, RequiredCredentials); 44] = [
     ("Blobs/Sweep", RequiredCredentials::Secret),
     ("Forward/Call", RequiredCredentials::Secret),
     ("Forward/Follow", RequiredCredentials::Secret),
+    ("Forward/Inspect", RequiredCredentials::Secret),
     ("Peer/Identify", RequiredCredentials::Secret),
     ("Peer/Adopt", RequiredCredentials::Secret),
     ("Peer/Join", RequiredCredentials::Secret),

@@ -30,7 +30,7 @@ enum RequiredCredentials {
     Key(Audience, ResourceKind),
 }
 
-const TABLE: [(&str, RequiredCredentials); 44] = [
+const TABLE: [(&str, RequiredCredentials); 45] = [
     (
         "Tags/Put",
         RequiredCredentials::Key(Audience::Users, ResourceKind::Nothing),

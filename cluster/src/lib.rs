@@ -7,7 +7,7 @@
 //! * `archive` exports the state and the log, and restores a new cluster from them.
 //! * `peers` has the authenticated channels between nodes; `leader` has the work that only the leader does.
 //! * `files` has helpers for durable file system changes; `majority` decides whether enough voters agree.
-//! * `architecture` tells which engines a node can run.
+//! * `architecture` derives the CPU architecture of nodes and engines.
 //! * `names` determines the owner of a session or a tag.
 //! * `schedule` computes the times of recurring tasks.
 //!

@@ -5,6 +5,9 @@
 
 /// `v8::internal::ScriptContextTable::Lookup`
 const LOOKUP: &str = "_ZN2v88internal18ScriptContextTable6LookupENS0_12DirectHandleINS0_6StringEEEPNS0_20VariableLookupResultE";
+/// `v8::internal::Runtime_StoreGlobalNoHoleCheckForReplLetOrConst`
+const INITIALIZE: &str =
+    "_ZN2v88internal47Runtime_StoreGlobalNoHoleCheckForReplLetOrConstEiPmPNS0_7IsolateE";
 /// `v8::internal::SemiSpaceNewSpace::Grow`
 const GROW: &str = "_ZN2v88internal17SemiSpaceNewSpace4GrowEm";
 /// `v8::internal::Heap::CollectGarbage`
@@ -17,6 +20,8 @@ pub fn of(architecture: &str) -> Vec<(&'static str, &'static str)> {
     let mut wraps = vec![
         // The lookup of how a name was declared: see `src/isolate/names.rs`.
         ("lookup", LOOKUP),
+        // The initialization of a top-level `let` or `const`: see `src/isolate/names.rs`.
+        ("initialize", INITIALIZE),
         // Growth of the young generation: see `src/isolate/young_generation.rs`.
         ("grow", GROW),
         // The choice of which generation to collect: see `src/isolate/old_generation.rs`.

@@ -37,6 +37,25 @@ async fn any_declaration_can_replace_any_other() {
     }
 }
 
+/// Optimized code treats a top-level variable as a constant, so a redeclaration has to discard that code.
+#[tokio::test(flavor = "multi_thread")]
+async fn optimized_code_sees_redeclarations() {
+    const READERS: &str = r#"
+        var readers = [() => x, new Function("return x"), eval("() => x"), (0, eval)("() => x"),
+            function () { with ({}) return x }, (function () { eval(""); return () => x })()];
+        var read = () => readers.map(it => { for (let n = 0; n < 5e4; n++) it(); return it() });"#;
+    let node = Node::start(&[]).await;
+    for (first, second) in [("let", "const"), ("const", "const"), ("const", "let")] {
+        let session = format!("{first}-{second}");
+        let reply = run(&node, &session, &format!("{first} x = 1; {READERS} read()")).await;
+        assert_eq!(reply["result"], json!(vec![1; 6]), "{reply}");
+        for value in [json!(2), json!(2.5), json!({"a": 1})] {
+            let reply = run(&node, &session, &format!("{second} x = {value}; read()")).await;
+            assert_eq!(reply["result"], json!(vec![value; 6]), "{session}: {reply}");
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn redeclared_names_follow_new_declaration() {
     let node = Node::start(&[]).await;

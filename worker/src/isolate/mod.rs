@@ -38,10 +38,12 @@ use crate::run_state::State;
 /// * The heap may double between collections, within its limit. By default, a heap this small may grow by only a third.
 /// * The young generation grows as far as the `young_generation` module allows.
 /// * Code is optimized later than by default, because no background thread does the compiling.
+/// * A running loop goes directly to Turbofan. Without a background thread, it would stay in Maglev's slower code.
 const FLAGS: &str = "--single-threaded --hash-seed=20261 --random-seed=20261 \
     --stack-size=900 --no-freeze-flags-after-init --no-incremental-marking \
     --no-detect-ineffective-gcs-near-heap-limit --heap-growing-percent=100 \
-    --max-semi-space-size=16 --invocation-count-for-maglev=2000 --invocation-count-for-turbofan=6000";
+    --max-semi-space-size=16 --invocation-count-for-maglev=2000 --invocation-count-for-turbofan=6000 \
+    --no-maglev-osr";
 
 /// The complete V8 flags, including the extra ones that the node requested.
 pub fn flags(more: &str) -> String {

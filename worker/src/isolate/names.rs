@@ -7,7 +7,7 @@
 
 use core::ffi::{c_int, c_void};
 use core::ptr::NonNull;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use crate::source::declarations::Mode;
 
@@ -35,6 +35,10 @@ unsafe extern "C" {
     #[link_name = "__real__ZN2v88internal18ScriptContextTable6LookupENS0_12DirectHandleINS0_6StringEEEPNS0_20VariableLookupResultE"]
     fn real_lookup(table: *const c_void, name: Handle, found: *mut VariableLookupResult) -> bool;
 
+    /// The original `Runtime_StoreGlobalNoHoleCheckForReplLetOrConst`.
+    #[link_name = "__real__ZN2v88internal47Runtime_StoreGlobalNoHoleCheckForReplLetOrConstEiPmPNS0_7IsolateE"]
+    fn real_initialize(count: c_int, arguments: *mut usize, isolate: *mut c_void) -> usize;
+
     /// `JSObject::SetOwnPropertyIgnoreAttributes`
     #[link_name = "_ZN2v88internal8JSObject30SetOwnPropertyIgnoreAttributesENS0_12DirectHandleIS1_EENS2_INS0_4NameEEENS2_INS0_6ObjectEEENS0_18PropertyAttributesE"]
     fn set_own_property(
@@ -48,6 +52,27 @@ unsafe extern "C" {
 thread_local! {
     /// The redeclared names and their new modes. The handles are V8 global handles that are never released.
     static DECLARED_ANEW: RefCell<Vec<(Handle, Mode)>> = const { RefCell::new(Vec::new()) };
+    /// Whether [`initialize`] is running. It looks up one name and runs no JavaScript.
+    static IS_INITIALIZING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Has V8 initialize a top-level `const` as it does a `let`, by storing the value in a context cell.
+///
+/// Optimized code treats a cell's value as a constant, and is discarded when the value changes. V8 stores a `const`
+/// without a cell, so loops would reload it, and a `const` that replaces a `let` would leave optimized code with the old
+/// value. All reads of a REPL script's variables handle cells, whatever the kind of declaration.
+#[unsafe(export_name = "__wrap__ZN2v88internal47Runtime_StoreGlobalNoHoleCheckForReplLetOrConstEiPmPNS0_7IsolateE")]
+#[unsafe(link_section = ".wrap.initialize")]
+unsafe extern "C" fn initialize(
+    count: c_int,
+    arguments: *mut usize,
+    isolate: *mut c_void,
+) -> usize {
+    IS_INITIALIZING.set(true);
+    // SAFETY: the caller's arguments are passed on unchanged.
+    let value = unsafe { real_initialize(count, arguments, isolate) };
+    IS_INITIALIZING.set(false);
+    value
 }
 
 /// Wraps `ScriptContextTable::Lookup` and overrides the mode of redeclared names.
@@ -60,7 +85,10 @@ unsafe extern "C" fn lookup(
 ) -> bool {
     // SAFETY: the caller's arguments are passed on unchanged.
     let is_found = unsafe { real_lookup(table, name, found) };
-    if is_found {
+    if is_found && IS_INITIALIZING.get() {
+        // SAFETY: V8 has just initialized `*found`.
+        unsafe { (*found).mode = Mode::Let as u8 };
+    } else if is_found {
         DECLARED_ANEW.with_borrow(|declared| {
             // SAFETY: both handles are live. Names are internalized, so equal names are the same object.
             let is_it = |known: &Handle| unsafe { known.read() == name.read() };

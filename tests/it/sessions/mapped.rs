@@ -43,6 +43,22 @@ async fn maps_heap_after_growth_and_restore() {
     assert!(maps_a_heap(&node));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn large_growth_is_mapped_before_the_response() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = node_in(directory.path(), &[]).await;
+    run(&node, "s", "var b = new Uint8Array(40 << 20).fill(1); 0").await;
+    assert!(maps_a_heap(&node));
+    assert_eq!(result_text(&node, "s", "++b[30 << 20]").await, "2");
+    assert_eq!(session_metric(&node, FROM_FILE).await, 0);
+    node.signal(Signal::KILL);
+    node.wait_for_exit().await;
+
+    let node = node_in(directory.path(), &[]).await;
+    let code = "[b.indexOf(2) >> 20, b.includes(0)].join()";
+    assert_eq!(result_text(&node, "s", code).await, "'30,false'");
+}
+
 const LARGE: &str = "var n = 0, b = new Uint8Array(16 << 20).fill(1); 0";
 const FROM_FILE: &str = "restores_from_file_total";
 

@@ -5,13 +5,13 @@
 //! killed and the session is unchanged. A committed run's changes are a [`Delta`](process_image::Delta), which the
 //! node reads from outside while both processes are parked.
 //!
-//! * `entry`: loads an image into a process; `living`: a parked process and its state; `heap_file`: the file it maps.
-//! * `ahead`: the pre-forked process for the next run; `attempt`: a run that is not committed yet.
+//! * `entry`: loads an image into a process; `session_process`: a parked process; `heap_file`: the file it maps.
+//! * `prefork`: the pre-forked process for the next run; `attempt`: a run that is not committed yet.
 //! * `spare`: reuses the previous process after a small run, in place of that fork.
-//! * `burden`: the per-run cost of anonymous pages; `remap`: remaps the state from a new file.
-//! * `seen`: checks that a process is parked.
+//! * `page_overhead`: the per-run cost of anonymous pages; `remap`: remaps the state from a new file.
+//! * `probe`: checks that a process is parked.
 //! * `capture`: reads a run's changes and enforces limits; `capture_thread`: the thread that does so.
-//! * `process_group`: finds and kills unauthorized processes; `leaving`: delays the teardown of the previous process.
+//! * `process_group`: finds and kills unauthorized processes; `teardown`: delays the end of the previous process.
 
 mod attempt;
 mod capture;
@@ -48,6 +48,7 @@ pub use page_overhead::RemapUrgency;
 use prefork::{PreforkTask, ReadyProcess};
 use process_image::capture::CatchUp;
 use process_image::{ImageHeader, PageSet, Shadow, StateId};
+pub use remap::StateSource;
 use session_process::SessionProcess;
 use teardown::DelayedTeardown;
 use tokio_util::sync::CancellationToken;

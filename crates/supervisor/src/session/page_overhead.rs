@@ -11,6 +11,15 @@ const PAGES_MIN: u64 = 1536;
 /// Copying a page into a file costs about as much as carrying it through this many runs.
 const RUNS_PER_COPY: u64 = 16;
 
+/// Growth by this much (32 MiB) makes a small run a quarter slower.
+const LARGE_GROWTH_PAGES: u64 = 8192;
+
+/// Whether one run has grown a state so much that it should be remapped at once. The growth must be at least half of the
+/// previous size, so that the copy is cheaper than the run's own capture.
+pub fn is_large_growth(pages_before: u64, pages_after: u64) -> bool {
+    pages_after >= pages_before + LARGE_GROWTH_PAGES.max(pages_before / 2)
+}
+
 /// How urgently a heap should be remapped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemapUrgency {
@@ -75,6 +84,14 @@ impl PageOverhead {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn large_growth_is_relative_to_the_previous_size() {
+        assert!(is_large_growth(2000, 12_000));
+        assert!(!is_large_growth(2000, 8000));
+        assert!(!is_large_growth(100_000, 110_000));
+        assert!(!is_large_growth(100_000, 2000));
+    }
 
     #[test]
     fn growth_makes_remapping_due_then_urgent() {

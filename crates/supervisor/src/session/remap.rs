@@ -6,13 +6,74 @@ use std::time::{Duration, Instant};
 
 use process_image::capture::CaptureError;
 use process_image::fold::FoldedState;
-use process_image::{Extents, PageSet};
+use process_image::{Extents, PageSet, StateId};
 
 use super::entry::blocking;
-use super::{Engine, HeapFile, Origin, RemapUrgency, Session, SessionError};
+use super::{
+    Attempt, Engine, HeapFile, Origin, RemapUrgency, Session, SessionError, SessionProcess,
+    page_overhead,
+};
 
 /// Time limit for copying the state, and again for verifying it.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The state in a parked process, to be copied into a file.
+pub struct StateSource {
+    process: Arc<SessionProcess>,
+    engine: Arc<Engine>,
+}
+
+impl StateSource {
+    /// Number of pages in the state.
+    pub fn pages(&self) -> u64 {
+        self.process.present.count()
+    }
+
+    /// Copies the state into a new file for [`Session::move_to`]. `state` is the id that it will be committed with.
+    ///
+    /// # Errors
+    /// No memory is available, or the process cannot be read.
+    pub async fn into_file(self, state: StateId) -> Result<Arc<HeapFile>, SessionError> {
+        let file = Engine::heap_file().map_err(SessionError::Entry)?;
+        let omitted = self.process.as_base.clone();
+        let folded = self.copy(state, (file, Extents::LARGE), omitted, || true);
+        Ok(HeapFile::new(folded.await?))
+    }
+
+    async fn copy(
+        self,
+        state: StateId,
+        out: (File, Extents),
+        omitted: PageSet,
+        is_wanted: impl Fn() -> bool + Send + 'static,
+    ) -> Result<FoldedState, SessionError> {
+        blocking(move || {
+            let (process, base) = (
+                self.process.as_parent(state),
+                (self.engine.base().engine(), omitted),
+            );
+            let folded =
+                FoldedState::of_process(process, base, out, Instant::now() + TIMEOUT, is_wanted);
+            folded.map_err(|error| match error {
+                CaptureError::Scan(error) => error.into(),
+                CaptureError::Image(error) => error.into(),
+            })
+        })
+        .await
+    }
+}
+
+impl Attempt<'_> {
+    /// Returns the run's state if the run has added so much memory that the session should be remapped with the commit.
+    pub fn grown_state(&self) -> Option<StateSource> {
+        let (process, engine) = (&self.successor.as_ref().ok()?.living, self.session.engine());
+        let is_due = page_overhead::is_large_growth(self.session.pages(), process.present.count());
+        (is_due && engine.maps_files()).then(|| StateSource {
+            process: Arc::clone(process),
+            engine: Arc::clone(engine),
+        })
+    }
+}
 
 impl Session {
     /// How urgently the session should be [remapped](Self::remap), if at all.
@@ -39,8 +100,15 @@ impl Session {
         let folded = self
             .folded(file, extents, self.living.as_base.clone(), is_wanted)
             .await?;
-        let origin = Origin::Folded(HeapFile::new(folded));
-        let renewed = Self::open(&self.workers, origin, self.limits).await?;
+        self.move_to(HeapFile::new(folded)).await
+    }
+
+    /// Like [`Self::remap`], with a file that already holds the current state.
+    ///
+    /// # Errors
+    /// No process is available, or verification fails. The session is unchanged.
+    pub async fn move_to(&mut self, file: Arc<HeapFile>) -> Result<Self, SessionError> {
+        let renewed = Self::open(&self.workers, Origin::Folded(file), self.limits).await?;
         // The new session's shadow comes from the copy itself. Verify against the old one, which comes from the deltas.
         if let Some(shadow) = self.shadow.clone() {
             let living = renewed.living.clone();
@@ -81,17 +149,12 @@ impl Session {
         omitted: PageSet,
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<FoldedState, SessionError> {
-        let (living, engine, state) = (self.living.clone(), self.engine().clone(), self.state);
-        blocking(move || {
-            let base = (engine.base().engine(), omitted);
-            let (process, out) = (living.as_parent(state), (file, extents));
-            let folded =
-                FoldedState::of_process(process, base, out, Instant::now() + TIMEOUT, is_wanted);
-            folded.map_err(|error| match error {
-                CaptureError::Scan(error) => error.into(),
-                CaptureError::Image(error) => error.into(),
-            })
-        })
-        .await
+        let source = StateSource {
+            process: Arc::clone(&self.living),
+            engine: Arc::clone(self.engine()),
+        };
+        source
+            .copy(self.state, (file, extents), omitted, is_wanted)
+            .await
     }
 }

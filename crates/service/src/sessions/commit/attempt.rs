@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use futures::future::join;
 use process_image::StateId;
 use storage::BlobId;
 use supervisor::FinishedRun;
@@ -137,7 +138,14 @@ impl Attempt {
         };
         let started = Instant::now();
         let span = tracing::debug_span!("commit", delta_bytes = bytes);
-        let kept = match inner.commit(wanted, unknown).instrument(span).await {
+        let (committed, heap_file) = match attempt.grown_state().filter(|_| session.is_some()) {
+            None => (inner.commit(wanted, unknown).instrument(span).await, None),
+            Some(grown) => {
+                let copy = inner.copy_grown_state(grown, wanted.heap().await);
+                Box::pin(join(inner.commit(wanted, unknown).instrument(span), copy)).await
+            }
+        };
+        let kept = match committed {
             Ok(HeapCommitOutcome::Mine(heap)) => {
                 attempt
                     .commit(StateId(heap.0))
@@ -149,6 +157,9 @@ impl Attempt {
                 live.chain.deltas += 1;
                 live.chain.bytes += bytes;
                 live.update_memory_usage();
+                if let Some(file) = heap_file {
+                    Box::pin(inner.move_to_file(&mut live, file)).await;
+                }
                 turn.sessions.fold_if_due(heap, &live.chain);
                 let parent = state.heap.replace(heap);
                 AttemptOutcome::Now(turn.position(Some(heap), parent))

@@ -1,19 +1,20 @@
-//! Remaps heaps that have grown inside their processes, between runs and one heap at a time.
+//! Remaps heaps that have grown inside their processes, either with the commit of a run that added much memory, or later
+//! between runs, one heap at a time.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use common::util::error_chain::error_chain;
-use process_image::Extents;
 use process_image::layout::PAGE;
-use supervisor::session::RemapUrgency;
+use process_image::{Extents, StateId};
+use supervisor::session::{HeapFile, RemapUrgency, StateSource};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::sessions::Inner;
-use crate::sessions::warm::Slot;
+use crate::sessions::warm::{Slot, WarmProcess};
+use crate::sessions::{HeapId, Inner};
 
 /// A session with no run for this long counts as idle. Also the maximum wait for a busy session's lock.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -93,6 +94,35 @@ async fn renew_loop(sessions: Weak<Inner>, news: Arc<Notify>) {
 }
 
 impl Inner {
+    /// Copies the state of a run that is being committed as `heap`. After a failure, the session is remapped later.
+    pub(in crate::sessions) async fn copy_grown_state(
+        &self,
+        state: StateSource,
+        heap: HeapId,
+    ) -> Option<Arc<HeapFile>> {
+        let _budget = self.room.try_take(state.pages() * PAGE as u64)?;
+        let file = state.into_file(StateId(heap.0)).await;
+        file.inspect_err(|error| {
+            tracing::warn!(error = error_chain(error), "failed to copy a heap")
+        })
+        .ok()
+    }
+
+    /// Replaces a session's process with one that maps `file`. After a failure, the session keeps its process.
+    pub(in crate::sessions) async fn move_to_file(
+        &self,
+        live: &mut WarmProcess,
+        file: Arc<HeapFile>,
+    ) {
+        match live.session.move_to(file).await {
+            Ok(previous) => {
+                self.warm.opened(live);
+                self.tasks.spawn(previous.close());
+            }
+            Err(error) => tracing::warn!(error = error_chain(&error), "failed to remap a heap"),
+        }
+    }
+
     /// Remaps a session's heap if that is still due and memory is available. Returns `None` if it was not remapped.
     async fn renew(&self, request: RenewalRequest) -> Option<()> {
         let slot = request.slot.upgrade()?;

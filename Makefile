@@ -116,10 +116,8 @@ standards: ## Run the web platform tests and compare with Node; AREAS='fetch URL
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	tests/standards/run --program "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" $(AREAS)
 
-bench: ## Benchmark runs against other servers, and against the binary in BASELINE=…
-	bench/run
-	bench/heaps
-	bench/templates
+bench: ## Measure the headline ratios against other systems, and against the binary in BASELINE=…; PARTS='zod programs' selects parts
+	bench/ratios/run $(PARTS)
 
 container: ## Build the image and the packages, and test them
 	cargo build --locked --bin mcp-v8 --example s3_server

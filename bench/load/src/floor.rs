@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use axum::routing::post;
 use axum::{Json, Router};
+use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -76,8 +77,8 @@ fn fork_and_reap() -> Result<(), LoadError> {
     Ok(())
 }
 
-/// Serves a stub `/api/exec` that parses the request and returns a realistic response without running any code. Prints
-/// its address as the real server does, and runs until killed.
+/// Serves a stub `/api/exec` that parses the request and returns a realistic response without running any code, and
+/// `/echo`, which returns the request's body. Prints its address as the real server does, and runs until killed.
 pub async fn serve() -> Result<(), LoadError> {
     let system = |source| LoadError::System {
         what: "listen",
@@ -88,7 +89,9 @@ pub async fn serve() -> Result<(), LoadError> {
         .map_err(system)?;
     let address = listener.local_addr().map_err(system)?;
     println!("http: listening on http://{address}");
-    let router = Router::new().route("/api/exec", post(at_once));
+    let router = Router::new()
+        .route("/api/exec", post(at_once))
+        .route("/echo", post(async |body: Bytes| body));
     axum::serve(listener, router).await.map_err(system)
 }
 

@@ -1,0 +1,57 @@
+"""The systems that mcp-v8 is compared with. They are installed into target/bench-tools on first use."""
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from harness import ROOT, TARGET, Harness, free_port, running, wait_for
+
+TOOLS = TARGET / "bench-tools"
+WORKERD = Path(os.environ.get("PEERS") or ROOT.parent / "shared" / "peers") / "workerd"
+LOADER = """
+export default { async fetch(request, env) {
+  const main = `${IMPORTS} export default { fetch: () => Response.json({ result: ${await request.text()} }) }`;
+  const code = { compatibilityDate: "2026-10-01", mainModule: "m.js", modules: { ...MODULES, "m.js": main }, globalOutbound: null };
+  return env.LOADER.load(code).getEntrypoint().fetch("http://worker/");
+} };
+"""
+
+
+def conda_program(package: str, program: str) -> Path:
+    """Returns a program from the newest version of a conda-forge package."""
+    path = TOOLS / package / "bin" / program
+    if not path.exists():
+        subprocess.run(["micromamba", "create", "-qy", "-p", TOOLS / package, "-c", "conda-forge", package], check=True, stdout=sys.stderr)
+    return path
+
+
+def python_with(*packages: str) -> Path:
+    python = TOOLS / "venv" / "bin" / "python"
+    if not python.exists():
+        subprocess.run([sys.executable, "-m", "venv", TOOLS / "venv"], check=True)
+    subprocess.run([python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", *packages], check=True)
+    return python
+
+
+def workerd(harness: Harness, code: str, imports: str = "", modules: dict[str, str] | None = None) -> Callable[[int], float]:
+    """Returns a function from a number of clients to the rate at which workerd evaluates `code` in fresh isolates."""
+    program, config = TOOLS / "package/bin/workerd", harness.work / "config.capnp"
+    if not program.exists():
+        archive = next(WORKERD.glob("*.tgz"), None) or sys.exit(f"{WORKERD} has no archive of workerd; set PEERS")
+        TOOLS.mkdir(parents=True, exist_ok=True)
+        subprocess.run(["tar", "xzf", archive, "-C", TOOLS], check=True)
+    config.write_text((WORKERD / "config.capnp").read_text())
+    (harness.work / "main.js").write_text(f"const IMPORTS = {json.dumps(imports)}, MODULES = {json.dumps(modules or {})};{LOADER}")
+
+    def rate(clients: int) -> float:
+        # workerd never unloads a worker, so each measurement gets a new server.
+        address = f"127.0.0.1:{free_port()}"
+        with running(program, "serve", "--experimental", config, f"-shttp={address}"):
+            wait_for(address, "/", 3)
+            # The responses of many clients arrive in bursts, which a short measurement would miscount.
+            return harness.rate(f"http://{address}/", code, clients, seconds_min=clients / 2 if modules else 0)
+
+    return rate

@@ -1,0 +1,64 @@
+"""Durable programs of ten POST requests, beside Temporal's development server with a SQLite file."""
+
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+import peers
+from harness import CLIENTS, Client, Comparison, Harness, describe_clients, free_port, listening_address, ratios, running
+
+PROGRAM = """let sum = 0;
+for (let n = 0; n < 10; n++) sum += Number(await (await fetch(input, { method: "POST", body: String(n) })).text());
+sum"""
+PROGRAMS_MIN = 48
+PROGRAMS_PER_CLIENT_MIN = 12
+
+
+def run_programs(address: str, echo_url: str, count: int) -> None:
+    client = Client(address)
+    for _ in range(count):
+        created = client.call("/api/tasks", {"code": PROGRAM, "input": echo_url})
+        task = client.call(f"/api/tasks/{created['task_id']}?wait=60")
+        if task["status"] != "succeeded" or task["report"]["result"] != sum(range(10)):
+            sys.exit(f"a program failed: {task}")
+
+
+def program_rate(address: str, echo_url: str, clients: int) -> float:
+    count = max(PROGRAMS_MIN // clients, PROGRAMS_PER_CLIENT_MIN)
+    started = time.perf_counter()
+    with ThreadPoolExecutor(clients) as pool:
+        list(pool.map(partial(run_programs, address, echo_url), [count] * clients))
+    return count * clients / (time.perf_counter() - started)
+
+
+def workflow_rate(python: Path, port: int, echo_url: str, clients: int) -> float:
+    script = Path(__file__).with_name("temporal_worker.py")
+    return float(subprocess.check_output([python, script, f"127.0.0.1:{port}", echo_url, str(clients)]))
+
+
+def temporal(harness: Harness) -> Iterator[Comparison]:
+    server, python, port = peers.conda_program("temporalio-cli", "temporal"), peers.python_with("temporalio", "aiohttp"), free_port()
+    flags = ("--headless", "--ip=127.0.0.1", f"--port={port}", f"--db-filename={harness.work}/temporal.db", "--log-level=never")
+    with running(harness.load, "floor-serve") as lines, running(server, "server", "start-dev", *flags):
+        echo = listening_address(lines)
+        echo_url = f"http://{echo}/echo"
+        with harness.nodes("--allow-net", echo) as nodes:
+            cases: dict[str, Callable[[int], float]] = {"temporal": partial(workflow_rate, python, port, echo_url)}
+            for build, address in nodes.items():
+                run_programs(address, echo_url, 5)
+                cases[build] = partial(program_rate, address, echo_url)
+            for clients in CLIENTS:
+                rates = harness.alternate(cases, clients)
+                yield Comparison(
+                    f"Durable programs of ten POSTs ÷ Temporal, {describe_clients(clients)}",
+                    "programs/s",
+                    rates["current"],
+                    rates["temporal"],
+                    goal="≥ 20" if clients > 1 else "",
+                    baseline=ratios(rates.get("baseline"), rates["temporal"]),
+                    headline="Durable programs, against Temporal's dev server" if clients > 1 else "",
+                )

@@ -1,0 +1,39 @@
+"""Renders comparisons as a Markdown table and as an SVG bar chart."""
+
+import html
+import statistics
+
+from harness import Comparison
+
+TABLE_HEAD = "| Ratio | Goal | Median (range) | Baseline | Measured values |\n|---|---:|---:|---:|---|"
+WIDTH_PX, MARGIN_PX, ROW_PX, BAR_PX_MAX = 640, 20, 52, 540
+
+
+def number(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
+
+
+def table_row(row: Comparison) -> str:
+    spread = f"{number(row.ratio)} ({number(min(row.ratios))} to {number(max(row.ratios))})"
+    baseline = number(statistics.median(row.baseline)) if row.baseline else ""
+    values = f"{number(statistics.median(row.measured))} and {number(statistics.median(row.reference))} {row.unit}"
+    return f"| {row.name} | {row.goal} | {spread} | {baseline} | {values} |"
+
+
+def chart(rows: list[Comparison]) -> str:
+    """Draws a bar for each row's ratio, above a thin bar of length 1 for the other system."""
+    scale, height = BAR_PX_MAX / max(1, *(row.ratio for row in rows)), ROW_PX * (len(rows) + 1) + MARGIN_PX // 2
+    lines = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH_PX}" height="{height}" font-family="sans-serif" font-size="14">',
+        '<rect width="100%" height="100%" rx="8" fill="#fff"/>',
+        f'<text x="{MARGIN_PX}" y="30" font-weight="bold">Throughput with 16 clients, relative to the other system (grey)</text>',
+    ]
+    for index, row in enumerate(rows, start=1):
+        top, length = ROW_PX * index, row.ratio * scale
+        lines += [
+            f'<text x="{MARGIN_PX}" y="{top + 10}">{html.escape(row.headline)}</text>',
+            f'<rect x="{MARGIN_PX}" y="{top + 17}" width="{length:.0f}" height="16" fill="#2f62d9"/>',
+            f'<rect x="{MARGIN_PX}" y="{top + 35}" width="{scale:.0f}" height="5" fill="#8c959f"/>',
+            f'<text x="{MARGIN_PX + length + 6:.0f}" y="{top + 30}" font-weight="bold">{row.ratio:.1f}&#215;</text>',
+        ]
+    return "\n".join([*lines, "</svg>\n"])

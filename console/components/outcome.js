@@ -103,12 +103,21 @@ function returnedFiles(files) {
   return h("div", "actions", buttons);
 }
 
+/**
+ * Whether a result's text says more than its JSON form, in which a Map, a Set or an Error is an empty object.
+ * @param {Json} result
+ * @param {string} [text]
+ */
+function isLossy(result, text) {
+  if (text === undefined || typeof result !== "object") return false;
+  const json = JSON.stringify(result);
+  return ["{}", "null"].includes(json) || (json.includes("{}") && /\b(?:Map|Set)\(\d+\) \{|Error: /.test(text));
+}
+
 /** @param {Outcome} outcome */
 function resultView({ picture, result, result_text }) {
   if (picture) return pictureView(picture, "The result, an image");
-  // The JSON form of a Map, a Set or an Error is an empty object, so the console's rendering says more.
-  const isLossy = result === undefined || (result_text !== undefined && ["{}", "null"].includes(JSON.stringify(result)));
-  if (!isLossy) return valueView(result);
+  if (result !== undefined && !isLossy(result, result_text)) return valueView(result);
   return result_text !== undefined && result_text !== "undefined" && clipped(result_text, "text", (text) => text);
 }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use service::run::{Status, StoredReply};
 use service::tasks::{FailedAttempt, NewTask, Task, TaskPage, TaskStatus, When};
-use service::workspace::{FileContents, FilePath};
+use service::workspace::{FileContents, FilePath, Picture};
 use utoipa::ToSchema;
 
 use super::{
@@ -383,6 +383,10 @@ pub struct ReportBody {
     /// The files requested by `return_files`, by path, and a result that is a `File`, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, FileContents>,
+    /// The result, if it is image data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub picture: Option<Picture>,
     /// Warnings for the caller.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -484,6 +488,7 @@ impl From<Task> for TaskBody {
 
 impl From<StoredReply> for ReportBody {
     fn from(reply: StoredReply) -> Self {
+        let attachments = Arc::unwrap_or_clone(reply.delivered.unwrap_or_default());
         Self {
             status: reply.status,
             result: reply.result,
@@ -493,10 +498,8 @@ impl From<StoredReply> for ReportBody {
             output: reply.output,
             output_bytes: reply.output_bytes,
             calls: reply.calls,
-            files: reply
-                .delivered
-                .map(|it| Arc::unwrap_or_clone(it).files)
-                .unwrap_or_default(),
+            files: attachments.files,
+            picture: attachments.picture,
             warnings: reply.warnings,
         }
     }

@@ -117,7 +117,7 @@ standards: ## Run the web platform tests and compare with Node; AREAS='fetch URL
 	tests/standards/run --program "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" $(AREAS)
 
 bench: ## Measure the headline ratios against other systems, and against the binary in BASELINE=…; PARTS='zod programs' selects parts
-	bench/ratios/run $(PARTS)
+	bench/ratios/run.py $(PARTS)
 
 container: ## Build the image and the packages, and test them
 	cargo build --locked --bin mcp-v8 --example s3_server

@@ -64,7 +64,7 @@ def zod(harness: Harness) -> Iterator[Comparison]:
         registry, modules = json.loads(next(lines))
         node = nodes.enter_context(harness.node("current", "--npm-registry", registry, "--preload", "zod"))
         wait_for(node, "/api/templates/default")
-        Client(node).call("/api/templates/used", {"code": f"{IMPORT} for (let n = 0; n < 100; n++) {VALIDATE}"}, "PUT")
+        Client(node).call("/api/templates/used", {"code": IMPORT + VALIDATE}, "PUT")
         store_engine(node)
         cases = {
             "workerd": peers.workerd(harness, VALIDATE, 'import { z } from "./index.js";', imported_modules(Path(modules, "zod"))),

@@ -39,7 +39,7 @@ pub struct Parent<'a> {
     pub table: &'a MappingTable,
     /// The state's pages according to its image and deltas, which excludes all-zero pages.
     pub present: &'a PageSet,
-    /// Pages cached when this process was captured as a child. They need not be read again.
+    /// Pages cached when the state was captured. They take precedence over the process's memory.
     pub known: &'a CachedPages,
 }
 

@@ -79,6 +79,7 @@ mod tests {
                 virtual_clock: None,
                 ask: RunAction::Run as i32,
                 keep_garbage: false,
+                compile_eagerly: false,
                 secret_names: Vec::new(),
                 features_json: String::new(),
                 files: None,

@@ -85,6 +85,7 @@ pub fn frame(request: RunRequest) -> ToWorker {
             ask: request.ask as i32,
             // A read-only request is never committed, so collecting garbage would be wasted.
             keep_garbage: request.ask != RunAction::Run,
+            compile_eagerly: false,
             secret_names: request.secret_names,
             features_json: request.features_json,
             files: request.files,
@@ -96,6 +97,13 @@ pub fn frame(request: RunRequest) -> ToWorker {
 /// Whether the state of a process that replied to `frame` with `done` should be committed.
 pub fn should_commit(frame: &ToWorker, done: &worker_protocol::Done) -> bool {
     !matches!(&frame.frame, Some(to_worker::Frame::Run(run)) if !run.keeps(done))
+}
+
+/// Changes the frame so that the process compiles all functions of the modules that it loads.
+pub fn compile_eagerly(frame: &mut ToWorker) {
+    if let Some(to_worker::Frame::Run(run)) = &mut frame.frame {
+        run.compile_eagerly = true;
+    }
 }
 
 /// Changes the frame so that the process skips garbage collection after the run.

@@ -99,15 +99,23 @@ fn compare(
     let zeros = pages.pages().zip(&*bytes).filter(|(_, it)| is_zeros(it));
     let zeros: PageSet = zeros.map(|(page, _)| page).collect();
     let in_both = pages.difference(&zeros).intersection(parent.present);
+    let mut xor = |index: usize, old: &[u8; PAGE]| {
+        let both = bytes[index].iter_mut().zip(old);
+        both.for_each(|(new, old)| *new ^= old);
+    };
+    for (page, old) in parent.known.iter().filter(|(it, _)| in_both.contains(*it)) {
+        xor(
+            pages.rank(page).expect("the page is in this part") as usize,
+            old,
+        );
+    }
+    let unknown = in_both.difference(&parent.known.pages);
     let mut places = pages.pages().enumerate();
-    parent.memory.read(&in_both, deadline, |page, old| {
+    parent.memory.read(&unknown, deadline, |page, old| {
         let (index, _) = places
             .find(|(_, it)| *it == page)
             .expect("the page is in this part");
-        bytes[index]
-            .iter_mut()
-            .zip(old)
-            .for_each(|(new, old)| *new ^= old);
+        xor(index, old);
     })?;
     let (mut changed, mut count) = (PageSet::new(), 0);
     for (index, page) in pages.pages().enumerate() {

@@ -68,6 +68,9 @@ pub struct Run {
     /// The run's optional features, as a JSON object from a feature's name to its settings. Empty if it has none.
     #[prost(string, tag = "13")]
     pub features_json: String,
+    /// Compile all functions of the modules that the run loads, instead of each one at its first call.
+    #[prost(bool, tag = "15")]
+    pub compile_eagerly: bool,
 }
 
 impl Run {

@@ -214,6 +214,7 @@ impl Prelude {
     /// the session's own `input` binding hides the new value.
     pub fn start_run(&self, scope: &mut v8::PinScope<'_, '_>, run: &worker_protocol::Run) -> bool {
         self.shared.begin_run(run);
+        host::set_eager_compilation(run.compile_eagerly);
         let input = run.input_json.as_deref();
         if input.is_none() && !self.shared.has_leftovers() {
             return false;

@@ -39,6 +39,20 @@ impl Templates {
         committed_heap(execution, None, 1, false)
     }
 
+    /// Builds a heap by running `imports` twice. The first import after a run that loaded modules checks all their files
+    /// for changes, which every run from the template would otherwise repeat.
+    pub(super) async fn build_imports(&self, imports: String) -> Result<HeapId, Error> {
+        let request = |parent: Option<HeapId>| ExecutionRequest {
+            code: imports.clone(),
+            target: parent.map(Target::Heap),
+            limits: self.setup_limits(Language::Auto, LimitOverrides::default()),
+            ..ExecutionRequest::default()
+        };
+        let loaded = Some(self.build(request(None)).await?);
+        let execution = Box::pin(self.executions.run(request(loaded), None)).await?;
+        committed_heap(execution, loaded, 2, false)
+    }
+
     /// A setup does the work of many runs, so its time and memory default to the node's maximums.
     fn setup_limits(&self, language: Language, requested: LimitOverrides) -> LimitOverrides {
         if language == Language::Bash {

@@ -8,7 +8,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{Error, TemplateOptions, TemplateSource, Templates};
 use crate::Services;
-use crate::run::ExecutionRequest;
 use crate::sessions::DEFAULT_TEMPLATE;
 
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -79,10 +78,8 @@ impl Templates {
             Some(it) => it.version,
         };
         let imports: Vec<_> = packages.iter().map(|it| import_statements(it)).collect();
-        let request = ExecutionRequest {
-            code: imports.join("\n"),
-            ..ExecutionRequest::default()
-        };
+        self.executions.sessions()?.require_template_support()?;
+        let heap = Box::pin(self.build_imports(imports.join("\n"))).await?;
         let options = TemplateOptions {
             shared: Some(true),
             description: Some(format!(
@@ -94,7 +91,7 @@ impl Templates {
         Box::pin(self.put(
             &caller,
             DEFAULT_TEMPLATE,
-            TemplateSource::Code(Box::new(request)),
+            TemplateSource::Heap(heap),
             options,
         ))
         .await?;

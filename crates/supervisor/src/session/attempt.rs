@@ -27,6 +27,8 @@ pub struct Successor {
     pub living: Arc<SessionProcess>,
     /// The pages that turn the previous process into a spare, if it can be one.
     pub catch_up: Option<CatchUp>,
+    /// Whether the process can run the next slice of a durable program itself.
+    pub can_continue: bool,
     /// The decoded delta. Present only when states are verified.
     pub delta: Option<Delta>,
     pub encoded: Bytes,
@@ -57,6 +59,19 @@ impl Attempt<'_> {
     /// # Errors
     /// The run did not finish, exceeded a state limit, or could not be captured. The session is unchanged.
     pub fn commit(self, state: StateId) -> Result<FinishedRun, CommitRefusal> {
+        self.switch(state, false)
+    }
+
+    /// Like [`Self::commit`], for a step of a durable program. Until its next commit, the session may be unable to save
+    /// its state or to discard a run. It then reports that its process is gone, and must be reopened from the step.
+    ///
+    /// # Errors
+    /// The same as for [`Self::commit`].
+    pub fn commit_step(self, state: StateId) -> Result<FinishedRun, CommitRefusal> {
+        self.switch(state, true)
+    }
+
+    fn switch(self, state: StateId, is_step: bool) -> Result<FinishedRun, CommitRefusal> {
         let Attempt {
             session,
             ended,
@@ -65,7 +80,13 @@ impl Attempt<'_> {
         let successor = successor?;
         let before = std::mem::replace(&mut session.living, successor.living);
         session.next = session.undecided.take();
-        session.reuse_or_retire(before, successor.catch_up);
+        let continued = match is_step && successor.can_continue {
+            true => session.continue_in_place(before),
+            false => Err(before),
+        };
+        if let Err(before) = continued {
+            session.reuse_or_retire(before, successor.catch_up);
+        }
         session.state = state;
         session.burden.record_run(&session.living.backing);
         if session.living.backing.mapped.is_empty() {
@@ -87,10 +108,7 @@ impl Attempt<'_> {
                 ended: self.ended,
                 successor,
             }),
-            Err(refused) => {
-                self.session.prepare();
-                Err(Box::new((self.ended, refused)))
-            }
+            Err(refused) => Err(Box::new((self.ended, refused))),
         }
     }
 

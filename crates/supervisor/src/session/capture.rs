@@ -22,7 +22,7 @@ pub const ANY_DELTA: DeltaLimits = DeltaLimits {
 };
 
 /// Captures the session's next state from `ready`, whose reply has been read and which is
-/// [parked](super::seen::Seen::parked). Blocks.
+/// [parked](super::probe::ProcessProbe::wait_until_parked). Blocks.
 pub fn successor(
     engine: &Engine,
     state: StateId,
@@ -92,9 +92,10 @@ pub fn successor(
             });
         }
     }
-    let can_go_on = engine.supports_spares() && parent.line.get().can_resume();
+    let can_be_spare =
+        engine.supports_spares() && parent.line.get().can_resume() && !parent.is_outdated;
     let catch_up = CatchUp::of(&parent.backing, &scan, &encoded)
-        .filter(|_| can_go_on)
+        .filter(|_| can_be_spare)
         // The node cannot flush a spare's instruction cache, so the spare could execute stale code.
         .filter(|it| HAS_COHERENT_INSTRUCTION_CACHE || !it.writes_code(&table));
     let present = parent
@@ -108,6 +109,11 @@ pub fn successor(
         .child
         .try_map(ParkableChild::into_parked)
         .map_err(|error| CommitRefusal::Scan(error.into()))?;
+    // A file's page can change without becoming private, and an outdated parent would miss that.
+    let can_continue = engine.supports_spares()
+        && line.get().can_resume()
+        && encoded.known.count() == scan.unshared.count()
+        && backing.mapped.is_empty();
     Ok(Successor {
         living: Arc::new(SessionProcess {
             line,
@@ -120,8 +126,10 @@ pub fn successor(
             known: encoded.known,
             changed: encoded.changed,
             page_table_bytes: OnceLock::new(),
+            is_outdated: false,
         }),
         catch_up,
+        can_continue,
         delta,
         encoded: encoded.bytes.into(),
         sha256: encoded.sha256,

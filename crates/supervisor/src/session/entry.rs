@@ -94,6 +94,7 @@ pub async fn open(
             known: CachedPages::default(),
             changed: PageSet::new(),
             page_table_bytes: OnceLock::new(),
+            is_outdated: false,
         };
         Ok(OpenedImage {
             header,

@@ -8,6 +8,7 @@
 //! * `entry`: loads an image into a process; `session_process`: a parked process; `heap_file`: the file it maps.
 //! * `prefork`: the pre-forked process for the next run; `attempt`: a run that is not committed yet.
 //! * `spare`: reuses the previous process after a small run, in place of that fork.
+//! * `in_place`: lets a durable program continue in one process.
 //! * `page_overhead`: the per-run cost of anonymous pages; `remap`: remaps the state from a new file.
 //! * `probe`: checks that a process is parked.
 //! * `capture`: reads a run's changes and enforces limits; `capture_thread`: the thread that does so.
@@ -20,6 +21,7 @@ mod commit_refusal;
 mod entry;
 mod error;
 mod heap_file;
+mod in_place;
 mod limits;
 mod page_overhead;
 mod prefork;
@@ -52,7 +54,7 @@ pub use remap::StateSource;
 use session_process::SessionProcess;
 use teardown::DelayedTeardown;
 use tokio_util::sync::CancellationToken;
-use worker_protocol::{Done, ToWorker};
+use worker_protocol::ToWorker;
 
 use super::engine::Engine;
 use super::handle::Workers;
@@ -93,6 +95,7 @@ pub struct Session {
     leaving: Option<DelayedTeardown>,
     /// The expected memory contents, for verification. Shared with the capture while a run is compared with it.
     shadow: Option<Arc<Shadow>>,
+    is_template_setup: bool,
 }
 
 impl Session {
@@ -117,6 +120,7 @@ impl Session {
             undecided: None,
             leaving: None,
             shadow: opened.shadow.map(Arc::new),
+            is_template_setup: false,
         };
         session.prepare();
         Ok(session)
@@ -169,6 +173,9 @@ impl Session {
         &self,
         file: File,
     ) -> Result<ImageHeader, process_image::capture::CaptureError> {
+        if self.living.is_outdated {
+            return Err(process_image::ScanError::Io(io::Error::other(SessionError::Gone)).into());
+        }
         let (living, engine, state) = (self.living.clone(), self.engine().id(), self.state);
         let deadline = Instant::now() + self.limits.capture_timeout.max(Duration::from_secs(60));
         let saved = move || {
@@ -205,6 +212,9 @@ impl Session {
     ) -> Result<Attempt<'_>, SessionError> {
         let limits = request.limits;
         let mut frame = run::frame(request);
+        if self.is_template_setup {
+            run::compile_eagerly(&mut frame);
+        }
         let mut collection = Collection {
             timeout: COLLECTION_TIMEOUT,
             ..Collection::default()
@@ -296,20 +306,28 @@ impl Session {
             Ok(successor) => {
                 // The process is parked now, so its CPU time is final.
                 ended.cpu = successor.living.line.process().cpu_time();
-                let is_idle = |done: &Done| done.paused.as_ref().is_some_and(|it| it.is_idle);
+                let is_idle = match &ended.outcome {
+                    Outcome::Done(done) => done.paused.as_ref().map(|it| it.is_idle),
+                    _ => None,
+                };
+                successor.can_continue &= is_idle == Some(false);
                 // An idle durable program is about to release its process, so do not prepare another.
-                if matches!(&ended.outcome, Outcome::Done(done) if is_idle(done)) {
+                if is_idle == Some(true) {
                     successor.catch_up = None;
-                } else if successor.catch_up.is_none() {
+                } else if successor.catch_up.is_none() && !successor.can_continue {
                     self.undecided = Some(self.fork_ahead(&successor.living));
                 }
             }
             Err(_) => {
                 // The fork is dead or dying. Kill any processes that it created.
                 let pid = self.living.line.process().pid();
-                let ended = process_group::kill_untracked_and_wait(pid);
-                drop(tokio::time::timeout(END_TIMEOUT, ended).await);
-                self.prepare();
+                let killed = process_group::kill_untracked_and_wait(pid);
+                drop(tokio::time::timeout(END_TIMEOUT, killed).await);
+                // No run follows a durable program whose final state is discarded.
+                if !matches!(&ended.outcome, Outcome::Done(done) if !run::should_commit(frame, done))
+                {
+                    self.prepare();
+                }
             }
         }
         Ok((ended, successor))
@@ -346,7 +364,7 @@ impl Session {
         const ATTEMPTS_MAX: usize = 3;
         for _ in 0..ATTEMPTS_MAX {
             self.prepare();
-            let next = self.next.take().expect("set by `prepare`");
+            let next = self.next.take().ok_or(SessionError::Gone)?;
             match next.await {
                 Ok(Ok(ready)) if !ready.child.get().child.is_closed() => return Ok(ready),
                 // Another fork would fail in the same way.
@@ -366,7 +384,7 @@ impl Session {
 
     /// Pre-forks the process for the next run, unless there is one already.
     fn prepare(&mut self) {
-        if self.next.is_some() {
+        if self.next.is_some() || self.living.is_outdated {
             return;
         }
         self.next = Some(self.fork_ahead(&self.living));

@@ -5,7 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use process_image::ProcessMemory;
+use process_image::layout::PAGE;
+use process_image::{PageSet, ProcessMemory};
+use worker_protocol::layout::TABLE_START;
 
 use super::SessionProcess;
 use super::probe::ProcessProbe;
@@ -51,7 +53,12 @@ pub async fn fork_now(
     supply: Arc<ForkPool>,
     page_table_bytes_max: u64,
 ) -> io::Result<ReadyProcess> {
-    let ordered = living.line.get().fork_parkable(&living.changed)?;
+    // A private copy of the mapping table would look like a changed mapping, which rules out a spare.
+    let table = PageSet::from_iter([(TABLE_START / PAGE) as u64]);
+    let ordered = living
+        .line
+        .get()
+        .fork_parkable(&living.changed.difference(&table))?;
     let forked = wait_for_fork(living.line.get(), ordered);
     let child = tokio::time::timeout(FORK_TIMEOUT, forked).await??;
     let child = Guard::new(child, supply);

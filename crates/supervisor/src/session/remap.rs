@@ -47,6 +47,9 @@ impl StateSource {
         omitted: PageSet,
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<FoldedState, SessionError> {
+        if self.process.is_outdated {
+            return Err(SessionError::Gone);
+        }
         blocking(move || {
             let (process, base) = (
                 self.process.as_parent(state),

@@ -26,6 +26,8 @@ pub struct SessionProcess {
     /// Pages that the last run changed, and that the next run will probably change too.
     pub changed: PageSet,
     pub page_table_bytes: OnceLock<u64>,
+    /// Whether the process is from an earlier state, and lacks the `known` pages. See `in_place`.
+    pub is_outdated: bool,
 }
 
 impl SessionProcess {

@@ -26,8 +26,9 @@ fn writable_bytes(table: &MappingTable) -> u64 {
 }
 
 impl Session {
-    /// Raises the state limits, so that one run can build a template of `bytes`.
+    /// Prepares for a run that builds a template of up to `bytes`: raises the state limits, and has modules compiled fully.
     pub fn allow_setup(&mut self, bytes: u64) {
+        self.is_template_setup = true;
         let limits = &mut self.limits;
         limits.pages_max = limits.pages_max.max(bytes / PAGE as u64);
         limits.delta_bytes_max = limits.delta_bytes_max.max(bytes.min(SETUP_DELTA_BYTES_MAX));

@@ -38,6 +38,7 @@ use std::cell::RefCell;
 pub use module_files::fill_import_meta;
 pub use module_text::with_source_positions;
 pub use modules::on_import;
+pub use prepared::set_eager_compilation;
 
 /// The prefix of the prelude's script names, which distinguishes their stack frames from the user's.
 pub const SCRIPT_PREFIX: &str = "internal:";

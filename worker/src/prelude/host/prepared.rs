@@ -4,7 +4,7 @@
 //! V8 fully trusts a code cache, so JavaScript never has access to one. This module creates it from V8's compiled code,
 //! receives it directly from the node, and uses it only for the exact source that it was compiled from.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use prost::Message as _;
@@ -53,6 +53,15 @@ thread_local! {
     static FETCHED_FILES: RefCell<BTreeMap<String, File>> = const { RefCell::new(BTreeMap::new()) };
     /// While preparing an import: the first source compiled under each name, and its compiled form.
     static RECORDED_SOURCES: RefCell<Option<BTreeMap<String, (String, CompiledSource)>>> = const { RefCell::new(None) };
+    static IS_EAGER: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Sets whether [`compile`] also compiles inner functions. Each run from a template would otherwise compile them again.
+pub fn set_eager_compilation(is_eager: bool) {
+    // An unnecessary write would make the run copy the page.
+    if IS_EAGER.get() != is_eager {
+        IS_EAGER.set(is_eager);
+    }
 }
 
 /// Returns a compatibility stamp that changes with the V8 version or the loader, which could resolve other files.
@@ -71,6 +80,13 @@ pub fn compile<T>(
     compile: impl FnOnce(&mut Source, CompileOptions) -> T,
 ) -> T {
     let origin = super::modules::origin(scope, v8::Local::new(scope, name), is_module);
+    if IS_EAGER.get() {
+        // A code cache has only the functions that ran during the import.
+        return compile(
+            &mut Source::new(text, Some(&origin)),
+            CompileOptions::EagerCompile,
+        );
+    }
     let code = FETCHED_FILES.with_borrow(|fetched| {
         let file = fetched.get(&name.to_rust_string_lossy(scope))?;
         let text = text.to_rust_string_lossy(scope);

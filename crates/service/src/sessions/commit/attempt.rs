@@ -123,6 +123,7 @@ impl Attempt {
             step.session_id = session.take().map_or_else(Vec::new, |(id, _)| id.to_vec());
             task = None;
         }
+        let is_step = reply.step.is_some();
         let wanted = PendingCommit {
             engine,
             session,
@@ -147,9 +148,11 @@ impl Attempt {
         };
         let kept = match committed {
             Ok(HeapCommitOutcome::Mine(heap)) => {
-                attempt
-                    .commit(StateId(heap.0))
-                    .expect("the run is committable");
+                let switched = match is_step {
+                    true => attempt.commit_step(StateId(heap.0)),
+                    false => attempt.commit(StateId(heap.0)),
+                };
+                switched.expect("the run is committable");
                 inner.metrics.committed(bytes, started.elapsed());
                 if whole.is_some() {
                     live.chain = Chain::default();

@@ -4,6 +4,7 @@ mod cpu_models;
 mod entry;
 mod garbage;
 mod hostile;
+mod in_place;
 mod listening;
 mod mapped;
 mod memory;

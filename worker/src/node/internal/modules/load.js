@@ -106,8 +106,8 @@ const finish = (root) => {
  * @param {string[]} names
  */
 exports.missingIn = (address, names) => {
-  const there = Object.getOwnPropertyNames(namespaceOfModule(prepare(address).number));
-  return names.filter((name) => !there.includes(name));
+  const namespace = namespaceOfModule(prepare(address).number);
+  return names.filter((name) => !(name in namespace));
 };
 
 /** The namespace of a module, when it has run. @param {string} address @param {string} [referrer] */

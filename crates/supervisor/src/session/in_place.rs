@@ -1,0 +1,43 @@
+//! Lets a durable program continue in the process that took its last step, without a fork or a spare.
+//!
+//! A session keeps a second process so that it can discard a run. A program never returns to its last step on the same
+//! node, so it needs that state only to compute the next delta. The pages that its process still shares are those of an
+//! earlier process, and the node has cached all others. The earlier process therefore stays as an *outdated* parent,
+//! which supplies the shared pages and can do nothing else.
+
+use std::sync::Arc;
+
+use super::prefork::ReadyProcess;
+use super::probe::ProcessProbe;
+use super::{Session, SessionProcess};
+
+impl Session {
+    /// Prepares the current process to run the next slice itself. Returns `before`, the previous process, if it cannot.
+    pub(super) fn continue_in_place(
+        &mut self,
+        before: Arc<SessionProcess>,
+    ) -> Result<(), Arc<SessionProcess>> {
+        let bytes_max = self.limits.page_table_bytes_max;
+        let current = Arc::get_mut(&mut self.living);
+        let Some(current) = current.filter(|it| it.page_table_bytes() <= bytes_max) else {
+            return Err(before);
+        };
+        let before = Arc::try_unwrap(before)?;
+        current.is_outdated = true;
+        let line = std::mem::replace(&mut current.line, before.line);
+        let memory = std::mem::replace(&mut current.memory, before.memory);
+        let probe = std::mem::replace(&mut current.seen, before.seen);
+        let pages_apart = current.known.count();
+        self.next = Some(tokio::spawn(async move {
+            let seen = probe.map_or_else(|| ProcessProbe::open(line.process().pid()), Ok)?;
+            line.get().order_resume()?;
+            Ok(ReadyProcess {
+                child: line.try_map(|line| Ok(line.into_resumed()))?,
+                memory,
+                seen,
+                pages_apart,
+            })
+        }));
+        Ok(())
+    }
+}

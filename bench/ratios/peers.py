@@ -52,6 +52,6 @@ def workerd(harness: Harness, code: str, imports: str = "", modules: dict[str, s
         with running(program, "serve", "--experimental", config, f"-shttp={address}"):
             wait_for(address, "/", 3)
             # The responses of many clients arrive in bursts, which a short measurement would miscount.
-            return harness.rate(f"http://{address}/", code, clients, seconds_min=clients / 2 if modules else 0)
+            return harness.rate(f"http://{address}/", code, clients, seconds_min=clients / (3 if modules else 8))
 
     return rate

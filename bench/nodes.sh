@@ -167,8 +167,8 @@ leader() {
         case $system in
         etcd)
             for index in "${!pids[@]}"; do
-                if curl --silent --max-time 2 "http://${endpoints[index]}/metrics" \
-                    | grep -qx 'etcd_server_is_leader 1'; then
+                # Not a pipeline: grep would exit at the match and make curl fail.
+                if grep -qx 'etcd_server_is_leader 1' <(curl --silent --max-time 2 "http://${endpoints[index]}/metrics"); then
                     echo "$index"
                     return
                 fi

@@ -288,7 +288,9 @@ impl Base {
         header: &Header,
     ) -> Result<(), StoreError> {
         let (mut batch, keys) = (sled::Batch::default(), self.keys());
+        let mut row_count = 0;
         for (key, value) in rows {
+            row_count += 1;
             match value {
                 Some(value) => {
                     keys.add(key);
@@ -298,7 +300,9 @@ impl Base {
             }
         }
         batch.insert(&HEADER_KEY, header.encode());
-        Ok(self.database().apply_batch(batch)?)
+        self.database().apply_batch(batch)?;
+        free_replaced_nodes(row_count);
+        Ok(())
     }
 
     /// Writes a single row, outside any batch.
@@ -341,6 +345,20 @@ impl Base {
     /// Marks the directory for deletion when the database is dropped.
     pub fn retire(&self) {
         self.retired.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Frees the tree nodes that a batch of `row_count` rows has replaced.
+///
+/// sled copies a node for each row and leaves the old one to crossbeam's collector. That collector runs once in 128
+/// operations and counts a whole batch as one, so on its own it falls behind by gigabytes under sustained writes.
+fn free_replaced_nodes(row_count: usize) {
+    /// A pass frees up to 512 objects, and a row leaves only a few.
+    const ROWS_PER_PASS: usize = 32;
+    /// An object can be freed two epochs after it was replaced, and a pass advances at most one epoch.
+    const EPOCH_PASSES: usize = 2;
+    for _ in 0..EPOCH_PASSES + row_count.div_ceil(ROWS_PER_PASS) {
+        crossbeam_epoch::pin().flush();
     }
 }
 

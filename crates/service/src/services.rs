@@ -142,8 +142,7 @@ impl Services {
                 blobs.clone(),
                 config.state.into(),
                 config.sessions.clone(),
-                // Runs that are waiting for an external call are also in progress.
-                config.run.runs_max + config.run.runs_waiting_max,
+                &config.run,
                 directory.join("restore"),
             )?),
         };

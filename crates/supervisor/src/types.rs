@@ -58,11 +58,15 @@ pub struct RunLimits {
 }
 
 impl RunLimits {
-    /// Exempts a template's memory from the limits that the worker applies to its whole state. The limit on private
-    /// memory counts only what the run writes, so it stays.
+    /// Exempts a template's memory from the limits.
+    ///
+    /// Private memory counts only what the run writes. Its limit is raised too, but not above `memory_ceiling_bytes`,
+    /// because V8 lets garbage grow in proportion to the whole heap, and a collection copies pages of the template.
     #[must_use]
-    pub fn excluding(self, template_bytes: u64) -> Self {
+    pub fn excluding(self, template_bytes: u64, memory_ceiling_bytes: u64) -> Self {
+        let headroom_bytes = memory_ceiling_bytes.saturating_sub(self.memory_bytes_max);
         Self {
+            memory_bytes_max: self.memory_bytes_max + template_bytes.min(headroom_bytes),
             heap_bytes_max: self.heap_bytes_max.saturating_add(template_bytes),
             array_buffer_bytes_max: self.array_buffer_bytes_max.saturating_add(template_bytes),
             ..self

@@ -80,6 +80,31 @@ async fn session_stores_only_its_changes_and_outlives_its_template() {
 }
 
 #[tokio::test]
+async fn template_raises_the_memory_limit_of_sessions_and_tasks_up_to_the_maximum() {
+    let node = Node::start(&[UNVERIFIED, "--memory-mb", "16", "--memory-mb-max", "128"]).await;
+    let client = client_of(&node).await;
+    put(
+        &client,
+        "data",
+        "const bytes = new Uint8Array(48 << 20).fill(1); 0",
+    )
+    .await;
+
+    let copies_all = "bytes.fill(2); await new Promise(it => setTimeout(it, 200, 1))";
+    let mut request = json!({"code": copies_all, "template": "data"});
+    let task = finished_task(&client, request.clone()).await;
+    assert_eq!(task["status"], "succeeded", "{task}");
+    request["session"] = json!("s");
+    assert_eq!(result(&client, request).await, 1);
+
+    // 150 MiB would fit in the sum of the requested limit and the template's size.
+    let code = "const memory = new WebAssembly.Memory({initial: 2400}); new Uint8Array(memory.buffer).fill(1); for (;;);";
+    let request = json!({"code": code, "session": "s", "memory_mb": 128});
+    let (_, reply) = node.exec(request).await;
+    assert_eq!(reply["error"]["code"], "memory_limit", "{reply}");
+}
+
+#[tokio::test]
 async fn tasks_use_a_template_and_it_survives_a_backup_and_an_upgrade() {
     let directory = tempfile::tempdir().unwrap();
     let [old, backup, new] = ["old", "backup", "new"].map(|it| directory.path().join(it));

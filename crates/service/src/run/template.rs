@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common::config::RunConfig;
-use supervisor::{FinishedRun, Language, Outcome, RunAction, RunLimits, RunRequest};
+use supervisor::{FinishedRun, Language, Outcome, RunAction, RunRequest};
 use worker_protocol::RunFileSettings;
 
 use super::record::ExecutionRecord;
@@ -16,16 +16,6 @@ pub(crate) struct TemplateStart {
     pub template: TemplateHeap,
 }
 
-/// Also raises the limit on private memory, up to the operator's maximum: V8 lets garbage grow in proportion to the
-/// whole heap, and a collection copies pages of the template.
-fn exempt(limits: RunLimits, template_bytes: u64, config: &RunConfig) -> RunLimits {
-    let memory_bytes = limits.memory_bytes_max.saturating_add(template_bytes);
-    RunLimits {
-        memory_bytes_max: memory_bytes.min(config.limits.memory_mb.max << 20),
-        ..limits.excluding(template_bytes)
-    }
-}
-
 impl TemplateStart {
     pub(super) async fn run(
         self,
@@ -34,13 +24,14 @@ impl TemplateStart {
         record: &ExecutionRecord,
     ) -> Result<FinishedRun, Error> {
         let template_bytes = self.template.memory_bytes;
-        request.limits = exempt(request.limits, template_bytes, config);
+        let ceiling_bytes = config.limits.memory_mb.max << 20;
+        request.limits = request.limits.excluding(template_bytes, ceiling_bytes);
         // All later runs inherit what the warm-up leaves, so it gets nothing that belongs to this caller.
         let typical = || RunRequest {
             code: String::new(),
             language: Language::Auto,
             input_json: None,
-            limits: exempt(default_limits(config), template_bytes, config),
+            limits: default_limits(config).excluding(template_bytes, ceiling_bytes),
             reproducible: None,
             ask: RunAction::Run,
             secret_names: request.secret_names.clone(),

@@ -39,7 +39,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use cluster::node::Cluster;
-use common::config::SessionsConfig;
+use common::config::{RunConfig, SessionsConfig};
 use supervisor::session::StateLimits;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
@@ -78,6 +78,8 @@ struct Inner {
     engines: Engines,
     blobs: Blobs,
     limits: StateLimits,
+    /// The largest memory limit that the operator allows a run.
+    memory_ceiling_bytes: u64,
     /// Directory in which images are assembled.
     scratch: PathBuf,
     room: RestoreBudget,
@@ -105,8 +107,7 @@ struct Inner {
 }
 
 impl Sessions {
-    /// Creates the session service, which allows at most `runs_max` runs in progress. Images are assembled in
-    /// `scratch`, a directory that is private to this node.
+    /// Creates the session service. Images are assembled in `scratch`, a directory that is private to this node.
     ///
     /// # Errors
     /// Fails if the directory cannot be created.
@@ -116,7 +117,7 @@ impl Sessions {
         blobs: Blobs,
         limits: StateLimits,
         config: SessionsConfig,
-        runs_max: usize,
+        run: &RunConfig,
         scratch: PathBuf,
     ) -> std::io::Result<Self> {
         std::fs::create_dir_all(&scratch)?;
@@ -133,7 +134,9 @@ impl Sessions {
             warm: WarmPool::new(config),
             closed_ports: ownership::closed_ports::ClosedPorts::default(),
             committed: AtomicU64::new(0),
-            under_way: Arc::new(Semaphore::new(runs_max)),
+            // Runs that are waiting for an external call are also in progress.
+            under_way: Arc::new(Semaphore::new(run.runs_max + run.runs_waiting_max)),
+            memory_ceiling_bytes: run.limits.memory_mb.max << 20,
             metrics,
             cluster,
             engines,

@@ -8,7 +8,7 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{MarkTemplateHeap, TemplateRecord};
 use cluster::state::TEMPLATES;
 use common::caller::{Caller, Owner};
-use supervisor::EngineId;
+use supervisor::{EngineId, RunLimits};
 
 use super::commit::language_of;
 use super::history::create::InitialState;
@@ -230,6 +230,11 @@ impl Inner {
         };
         let commit = self.cluster.state().commit(&heap.0).await?;
         Ok(commit.and_then(|it| HeapId::from_bytes(&it.template?.heap_id)))
+    }
+
+    /// Returns the limits for a run in this process, which exempt the memory of its template.
+    pub(super) fn limits_in(&self, live: &WarmProcess, requested: RunLimits) -> RunLimits {
+        requested.excluding(live.template_bytes, self.memory_ceiling_bytes)
     }
 
     /// Updates what a process knows about its template. Its heap may have become one since the last run.

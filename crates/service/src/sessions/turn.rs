@@ -246,7 +246,7 @@ impl Turn {
         }
         let mut live = self.process(&mut state).await?;
         inner.sync_with_template(&mut live).await?;
-        run.request.limits = run.request.limits.excluding(live.template_bytes);
+        run.request.limits = inner.limits_in(&live, run.request.limits);
         if state.is_template_setup {
             live.session.allow_setup(self.sessions.template_bytes_max());
         }

@@ -134,7 +134,7 @@ impl Inner {
             None => self.open(engine, heap).await?,
         };
         self.sync_with_template(&mut live).await?;
-        request.limits = request.limits.excluding(live.template_bytes);
+        request.limits = self.limits_in(&live, request.limits);
         let mut attempt = live
             .session
             .run(request.clone(), &NullHost, CancellationToken::new())

@@ -44,8 +44,8 @@ agents: ## Give an agent ten small coding tasks; MODEL=… names the model (defa
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	tests/agents/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" $(MODEL)
 
-release-check: ## Build and test the release binary and image from scratch, and run the emulated tests; several hours on two cores
-	.ci/release-check
+release-check: ## Build and test the release binary and image from scratch, and run the emulated tests; needs root; PARTS='build load' selects parts
+	.ci/release-check $(PARTS)
 
 arm64: ## Cross-build for aarch64 and test under emulation; needs root; PARTS='rules twins' selects parts
 	tests/emulated/run aarch64 $(PARTS)

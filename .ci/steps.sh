@@ -1,5 +1,5 @@
 # Steps that tell how long they took, servers that end with them, and what is tried of a program. Sourced from the top of
-# the repository by .ci/run and .ci/release-check.
+# the repository by .ci/run and .ci/release-part.
 started=$SECONDS
 logs=$(mktemp -d)
 summary=()

@@ -68,6 +68,8 @@ struct State {
     /// Everything except the console output.
     execution: Execution,
     output: Output,
+    /// Replaces `output` when the execution finishes.
+    final_output: Option<Box<Output>>,
     not_run: Option<Error>,
 }
 
@@ -211,6 +213,7 @@ impl ExecutionRecord {
                     is_replayed: false,
                 },
                 output,
+                final_output: None,
                 not_run: None,
             }),
             printed: Notify::new(),
@@ -226,9 +229,10 @@ impl ExecutionRecord {
         }
     }
 
-    /// Replaces the console output. The last execution of a durable program reports the whole program's output.
-    pub fn replace_output(&self, output: Output) {
-        self.state().output = output;
+    /// Sets the output that the last execution of a durable program reports: that of the whole program. It takes effect
+    /// together with the final status, because a task's log appends a running execution's output to that of the steps.
+    pub fn set_final_output(&self, output: Output) {
+        self.state().final_output = Some(Box::new(output));
     }
 
     /// Reports the run's total CPU time so far to the owner's quotas.
@@ -276,6 +280,9 @@ impl ExecutionRecord {
             let mut state = self.state();
             if state.execution.reply.status.is_final() {
                 return None;
+            }
+            if let Some(output) = state.final_output.take() {
+                state.output = *output;
             }
             if end.is_replayed {
                 // Replace the output with that of the original run. It is pushed as a single entry, which adds the

@@ -379,13 +379,21 @@ impl Tasks {
         caller: &Caller,
         id: &TaskId,
     ) -> Result<Option<ExecutionId>, Error> {
-        let cluster = &self.inner.cluster;
         let record = self.require_visible(caller, id).await?;
+        self.execution_of(caller, &record).await
+    }
+
+    async fn execution_of(
+        &self,
+        caller: &Caller,
+        record: &TaskRecord,
+    ) -> Result<Option<ExecutionId>, Error> {
+        let cluster = &self.inner.cluster;
         if record.attempts == 0 {
             return Ok(None);
         }
         let fence = TaskFence {
-            id: record.id,
+            id: record.id.clone(),
             fence: record.fence,
         };
         let given = ExecutionId::of_task(record.owner_node, record.owner_incarnation, &fence);

@@ -1,7 +1,10 @@
 //! Lists a task's steps, reads their output, and forks or resumes from them.
 
+use std::time::Duration;
+
 use cluster::proto::{TaskProgram, TaskRecord, TaskState};
 use common::caller::Caller;
+use tokio::time::{Instant, timeout_at};
 
 use super::{CreatedTask, Error, NewTask, TaskId, Tasks, record};
 use crate::run::program::{CommittedStep, ProgramStart, load_step, output_page};
@@ -13,6 +16,8 @@ const PAGE_MAX: usize = 1000;
 const PAGE_BYTES_MAX: usize = 8 << 20;
 /// Maximum number of commits searched backwards for the step that a session was forked from.
 const RUNS_SINCE_MAX: usize = 10_000;
+/// How long a read of the log waits for the result of a finished execution to be committed.
+const RESULT_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A page of a task's console output.
 pub struct TaskLog {
@@ -240,10 +245,10 @@ impl Tasks {
         steps_max: Option<usize>,
     ) -> Result<Option<TaskLog>, Error> {
         let executions = &self.inner.executions;
-        let Some(execution) = Box::pin(self.execution(caller, id)).await? else {
+        let mut task = self.require_visible(caller, id).await?;
+        let Some(execution) = Box::pin(self.execution_of(caller, &task)).await? else {
             return Ok(None);
         };
-        let task = self.visible_record(caller, id).await?.unwrap_or_default();
         let Some(heap) = last_step(&task) else {
             let (page, status) = executions.output(caller, &execution, query).await?;
             let provisional_bytes = if status.is_final() {
@@ -261,13 +266,7 @@ impl Tasks {
         };
         let sessions = executions.sessions()?;
         let (mut status, mut until, mut after) = (Status::Running, Some(heap), String::new());
-        if record::status(&task)?.is_final() {
-            let report = self.load_local(id).await?.report;
-            status = report.as_ref().map_or(Status::Cancelled, |it| it.status);
-            // If the report has any output, it has the output of all steps.
-            after = report.map(|it| it.output).unwrap_or_default();
-            until = until.filter(|_| after.is_empty());
-        } else if task.state() == TaskState::Running {
+        if task.state() == TaskState::Running {
             let step = load_step(sessions, heap).await?.reply.step;
             let offset = step
                 .filter(|it| it.fence == task.fence)
@@ -276,12 +275,23 @@ impl Tasks {
                 offset,
                 limit: PAGE_BYTES_MAX as u64,
             };
-            // The node may be gone, together with the uncommitted output.
-            after = executions
-                .output(caller, &execution, since)
-                .await
-                .map(|(page, _)| page.data)
-                .unwrap_or_default();
+            match executions.output(caller, &execution, since).await {
+                // A finished execution may report the whole program's output, to which the offset does not apply.
+                Ok((_, status)) if status.is_final() => {
+                    task = Box::pin(self.record_after_execution(caller, id, task.fence)).await?;
+                    until = last_step(&task);
+                }
+                Ok((page, _)) => after = page.data,
+                // The node may be gone, together with the uncommitted output.
+                Err(_) => {}
+            }
+        }
+        if record::status(&task)?.is_final() {
+            let report = self.load_local(id).await?.report;
+            status = report.as_ref().map_or(Status::Cancelled, |it| it.status);
+            // If the report has any output, it has the output of all steps.
+            after = report.map(|it| it.output).unwrap_or_default();
+            until = until.filter(|_| after.is_empty());
         }
         let provisional_bytes = if status.is_final() {
             0
@@ -296,5 +306,28 @@ impl Tasks {
             provisional_bytes,
             is_cut,
         }))
+    }
+
+    /// Returns a task's record once it no longer runs under `fence`, or after [`RESULT_WAIT_MAX`].
+    async fn record_after_execution(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+        fence: u64,
+    ) -> Result<TaskRecord, Error> {
+        let deadline = Instant::now() + RESULT_WAIT_MAX;
+        let mut changes = self.inner.cluster.state().watch_tasks();
+        loop {
+            changes.borrow_and_update();
+            let task = self.visible_record(caller, id).await?;
+            let task = task.ok_or_else(|| Error::NotFound { id: id.clone() })?;
+            if task.state() != TaskState::Running
+                || task.fence != fence
+                || Instant::now() >= deadline
+                || !matches!(timeout_at(deadline, changes.changed()).await, Ok(Ok(())))
+            {
+                return Ok(task);
+            }
+        }
     }
 }

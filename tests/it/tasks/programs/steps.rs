@@ -1,9 +1,42 @@
 //! The steps (checkpoints) of a durable program, and forking and resuming from them.
 
+use futures::future::join_all;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
-use super::ProgramFixture;
+use super::{PATIENCE, ProgramFixture};
 use crate::cluster::fleet::Fleet;
+
+#[tokio::test]
+async fn log_repeats_no_output_while_a_program_resumes_and_ends() {
+    let scene = ProgramFixture::single_node().await;
+    let code = "console.log('one'); await signal('go'); console.log('two')";
+    for request in [json!({"code": code}), json!({"code": code, "session": "s"})]
+        .iter()
+        .cycle()
+        .take(6)
+    {
+        let id = scene.create(request.clone()).await;
+        scene.wait_until_parked(&id).await;
+        let read_until_finished = async || loop {
+            let log = scene.get(&format!("/api/tasks/{id}/log")).await;
+            if log["status"] != "running" {
+                assert_eq!(log["data"], "one\ntwo\n", "{log}");
+                break;
+            }
+            assert!(
+                log["data"] == "one\n" || log["data"] == "one\ntwo\n",
+                "{log}"
+            );
+        };
+        let readers = join_all((0..4).map(|_| read_until_finished()));
+        let (finished, ()) = tokio::join!(
+            timeout(PATIENCE, readers),
+            scene.signal(&id, "go", Value::Null)
+        );
+        finished.expect("the task finishes");
+    }
+}
 
 #[tokio::test]
 async fn forks_modifies_and_resumes_a_step() {

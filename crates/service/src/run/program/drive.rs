@@ -432,7 +432,7 @@ impl Program<'_> {
             .await?;
             set_output(&mut reply, &output);
             reply.calls = calls;
-            record.replace_output(output);
+            record.set_final_output(output);
         }
         let Some(attempt) = attempt else {
             return Ok(reply.into());

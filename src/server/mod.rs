@@ -22,7 +22,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum::Router;
 use common::config::Config;
-use service::{NodeState, Services};
+use service::Services;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -110,7 +110,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     let stop_delay = services.config.stop_delay;
     if failed.is_none() && client.is_none() && !stop_delay.is_zero() {
         // Report not ready first, so that load balancers notice, while still accepting requests they already sent.
-        services.ready.set(NodeState::Draining);
+        services.ready.begin_shutdown();
         tokio::time::sleep(stop_delay).await;
     }
     // Order matters: notify the processes that share this node first, because they can move to another node. Then
@@ -143,7 +143,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
 async fn drain(services: &Services, timeout: Duration) -> usize {
     let runs = services.executions.runs();
     runs.begin_drain();
-    services.ready.set(NodeState::Draining);
+    services.ready.begin_shutdown();
     let stats = runs.stats();
     let (left, queued) = (stats.unfinished, stats.queued);
     tracing::info!(running = left.saturating_sub(queued), queued, "stopping");

@@ -36,7 +36,13 @@ impl NodeState {
 
 /// The shared readiness state, which the server sets and `/readyz` reports.
 #[derive(Clone, Debug, Default)]
-pub struct Readiness(watch::Sender<NodeState>);
+pub struct Readiness(watch::Sender<Status>);
+
+#[derive(Debug, Default)]
+struct Status {
+    state: NodeState,
+    is_shutting_down: bool,
+}
 
 impl Readiness {
     /// Creates the state as [`NodeState::Starting`].
@@ -44,10 +50,21 @@ impl Readiness {
         Self::default()
     }
 
-    /// Sets the state, and wakes waiters if it changed.
+    /// Sets the state, and wakes waiters if it changed. Has no effect after [`Self::begin_shutdown`].
     pub fn set(&self, state: NodeState) {
-        self.0
-            .send_if_modified(|now| std::mem::replace(now, state) != state);
+        self.0.send_if_modified(|status| {
+            !status.is_shutting_down && std::mem::replace(&mut status.state, state) != state
+        });
+    }
+
+    /// Permanently sets the state to [`NodeState::Draining`].
+    ///
+    /// Aborting the task that calls [`Self::set`] is not enough: on another thread, it runs until its next `await`.
+    pub fn begin_shutdown(&self) {
+        self.0.send_replace(Status {
+            state: NodeState::Draining,
+            is_shutting_down: true,
+        });
     }
 
     /// Waits until the node accepts requests.
@@ -56,12 +73,36 @@ impl Readiness {
         let _ = self
             .0
             .subscribe()
-            .wait_for(|state| *state == NodeState::Ok)
+            .wait_for(|status| status.state == NodeState::Ok)
             .await;
     }
 
     /// Returns the current state.
     pub fn get(&self) -> NodeState {
-        *self.0.borrow()
+        self.0.borrow().state
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_update_does_not_undo_a_shutdown() {
+        let readiness = Readiness::new();
+        let tracker = readiness.clone();
+        tracker.set(NodeState::Ok);
+        readiness.begin_shutdown();
+        tracker.set(NodeState::Ok);
+        assert_eq!(readiness.get(), NodeState::Draining);
+    }
+
+    #[test]
+    fn operator_drain_is_reversible() {
+        let readiness = Readiness::new();
+        readiness.set(NodeState::Draining);
+        assert_eq!(readiness.get(), NodeState::Draining);
+        readiness.set(NodeState::Ok);
+        assert_eq!(readiness.get(), NodeState::Ok);
     }
 }

@@ -1,5 +1,7 @@
-"""Durable programs of ten POST requests, beside Temporal's development server with a SQLite file."""
+"""Durable programs of ten POST requests, beside Temporal's development server with a SQLite file, and beside long polls."""
 
+import contextlib
+import select
 import subprocess
 import sys
 import time
@@ -16,6 +18,8 @@ for (let n = 0; n < 10; n++) sum += Number(await (await fetch(input, { method: "
 sum"""
 PROGRAMS_MIN = 48
 PROGRAMS_PER_CLIENT_MIN = 12
+SLEEP = "await new Promise((done) => setTimeout(done, 86_400_000))"
+LONG_POLLS = 500
 
 
 def run_programs(address: str, echo_url: str, count: int) -> None:
@@ -62,3 +66,37 @@ def temporal(harness: Harness) -> Iterator[Comparison]:
                     baseline=ratios(rates.get("baseline"), rates["temporal"]),
                     headline="Durable programs, against Temporal's dev server" if clients > 1 else "",
                 )
+
+
+def rate_beside_polls(address: str, echo_url: str, task_ids: list[str], clients: int) -> float:
+    with contextlib.ExitStack() as connections:
+        responses = select.poll()
+        for task_id in task_ids:
+            client = connections.enter_context(contextlib.closing(Client(address)))
+            client.request("GET", f"/api/tasks/{task_id}?wait=60")
+            responses.register(client.sock, select.POLLIN)
+        rate = program_rate(address, echo_url, clients)
+        if responses.poll(0):
+            sys.exit("a long poll returned during the measurement")
+        return rate
+
+
+def long_polls(harness: Harness) -> Iterator[Comparison]:
+    with running(harness.load, "floor-serve") as lines:
+        echo = listening_address(lines)
+        echo_url = f"http://{echo}/echo"
+        with harness.nodes("--allow-net", echo) as nodes:
+            cases: dict[str, Callable[[int], float]] = {}
+            for build, address in nodes.items():
+                sleepers = [Client(address).call("/api/tasks", {"code": SLEEP})["task_id"] for _ in range(LONG_POLLS)]
+                run_programs(address, echo_url, 5)
+                cases[build] = partial(program_rate, address, echo_url)
+                cases[f"{build} polled"] = partial(rate_beside_polls, address, echo_url, sleepers)
+            rates = harness.alternate(cases, max(CLIENTS))
+            yield Comparison(
+                f"Durable programs beside {LONG_POLLS} long polls ÷ without, {describe_clients(max(CLIENTS))}",
+                "programs/s",
+                rates["current polled"],
+                rates["current"],
+                baseline=ratios(rates.get("baseline polled"), rates.get("baseline")),
+            )

@@ -23,6 +23,7 @@ PARTS = {
     "templates": templates.data,
     "zod": templates.zod,
     "programs": programs.temporal,
+    "polls": programs.long_polls,
     "growth": small_runs.growth,
     "matrices": compute.matrices,
     "regression": small_runs.regression,

@@ -19,10 +19,10 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// Maximum number of proposals in flight.
 const PROPOSALS_MAX: usize = 64;
 
-/// Assigns due tasks whenever a task changes or reaches its scheduled time.
+/// Assigns due tasks whenever a change may affect scheduling or a task reaches its scheduled time.
 pub(super) async fn task_loop(core: Arc<Core>) {
     let member = core.member.get().expect("the node is a member");
-    let mut changed = core.state.watch_tasks();
+    let mut changed = core.state.watch_scheduling();
     let mut beat = tokio::time::interval(PERIOD);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut next = PERIOD;

@@ -12,6 +12,7 @@ use tokio::task::spawn_blocking;
 use super::callers::CallerKeys;
 use super::options::StateOptions;
 use super::reader::{Shared, StateReader};
+use super::row_watchers::RowWatchers;
 use super::snapshot::{self, SnapshotReader};
 use super::snapshot_file::SnapshotFile;
 use super::snapshots::Snapshot;
@@ -52,8 +53,8 @@ impl StateMachine {
             applied_level: AtomicU32::new(store.applied_level()?),
             keys: watch::Sender::new(Arc::new(CallerKeys::load(&store)?)),
             templates: watch::Sender::new(Arc::new(TemplateIndex::load(&store)?)),
-            tasks: watch::Sender::new(0),
-            agents: watch::Sender::new(()),
+            scheduling: watch::Sender::new(()),
+            watchers: RowWatchers::new(),
             waiting,
             store,
         });
@@ -124,8 +125,8 @@ impl StateMachine {
             shared.refresh_templates()?;
             shared.waiting.replace(TaskQueue::load(&shared.store)?);
             shared.applied.send_replace(shared.store.applied());
-            shared.tasks.send_modify(|changes| *changes += 1);
-            shared.agents.send_replace(());
+            shared.scheduling.send_replace(());
+            shared.watchers.notify_all();
             Ok(())
         })
         .await
@@ -148,13 +149,14 @@ impl Shared {
         if touched.templates {
             self.refresh_templates()?;
         }
-        self.waiting.change(&touched.tasks)?;
+        let affects_scheduling = self.waiting.change(&touched.tasks)?;
         self.applied.send_replace(self.store.applied());
-        if touched.agents {
-            self.agents.send_replace(());
+        let tasks = touched.tasks.iter().map(|(key, _)| key);
+        for key in tasks.chain(&touched.agents) {
+            self.watchers.notify(key);
         }
-        if !touched.tasks.is_empty() {
-            self.tasks.send_modify(|changes| *changes += 1);
+        if affects_scheduling {
+            self.scheduling.send_replace(());
         }
         Ok(replies)
     }

@@ -3,7 +3,7 @@
 //! `apply` holds the rules, which are pure and identical on all nodes. `store` holds the rows: a sled database at one
 //! log position, plus later changes in memory. openraft drives `machine`, and all other code reads through `reader`.
 //! `callers` indexes the API keys, `snapshot` defines the transfer format of a whole state, and `task_queue` tracks which
-//! tasks run next.
+//! tasks run next. `row_watchers` wakes the readers that wait for one task or agent.
 
 mod apply;
 mod callers;
@@ -13,6 +13,7 @@ mod machine;
 mod options;
 mod raft_impl;
 mod reader;
+mod row_watchers;
 mod snapshot;
 mod snapshot_file;
 mod snapshots;

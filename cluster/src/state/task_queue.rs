@@ -73,6 +73,14 @@ struct TrackedTask {
     takes_slot: bool,
 }
 
+/// The properties of a running task that the scheduler and the runners depend on.
+#[derive(PartialEq, Eq)]
+struct Assignment {
+    incarnation: NodeIncarnation,
+    fence: u64,
+    occupies_session: bool,
+}
+
 /// The task queue of one session.
 #[derive(Default)]
 struct SessionQueue {
@@ -112,9 +120,11 @@ impl TaskQueue {
         *self.lock() = other.0.into_inner().unwrap_or_else(PoisonError::into_inner);
     }
 
-    /// Updates the index from changed task rows. A `None` value means that the task was deleted.
-    pub fn change(&self, rows: &[(Bytes, Option<Bytes>)]) -> Result<(), StoreError> {
+    /// Updates the index from changed task rows. A `None` value means that the task was deleted. Returns whether any
+    /// of the changes may affect scheduling.
+    pub fn change(&self, rows: &[(Bytes, Option<Bytes>)]) -> Result<bool, StoreError> {
         let mut tasks = self.lock();
+        let mut affects_scheduling = false;
         for (key, row) in rows {
             let record = match row {
                 Some(row) => TaskRecord::decode(&row[..])
@@ -124,9 +134,11 @@ impl TaskQueue {
                     ..TaskRecord::default()
                 },
             };
+            let before = tasks.assignment(&record.id);
             tasks.put(&record);
+            affects_scheduling |= before.is_none() || before != tasks.assignment(&record.id);
         }
-        Ok(())
+        Ok(affects_scheduling)
     }
 
     /// Enqueues the tasks that have become due. Call this on every node, so that the next leader has the same order.
@@ -186,6 +198,17 @@ impl TaskQueue {
 }
 
 impl Tasks {
+    /// Returns a task's assignment, or `None` if the task is not running.
+    fn assignment(&self, id: &str) -> Option<Assignment> {
+        let task = self.known.get(id)?;
+        let incarnation = task.life?;
+        Some(Assignment {
+            incarnation,
+            fence: *self.running.get(&incarnation)?.get(id)?,
+            occupies_session: task.session.is_some(),
+        })
+    }
+
     fn put(&mut self, record: &TaskRecord) {
         let before = self.take(&record.id);
         let life = match record.state() {
@@ -317,7 +340,7 @@ mod tests {
     struct QueueFixture(TaskQueue);
 
     impl QueueFixture {
-        fn put(&self, id: &str, session: &str, change: impl FnOnce(&mut TaskRecord)) {
+        fn put(&self, id: &str, session: &str, change: impl FnOnce(&mut TaskRecord)) -> bool {
             let mut record = TaskRecord {
                 id: id.to_owned(),
                 session: session.to_owned(),
@@ -330,7 +353,7 @@ mod tests {
             let row = Some(record.encode_to_vec().into());
             self.0
                 .change(&[(table::task(id), row)])
-                .expect("the record is valid");
+                .expect("the record is valid")
         }
 
         fn next(&self, now_ms: u64) -> Vec<String> {
@@ -343,6 +366,30 @@ mod tests {
         record.state = TaskState::Running.into();
         (record.owner_node, record.owner_incarnation) = (1, 7);
         (record.attempts, record.fence) = (1, 9);
+    }
+
+    #[test]
+    fn only_progress_of_a_running_task_leaves_scheduling_unaffected() {
+        let fixture = QueueFixture(TaskQueue::default());
+        let step = |steps, fence| {
+            fixture.put("a", "session", |record| {
+                mark_running(record);
+                record.program.get_or_insert_default().steps = steps;
+                record.fence = fence;
+            })
+        };
+        let wait_until = |run_at_ms| {
+            fixture.put("a", "session", |record| {
+                (record.state, record.run_at_ms) = (TaskState::Waiting.into(), run_at_ms);
+            })
+        };
+        assert!(fixture.put("a", "session", |_| {}));
+        assert!(fixture.put("a", "session", mark_running));
+        assert!(step(1, 9), "the first step frees the session");
+        assert!(!step(2, 9));
+        assert!(step(2, 10), "the task was assigned to the same node again");
+        assert!(wait_until(u64::MAX));
+        assert!(wait_until(200), "a signal made the task due");
     }
 
     #[test]

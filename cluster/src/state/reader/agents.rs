@@ -47,8 +47,8 @@ impl StateReader {
         self.record(table::agent_event(id, number)).await
     }
 
-    /// Subscribes to notifications that some agent has changed.
-    pub fn watch_agents(&self) -> watch::Receiver<()> {
-        self.0.agents.subscribe()
+    /// Subscribes to the changes of one agent, including its deletion. Notifications may be spurious.
+    pub fn watch_agent(&self, id: &str) -> watch::Receiver<()> {
+        self.0.watchers.subscribe(&table::agent(id))
     }
 }

@@ -18,6 +18,7 @@ pub use self::tasks::{LiveTask, OpenApproval};
 use super::callers::CallerKeys;
 use super::hash::StateHash;
 use super::machine::blocking;
+use super::row_watchers::RowWatchers;
 use super::snapshot;
 use super::snapshot_file::SnapshotFile;
 use super::store::{CompactionStats, Store, StoreError};
@@ -45,10 +46,10 @@ pub(super) struct Shared {
     pub keys: watch::Sender<Arc<CallerKeys>>,
     /// All templates.
     pub templates: watch::Sender<Arc<TemplateIndex>>,
-    /// A counter that is incremented whenever a task changes.
-    pub tasks: watch::Sender<u64>,
-    /// Notified whenever an agent changes.
-    pub agents: watch::Sender<()>,
+    /// Notified whenever a change to a task may affect which tasks run where.
+    pub scheduling: watch::Sender<()>,
+    /// The watchers of individual tasks and agents.
+    pub watchers: RowWatchers,
     /// The scheduling index of queued and running tasks.
     pub waiting: TaskQueue,
 }

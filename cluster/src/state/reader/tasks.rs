@@ -197,9 +197,14 @@ impl StateReader {
         Ok(self.record(table::task_counts()).await?.unwrap_or_default())
     }
 
-    /// Subscribes to a counter that changes whenever any task changes.
-    pub fn watch_tasks(&self) -> watch::Receiver<u64> {
-        self.0.tasks.subscribe()
+    /// Subscribes to the changes of one task, including its deletion. Notifications may be spurious.
+    pub fn watch_task(&self, id: &str) -> watch::Receiver<()> {
+        self.0.watchers.subscribe(&table::task(id))
+    }
+
+    /// Subscribes to the changes of all tasks, except for the progress of a running task that keeps its assignment.
+    pub fn watch_scheduling(&self) -> watch::Receiver<()> {
+        self.0.scheduling.subscribe()
     }
 }
 

@@ -100,8 +100,8 @@ pub struct ChangeSummary {
     pub keys: bool,
     /// Whether a template changed.
     pub templates: bool,
-    /// Whether an agent changed.
-    pub agents: bool,
+    /// The keys of the changed agent rows.
+    pub agents: Vec<Bytes>,
     /// The changed task rows with their new values.
     pub tasks: Vec<(Bytes, Option<Bytes>)>,
 }
@@ -187,7 +187,10 @@ impl Store {
         touched.level |= changes.iter().any(Change::is_of_level);
         touched.keys |= changes.iter().any(Change::is_of_key);
         touched.templates |= changes.iter().any(Change::is_of_template);
-        touched.agents |= changes.iter().any(Change::is_of_agent);
+        let agents = changes.iter().filter(|change| change.is_of_agent());
+        touched
+            .agents
+            .extend(agents.map(|change| change.key.clone()));
         let tasks = changes.iter().filter(|change| change.is_of_task());
         touched
             .tasks

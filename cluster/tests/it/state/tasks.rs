@@ -443,3 +443,27 @@ async fn commit_and_task_finish_are_atomic() {
         (&b"{\"n\":1}"[..], vec![8; 32])
     );
 }
+
+#[tokio::test]
+async fn change_wakes_its_own_watchers_and_a_snapshot_wakes_all() {
+    let (mut leader, mut follower) = (TaskFixture::new().await, TaskFixture::new().await);
+    let watch = |fixture: &TaskFixture| -> Vec<_> {
+        let ids = (0..100).map(|number| format!("t{number}"));
+        ids.map(|id| fixture.stage.reader.watch_task(&id)).collect()
+    };
+    let woken = |watchers: &[tokio::sync::watch::Receiver<()>]| {
+        let woken = watchers
+            .iter()
+            .filter(|it| it.has_changed().expect("the state is open"));
+        woken.count()
+    };
+    let (on_leader, on_follower) = (watch(&leader), watch(&follower));
+    leader.create("t0", |_| {}).await;
+    assert_eq!(woken(&on_leader[..1]), 1);
+    assert!(woken(&on_leader) < 5, "spurious notifications must be rare");
+
+    let scheduling = follower.stage.reader.watch_scheduling();
+    follower.stage.install(&leader.stage.snapshot().await).await;
+    assert_eq!(woken(&on_follower), on_follower.len());
+    assert_eq!(woken(&[scheduling]), 1);
+}

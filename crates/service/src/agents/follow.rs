@@ -2,7 +2,6 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use common::caller::Caller;
 use futures::StreamExt as _;
@@ -11,8 +10,6 @@ use tokio::sync::{broadcast, watch};
 
 use super::{AgentDelta, AgentStatus, AgentUpdate, AgentWait, Agents, Error, record};
 
-/// How long a watcher pauses after a notification that concerned other agents.
-pub(super) const RECHECK_DELAY: Duration = Duration::from_millis(25);
 /// Maximum number of deltas buffered for a follower. A slower follower misses some.
 const DELTAS_MAX: usize = 1024;
 /// Maximum number of events that a follower reads at once.
@@ -68,16 +65,11 @@ impl Drop for Follower {
 
 impl Follower {
     async fn next(&mut self) -> Option<AgentUpdate> {
-        let mut was_notified = false;
         while self.ready.is_empty() {
             let is_current = self.read().await.ok()?;
             if !is_current || !self.ready.is_empty() {
                 continue;
             }
-            if was_notified {
-                tokio::time::sleep(RECHECK_DELAY).await;
-            }
-            was_notified = true;
             tokio::select! {
                 changed = self.changed.changed() => changed.ok()?,
                 delta = self.deltas.recv() => self.early.extend(delta.ok()),
@@ -141,7 +133,7 @@ impl Agents {
             id: record.id,
             cursor: after.min(record.events),
             status: None,
-            changed: self.state().watch_agents(),
+            changed: self.state().watch_agent(id),
             deltas: self.0.deltas.subscribe(id),
             early: VecDeque::new(),
             ready: VecDeque::new(),

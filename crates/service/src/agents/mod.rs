@@ -43,7 +43,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 pub use self::error::Error;
-use self::follow::{DeltaChannels, RECHECK_DELAY};
+use self::follow::DeltaChannels;
 use self::notify::Notifier;
 pub use self::types::*;
 use crate::blobs::Blobs;
@@ -146,7 +146,7 @@ impl Agents {
     /// # Errors
     /// Fails if the agent does not exist for this caller, or if the cluster cannot be read.
     pub async fn get(&self, caller: &Caller, id: &str, wait: Duration) -> Result<Agent, Error> {
-        let mut changed = self.state().watch_agents();
+        let mut changed = self.state().watch_agent(id);
         let mut record = self.visible_record(caller, id).await?;
         let until = Instant::now() + wait;
         while record.state() == AgentState::Running {
@@ -155,10 +155,7 @@ impl Agents {
             if !matches!(changed, Some(Ok(Ok(())))) || Instant::now() >= until {
                 return self.local(id).await;
             }
-            let before = std::mem::replace(&mut record, self.local_record(id).await?);
-            if before == record {
-                tokio::time::sleep(RECHECK_DELAY).await;
-            }
+            record = self.local_record(id).await?;
         }
         record::render(&record)
     }

@@ -12,7 +12,6 @@ use cluster::names::Name;
 use cluster::proto::{TaskRecord, TaskState};
 use common::error_code::{CallerError as _, ErrorCode};
 
-use super::follow::RECHECK_DELAY;
 use super::host::{Checkpoint, LoopHost};
 use super::record::excerpt;
 use super::tools::{self, ToolOutput};
@@ -178,16 +177,12 @@ impl LoopHost {
             self.commit(Checkpoint::ToolTask(Box::new(command))).await?;
         }
         let id: TaskId = self.record.tool_task.parse().map_err(|_| Error::Record)?;
-        let (mut changed, started) = (agents.state().watch_tasks(), Instant::now());
+        let mut changed = agents.state().watch_task(id.as_str());
         while let Some(task) = agents.state().task(id.as_str()).await? {
             match (task.state(), wait_for_person(&task)) {
                 (TaskState::Waiting, Some(wait)) => return Ok(Err(wait)),
                 (TaskState::Queued | TaskState::Running | TaskState::Waiting, _) => {}
                 _ => break,
-            }
-            // Every task of the cluster triggers a change, so a long call is checked less often.
-            if started.elapsed() > RECHECK_DELAY * 4 {
-                tokio::time::sleep(RECHECK_DELAY).await;
             }
             changed.changed().await.map_err(|_| Error::TaskOver)?;
         }

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use cluster::proto::TaskRecord;
 use common::caller::{Caller, Owner};
+use futures::future::select_all;
 use tokio::sync::watch;
 
 use super::approvals::ApprovalId;
 use super::{Error, Progress, QuestionId, Task, TaskId, TaskStatus, Tasks, record};
 
-/// Minimum time between two checks, however often other tasks in the cluster change.
+/// Minimum time between two checks, however often the tasks change.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A task's status and the ids of its open questions and approvals.
@@ -34,7 +35,8 @@ fn watched_state(status: TaskStatus, progress: &Progress) -> WatchedState {
 /// It reads this node's applied state, so it may lag behind other nodes but never goes backwards.
 pub struct TaskWatcher {
     tasks: Tasks,
-    changed: watch::Receiver<u64>,
+    /// One subscription for each task.
+    changes: Vec<watch::Receiver<()>>,
     /// The tasks whose end has not been reported yet, each with its last reported state.
     open: Vec<(TaskId, Option<WatchedState>)>,
     /// The index in `open` of the next task to check.
@@ -80,9 +82,13 @@ impl TaskWatcher {
                 return Ok(None);
             }
             tokio::time::sleep(CHECK_INTERVAL).await;
-            if self.changed.changed().await.is_err() {
+            let changes = self.changes.iter_mut().map(|it| Box::pin(it.changed()));
+            if select_all(changes).await.0.is_err() {
                 return Ok(None);
             }
+            self.changes
+                .iter_mut()
+                .for_each(watch::Receiver::mark_unchanged);
             self.next = 0;
         }
     }
@@ -99,16 +105,17 @@ impl Tasks {
         ids: BTreeSet<TaskId>,
     ) -> Result<TaskWatcher, Error> {
         self.inner.cluster.linearizable(caller.deadline()).await?;
-        let changed = self.inner.cluster.state().watch_tasks();
+        let mut changes = Vec::with_capacity(ids.len());
         let mut open = Vec::with_capacity(ids.len());
         for id in ids {
             if self.visible_record(caller, &id).await?.is_some() {
+                changes.push(self.inner.cluster.state().watch_task(id.as_str()));
                 open.push((id, None));
             }
         }
         Ok(TaskWatcher {
             tasks: self.clone(),
-            changed,
+            changes,
             open,
             next: 0,
         })

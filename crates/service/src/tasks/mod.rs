@@ -166,7 +166,7 @@ impl Tasks {
     ) -> Result<Task, Error> {
         self.require_visible(caller, id).await?;
         let until = Instant::now() + wait;
-        let mut changed = self.inner.cluster.state().watch_tasks();
+        let mut changed = self.inner.cluster.state().watch_task(id.as_str());
         let mut first = None;
         loop {
             changed.borrow_and_update();

@@ -83,7 +83,7 @@ async fn run_loop(
     tracker: TaskTracker,
 ) {
     let model_capabilities = agents.capabilities();
-    let mut changed = inner.cluster.state().watch_tasks();
+    let mut changed = inner.cluster.state().watch_scheduling();
     let mut beat = tokio::time::interval(POLL_PERIOD);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut running: HashMap<Assignment, CancellationToken> = HashMap::new();

@@ -316,7 +316,7 @@ impl Tasks {
         fence: u64,
     ) -> Result<TaskRecord, Error> {
         let deadline = Instant::now() + RESULT_WAIT_MAX;
-        let mut changes = self.inner.cluster.state().watch_tasks();
+        let mut changes = self.inner.cluster.state().watch_task(id.as_str());
         loop {
             changes.borrow_and_update();
             let task = self.visible_record(caller, id).await?;

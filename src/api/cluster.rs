@@ -45,7 +45,7 @@ pub fn routes() -> OpenApiRouter<Services> {
 #[schema(example = json!({
     "cluster_id": "00112233445566778899aabbccddeeff",
     "answered_by": "n1",
-    "nodes": [{"name": "n2", "address": "10.0.0.2:7000", "voter": true, "draining": false, "version": "0.3.0"}],
+    "nodes": [{"name": "n2", "address": "10.0.0.2:7000", "voter": true, "draining": false, "version": "0.4.0"}],
     "problems": ["no answer from n2 (10.0.0.2:7000)"]
 }))]
 pub struct ClusterBody {

@@ -27,7 +27,7 @@ pub fn routes() -> OpenApiRouter<Services> {
 #[schema(example = json!({
     "status": "ok",
     "service": "mcp-v8",
-    "version": "0.3.0",
+    "version": "0.4.0",
     "transport": "http",
     "capabilities": {"mcp": true}
 }))]

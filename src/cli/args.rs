@@ -55,7 +55,7 @@ pub struct Cli {
     pub command: Option<Command>,
 }
 
-/// The version, with the commit if it was known at build time: `0.3.0 (abc1234 2026-12-21)`.
+/// The version, with the commit if it was known at build time: `0.4.0 (abc1234 2026-12-21)`.
 fn version() -> String {
     let version = env!("CARGO_PKG_VERSION");
     built_from::COMMIT.map_or(version.to_owned(), |commit| format!("{version} ({commit})"))

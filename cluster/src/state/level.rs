@@ -7,7 +7,7 @@ use crate::proto::{self};
 /// The highest feature level that this binary can apply. Any change to how commands are applied, even a single new
 /// field, needs a new level. A command carries its level and is proposed only once all members have reported support
 /// for it. A node that receives a command above its own level stops instead of diverging.
-pub const LEVEL: u32 = 9;
+pub const LEVEL: u32 = 10;
 
 /// First level at which nodes route sessions and tasks by architecture.
 pub(crate) const ARCHITECTURES: u32 = 9;
@@ -49,6 +49,9 @@ pub const AGENTS: u32 = 8;
 
 /// First level with templates.
 pub const TEMPLATES: u32 = 9;
+
+/// First level at which nodes lock a project while they change it, and enforce its owners and the caps on budgets.
+pub const PROJECT_GUARDS: u32 = 10;
 
 /// Returns the level that a command requires, or 0 for the base level. A command for an owner other than `admin` also
 /// requires [`OWNERS`], which this function does not check.

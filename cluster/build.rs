@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::path::Path;
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "log",
     "record",
     "raft",
@@ -14,6 +14,7 @@ const FILES: [&str; 10] = [
     "admin",
     "session_file",
     "backup",
+    "project",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -32,6 +33,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".mcp_v8.v1.SaveBackupReply.data")
         .bytes(".mcp_v8.v1.BackupRecord.state")
         .bytes(".mcp_v8.v1.BackupRecord.data")
+        .bytes(".mcp_v8.v1.ApplyHistory.contents")
+        .bytes(".mcp_v8.v1.ApplyManifest.history")
         // Boxed because most tasks are not durable programs.
         .boxed(".mcp_v8.v1.TaskRecord.program")
         .boxed(".mcp_v8.v1.CommitHeap.step")

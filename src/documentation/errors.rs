@@ -52,8 +52,9 @@ fn advice(code: ErrorCode) -> &'static str {
             "Add large files to `.gitignore`, or raise `project-mb` in `[agents]`."
         }
         ErrorCode::ProjectConflict => {
-            "`detail` names the files; download the diff and merge it with `git apply --3way`."
+            "`detail` names the files; change the overlapping lines on one side, or undo the apply that wrote them."
         }
+        ErrorCode::ProjectBusy => "Retry in a moment.",
         ErrorCode::InvalidJson => "`line` and `column` give the position.",
         ErrorCode::UnsupportedMediaType => "Add `-H 'Content-Type: application/json'`.",
         ErrorCode::BodyTooLarge => {

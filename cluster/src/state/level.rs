@@ -80,6 +80,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::CreateTask(command) if command.deadline_ms > 0 || command.skips_overlap => PROGRAMS,
         Kind::CancelTask(command) if command.grace_ms > 0 || !command.report.is_empty() => PROGRAMS,
         Kind::CommitHeap(command) if !command.packs.is_empty() => PACKS,
+        Kind::RecordApply(_) => PROJECT_GUARDS,
         Kind::PutPackage(_) => PACKS,
         Kind::ClaimSession(command) if command.lapsed_fence > 0 => LAPSED_CLAIMS_LEVEL,
         Kind::PutKey(_) | Kind::DeleteKey(_) | Kind::HandOver(_) => OWNERS,

@@ -219,6 +219,8 @@ codes! {
     ProjectTooLarge: "project_too_large", 413, -32602, "The project is too large", before: BodyTooLarge;
     /// The changes cannot be applied to the project's current files; nothing was written.
     ProjectConflict: "project_conflict", 409, -32602, "The changes conflict with the project", before: HeapMismatch;
+    /// Another request is changing the project; nothing was written.
+    ProjectBusy: "project_busy", 409, -32602, "The project is being changed", before: HeapMismatch;
     /// The agent does not exist.
     AgentNotFound: "agent_not_found", 404, -32602, "Agent not found", before: TaskNotFound;
     /// The agent's state does not allow the operation, or the session or task belongs to an agent.

@@ -84,6 +84,7 @@ fn requires_archiving(kind: &Kind) -> bool {
             | Kind::CreateAgent(_)
             | Kind::MessageAgent(_)
             | Kind::AdvanceAgent(_)
+            | Kind::RecordApply(_)
             | Kind::CancelAgent(_)
             | Kind::DeleteAgent(_)
     )

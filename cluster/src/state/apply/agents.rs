@@ -247,6 +247,7 @@ pub(super) fn delete<V: View>(
         count += 1;
     }
     blobs::remove_reference(rows, context, &agent.history_blob)?;
+    blobs::remove_reference(rows, context, &agent.apply_history_blob)?;
     garbage::release(rows, &agent.history_heap, context.time_ms)?;
     garbage::release(rows, &agent.base_heap, context.time_ms)?;
     owners::refund(rows, &agent.owner, Charge::bytes(agent.stored_bytes))?;

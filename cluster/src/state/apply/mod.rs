@@ -7,6 +7,7 @@
 //! Each kind of record has a file with the commands that affect it. Commands validate before they write, and any writes
 //! of a rejected command are discarded.
 
+mod agent_projects;
 mod agent_rows;
 mod agents;
 mod approvals;
@@ -272,6 +273,7 @@ fn dispatch<V: View>(
         Kind::MarkTemplateHeap(command) => {
             templates::mark(rows, &command.heap_id, command.memory_bytes).map(|_| done())
         }
+        Kind::RecordApply(command) => agent_projects::record_apply(rows, context, command),
         Kind::PutKey(command) => keys::put(rows, context, command),
         Kind::DeleteKey(command) => keys::delete(rows, &command),
         Kind::HandOver(command) => owners::hand_over(rows, context, command),

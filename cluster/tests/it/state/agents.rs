@@ -209,6 +209,29 @@ async fn a_message_wakes_a_suspended_agent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_apply_is_recorded_once_and_released_with_its_agent() {
+    let mut state = Fixture::new().await;
+    let reader = state.0.reader.clone();
+    let references = async || reader.blob(&hash(0)).await.unwrap().unwrap().references;
+    let record = |number, blob| {
+        let id = AGENT.to_owned();
+        Kind::RecordApply(proto::RecordApply { id, number, blob })
+    };
+    let mut bytes = Vec::new();
+    record(1, vec![7]).encode(&mut bytes);
+    assert_eq!(bytes, b"\xc2\x07\x0c\x0a\x05agent\x10\x01\x1a\x01\x07");
+
+    let before = references().await;
+    for (number, recorded) in [(1, 1), (1, 1), (3, 1), (2, 2), (1, 2)] {
+        state.apply(record(number, hash(0))).await;
+        assert_eq!(state.agent().await.applies, recorded);
+        assert_eq!(references().await, before + 1);
+    }
+    state.apply(delete_agent(AGENT)).await;
+    assert_eq!(references().await, before - 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletion_releases_everything_in_batches() {
     let mut state = Fixture::new().await;
     let reader = state.0.reader.clone();

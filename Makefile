@@ -1,5 +1,5 @@
 # `make verify` never modifies source files; `make fix` does.
-.PHONY: help build dist test lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents
+.PHONY: help build dist test lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents applies
 
 help: ## List the targets
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
@@ -63,6 +63,7 @@ soak: ## Run the long versions of the CI tests overnight: mixed load, failovers,
 	$(MAKE) session-faults
 	$(MAKE) tasks
 	$(MAKE) programs
+	$(MAKE) applies
 	$(MAKE) session-twins
 	$(MAKE) twins
 
@@ -102,6 +103,10 @@ programs: ## Run random durable programs while killing workers, nodes and leader
 tasks: ## Run 100 rounds of 24 tasks while three nodes are killed, frozen and partitioned; TASKS_SEED=N sets the seed
 	TASKS_ROUNDS=$${TASKS_ROUNDS:-100} TASKS_SEED=$${TASKS_SEED:-1000} \
 		cargo test --locked --package mcp-v8 --package cluster --test it -- tasks::cluster::every_task --nocapture
+
+applies: ## Compare 2,000 rounds of random edits, applies, undos and kills with git; PROGRAM=… tests an existing binary
+	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
+	tests/projects/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --rounds 2000
 
 session-faults: ## Run a session 1,000 times under each kind of node fault
 	SESSION_COUNT=$${SESSION_COUNT:-1000} cargo test --locked --test it -- sessions::cluster --nocapture

@@ -13,6 +13,7 @@ import { capitalize, plural } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
 import { costOf } from "./agents.js";
 
+const OMITTED_SHOWN_MAX = 5;
 /** The number of events that the page shows at first, and adds for each "Earlier events". */
 const EVENTS_PER_PAGE = 200;
 const FILES_SHOWN_MAX = 200;
@@ -124,12 +125,24 @@ function agentActions(id, { isActive, project }) {
   const apply = () =>
     openDialog({
       title: `Apply the changes to ${project}?`,
-      content: h("p", "", "The agent's changes are written to the project's directory. Nothing is written if one of those files has changed in the meantime."),
+      content: h("p", "", "The agent's changes are merged into the project's files. Nothing is written if they overlap with changes made there."),
       confirm: "Apply",
-      action: async () => toast(`Applied ${plural((await post(`${base}/apply`)).files_changed.length, "file")}`),
+      async action() {
+        const { files_changed: changed, files_omitted: omitted = [], files_omitted_count: count } = await post(`${base}/apply`);
+        const names = `${omitted.slice(0, OMITTED_SHOWN_MAX).join(", ")}${count > OMITTED_SHOWN_MAX ? ", …" : ""}`;
+        toast(`Applied ${plural(changed.length, "file")}${count ? `. Left out ${plural(count, "ignored file")}: ${names}` : ""}`);
+      },
+    });
+  const undo = () =>
+    openDialog({
+      title: `Undo the last apply to ${project}?`,
+      content: h("p", "", "Its changes are taken out of the project's files. Later edits and the agent's workspace stay as they are."),
+      confirm: "Undo",
+      action: async () => toast(`Restored ${plural((await post(`${base}/undo`)).files_changed.length, "file")}`),
     });
   return [
     isActive ? button("Stop", () => post(`${base}/cancel`), { icon: "stop" }) : button("Delete", remove, { kind: "quiet" }),
+    project && button("Undo", undo, { kind: "quiet" }),
     project && button("Apply", apply, { icon: "check", kind: "primary" }),
   ];
 }

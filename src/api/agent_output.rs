@@ -12,6 +12,7 @@ use futures::{Stream, StreamExt as _};
 use serde::Deserialize;
 use service::Services;
 use service::agents::{AgentLog, AgentReport, AgentUpdate, AppliedChanges};
+use service::projects::DiffBase;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -21,7 +22,8 @@ use super::openapi::problems;
 use super::{Problem, input};
 
 problems! {
-    ApplyProblems: AgentNotFound AgentState ProjectNotFound ProjectTooLarge ProjectConflict NotMember NoLeader Lagging;
+    ApplyProblems: AgentNotFound AgentState ProjectNotFound ProjectTooLarge ProjectConflict ProjectBusy
+        NotMember NoLeader Lagging OlderMember OutcomeUnknown;
 }
 
 /// The routes for an agent's output.
@@ -32,6 +34,7 @@ pub fn routes() -> OpenApiRouter<Services> {
         .routes(routes!(diff))
         .routes(routes!(report))
         .routes(routes!(apply))
+        .routes(routes!(undo))
 }
 
 /// Query parameters of an agent's event stream.
@@ -136,15 +139,24 @@ pub async fn log(
     Ok(Json(state.agents.log(&caller, &id, after, limit).await?))
 }
 
+/// Query parameters of an agent's diff.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct DiffQuery {
+    /// `start` (the default) for all changes, or `apply` for those since the last apply.
+    #[param(inline)]
+    since: Option<DiffBase>,
+}
+
 /// Get an agent's diff.
 ///
-/// Returns the changes to the files since the agent started, as a unified diff that `git apply` accepts.
+/// Returns the changes to the files as a unified diff that `git apply` accepts.
 #[utoipa::path(
     get,
     path = "/api/agents/{id}/diff",
     operation_id = "agentDiff",
     tag = "agents",
-    params(("id" = String, Path, description = "The agent id")),
+    params(("id" = String, Path, description = "The agent id"), DiffQuery),
     responses(
         (status = 200, description = "The diff", content_type = "text/x-diff", body = String),
         ReadProblems,
@@ -154,8 +166,11 @@ pub async fn diff(
     State(state): State<Services>,
     caller: Caller,
     Path(id): Path<String>,
+    uri: Uri,
 ) -> Result<Response, Problem> {
-    let patch = state.agents.diff(&caller, &id).await?;
+    let query: DiffQuery = input::query(&uri)?;
+    let since = query.since.unwrap_or_default();
+    let patch = state.agents.diff(&caller, &id, since).await?;
     Ok((
         [(header::CONTENT_TYPE, "text/x-diff; charset=utf-8")],
         patch,
@@ -221,8 +236,8 @@ pub async fn report(
 
 /// Apply an agent's changes.
 ///
-/// Writes the diff to the project, all or nothing. It is refused while the agent is working, and if any of the files
-/// has changed in the project since it was copied.
+/// Merges the changes since the last apply into the project, all or nothing. It is refused while the agent is working,
+/// and if they overlap with changes in the project.
 #[utoipa::path(
     post,
     path = "/api/agents/{id}/apply",
@@ -237,4 +252,24 @@ pub async fn apply(
     Path(id): Path<String>,
 ) -> Result<Json<AppliedChanges>, Problem> {
     Ok(Json(state.agents.apply(&caller, &id).await?))
+}
+
+/// Undo an agent's last apply.
+///
+/// Takes that apply's changes out of the project, all or nothing, and preserves later edits. It needs the same rights
+/// as an apply, and is refused for the same reasons.
+#[utoipa::path(
+    post,
+    path = "/api/agents/{id}/undo",
+    operation_id = "undoAgentApply",
+    tag = "agents",
+    params(("id" = String, Path, description = "The agent id")),
+    responses((status = 200, description = "The files that were changed", body = AppliedChanges), ApplyProblems)
+)]
+pub async fn undo(
+    State(state): State<Services>,
+    caller: Caller,
+    Path(id): Path<String>,
+) -> Result<Json<AppliedChanges>, Problem> {
+    Ok(Json(state.agents.undo(&caller, &id).await?))
 }

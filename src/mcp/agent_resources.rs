@@ -6,6 +6,7 @@ use rmcp::ErrorData;
 use rmcp::model::{CacheScope, ReadResourceResult, ResourceContents, ResourceTemplate};
 use serde_json::json;
 use service::agents::{Agents, Error};
+use service::projects::DiffBase;
 
 use super::error::error_data;
 use super::file_links;
@@ -76,7 +77,10 @@ pub(super) async fn read(
             MARKDOWN,
         ),
         ("diff", _) => {
-            let patch = agents.diff(caller, id).await.map_err(unread)?;
+            let patch = agents
+                .diff(caller, id, DiffBase::Start)
+                .await
+                .map_err(unread)?;
             file_links::contents(patch.into(), DIFF, uri)
         }
         _ => return Err(not_found(format!("there is no resource {uri}"))),

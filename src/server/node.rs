@@ -8,6 +8,7 @@ use anyhow::Context as _;
 use commands::Sandbox;
 use common::config::{Config, hazards};
 use egress::Egress;
+use service::agents::ProjectRecovery;
 use service::archive::Archive;
 use service::backup::Schedule;
 use service::tasks::Runner;
@@ -28,6 +29,7 @@ pub(super) struct Node {
     schedule: Option<Schedule>,
     announcer: Option<Announcer>,
     preloader: Option<Preloader>,
+    project_recovery: ProjectRecovery,
     /// The task runner. Close it before the connections, so that callers still receive their tasks' results.
     pub runner: Runner,
 }
@@ -86,6 +88,7 @@ impl Node {
             archive,
             schedule: keep.map(|keep| Schedule::start(services.backups.clone(), keep)),
             announcer: Announcer::start(&services.approvals, &services.egress),
+            project_recovery: ProjectRecovery::start(services.agents.clone()),
             preloader: Preloader::start(&services),
             runner: Runner::start(&services.tasks, &services.agents),
             services,
@@ -103,6 +106,7 @@ impl Node {
     pub async fn stop(self) {
         drop(self.announcer);
         drop(self.preloader);
+        drop(self.project_recovery);
         let services = self.services;
         if let Some(sessions) = services.sessions {
             sessions.close().await;

@@ -97,11 +97,18 @@ pub enum AgentCommand {
         full: bool,
     },
     /// Print an agent's changes as a patch for `git apply`
-    Diff { agent: String },
+    Diff {
+        agent: String,
+        /// Print only the changes since the last apply
+        #[arg(long)]
+        since_apply: bool,
+    },
     /// Print a report in Markdown: the request, summary, changed files, commands, tokens and cost
     Report { agent: String },
-    /// Write an agent's changes to its project, all or nothing
+    /// Merge an agent's changes into its project, all or nothing
     Apply { agent: String },
+    /// Take an agent's last apply back, and preserve later edits
+    Undo { agent: String },
     /// Stop an agent; its conversation and files remain
     Cancel { agent: String },
     /// Delete an agent, with its conversation and files

@@ -122,7 +122,10 @@ impl AgentClient {
                 follow,
                 full,
             } => self.log(&agent, follow, full).await,
-            AgentCommand::Diff { agent } => self.diff(&agent).await.map(|_| Exit::Completed),
+            AgentCommand::Diff { agent, since_apply } => self
+                .diff(&agent, since_apply)
+                .await
+                .map(|_| Exit::Completed),
             AgentCommand::Report { agent } => {
                 let reply = self.send(Method::GET, &path(&agent, "/report")).await?;
                 self.server
@@ -130,11 +133,8 @@ impl AgentClient {
                         out.write_all(text::printable(&report.to_markdown()).as_bytes())
                     })
             }
-            AgentCommand::Apply { agent } => {
-                let reply = self.send(Method::POST, &path(&agent, "/apply")).await?;
-                self.server
-                    .print(&parse::<AppliedChanges>(&reply)?, text::write_applied)
-            }
+            AgentCommand::Apply { agent } => self.change_project(&path(&agent, "/apply")).await,
+            AgentCommand::Undo { agent } => self.change_project(&path(&agent, "/undo")).await,
             AgentCommand::Delete { agent } => {
                 self.send(Method::DELETE, &path(&agent, "")).await?;
                 Ok(Exit::Completed)
@@ -151,6 +151,11 @@ impl AgentClient {
         parse(&accepted(
             http_client::call(&self.server.url, path, Some(json)).await?,
         )?)
+    }
+
+    async fn change_project(&self, path: &str) -> anyhow::Result<Exit> {
+        let changes: AppliedChanges = parse(&self.send(Method::POST, path).await?)?;
+        self.server.print(&changes, text::write_applied)
     }
 
     async fn show(&self, method: Method, path: &str) -> anyhow::Result<Exit> {
@@ -178,7 +183,7 @@ impl AgentClient {
         };
         let has_changes = match self.server.json {
             true => self.server.print(&agent, |_, _| Ok(())).map(|_| false)?,
-            false => self.diff(id).await?,
+            false => self.diff(id, false).await?,
         };
         transcript.conclusion(&agent, has_changes)?;
         Ok(match agent.status {
@@ -189,8 +194,13 @@ impl AgentClient {
     }
 
     /// Prints the diff, and returns whether there are changes.
-    async fn diff(&self, id: &str) -> anyhow::Result<bool> {
-        let patch = self.send(Method::GET, &path(id, "/diff")).await?.body;
+    async fn diff(&self, id: &str, since_apply: bool) -> anyhow::Result<bool> {
+        let route = if since_apply {
+            "/diff?since=apply"
+        } else {
+            "/diff"
+        };
+        let patch = self.send(Method::GET, &path(id, route)).await?.body;
         let json = serde_json::json!({ "diff": String::from_utf8_lossy(&patch) });
         let style = Style::of(&io::stdout());
         self.server

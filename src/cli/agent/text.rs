@@ -297,6 +297,7 @@ pub fn write_details(agent: &Agent, out: &mut dyn Write) -> io::Result<()> {
 
 /// Writes the files that `apply` has changed.
 pub fn write_applied(applied: &AppliedChanges, out: &mut dyn Write) -> io::Result<()> {
+    const OMITTED_SHOWN_MAX: usize = 20;
     let files = &applied.files_changed;
     writeln!(
         out,
@@ -304,9 +305,20 @@ pub fn write_applied(applied: &AppliedChanges, out: &mut dyn Write) -> io::Resul
         count(files.len() as u64, "file"),
         applied.project
     )?;
-    files
-        .iter()
-        .try_for_each(|file| writeln!(out, "  {}", printable(file)))
+    for file in files {
+        writeln!(out, "  {}", printable(file))?;
+    }
+    if applied.files_omitted_count > 0 {
+        let omitted = count(applied.files_omitted_count, "new file");
+        writeln!(out, "Left out {omitted} that the project ignores")?;
+    }
+    for file in applied.files_omitted.iter().take(OMITTED_SHOWN_MAX) {
+        writeln!(out, "  {}", printable(file))?;
+    }
+    if applied.files_omitted.len() > OMITTED_SHOWN_MAX {
+        writeln!(out, "  … (--json lists more)")?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ pub fn routes() -> Vec<(&'static str, Audience, Value)> {
         ("GET /api/agents/{id}/log", ItsReaders, Value::Null),
         ("GET /api/agents/{id}/diff", ItsReaders, Value::Null),
         ("GET /api/agents/{id}/report", ItsReaders, Value::Null),
+        ("POST /api/agents/{id}/undo", ItsUsers, Value::Null),
         ("POST /api/agents/{id}/apply", ItsUsers, Value::Null),
         ("POST /api/agents/{id}/fork", ItsUsers, json!({"turn": 0})),
         (
@@ -132,11 +133,17 @@ async fn agents_match_access_tables() {
     let apply = format!("POST /api/agents/{}/apply", finished_agent(other).await);
     assert_eq!(route_outcome(other, &apply, &Value::Null).await, Forbidden);
     assert!(!files.path().join("projects/shop/a").exists());
+    let undo = apply.replace("/apply", "/undo");
+    assert_eq!(route_outcome(other, &undo, &Value::Null).await, Forbidden);
 
     let id = finished_agent(owner).await;
     assert!(!other.get("/api/agents").await.to_string().contains(&id));
     for (route, audience, body) in routes() {
         for (who, person, expected) in callers(audience) {
+            if route.ends_with("/undo") {
+                let apply = format!("POST /api/agents/{id}/apply");
+                assert_eq!(route_outcome(owner, &apply, &body).await, Done);
+            }
             let outcome = route_outcome(&person, &route.replace("{id}", &id), &body).await;
             assert_eq!(outcome, expected, "{route}, {who:?}");
         }

@@ -1,6 +1,7 @@
 //! Agents against the scripted model server: their conversations (`conversation`), their work on projects
 //! (`projects`), and node failures (`crashes`).
 
+mod applies;
 mod conversation;
 mod crashes;
 mod projects;

@@ -4,7 +4,7 @@ use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateAgent, CreateTask, MessageAgent};
-use cluster::state::{AGENTS, is_name};
+use cluster::state::{AGENTS, PROJECT_GUARDS, is_name};
 use common::caller::{Caller, Owner};
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
@@ -137,6 +137,8 @@ impl Agents {
             model: model.name().to_owned(),
             project: new.project.clone(),
             forked_from: None,
+            template_heap: None,
+            records_applies: self.state().member_below(PROJECT_GUARDS).is_none(),
         };
         let key = RequestKey::new(new.idempotency_key.as_ref(), &new)?;
         if let Some(created) = self.created_before(caller, &key).await? {
@@ -169,11 +171,14 @@ impl Agents {
         caller: &Caller,
         id: &str,
         new: NewAgent,
-        settings: AgentSettings,
+        mut settings: AgentSettings,
         model: &Model,
     ) -> Result<Draft, Error> {
         let (parts, config, session) = (&self.0.parts, &self.0.config.agents, workspace_name(id));
         if let Some(project) = &new.project {
+            let sessions = parts.executions.sessions()?;
+            settings.template_heap = sessions.info(caller, &session).await?.heap;
+            self.settle_project(project).await?;
             Box::pin(self.0.projects.copy_into(caller, project, &session)).await?;
             if self.may_run_commands(caller) {
                 Box::pin(self.create_repository(caller, &session)).await?;
@@ -470,8 +475,8 @@ impl Agents {
     }
 }
 
-/// Finishes `work` even if the caller disconnects, which would otherwise leave a workspace without an agent.
-async fn detached<T: Send + 'static>(
+/// Finishes `work` even if the caller disconnects, which would otherwise leave it half done.
+pub(super) async fn detached<T: Send + 'static>(
     work: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {
     let finished = tokio::spawn(tracing::Instrument::in_current_span(work)).await;

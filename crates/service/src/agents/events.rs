@@ -144,7 +144,7 @@ impl Agents {
         Ok(put.await?.0.to_vec())
     }
 
-    async fn blob(&self, hash: &[u8]) -> Result<bytes::Bytes, Error> {
+    pub(super) async fn blob(&self, hash: &[u8]) -> Result<bytes::Bytes, Error> {
         let id = BlobId::try_from(hash).map_err(|_| Error::Record)?;
         Ok(Box::pin(self.0.parts.blobs.get(id)).await?)
     }

@@ -1,12 +1,13 @@
 //! Coding agents: stored conversations with a model, each with a workspace session. See `DESIGN.md`.
 //!
-//! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff, apply and report;
-//!   `notify`: the webhook.
+//! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff and report;
+//!   `apply`: apply and undo; `notify`: the webhook.
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
 //! * `loop.js`: decides what an agent does next; `driver`: runs it; `host`: performs and commits its actions, with
 //!   `model_calls` and `tool_calls`.
 //! * `tools`, `prompt`: what the model is offered and told.
 
+mod apply;
 mod create;
 mod driver;
 mod error;
@@ -42,6 +43,7 @@ use supervisor::Workers;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+pub use self::apply::ProjectRecovery;
 pub use self::error::Error;
 use self::follow::DeltaChannels;
 use self::notify::Notifier;

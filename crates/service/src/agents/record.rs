@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::events::StoredEvent;
 use super::{Agent, AgentStatus, AgentWait, Budget, Error, ForkOrigin};
+use crate::sessions::HeapId;
 
 /// Maximum length of a text in the summary. Even with every byte escaped, the summary fits its record.
 const TEXT_BYTES_MAX: usize = 4096;
@@ -23,6 +24,12 @@ pub(super) struct AgentSettings {
     pub project: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forked_from: Option<ForkOrigin>,
+    /// The workspace's heap before the project was copied into it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template_heap: Option<HeapId>,
+    /// Whether all nodes recorded their applies when the agent was created.
+    #[serde(default)]
+    pub records_applies: bool,
 }
 
 /// What a reader needs to know without loading the conversation. Every checkpoint replaces it.

@@ -1,28 +1,32 @@
-//! What an agent has done: its diff and its report, and applying the diff to its project.
+//! What an agent has done: its diff and its report.
 
 use std::fmt::Write as _;
 
-use cluster::proto::AgentRecord;
 use common::caller::Caller;
 
+use super::apply::OMITTED_PATHS_MAX;
 use super::events::StoredEvent;
-use super::record::{self, AgentSettings, decode};
-use super::{AgentReport, Agents, AppliedChanges, Error, ReportedCommand};
-use crate::projects::{Project, ProjectList};
-use crate::sessions::HeapId;
-
-/// Maximum number of earlier states that `apply` looks for in a project.
-const EARLIER_STATES_MAX: usize = 8;
+use super::{AgentReport, Agents, Error, ReportedCommand, record};
+use crate::projects::{DiffBase, Project, ProjectList};
 
 impl Agents {
     /// Returns the agent's changes as a unified diff that `git apply` accepts.
     ///
     /// # Errors
     /// Fails if the agent does not exist for this caller, or if its workspace cannot be read.
-    pub async fn diff(&self, caller: &Caller, id: &str) -> Result<Vec<u8>, Error> {
+    pub async fn diff(&self, caller: &Caller, id: &str, since: DiffBase) -> Result<Vec<u8>, Error> {
         let record = self.visible_record(caller, id).await?;
-        let (base, head) = self.heaps(&record).await?;
-        Ok(Box::pin(self.0.projects.diff(base, head)).await?)
+        let workspace = self.workspace_of(&record).await?;
+        let applied = match since {
+            DiffBase::Start => {
+                self.apply_history(&record)
+                    .await?
+                    .unwrap_or_default()
+                    .applied
+            }
+            DiffBase::Apply => Box::pin(self.applied_changes(&record, &workspace)).await?,
+        };
+        Ok(Box::pin(self.0.projects.diff(&workspace, applied, since)).await?)
     }
 
     /// Lists the projects.
@@ -40,62 +44,21 @@ impl Agents {
         Ok(ProjectList { projects })
     }
 
-    /// The workspace's starting heap and its current heap.
-    async fn heaps(&self, record: &AgentRecord) -> Result<(Option<HeapId>, Option<HeapId>), Error> {
-        let session = self.state().session(&record.session_id).await?;
-        let session = session.ok_or_else(|| Error::NotFound {
-            id: record.id.clone(),
-        })?;
-        let [base, head] = [&record.base_heap, &session.heap_id].map(|it| HeapId::from_bytes(it));
-        Ok((base, head))
-    }
-
-    /// Writes the agent's changes to its project, all or nothing.
-    ///
-    /// # Errors
-    /// Fails if the agent is working or has no project, the caller may not change the project, or the affected files
-    /// have changed since they were copied.
-    pub async fn apply(&self, caller: &Caller, id: &str) -> Result<AppliedChanges, Error> {
-        let record = self.visible_record(caller, id).await?;
-        let project = decode::<AgentSettings>(&record.settings)?.project;
-        let project = project.ok_or(Error::NoProject)?;
-        self.require_protected()?;
-        if !self.0.config.agents.may_apply(caller, &project) {
-            return Err(Error::MayNotApply { project });
-        }
-        if !record.task.is_empty() {
-            return Err(Error::Running);
-        }
-        let (base, head) = self.heaps(&record).await?;
-        // Changes can be applied whenever the agent has stopped, so the states that messages found are the candidates.
-        let entries = self
-            .entries(&record, 0, usize::MAX)
-            .await?
-            .into_iter()
-            .rev();
-        let messages = entries.filter(|it| matches!(it.event, StoredEvent::Message { .. }));
-        let mut earlier: Vec<_> = messages.filter_map(|it| it.heap).collect();
-        earlier.dedup();
-        earlier.truncate(EARLIER_STATES_MAX);
-        let applied = self.0.projects.apply(&project, (base, head), &earlier);
-        Ok(AppliedChanges {
-            files_changed: Box::pin(applied).await?,
-            project,
-        })
-    }
-
     /// Reports what the agent was asked and what it has done so far.
     ///
     /// # Errors
     /// Fails like [`Self::diff`].
     pub async fn report(&self, caller: &Caller, id: &str) -> Result<AgentReport, Error> {
         let record = self.visible_record(caller, id).await?;
-        let (base, head) = self.heaps(&record).await?;
+        let workspace = self.workspace_of(&record).await?;
+        let history = self.apply_history(&record).await?.unwrap_or_default();
+        let paths = Box::pin(self.0.projects.changed_paths(&workspace, &history.applied)).await?;
         let mut report = AgentReport {
             agent: record::render(&record)?,
             request: String::new(),
             summary: String::new(),
-            files_changed: Box::pin(self.0.projects.changed_paths(base, head)).await?,
+            files_changed: paths.changed,
+            files_omitted: paths.omitted.into_iter().take(OMITTED_PATHS_MAX).collect(),
             commands: Vec::new(),
             tool_calls: 0,
         };
@@ -167,6 +130,10 @@ impl AgentReport {
             ("Waiting", waiting.unwrap_or_default()),
             ("Error", agent.error.clone().unwrap_or_default()),
             ("Files changed", code_block(self.files_changed.clone())),
+            (
+                "New files that the project ignores",
+                code_block(omitted_summary(&self.files_omitted)),
+            ),
             ("Commands", code_block(commands.collect())),
         ] {
             if !body.is_empty() {
@@ -175,6 +142,13 @@ impl AgentReport {
         }
         text
     }
+}
+
+/// Shortens a list that build output can make very long.
+fn omitted_summary(paths: &[String]) -> Vec<String> {
+    const SHOWN_MAX: usize = 20;
+    let more = (paths.len() > SHOWN_MAX).then(|| "…".to_owned());
+    paths.iter().take(SHOWN_MAX).cloned().chain(more).collect()
 }
 
 /// An indented code block, which no content can end early.

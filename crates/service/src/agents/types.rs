@@ -366,6 +366,9 @@ pub struct AgentReport {
     pub summary: String,
     /// The paths that differ from the starting state.
     pub files_changed: Vec<String>,
+    /// The new files that are left out because the project ignores them: at most 1000, those nearest to the root first.
+    #[serde(default)]
+    pub files_omitted: Vec<String>,
     /// The shell commands that the agent ran, in order.
     pub commands: Vec<ReportedCommand>,
     /// The number of calls of all tools.
@@ -383,11 +386,17 @@ pub struct ReportedCommand {
     pub succeeded: bool,
 }
 
-/// The result of writing an agent's changes to its project.
+/// The result of writing an agent's changes to its project, or of undoing that.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
 pub struct AppliedChanges {
     /// The project.
     pub project: String,
     /// The paths that were written or deleted.
     pub files_changed: Vec<String>,
+    /// The new files that are left out because the project ignores them: at most 1000, those nearest to the root first.
+    #[serde(default)]
+    pub files_omitted: Vec<String>,
+    /// The number of files that are left out.
+    #[serde(default)]
+    pub files_omitted_count: u64,
 }

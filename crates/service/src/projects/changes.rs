@@ -1,127 +1,170 @@
-//! Finds the changes between two states of a workspace that git would report.
+//! Finds the changes of a workspace that git would report.
 
 use std::collections::{BTreeMap, BTreeSet};
-
-use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use std::io;
+use std::path::Path;
 
 use super::copy::DEPENDENCIES;
-use super::directory::is_git_path;
-use super::{Error, Projects, State};
+use super::directory::{is_git_path, is_plain_path, is_staging_path};
+use super::history::ChangeSet;
+use super::ignore::{PathFilter, WorkspaceRules};
+use super::repository::{self, INDEX_BYTES_MAX, RULES_BYTES_MAX};
+use super::version::{FileChange, FileKind, FileVersion};
+use super::{Error, Projects, Workspace, blocking};
 use crate::workspace::Entry;
 
-/// Maximum total size of the `.gitignore` files that are read.
-const IGNORE_BYTES_MAX: u64 = 1 << 20;
+type Listing = BTreeMap<String, Entry>;
 
-/// What git distinguishes of a file's type and mode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FileKind {
-    Regular,
-    Executable,
-    Link,
-}
-
-impl FileKind {
-    /// The kind of a regular file with this mode.
-    pub fn of_mode(mode: u32) -> Self {
-        match mode & 0o100 {
-            0 => Self::Regular,
-            _ => Self::Executable,
-        }
-    }
-
-    fn of_entry(entry: &Entry) -> Self {
-        match entry.target {
-            Some(_) => Self::Link,
-            None => Self::of_mode(entry.mode),
-        }
-    }
-}
-
-/// The contents of a file, or the target of a link.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct FileVersion {
-    pub kind: FileKind,
-    pub bytes: Vec<u8>,
-}
-
-/// A file that was added, changed or deleted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct FileChange {
-    pub path: String,
-    pub before: Option<FileVersion>,
-    pub after: Option<FileVersion>,
-}
-
-/// The rules of a tree's `.gitignore` files, by directory.
+/// The result of comparing a workspace with its starting state.
 #[derive(Default)]
-pub(super) struct IgnoreRules(BTreeMap<String, Gitignore>);
+pub(super) struct Comparison {
+    pub changed: ChangeSet,
+    /// The new files that do not belong to the project, those nearest to the root first.
+    pub omitted: Vec<String>,
+}
 
-impl IgnoreRules {
-    pub fn add(&mut self, directory: &str, text: &str) {
-        let mut builder = GitignoreBuilder::new("");
-        for line in text.lines() {
-            // Git also skips a malformed pattern.
-            let _ = builder.add_line(None, line);
-        }
-        let rules = builder.build().unwrap_or_else(|_| Gitignore::empty());
-        self.0.insert(directory.to_owned(), rules);
+fn kind_of(entry: &Entry) -> FileKind {
+    match entry.target {
+        Some(_) => FileKind::Link,
+        None => FileKind::of_mode(entry.mode),
     }
+}
 
-    /// Whether the file or one of its directories is ignored. For each, the nearest file with a matching rule decides.
-    pub fn ignores(&self, path: &str) -> bool {
-        let slashes: Vec<_> = path.match_indices('/').map(|(at, _)| at).collect();
-        let mut ends = slashes.iter().copied().chain([path.len()]).enumerate();
-        ends.any(|(depth, end)| {
-            let starts = slashes[..depth].iter().rev().map(|at| at + 1).chain([0]);
-            let mut verdicts = starts.filter_map(|start| {
-                let rules = self.0.get(&path[..start.saturating_sub(1)])?;
-                Some(rules.matched(&path[start..end], end < path.len()))
-            });
-            (verdicts.find(|it| !it.is_none())).is_some_and(|it| it.is_ignore())
-        })
-    }
+fn is_same(old: Option<&Entry>, new: Option<&Entry>) -> bool {
+    old.zip(new).is_some_and(|(old, new)| {
+        kind_of(old) == kind_of(new)
+            && old.target == new.target
+            && (old.target.is_some() || old.is_stored_like(new))
+    })
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(_, name)| name)
+}
+
+/// Whether a path is, or lies in, a directory of dependencies that the workspace received as a link.
+fn is_linked(start: &Listing, path: &str) -> bool {
+    let slashes = path.match_indices('/').map(|(slash, _)| slash);
+    slashes.chain([path.len()]).any(|end| {
+        let target = start
+            .get(&path[..end])
+            .and_then(|entry| entry.target.as_deref());
+        DEPENDENCIES.contains(&file_name(&path[..end]))
+            && target.is_some_and(|target| target.starts_with("/mnt/"))
+    })
 }
 
 impl Projects {
-    /// Returns the changes in path order. Omits `.git`, linked dependencies, and new files that are ignored.
-    pub(super) async fn changes(&self, base: State, head: State) -> Result<Vec<FileChange>, Error> {
-        if base == head {
-            return Ok(Vec::new());
+    /// Compares a workspace with its starting state. A file in `applied` counts as tracked, so that a later ignore rule
+    /// does not look like its deletion.
+    pub(super) async fn compare(
+        &self,
+        workspace: &Workspace,
+        applied: &ChangeSet,
+    ) -> Result<Comparison, Error> {
+        if workspace.head == workspace.base && applied.changes.is_empty() {
+            return Ok(Comparison::default());
         }
-        let before = Box::pin(self.files.listing(base)).await?;
-        let after = Box::pin(self.files.listing(head)).await?;
-        let rules = self.ignore_rules(&after).await?;
-        let is_linked = |path: &str| {
-            let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
-            let target = before.get(path).and_then(|it| it.target.as_deref());
-            DEPENDENCIES.contains(&name) && target.is_some_and(|it| it.starts_with("/mnt/"))
-        };
-        let (mut changes, mut bytes) = (Vec::new(), 0_u64);
+        let mut before = Box::pin(self.files.listing(workspace.base)).await?;
+        let after = Box::pin(self.files.listing(workspace.head)).await?;
+        // The project never had a template's files. One that the agent changes is therefore a new file.
+        let mut template = Box::pin(self.files.listing(workspace.template)).await?;
+        template.retain(|path, entry| {
+            let start = before
+                .get(path)
+                .filter(|start| start.modified_ms == entry.modified_ms);
+            is_same(start, Some(&*entry))
+        });
+        before.retain(|path, _| !template.contains_key(path));
+
+        let applied: BTreeMap<_, _> = applied
+            .changes
+            .iter()
+            .map(|change| (&change.path[..], change))
+            .collect();
+        let mut paths = Vec::new();
+        let mut new_paths = Vec::new();
+        let mut omitted = Vec::new();
         for path in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
-            let (old, new) = (before.get(path), after.get(path));
-            let is_same = old.zip(new).is_some_and(|(old, new)| {
-                (FileKind::of_entry(old), &old.target) == (FileKind::of_entry(new), &new.target)
-                    && (old.target.is_some() || old.is_stored_like(new))
-            });
-            if is_same
-                || is_git_path(path)
-                || is_linked(path)
-                || path
-                    .match_indices('/')
-                    .any(|(at, _)| is_linked(&path[..at]))
-                || (old.is_none() && rules.ignores(path))
-            {
+            let new = after.get(path);
+            if is_same(before.get(path), new) || is_git_path(path) {
                 continue;
             }
-            let sizes = [old, new].map(|it| it.map_or(0, |entry| entry.bytes));
-            bytes = bytes.saturating_add(sizes[0].max(sizes[1]));
-            if bytes > self.bytes_max {
-                let (what, bytes_max) = ("the changed files", self.bytes_max);
-                return Err(Error::TooLarge { what, bytes_max });
+            if is_linked(&before, path) || is_staging_path(path) {
+                omitted.extend(new.map(|_| path.clone()));
+            } else if !is_plain_path(path) {
+                // The paths come from a worker, which is not trusted.
+                return Err(Error::io(path, io::ErrorKind::InvalidFilename));
+            } else if before.contains_key(path) || applied.contains_key(&path[..]) {
+                paths.push(path.clone());
+            } else if !is_same(template.get(path), new) {
+                new_paths.push(path.clone());
             }
-            let (before, after) = (self.version(old).await?, self.version(new).await?);
+        }
+        if !new_paths.is_empty() {
+            let mut rules = self.workspace_rules(&before, &after, &applied).await?;
+            // The workspace's first commit has all files of the template, even ignored ones.
+            rules
+                .tracked
+                .retain(|path| !template.contains_key(&*path.to_string_lossy()));
+            let (included, ignored) = self.partition(workspace, rules, new_paths).await?;
+            paths.extend(included);
+            omitted.extend(ignored);
+        }
+        paths.sort();
+        omitted.sort_by_cached_key(|path| path.matches('/').count());
+        let changed = ChangeSet {
+            heap: workspace.head,
+            changes: self.load(paths, &before, &after).await?,
+        };
+        Ok(Comparison { changed, omitted })
+    }
+
+    /// Splits new files into those that belong to the project and those that are ignored.
+    async fn partition(
+        &self,
+        workspace: &Workspace,
+        rules: WorkspaceRules,
+        paths: Vec<String>,
+    ) -> Result<(Vec<String>, Vec<String>), Error> {
+        let project = self.project_of(workspace).await?;
+        blocking(move || {
+            let mut filter = PathFilter::new(project.as_ref(), rules)?;
+            let mut included = Vec::new();
+            let mut ignored = Vec::new();
+            for path in paths {
+                if filter.includes(Path::new(&path), false)? {
+                    included.push(path);
+                } else {
+                    ignored.push(path);
+                }
+            }
+            Ok((included, ignored))
+        })
+        .await
+    }
+
+    async fn load(
+        &self,
+        paths: Vec<String>,
+        before: &Listing,
+        after: &Listing,
+    ) -> Result<Vec<FileChange>, Error> {
+        let mut changes = Vec::new();
+        let mut bytes = 0_u64;
+        for path in paths {
+            let old = before.get(&path);
+            let new = after.get(&path);
+            bytes = bytes.saturating_add(size(old).max(size(new)));
+            if bytes > self.bytes_max {
+                return Err(Error::TooLarge {
+                    what: "the changed files",
+                    bytes_max: self.bytes_max,
+                });
+            }
+            let before = self.version(old).await?;
+            let after = self.version(new).await?;
             if before != after {
-                let path = path.clone();
                 changes.push(FileChange {
                     path,
                     before,
@@ -138,22 +181,57 @@ impl Projects {
         };
         let bytes = match &entry.target {
             Some(target) => target.clone().into_bytes(),
-            None => self.files.contents(entry).await?,
+            None => Box::pin(self.files.contents(entry)).await?,
         };
-        let kind = FileKind::of_entry(entry);
-        Ok(Some(FileVersion { kind, bytes }))
+        Ok(Some(FileVersion {
+            kind: kind_of(entry),
+            bytes: bytes.into(),
+        }))
     }
 
-    async fn ignore_rules(&self, tree: &BTreeMap<String, Entry>) -> Result<IgnoreRules, Error> {
-        let (mut rules, mut bytes_left) = (IgnoreRules::default(), IGNORE_BYTES_MAX);
-        for (path, entry) in tree {
-            let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
-            if name == ".gitignore" && entry.target.is_none() && entry.bytes <= bytes_left {
-                bytes_left -= entry.bytes;
-                let text = self.files.contents(entry).await?;
-                rules.add(directory, &String::from_utf8_lossy(&text));
+    async fn workspace_rules(
+        &self,
+        before: &Listing,
+        after: &Listing,
+        applied: &BTreeMap<&str, &FileChange>,
+    ) -> Result<WorkspaceRules, Error> {
+        let paths: BTreeSet<&str> = (before.keys().chain(after.keys()))
+            .map(String::as_str)
+            .chain(applied.keys().copied())
+            .filter(|path| file_name(path) == ".gitignore")
+            .collect();
+        let mut rules = WorkspaceRules::default();
+        let mut bytes = 0_u64;
+        for path in paths {
+            let old = before.get(path);
+            let new = after.get(path);
+            bytes = bytes.saturating_add(size(old).max(size(new)));
+            if bytes > RULES_BYTES_MAX {
+                return Err(Error::TooLarge {
+                    what: "the .gitignore files",
+                    bytes_max: RULES_BYTES_MAX,
+                });
             }
+            let change = FileChange {
+                path: path.to_owned(),
+                before: match applied.get(path) {
+                    Some(change) => change.after.clone(),
+                    None => self.version(old).await?,
+                },
+                after: self.version(new).await?,
+            };
+            rules.ignore_files.insert(path.to_owned(), change);
+        }
+        let index = after
+            .get(".git/index")
+            .filter(|index| index.bytes <= INDEX_BYTES_MAX);
+        if let Some(index) = self.version(index).await? {
+            rules.tracked = blocking(move || repository::workspace_index(&index.bytes)).await;
         }
         Ok(rules)
     }
+}
+
+fn size(entry: Option<&Entry>) -> u64 {
+    entry.map_or(0, |entry| entry.bytes)
 }

@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Read as _, Write};
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 
 use bytes::Bytes;
 use common::caller::Caller;
 use futures::StreamExt as _;
-use ignore::WalkBuilder;
 use rustix::fs::FileType;
 use tar::{Builder, EntryType, Header};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::directory::{ProjectDirectory, is_git_path, is_plain_path};
-use super::{Error, MOUNT, Projects, blocking, git_index};
+use super::directory::{ProjectDirectory, is_git_path, is_staging_path};
+use super::ignore::{PathFilter, WorkspaceRules};
+use super::{Error, MOUNT, Projects, blocking};
 use crate::files::{FileTarget, Upload, UploadFormat};
 use crate::workspace::{Conditions, FilePath};
 
@@ -29,48 +30,41 @@ pub(super) fn tracked_paths(
     project: &ProjectDirectory,
     bytes_max: u64,
 ) -> Result<Vec<String>, Error> {
-    let walk = WalkBuilder::new(&project.path)
-        .standard_filters(false)
-        .git_ignore(true)
-        .git_exclude(true)
-        .require_git(false)
-        .filter_entry(|entry| !is_git_path(&entry.file_name().to_string_lossy()))
-        .build();
-    let (mut paths, mut bytes) = (BTreeSet::new(), 0_u64);
-    let mut count = |size: u64| {
-        bytes = bytes.saturating_add(size.max(FILE_BYTES_MIN));
-        let what = "the project's files";
-        match bytes > bytes_max {
-            true => Err(Error::TooLarge { what, bytes_max }),
-            false => Ok(()),
-        }
-    };
-    for entry in walk {
-        let entry = entry.map_err(|error| Error::io(".", io::Error::other(error)))?;
-        if !(entry.file_type()).is_some_and(|it| it.is_file() || it.is_symlink()) {
-            continue;
-        }
-        let path = entry.path().strip_prefix(&project.path);
-        let path = path.expect("the walk starts at the project");
-        let fails = |why: io::Error| Error::io(&path.to_string_lossy(), why);
-        let metadata = entry.metadata().map_err(|it| fails(io::Error::other(it)))?;
-        count(metadata.len())?;
-        let text = path.to_str();
-        let text = text.ok_or_else(|| fails(io::Error::other("the name is not UTF-8")))?;
-        paths.insert(text.to_owned());
-    }
-    for path in git_index::paths(project) {
-        if paths.contains(&path) || !is_plain_path(&path) {
-            continue;
-        }
-        let stat = project.stat(&path).map_err(|it| Error::io(&path, it))?;
-        let kind = stat.map(|it| FileType::from_raw_mode(it.st_mode));
-        if let (Some(stat), Some(FileType::RegularFile | FileType::Symlink)) = (stat, kind) {
-            count(stat.st_size.unsigned_abs())?;
-            paths.insert(path);
+    let mut filter = PathFilter::new(Some(project), WorkspaceRules::default())?;
+    let mut directories = vec![PathBuf::new()];
+    let mut paths = Vec::new();
+    let mut bytes = 0_u64;
+    while let Some(directory) = directories.pop() {
+        let unreadable = |error: io::Error| Error::io(&directory.to_string_lossy(), error);
+        for entry in std::fs::read_dir(project.path.join(&directory)).map_err(unreadable)? {
+            let entry = entry.map_err(unreadable)?;
+            let kind = entry.file_type().map_err(unreadable)?;
+            let path = directory.join(entry.file_name());
+            let text = path.to_string_lossy().into_owned();
+            if is_git_path(&text)
+                || is_staging_path(&text)
+                || !filter.includes(&path, kind.is_dir())?
+            {
+                continue;
+            }
+            if kind.is_dir() {
+                directories.push(path);
+            } else if kind.is_file() || kind.is_symlink() {
+                if path.to_str().is_none() {
+                    return Err(Error::io(&text, io::Error::other("the name is not UTF-8")));
+                }
+                let size = entry.metadata().map_or(0, |metadata| metadata.len());
+                bytes = bytes.saturating_add(size.max(FILE_BYTES_MIN));
+                if bytes > bytes_max {
+                    let what = "the project's files";
+                    return Err(Error::TooLarge { what, bytes_max });
+                }
+                paths.push(text);
+            }
         }
     }
-    Ok(paths.into_iter().collect())
+    paths.sort();
+    Ok(paths)
 }
 
 /// Lists the dependency directories that lie beside copied files and are not copied themselves.

@@ -4,6 +4,7 @@ use std::io;
 
 use common::error_code::{CallerError, ErrorCode};
 
+use super::lock::LOCK_DIRECTORY;
 use crate::files;
 
 /// Maximum number of paths that a conflict names.
@@ -29,9 +30,9 @@ pub enum Error {
         /// The limit.
         bytes_max: u64,
     },
-    /// Files have changed in the project since they were copied.
+    /// The changes overlap with the project's own.
     #[error(
-        "nothing was written, because {} of the files changed in the project meanwhile: {:?}",
+        "nothing was written, because the project has overlapping changes in {} of the files: {:?}",
         paths.len(),
         &paths[..paths.len().min(PATHS_SHOWN_MAX)]
     )]
@@ -47,13 +48,27 @@ pub enum Error {
         /// The operating system's error.
         source: io::Error,
     },
-    /// Writing failed, and so did restoring the previous files.
-    #[error("{cause}; the project is partly changed, and its previous files are in {directory}")]
+    /// A file changed between the merge and its replacement, or something else is in its place.
+    #[error(
+        "nothing was written, because {path:?} changed during the request, or another file or directory is in its way"
+    )]
+    Contested {
+        /// The path.
+        path: String,
+    },
+    /// Another request holds the project's lock, or has taken it over.
+    #[error("nothing was written, because another request is changing the project")]
+    Busy,
+    /// No apply is recorded, or the last one is already undone.
+    #[error("the agent has no apply to undo: only the last one can be undone, and only once")]
+    NothingToUndo,
+    /// An unfinished change cannot be rolled back.
+    #[error(
+        "the project is partly changed, and restoring its files from {LOCK_DIRECTORY} failed: {source}"
+    )]
     PartlyWritten {
-        /// Why writing failed.
-        cause: Box<Error>,
-        /// The directory in the project that holds the replaced files.
-        directory: String,
+        /// Why the rollback failed.
+        source: io::Error,
     },
     /// The workspace cannot be read or written.
     #[error(transparent)]
@@ -72,7 +87,11 @@ impl CallerError for Error {
         match self {
             Self::NotConfigured | Self::NotFound { .. } => ErrorCode::ProjectNotFound,
             Self::TooLarge { .. } => ErrorCode::ProjectTooLarge,
-            Self::Conflict { .. } | Self::Io { .. } => ErrorCode::ProjectConflict,
+            Self::Conflict { .. } | Self::Contested { .. } | Self::Io { .. } => {
+                ErrorCode::ProjectConflict
+            }
+            Self::Busy => ErrorCode::ProjectBusy,
+            Self::NothingToUndo => ErrorCode::AgentState,
             Self::PartlyWritten { .. } => ErrorCode::Internal,
             Self::Files(error) => error.code(),
         }
@@ -84,10 +103,17 @@ impl CallerError for Error {
             Self::TooLarge { .. } => {
                 "list large files in .gitignore, or raise `project-mb` in the [agents] table"
             }
-            Self::Conflict { .. } => "merge the agent's diff yourself, such as with `git apply -3`",
+            Self::Conflict { .. } => {
+                "make those lines agree in the project or the workspace, or undo the apply that wrote them"
+            }
+            Self::Contested { .. } => "check that path in the project, and retry",
+            Self::Busy => "retry in a moment",
+            Self::PartlyWritten { .. } => {
+                "correct the cause and leave that directory in place; the server retries by itself"
+            }
             Self::Io { .. } => "check the permissions of the server's user; nothing was changed",
             Self::Files(error) => return error.hint(),
-            Self::NotConfigured | Self::PartlyWritten { .. } => return None,
+            Self::NotConfigured | Self::NothingToUndo => return None,
         })
     }
 }

@@ -1,29 +1,39 @@
 //! Projects: the directories under `PROJECTS_PATH`, which agents copy, change and write back.
 //!
 //! * `directory`: access to a project that follows no link; `copy`: what a workspace gets of it.
-//! * `git_index`: the files that git tracks in spite of ignore rules.
-//! * `changes`: what differs between two states of a workspace; `patch`: those changes in git's format.
-//! * `apply`: writes changes to a project.
+//! * `ignore`, `repository`: which files belong to a project.
+//! * `version`, `changes`: what a workspace has changed; `patch`: those changes in git's format.
+//! * `editor`: applies and undoes changes, with `history`, `merge`, `lock`, `transaction` and `slot`. See `DESIGN.md`.
 
-mod apply;
 mod changes;
 mod copy;
 mod directory;
+mod editor;
 mod error;
-mod git_index;
+mod history;
+mod ignore;
+mod lock;
+mod merge;
 mod patch;
+mod repository;
+mod slot;
+mod transaction;
+mod version;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use common::config::Config;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use self::directory::ProjectDirectory;
+pub(crate) use self::editor::{ApplyId, ChangedPaths, ProjectEditor};
 pub use self::error::Error;
+pub(crate) use self::history::{ApplyHistory, ChangeSet};
 use crate::files::Files;
 use crate::sessions::HeapId;
 
@@ -39,8 +49,6 @@ pub struct Projects {
     root: Option<PathBuf>,
     bytes_max: u64,
     comparisons: Arc<Semaphore>,
-    /// Held while changes are checked and written.
-    writing: Arc<Mutex<()>>,
 }
 
 /// A directory that an agent can work on.
@@ -59,8 +67,27 @@ pub struct ProjectList {
     pub projects: Vec<Project>,
 }
 
-/// A state of a workspace. `None` is the empty one.
-type State = Option<HeapId>;
+/// The states of an agent's workspace. `None` is the empty state.
+#[derive(Clone)]
+pub(crate) struct Workspace {
+    pub project: Option<String>,
+    /// The state before the project was copied.
+    pub template: Option<HeapId>,
+    /// The state in which the agent started.
+    pub base: Option<HeapId>,
+    pub head: Option<HeapId>,
+}
+
+/// Where a diff starts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DiffBase {
+    /// The state in which the agent started.
+    #[default]
+    Start,
+    /// The state that was last applied to the project.
+    Apply,
+}
 
 impl Projects {
     /// Creates the service.
@@ -71,7 +98,6 @@ impl Projects {
             root: (mounts.find(|it| it.name == MOUNT)).map(|it| it.directory.clone()),
             bytes_max: config.agents.project_bytes_max(),
             comparisons: Arc::new(Semaphore::new(COMPARISONS_MAX)),
-            writing: Arc::default(),
         }
     }
 
@@ -101,54 +127,81 @@ impl Projects {
         self.open(name).await.map(drop)
     }
 
-    /// Returns the changes from `base` to `head` as a patch that `git apply` accepts. The caller must have checked
-    /// access to both.
-    pub(crate) async fn diff(&self, base: State, head: State) -> Result<Vec<u8>, Error> {
-        let _permit = self.comparisons.acquire().await;
-        let changes = self.changes(base, head).await?;
-        Ok(blocking(move || patch::write(&changes)).await)
+    /// Opens a workspace's project if this node has it. A diff does not need one.
+    async fn project_of(&self, workspace: &Workspace) -> Result<Option<ProjectDirectory>, Error> {
+        let Some(name) = &workspace.project else {
+            return Ok(None);
+        };
+        match self.open(name).await {
+            Err(Error::NotConfigured | Error::NotFound { .. }) => Ok(None),
+            opened => opened.map(Some),
+        }
     }
 
-    /// Returns the paths that differ between `base` and `head`.
+    /// Returns a workspace's changes as a patch that `git apply` accepts. The caller must have checked access to it.
+    pub(crate) async fn diff(
+        &self,
+        workspace: &Workspace,
+        applied: ChangeSet,
+        since: DiffBase,
+    ) -> Result<Vec<u8>, Error> {
+        let _permit = self.comparisons.acquire().await;
+        let changed = self.compare(workspace, &applied).await?.changed;
+        let write = move || match since {
+            DiffBase::Start => patch::write(&changed.changes),
+            DiffBase::Apply => patch::write(&changed.since(&applied)),
+        };
+        Ok(blocking(write).await)
+    }
+
+    /// Returns the paths that differ from the workspace's starting state.
     pub(crate) async fn changed_paths(
         &self,
-        base: State,
-        head: State,
-    ) -> Result<Vec<String>, Error> {
+        workspace: &Workspace,
+        applied: &ChangeSet,
+    ) -> Result<ChangedPaths, Error> {
         let _permit = self.comparisons.acquire().await;
-        let changes = self.changes(base, head).await?;
-        Ok(changes.into_iter().map(|it| it.path).collect())
+        let comparison = self.compare(workspace, applied).await?;
+        let changes = comparison.changed.changes.into_iter();
+        Ok(ChangedPaths {
+            changed: changes.map(|change| change.path).collect(),
+            omitted: comparison.omitted,
+        })
     }
 
-    /// Writes the changes from `base` to `head` to a project, and returns the paths that it changed.
-    ///
-    /// `earlier` lists states in between, latest first. If the project already has the changes of one of them, only the
-    /// rest is written, so that an agent's work can be applied again after a further message.
-    pub(crate) async fn apply(
+    /// Finds the files that the project holds exactly as one of the `earlier` states of the workspace had them.
+    pub(crate) async fn infer_applied(
         &self,
-        project: &str,
-        (mut base, head): (State, State),
+        workspace: &Workspace,
         earlier: &[HeapId],
-    ) -> Result<Vec<String>, Error> {
+    ) -> Result<ChangeSet, Error> {
         let _permit = self.comparisons.acquire().await;
-        let directory = Arc::new(self.open(project).await?);
-        let writing = Arc::clone(&self.writing).lock_owned().await;
+        let mut applied = ChangeSet::default();
+        let Some(project) = self.project_of(workspace).await?.map(Arc::new) else {
+            return Ok(applied);
+        };
+        let mut found = BTreeMap::new();
+        let mut state = workspace.clone();
         for heap in earlier {
-            let changes = self.changes(base, Some(*heap)).await?;
-            let directory = Arc::clone(&directory);
-            if !changes.is_empty()
-                && blocking(move || apply::is_applied(&directory, &changes)).await?
-            {
-                base = Some(*heap);
-                break;
+            state.head = Some(*heap);
+            if state.head == state.base {
+                continue;
+            }
+            let mut changes = self.compare(&state, &applied).await?.changed.changes;
+            let project = Arc::clone(&project);
+            let held = blocking(move || {
+                changes.retain(|change| {
+                    let occupant = project.read(&change.path, change.bytes());
+                    occupant.is_ok_and(|occupant| occupant.is(&change.after))
+                });
+                changes
+            });
+            for change in held.await {
+                found.insert(change.path.clone(), change);
             }
         }
-        let changes = self.changes(base, head).await?;
-        blocking(move || {
-            let _writing = writing;
-            apply::write(&directory, &changes)
-        })
-        .await
+        applied.changes = found.into_values().collect();
+        Ok(applied)
     }
 }
 

@@ -10,7 +10,7 @@ use flate2::write::ZlibEncoder;
 use sha1::{Digest as _, Sha1};
 use similar::TextDiff;
 
-use super::changes::{FileChange, FileKind, FileVersion};
+use super::version::{FileChange, FileKind, FileVersion};
 
 /// After this long, the remaining diffs are still correct but no longer minimal.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
@@ -54,7 +54,7 @@ fn write_file(patch: &mut String, path: &str, old: Side<'_>, new: Side<'_>, dead
         return;
     }
     let [old_id, new_id] = [old, new].map(object_id);
-    let [old_bytes, new_bytes] = [old, new].map(|it| it.map_or(&[][..], |it| &it.bytes));
+    let [old_bytes, new_bytes] = [old, new].map(|it| it.map_or(&[][..], |it| &it.bytes[..]));
     let Some((old_text, new_text)) = text(old_bytes).zip(text(new_bytes)) else {
         let _ = writeln!(
             patch,
@@ -80,12 +80,8 @@ fn write_file(patch: &mut String, path: &str, old: Side<'_>, new: Side<'_>, dead
     let _ = write!(patch, "{}", diff.unified_diff().header(a, b));
 }
 
-fn mode(version: &FileVersion) -> &'static str {
-    match version.kind {
-        FileKind::Regular => "100644",
-        FileKind::Executable => "100755",
-        FileKind::Link => "120000",
-    }
+fn mode(version: &FileVersion) -> String {
+    format!("{:o}", version.kind.git_mode())
 }
 
 /// The contents as text. A final carriage return is excluded, because the diff writer takes it for a line's end.

@@ -1,0 +1,67 @@
+//! Files as git sees them, and changes to them.
+
+use bytes::Bytes;
+
+/// What git distinguishes of a file's type and mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum FileKind {
+    Regular,
+    Executable,
+    Link,
+}
+
+impl FileKind {
+    /// The kind of a regular file with this mode.
+    pub fn of_mode(mode: u32) -> Self {
+        match mode & 0o100 {
+            0 => Self::Regular,
+            _ => Self::Executable,
+        }
+    }
+
+    /// The mode that git stores.
+    pub fn git_mode(self) -> u32 {
+        match self {
+            Self::Regular => 0o100_644,
+            Self::Executable => 0o100_755,
+            Self::Link => 0o120_000,
+        }
+    }
+
+    pub fn of_git_mode(mode: u32) -> Option<Self> {
+        let kinds = [Self::Regular, Self::Executable, Self::Link];
+        kinds.into_iter().find(|kind| kind.git_mode() == mode)
+    }
+}
+
+/// The contents of a file, or the target of a link. Cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct FileVersion {
+    pub kind: FileKind,
+    pub bytes: Bytes,
+}
+
+/// A file that was added, changed or deleted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct FileChange {
+    pub path: String,
+    pub before: Option<FileVersion>,
+    pub after: Option<FileVersion>,
+}
+
+impl FileChange {
+    /// The change that undoes this one.
+    pub fn reversed(&self) -> Self {
+        Self {
+            path: self.path.clone(),
+            before: self.after.clone(),
+            after: self.before.clone(),
+        }
+    }
+
+    /// The size of the larger side.
+    pub fn bytes(&self) -> u64 {
+        let sides = self.before.iter().chain(&self.after);
+        sides.map(|side| side.bytes.len() as u64).max().unwrap_or(0)
+    }
+}

@@ -5,6 +5,7 @@ pub mod code_summary;
 pub mod duration;
 pub mod error_chain;
 pub mod hex;
+pub mod json_text;
 pub mod lenient;
 pub mod media_type;
 pub mod raw_json;

@@ -79,7 +79,7 @@ rules: ## Remove the line that implements each process image rule, and check tha
 failover: ## Kill the leader 50 times while a client writes every 10 ms
 	bench/failover --kills 50 --gap-ms-max 1500
 
-partitions: ## Inject network faults on 3 and 5 nodes, seeds 1 to 30; needs root; SEEDS='4 9' sets the seeds, PROGRAM=… tests an existing binary
+partitions: ## Inject partitions, freezes and crashes (tests/nemesis) on 3 and 5 nodes, seeds 1 to 30; needs root; SEEDS='4 9' sets the seeds, PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	tests/partitions "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}"
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A scripted stand-in for the four model protocols. It needs only the standard library.
 
-    python3 tests/models/standin.py [--port 0] [--scripts FILE] [--key KEY] [--until-stdin-closes]
+    python3 tests/models/standin.py [--host 127.0.0.1] [--port 0] [--scripts FILE] [--key KEY] [--until-stdin-closes]
 
 The first line of output is the server's URL. Start a node with any of these:
 
@@ -269,16 +269,17 @@ def exit_when_stdin_closes() -> None:
     os._exit(0)
 
 
-async def run(stand_in: StandIn, port: int) -> None:
-    """Serves on the loopback interface."""
-    server = await asyncio.start_server(stand_in.serve, "127.0.0.1", port, backlog=2048)
-    print(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", flush=True)
+async def run(stand_in: StandIn, host: str, port: int) -> None:
+    """Prints the URL and serves."""
+    server = await asyncio.start_server(stand_in.serve, host, port, backlog=2048)
+    print(f"http://{host}:{server.sockets[0].getsockname()[1]}", flush=True)
     await server.serve_forever()
 
 
 def main() -> None:
     """Parses the arguments and serves."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--host", default="127.0.0.1")
     parser.add_argument("--port", type=int, default=0)
     parser.add_argument("--scripts", type=Path)
     parser.add_argument("--key", default="stand-in-key")
@@ -289,7 +290,7 @@ def main() -> None:
         threading.Thread(target=exit_when_stdin_closes, daemon=True).start()
     scripts = json.loads(arguments.scripts.read_text()) if arguments.scripts else {}
     with contextlib.suppress(KeyboardInterrupt):
-        asyncio.run(run(StandIn(arguments.key, scripts, keeps_bodies=not arguments.no_bodies), arguments.port))
+        asyncio.run(run(StandIn(arguments.key, scripts, keeps_bodies=not arguments.no_bodies), arguments.host, arguments.port))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,130 @@
+"""The checkers' self-test: a valid history must pass, and each planted error must be reported in its own category."""
+
+from dataclasses import replace
+from typing import Any
+
+from history import Json, Operation
+from report import category, find_anomalies
+from workloads.agents import INTERRUPTED, AgentState
+from workloads.projects import Snapshot, original_text
+
+
+def edited(path: str, *authors: str) -> str:
+    text = original_text(path)
+    for author in authors:
+        text = text.replace("free", author, 1)
+    return text
+
+
+def snapshot(**changes: str | None) -> Snapshot:
+    return Snapshot({"a": edited("a", "first"), "b": edited("b", "first", "person"), **changes}, [])
+
+
+def program_report(**changes: object) -> Json:
+    return {"result": {"responses": ["/p/0", "/p/1", None], "signals": [1, 2], **changes}}
+
+
+def valid_history() -> dict[str, Operation]:
+    """Sequential operations by label. They include the retries and failures that a correct cluster may produce."""
+    history: dict[str, Operation] = {}
+
+    def add(label: str, kind: str, name: str, value: object = None, result: object = None, **fields: Any) -> None:
+        operation = Operation(kind, name, value, result, "n1", start=len(history), end=len(history) + 0.5, outcome="ok", code="200")
+        history[label] = replace(operation, **fields)
+
+    add("put", "tag-put", "t", 10, (1, 10))
+    add("swap", "tag-put", "t", 20, (2, 20), if_version=1)
+    add("mismatch", "tag-put", "t", 30, if_version=1, outcome="refused", code="version_mismatch")
+    add("get", "tag-get", "t", result=(2, 20))
+    add("append", "append", "s", 1, [[1], [1]])
+    add("unanswered command", "command", "s", 2, outcome="unknown")
+    add("command", "command", "s", 3, [[1, 2, 3], [1, 2, 3]])
+    add("list", "list-get", "s", result=[[1, 2, 3]])
+    add("upload", "upload", "f", "digest")
+    add("download", "download", "f", result="digest")
+    add("effect", "effect", "p", 0)
+    add("keyed effect", "effect", "p", 1, idempotency_key="key")
+    add("retried effect", "effect", "p", 1, idempotency_key="key")
+    add("resolve", "resolve", "p")
+    add("program", "program-ended", "p", "succeeded", program_report())
+    add("approval", "approve", "o", "a1")
+    add("payment", "pay", "o", 100)
+    add("second approval", "approve", "o", "a2", outcome="unknown")
+    add("second payment", "pay", "o", 100)
+    add("order", "order-ended", "o", "succeeded", "receipt for o")
+    add("lease", "lease-expired", "o", node="n2")
+    add("server", "server-alive", "o", 100)
+    add("agent", "agent-ended", "g", ["write", "bash", "edit"], AgentState("idle", [None, INTERRUPTED, None], [0, 2]))
+    add("drain", "drained", "another agent")
+    add("locked write", "workspace-write", "g", "running", outcome="refused", code="agent_state")
+    add("unlocked write", "workspace-write", "g", "idle")
+    add("orphans", "orphans", "workspaces", result=[])
+    add("crash", "interrupted-project", "j", result=snapshot(b=edited("b")))
+    add("save", "save", "j", "b")
+    add("apply", "apply", "j", "first", outcome="unknown")
+    add("conflict", "apply", "j", "second", outcome="refused")
+    add("undo", "undo", "j", "first", outcome="refused")
+    add("project", "final-project", "j", result=snapshot())
+    return history
+
+
+# The expected category, the label of an operation, and the fields to change in it.
+PLANTED_ERRORS: list[tuple[str, str, Json]] = [
+    ("stale read", "get", {"result": (1, 10)}),
+    ("unwritten value", "get", {"result": (3, 99)}),
+    ("ambiguous version", "get", {"result": (2, 10)}),
+    ("refused but stored", "put", {"outcome": "refused"}),
+    ("wrong version replaced", "swap", {"if_version": 0}),
+    ("false mismatch", "mismatch", {"if_version": 2}),
+    ("unexpected error", "mismatch", {"code": "internal"}),
+    ("stale read", "list", {"result": [[1]]}),
+    ("stale write", "append", {"start": 100, "end": 101}),
+    ("lost append", "command", {"result": [[2, 3]]}),
+    ("copies differ", "command", {"result": [[1, 2, 3], [1, 3]]}),
+    ("wrong reply", "command", {"result": [[1, 2]]}),
+    ("appended twice", "list", {"result": [[1, 2, 3, 2]]}),
+    ("refused but stored", "unanswered command", {"outcome": "refused"}),
+    ("refused but stored", "command", {"replayed": True, "accepted": 0}),
+    ("stale read", "download", {"result": "absent"}),
+    ("damaged upload", "download", {"result": "another digest"}),
+    ("refused but stored", "upload", {"outcome": "refused"}),
+    ("repeated effect", "retried effect", {"value": 0, "idempotency_key": None}),
+    ("repeated effect", "retried effect", {"idempotency_key": "another key"}),
+    ("wrong program result", "program", {"result": program_report(signals=[1, 1])}),
+    ("wrong response", "program", {"result": program_report(responses=["/p/0", "/p/1", "/p/2"])}),
+    ("wrong response", "resolve", {"name": "another program"}),
+    ("unapproved call", "approval", {"kind": "deny"}),
+    ("unapproved call", "second approval", {"value": "a1"}),
+    ("unapproved call", "payment", {"end": 0}),
+    ("call without a lease", "second payment", {"node": "n2"}),
+    ("wrong server", "payment", {"value": 101}),
+    ("wrong call result", "order", {"result": "approval_denied"}),
+    ("agent did not finish", "agent", {"result": AgentState("idle", [None], [0])}),
+    ("lost or repeated tool call", "agent", {"result": AgentState("idle", [None, None, None], [0, 2])}),
+    ("lost or repeated tool call", "agent", {"result": AgentState("idle", [None, None, None], [0, 1, 1, 2])}),
+    ("lost or repeated tool call", "agent", {"result": AgentState("idle", [None, INTERRUPTED, None], [0, 1, 2])}),
+    ("tool call failed", "agent", {"value": ["write", "edit", "edit"]}),
+    ("command skipped by a drain", "drain", {"name": "g"}),
+    ("wrong workspace lock", "locked write", {"code": "200"}),
+    ("wrong workspace lock", "unlocked write", {"code": "agent_state"}),
+    ("orphaned workspace", "orphans", {"result": ["agent-1"]}),
+    ("missing files", "crash", {"result": snapshot(a=None)}),
+    ("damaged file", "project", {"result": snapshot(a=edited("b", "first"))}),
+    ("lost apply", "conflict", {"outcome": "ok"}),
+    ("refused but applied", "apply", {"outcome": "refused"}),
+    ("lost undo", "undo", {"outcome": "ok"}),
+    ("partial apply", "project", {"result": snapshot(a=edited("a"))}),
+    ("lost save", "project", {"result": snapshot(b=edited("b", "first"))}),
+    ("leftover files", "project", {"result": replace(snapshot(), leftovers=[".mcp-v8-apply-1"])}),
+]
+
+
+def self_test() -> bool:
+    valid = valid_history()
+    failures = [f"false alarm: {anomaly}" for anomaly in find_anomalies(list(valid.values()))]
+    for expected, label, changes in PLANTED_ERRORS:
+        history = {**valid, label: replace(valid[label], **changes)}
+        if expected not in map(category, find_anomalies(list(history.values()))):
+            failures.append(f"not found: {expected}, after changing {changes} in {label!r}")
+    print(*failures, f"{len(PLANTED_ERRORS)} planted errors, {len(failures)} failures", sep="\n")
+    return not failures

@@ -1,0 +1,164 @@
+"""Random faults: partitions, freezes, crashes and membership changes."""
+
+import contextlib
+import itertools
+import math
+import shutil
+import time
+from collections.abc import Iterator
+from random import Random
+
+import network
+from availability import FaultWindow, recovery_secs
+from history import History
+from nodes import RAFT_PORT, Cluster, Node
+from timing import join, now, poll, sleep_until, spawn
+from workloads.lists import Lists
+
+DROP = "drop"
+RESET = "meta l4proto tcp reject with tcp reset"
+LOSE = "numgen random mod 100 < 20 drop"
+# Without a port, a rule blocks a whole direction and therefore all of TCP. With one, it blocks only the connections that
+# were opened in that direction.
+PORT = f"tcp dport {RAFT_PORT} "
+# New connections are refused while existing ones go silent, so the isolated node is the last to notice.
+RESET_NEW = ["tcp flags & (syn | ack) == syn " + RESET, "tcp flags & rst == rst accept", DROP]
+# The nftables rules for packets to the victims, and for packets from them.
+PARTITIONS: dict[str, tuple[list[str], list[str]]] = {
+    "drop": ([DROP], [DROP]),
+    "drop-to": ([DROP], []),
+    "drop-from": ([], [DROP]),
+    "drop-port-to": ([PORT + DROP], []),
+    "drop-port-from": ([], [PORT + DROP]),
+    "reset": ([PORT + RESET], [PORT + RESET]),
+    "reset-to": ([PORT + RESET], []),
+    "reset-from": ([], [PORT + RESET]),
+    "reset-lie": (RESET_NEW, RESET_NEW),
+    "loss": ([LOSE], [LOSE]),
+}
+# The victims reach only one other node, which reaches all nodes. It is the leader or, with "-far", a follower.
+BRIDGES = {"bridge": "drop", "bridge-reset": "reset", "bridge-lie": "reset-lie", "bridge-far": "drop", "bridge-far-reset": "reset"}
+FAULTS = [*PARTITIONS, *BRIDGES, "flap", "stop", "kill", "drain", "demote", "remove", "replace"]
+# These faults start only if this much of the run remains.
+REMAINING_SECS_MIN = {"remove": 9, "replace": 14}
+
+
+class Nemesis:
+    def __init__(self, cluster: Cluster, history: History) -> None:
+        self.cluster = cluster
+        self.history = history
+        self.windows: list[FaultWindow] = []
+        self.table_numbers = itertools.count()
+
+    def run(self, end: float) -> None:
+        options = self.cluster.options
+        random = Random(f"{options.seed}-faults")
+        deck: list[str] = []
+        while options.faults and (remaining_secs := end - now()) > 4:
+            deck = deck or random.sample(options.faults, len(options.faults))
+            kind = deck.pop()
+            fault_random = Random(random.random())
+            if remaining_secs < max(REMAINING_SECS_MIN.get(part, 0) for part in kind.split("+")):
+                time.sleep(0.05)
+            else:
+                self.run_fault(kind, fault_random, end)
+
+    def run_fault(self, kind: str, random: Random, end: float) -> None:
+        """Injects and heals one fault, and lets the cluster recover."""
+        options = self.cluster.options
+        hold_secs = min(options.hold or random.uniform(2, 9), end - now() - 2)
+        role = options.victim or random.choice(["leader", "leader", "follower"])
+        nodes = self.rank_victims(role, random)
+        victims = nodes[: random.randint(1, len(nodes) // 2)]
+        before = self.cluster.survey()
+        start = now()
+        parts = enumerate(kind.split("+"))
+        join([spawn(self.inject, part, nodes[-1:] if index else victims, hold_secs, Random(random.random())) for index, part in parts])
+        healed = now()
+        after = self.cluster.survey()
+        window = FaultWindow(
+            kind=kind,
+            role=role,
+            victims=[node.name for node in victims],
+            majority=[node.name for node in nodes if kind in BRIDGES or node not in victims],
+            start=start,
+            healed=healed,
+            elections=after.term - before.term,
+            session_claims=(after.session_claims_by_pid - before.session_claims_by_pid).total(),
+        )
+        self.windows.append(window)
+        # At a low request rate, waiting for a write of every stream on every node would leave little time for faults.
+        poll(lambda: recovery_secs(self.history, window) < math.inf, min(now() + 10 * min(1, options.rate_scale), end))
+        sleep_until(min(now() + 1, end))
+
+    def rank_victims(self, role: str, random: Random) -> list[Node]:
+        """Returns all nodes. The first one owns a session, and the leadership moves so that it has the given role."""
+        nodes = random.sample(self.cluster.nodes, len(self.cluster.nodes))
+        owner = nodes[0].request("GET", f"/api/sessions/{Lists.sessions[0]}", timeout_secs=1).json.get("owner")
+        leader = self.cluster.survey().leader
+        nodes.sort(key=lambda node: (node.name != owner, node is leader))
+        if (leader is nodes[0]) != (role == "leader"):
+            self.cluster.try_admin("transfer-leader", nodes[0 if role == "leader" else -1].name)
+            time.sleep(0.3)
+        return nodes
+
+    def inject(self, kind: str, victims: list[Node], hold_secs: float, random: Random) -> None:
+        """Returns when the fault has been healed."""
+        end = now() + hold_secs
+        if kind == "flap":
+            while now() < end:
+                victim = self.cluster.survey().leader or random.choice(self.cluster.nodes)
+                self.inject(random.choice([*PARTITIONS, *BRIDGES]), [victim], random.uniform(0.3, 1.2), random)
+        elif kind in ("remove", "replace"):
+            self.rejoin(kind, victims[0])
+        elif kind in ("drain", "demote"):
+            command, inverse = (["drain"], ["undrain"]) if kind == "drain" else (["members", "demote"], ["members", "promote"])
+            try:
+                # An abandoned command could take effect after its inverse, so this waits even beyond the fault's end.
+                self.cluster.admin(*command, victims[0].name)
+                sleep_until(end)
+            finally:
+                self.cluster.admin(*inverse, victims[0].name)
+        elif kind in ("stop", "kill"):
+            with contextlib.ExitStack() as faults:
+                for node in victims:
+                    faults.enter_context(node.frozen() if kind == "stop" else node.killed())
+                time.sleep(hold_secs)
+        else:
+            with self.partition(kind, victims):
+                time.sleep(hold_secs)
+
+    @contextlib.contextmanager
+    def partition(self, kind: str, victims: list[Node]) -> Iterator[None]:
+        others = [node for node in self.cluster.nodes if node not in victims]
+        if kind in BRIDGES:
+            leader = self.cluster.survey().leader
+            others.remove(min(others, key=lambda node: (node is leader) == ("far" in kind)))
+        inbound, outbound = PARTITIONS[BRIDGES.get(kind, kind)]
+        table = f"inet cut{next(self.table_numbers)}"
+        scripts = {}
+        for receivers, senders, rules in (victims, others, inbound), (others, victims, outbound):
+            addresses = ", ".join(node.address for node in senders)
+            lines = "".join(f"ip saddr {{ {addresses} }} {rule}\n" for rule in rules)
+            for node in receivers if rules else []:
+                scripts[node.name] = f"table {table} {{\nchain in {{\ntype filter hook input priority 0\n{lines}}}\n}}"
+        join([spawn(network.nft, host, script) for host, script in scripts.items()])
+        try:
+            yield
+        finally:
+            join([spawn(network.nft, host, f"delete table {table}") for host in scripts])
+
+    def rejoin(self, kind: str, victim: Node) -> None:
+        """Removes a running node or replaces a dead one. It then joins again with an empty disk."""
+        victim.may_exit = True
+        if kind == "replace":
+            victim.kill()
+        try:
+            self.cluster.admin("members", kind, victim.name, avoid=victim)
+            victim.kill()
+            shutil.rmtree(victim.directory)
+            victim.joins = True
+        finally:
+            victim.kill()
+            victim.start()
+        self.cluster.admin("members", "wait", victim.name, avoid=victim)

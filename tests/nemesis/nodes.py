@@ -1,0 +1,239 @@
+"""The nodes under test, their configuration and the scripted model."""
+
+import contextlib
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import NamedTuple
+
+import network
+from client import Endpoint
+from options import Options
+from timing import LivenessError, Result, now, poll
+
+HERE = Path(__file__).resolve().parent
+HTTP_PORT = 8080
+RAFT_PORT = 7000
+MODEL_PORT = 9000
+# Two external services. Only the second one accepts idempotency keys.
+ONCE_PORT = 9001
+KEYED_PORT = 9002
+
+
+class Node(Endpoint):
+    process: subprocess.Popen[bytes]
+
+    def __init__(self, cluster: "Cluster", number: int) -> None:
+        super().__init__(f"{network.SUBNET}.{number}", HTTP_PORT, cluster.options.timeout_secs)
+        self.cluster = cluster
+        self.name = f"n{number}"
+        self.raft_address = f"{self.address}:{RAFT_PORT}"
+        self.directory = cluster.directory / self.name
+        self.log_path = self.directory.with_suffix(".log")
+        self.joins = False
+        self.may_exit = False
+        self.is_frozen = False
+
+    def __repr__(self) -> str:
+        return self.name
+
+    def others(self) -> list["Node"]:
+        return [node for node in self.cluster.nodes if node is not self]
+
+    def start(self) -> None:
+        cluster = self.cluster
+        command = [*network.inside(self.name), str(cluster.options.program), "--config", str(cluster.config_path)]
+        command += ["--node-id", self.name, "--cluster-addr", self.raft_address, "--directory-path", str(self.directory)]
+        command += ["--bind-host", self.address, "--http-port", str(self.port), "--allowed-hosts", self.address]
+        if self.joins:
+            command += ["--join", ",".join(node.raft_address for node in self.others())]
+        else:
+            command += ["--peers", ",".join(f"{node.name}={node.raft_address}" for node in cluster.nodes)]
+        self.process = cluster.launch(command, self.name)
+        self.may_exit = False
+
+    def kill(self) -> None:
+        self.may_exit = True
+        self.process.kill()
+        self.process.wait()
+
+    @contextlib.contextmanager
+    def frozen(self) -> Iterator[None]:
+        self.is_frozen = True
+        self.process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
+            self.is_frozen = False
+
+    @contextlib.contextmanager
+    def killed(self) -> Iterator[None]:
+        self.kill()
+        try:
+            yield
+        finally:
+            self.start()
+
+    def log(self) -> list[str]:
+        return self.log_path.read_text(errors="replace").splitlines()
+
+    def metrics(self) -> dict[str, float]:
+        text = self.request("GET", "/metrics", timeout_secs=0.5 * self.cluster.options.time_scale).body.decode()
+        return {name: float(value) for name, value in re.findall(r"^mcp_v8_(\w+) (\S+)$", text, re.MULTILINE)}
+
+    def is_ready(self) -> bool:
+        if self.process.poll() is not None:
+            raise RuntimeError(f"{self} has exited: {self.log()[-3:]}")
+        return self.request("GET", "/readyz").status == 200
+
+
+class Survey(NamedTuple):
+    leader: Node | None
+    term: int
+    session_claims_by_pid: Counter[int]
+
+
+class Cluster(contextlib.ExitStack):
+    def __init__(self, options: Options, directory: Path) -> None:
+        super().__init__()
+        self.options = options
+        self.directory = directory
+        self.config_path = directory / "config.toml"
+        self.projects = directory / "projects"
+        self.tools = directory / "tools"
+        self.nodes = [Node(self, number + 1) for number in range(options.nodes)]
+        self.model = Endpoint(network.MODEL_ADDRESS, MODEL_PORT, options.timeout_secs)
+        # Time limits count from the end of the random faults.
+        self.faults_end = 0.0
+        # The parent-death signal fires when the starting thread ends, so one long-lived thread starts all processes.
+        self.launcher = self.enter_context(ThreadPoolExecutor(1))
+        self.environment = {
+            **{name: os.environ[name] for name in ("PATH", "RUST_LOG") if name in os.environ},
+            "HOME": str(directory),
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "ANTHROPIC_API_KEY": "stand-in-key",
+            "ANTHROPIC_BASE_URL": f"http://{network.MODEL_ADDRESS}:{MODEL_PORT}",
+            "PROJECTS_PATH": str(self.projects),
+            "MCP_V8_ALLOW_ANONYMOUS": "true",
+            "MCP_V8_CLUSTER_SECRET": os.urandom(16).hex(),
+            "MCP_V8_VERIFY_STATES": os.environ.get("MCP_V8_VERIFY_STATES", "false"),
+        }
+
+    def configuration(self) -> str:
+        def server(name: str) -> str:
+            return f"""[mcp_servers.{name}]
+                command = "{sys.executable}"
+                args = ["-S", "{HERE / "tool_server.py"}", "{self.tools}", "{name}"]
+                env-vars = ["NEMESIS_NODE"]"""
+
+        return f"""
+            allow-commands = true
+            runs-ready = 2
+            timeout-secs = 300
+            [net.once]
+            hosts = ["{network.HUB_ADDRESS}:{ONCE_PORT}"]
+            [net.keyed]
+            hosts = ["{network.HUB_ADDRESS}:{KEYED_PORT}"]
+            idempotency = {{ header = "Idempotency-Key", for = "1h" }}
+            [tools]
+            approve = ["shop.pay", "slow.pay", "cart.pay"]
+            timeout-secs = 300
+            start-timeout-secs = 300
+            {server("shop")}
+            {server("slow")}
+            {server("cart")}
+            per = "session"
+        """
+
+    def start(self) -> None:
+        """Must be called before any other thread starts, because it enters the hub's namespace."""
+        self.enter_context(network.isolated({node.name: node.address for node in self.nodes}))
+        self.callback(self.save_logs)
+        # Commands run as an unprivileged user, who must be able to reach the checkouts.
+        self.directory.chmod(0o755)
+        self.projects.mkdir()
+        self.tools.mkdir()
+        self.config_path.write_text(self.configuration())
+        stand_in = str(HERE.parent / "models" / "standin.py")
+        self.launch([sys.executable, stand_in, "--host", self.model.address, "--port", str(MODEL_PORT), "--no-bodies"], "model")
+        for node in self.nodes:
+            node.start()
+        self.wait("the model to start", lambda: self.model.request("GET", "/held").status == 200)
+        self.wait_ready()
+
+    def launch(self, command: list[str], name: str) -> subprocess.Popen[bytes]:
+        def start() -> subprocess.Popen[bytes]:
+            with (self.directory / f"{name}.log").open("ab") as log:
+                return subprocess.Popen(
+                    ["setpriv", "--pdeathsig", "KILL", *command],
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    env={**self.environment, "NEMESIS_NODE": name},
+                    start_new_session=True,
+                )
+
+        process = self.launcher.submit(start).result()
+        self.callback(process.wait)
+        self.callback(process.kill)
+        return process
+
+    def save_logs(self) -> None:
+        if self.options.keep:
+            for log in self.directory.glob("*.log"):
+                shutil.copy(log, self.options.keep)
+
+    def node(self, name: str) -> Node:
+        return next(node for node in self.nodes if node.name == name)
+
+    def deadline(self) -> float:
+        return max(now(), self.faults_end) + self.options.timeout_secs
+
+    def wait(self, subject: str, condition: Callable[[], Result | None], interval_secs: float = 0.2) -> Result:
+        if result := poll(condition, self.deadline(), interval_secs):
+            return result
+        raise LivenessError(f"waiting for {subject}")
+
+    def wait_ready(self) -> None:
+        for node in self.nodes:
+            self.wait(f"{node} to be ready", node.is_ready)
+
+    def try_admin(self, *words: str, avoid: Node | None = None) -> subprocess.CompletedProcess[str]:
+        """Runs an operator's command once."""
+        endpoints = ",".join(node.raft_address for node in sorted(self.nodes, key=lambda node: node is avoid))
+        timeout_secs = round(5 * self.options.time_scale)
+        command = [str(self.options.program), "admin", "--endpoints", endpoints, "--timeout-secs", str(timeout_secs), *words]
+        try:
+            return subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=2 * timeout_secs)
+        except subprocess.TimeoutExpired:
+            return subprocess.CompletedProcess(command, -signal.SIGKILL, "", "the command did not exit")
+
+    def admin(self, *words: str, avoid: Node | None = None) -> None:
+        """Repeats an operator's command until it succeeds."""
+        deadline = now() + self.options.timeout_secs
+        while (done := self.try_admin(*words, avoid=avoid)).returncode:
+            if now() > deadline:
+                raise LivenessError(f"admin {' '.join(words)}: {done.stderr}{done.stdout}")
+            time.sleep(0.4)
+
+    def survey(self) -> Survey:
+        metrics = {node: node.metrics() for node in self.nodes}
+        terms = {node: int(metrics[node].get("cluster_term", 0)) for node in self.nodes}
+        leaders = [node for node in self.nodes if metrics[node].get("cluster_is_leader")]
+        claims = Counter({node.process.pid: int(metrics[node].get("session_claims_total", 0)) for node in self.nodes})
+        return Survey(max(leaders, key=lambda node: terms[node], default=None), max(terms.values()), claims)
+
+    def crashes(self) -> Iterator[str]:
+        for node in self.nodes:
+            if node.process.poll() is not None and not node.may_exit:
+                yield f"node exited: {node} with status {node.process.returncode}: {node.log()[-2:]}"
+            yield from (f"node panicked: {node}: {line}" for line in node.log() if "panicked" in line)

@@ -10,7 +10,7 @@ use crate::config::auth::quotas::QuotaTable;
 use crate::config::commands::CommandsTable;
 use crate::config::net::tables::{NetTable, SecretTable};
 use crate::config::tools::ToolsTable;
-use crate::config::tools::server_table::ServerTable;
+use crate::config::tools::entry::ServerEntry;
 use crate::config::{AuthMethod, LogFormat, S3Durability, SandboxMode};
 
 /// Generates the `Settings` struct and `Settings::or`, which must cover every field.
@@ -497,16 +497,17 @@ settings! {
     #[arg(long, value_name = "MIB", help_heading = "Network access")]
     replies_kept_mb: u64,
 
-    /// Allow code to call the MCP servers in these JSON files, comma-separated
+    /// Allow code to call the MCP servers in these JSON or TOML files, comma-separated
     ///
-    /// The files of Claude, VS Code, Cursor and Gemini CLI work unchanged. Servers can also be `[mcp_servers.NAME]`
-    /// tables in the configuration file, whose `[tools]` table sets limits and approval rules.
+    /// Reads the files of Claude, VS Code, Cursor, Cline, Codex and Gemini CLI, and skips an unusable entry with a
+    /// warning. Servers can also be `[mcp_servers.NAME]` tables in the configuration file, whose `[tools]` table
+    /// sets limits and approval rules.
     #[arg(long, value_name = "FILE", value_delimiter = ',', help_heading = "MCP servers")]
     mcp_servers: Vec<PathBuf>,
     /// The `[mcp_servers.NAME]` tables of the configuration file.
     #[arg(skip)]
     #[serde(rename = "mcp_servers")]
-    mcp_server_tables: BTreeMap<String, ServerTable>,
+    mcp_server_tables: BTreeMap<String, ServerEntry>,
     /// The `[tools]` table of the configuration file.
     #[arg(skip)]
     tools: ToolsTable,

@@ -16,26 +16,30 @@ const LISTED_KEYS_MAX: usize = 24;
 ///
 /// The result never quotes the line, because the value of a misspelled key may be a secret.
 pub(in crate::config) fn error(path: &Path, text: &str, source: &toml::de::Error) -> Option<Error> {
-    let rest = source.message().strip_prefix("unknown field `")?;
-    let (key, expected) = rest.rsplit_once("`, expected ")?;
-    let valid_keys: Vec<&str> = expected.split('`').skip(1).step_by(2).collect();
+    let (key, advice) = key_and_advice(source.message())?;
     let before = text.get(..source.span()?.start)?;
     Some(Error::UnknownKey {
         path: path.to_owned(),
         line: 1 + before.matches('\n').count(),
         key: key.to_owned(),
-        advice: advice(key, &valid_keys),
+        advice: advice
+            .unwrap_or_else(|| "use the name of a flag without its leading dashes".to_owned()),
     })
 }
 
-fn advice(key: &str, valid_keys: &[&str]) -> String {
-    match closest(key, valid_keys) {
-        Some(suggestion) => format!("did you mean `{suggestion}`?"),
+/// If `message` is serde's error for an unknown key, returns that key and any advice on the valid ones.
+pub(in crate::config) fn key_and_advice(message: &str) -> Option<(&str, Option<String>)> {
+    let rest = message.strip_prefix("unknown field `")?;
+    let (key, expected) = rest.rsplit_once("`, expected ")?;
+    let valid_keys: Vec<&str> = expected.split('`').skip(1).step_by(2).collect();
+    let advice = match closest(key, &valid_keys) {
+        Some(suggestion) => Some(format!("did you mean `{suggestion}`?")),
         None if valid_keys.len() <= LISTED_KEYS_MAX => {
-            format!("this table accepts `{}`", valid_keys.join("`, `"))
+            Some(format!("this table accepts `{}`", valid_keys.join("`, `")))
         }
-        None => "use the name of a flag without its leading dashes".to_owned(),
-    }
+        None => None,
+    };
+    Some((key, advice))
 }
 
 fn closest<'a>(key: &str, valid_keys: &[&'a str]) -> Option<&'a str> {

@@ -21,12 +21,6 @@ pub enum ToolsError {
         /// The cause.
         problem: ServerProblem,
     },
-    /// Two servers have the same name in code.
-    #[error("two MCP servers are named {name:?} (`-` and `_` count as equal): rename one")]
-    DuplicateServer {
-        /// The name.
-        name: String,
-    },
     /// A pattern is malformed.
     #[error(
         "`{key}` in [tools] has the invalid pattern {pattern:?}: use SERVER.TOOL, such as \"github.delete_*\""
@@ -84,6 +78,29 @@ pub enum ServerProblem {
     /// The name cannot be used in code.
     #[error("a name must have 1 to 64 letters, digits, `_` or `-`")]
     Name,
+    /// An earlier server has the same name in code.
+    #[error("another server is also named {identifier} in code: rename one")]
+    Duplicate {
+        /// The name in code.
+        identifier: String,
+    },
+    /// The entry is a string, a list or the like.
+    #[error("expected a map with `command` or `url`")]
+    NotAnObject,
+    /// A table of the `--config` file has an unknown key.
+    #[error("unknown key `{key}`: {advice}")]
+    UnknownKey {
+        /// The key.
+        key: String,
+        /// How to find the valid key.
+        advice: String,
+    },
+    /// A variable such as `${config:NAME}` has a value only in an editor.
+    #[error("${{{kind}:…}} needs an editor: replace it with its value or with ${{env:NAME}}")]
+    EditorVariable {
+        /// The text before the colon.
+        kind: String,
+    },
     /// A key has an invalid value.
     #[error("`{key}` is not valid: {expected}")]
     Value {

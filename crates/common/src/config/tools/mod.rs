@@ -1,13 +1,17 @@
 //! Settings for the tools of other MCP servers: the servers themselves, and the rules of the `[tools]` table.
 
+mod client_file;
+pub(super) mod entry;
+mod env_file;
 pub(super) mod error;
-mod json_file;
 pub(super) mod pattern;
 pub(super) mod server;
-pub(super) mod server_table;
+mod server_list;
+mod server_table;
 #[cfg(test)]
 mod tests;
 pub(super) mod variables;
+mod working_directory;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +22,7 @@ use url::Url;
 use self::error::ToolsError;
 use self::pattern::ToolPattern;
 use self::server::ServerConfig;
+use self::server_list::ServerList;
 use self::variables::Variables;
 use super::Settings;
 use crate::caller::{Caller, Owner, Principal, Role};
@@ -39,8 +44,9 @@ pub struct ToolsConfig {
     pub webhook: Option<Url>,
     /// Limits on calls and connections.
     pub limits: ToolLimits,
-    /// Problems that do not prevent startup, to be logged.
+    /// Problems that do not prevent startup, for the log and `admin status`.
     pub warnings: Vec<String>,
+    secret_names: Vec<String>,
 }
 
 /// The tools that have no side effects.
@@ -113,7 +119,7 @@ const TIMEOUT_SECS_MAX: u64 = 86_400;
 impl Default for ToolsConfig {
     /// No servers, and the default rules.
     fn default() -> Self {
-        Self::from_table(&ToolsTable::default(), Vec::new(), Vec::new())
+        Self::from_table(&ToolsTable::default(), ServerList::default())
             .expect("the defaults are valid")
     }
 }
@@ -133,30 +139,18 @@ impl ToolsConfig {
             environment,
             secrets: secrets.map(|(name, _)| name.as_str()).collect(),
             workspace: std::env::current_dir().unwrap_or_default(),
+            entry_env: &[],
         };
-        let (mut servers, mut warnings) = (Vec::new(), Vec::new());
-        for (name, table) in settings.mcp_server_tables.iter().flatten() {
-            servers.extend(table.server(name, &variables)?);
-        }
-        for path in settings.mcp_servers.iter().flatten() {
-            servers.extend(json_file::read(path, &variables, &mut warnings)?);
-        }
-        servers.sort_by_key(|server| pattern::normalize(&server.name));
-        for pair in servers.windows(2) {
-            if pattern::normalize(&pair[0].name) == pattern::normalize(&pair[1].name) {
-                let name = pair[1].name.clone();
-                return Err(ToolsError::DuplicateServer { name });
-            }
-        }
         let table = settings.tools.clone().unwrap_or_default();
-        Self::from_table(&table, servers, warnings)
+        Self::from_table(&table, ServerList::read(settings, &variables)?)
     }
 
-    fn from_table(
-        table: &ToolsTable,
-        servers: Vec<ServerConfig>,
-        mut warnings: Vec<String>,
-    ) -> Result<Self, ToolsError> {
+    fn from_table(table: &ToolsTable, list: ServerList) -> Result<Self, ToolsError> {
+        let ServerList {
+            servers,
+            mut warnings,
+            secret_names,
+        } = list;
         // Nodes may share their rules and have different servers, so a pattern without a server is not an error.
         let mut patterns = |key: &'static str, texts: &[String]| {
             let mut patterns = Vec::new();
@@ -200,6 +194,7 @@ impl ToolsConfig {
             webhook: webhook.transpose()?,
             limits: table.limits()?,
             warnings,
+            secret_names,
         })
     }
 
@@ -241,8 +236,7 @@ impl ToolsConfig {
 
     /// Whether a server's settings refer to the named secret.
     pub(super) fn uses_secret(&self, name: &str) -> bool {
-        let mut secrets = self.servers.iter().flat_map(|it| it.secret_names());
-        secrets.any(|secret| secret == name)
+        self.secret_names.iter().any(|secret| secret == name)
     }
 }
 

@@ -1,4 +1,4 @@
-//! One server's entry, as written in a JSON file or a `[mcp_servers.NAME]` table.
+//! Validates one server's settings and expands their variables.
 //!
 //! The aliases are the spellings of other MCP clients, so that their entries can be used unchanged.
 
@@ -8,21 +8,23 @@ use std::time::Duration;
 
 use hyper::header::{HeaderName, HeaderValue};
 use serde::Deserialize;
-use zeroize::Zeroizing;
 
-use super::error::{ServerProblem, ToolsError};
+use super::error::ServerProblem;
 use super::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport, StdioServer};
 use super::variables::{Template, Variables};
-use super::{TIMEOUT_SECS_MAX, http_url};
+use super::working_directory::needs_workspace;
+use super::{TIMEOUT_SECS_MAX, env_file, http_url};
 use crate::caller::{Owner, Role};
 use crate::config::SecretText;
 
 const NAME_BYTES_MAX: usize = 64;
+/// Programs whose arguments are paths on another machine, where `~` is another directory.
+const REMOTE_LAUNCHERS: [&str; 4] = ["ssh", "docker", "podman", "kubectl"];
 
 /// A server's settings before validation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct ServerTable {
+pub(super) struct ServerTable {
     #[serde(rename = "type", alias = "transport")]
     transport: Option<String>,
     enabled: Option<bool>,
@@ -45,6 +47,8 @@ pub struct ServerTable {
     env_http_headers: BTreeMap<String, String>,
     #[serde(alias = "bearer_token_env_var")]
     bearer_token_env_var: Option<String>,
+    #[serde(alias = "bearer_token")]
+    bearer_token: Option<SecretText>,
 
     #[serde(
         alias = "includeTools",
@@ -60,11 +64,13 @@ pub struct ServerTable {
     )]
     exclude_tools: Vec<String>,
     #[serde(alias = "startup_timeout_sec")]
-    start_timeout_secs: Option<u64>,
+    start_timeout_secs: Option<f64>,
+    #[serde(alias = "startup_timeout_ms")]
+    startup_timeout_ms: Option<f64>,
     #[serde(alias = "tool_timeout_sec")]
-    timeout_secs: Option<u64>,
+    timeout_secs: Option<f64>,
     /// The time limit for a call, in milliseconds.
-    timeout: Option<u64>,
+    timeout: Option<f64>,
 
     shared: bool,
     per: Option<Per>,
@@ -80,7 +86,7 @@ enum Per {
 }
 
 /// Whether a server's name may contain this character.
-pub(super) fn is_name_character(letter: char) -> bool {
+fn is_name_character(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || letter == '_' || letter == '-'
 }
 
@@ -92,20 +98,14 @@ fn invalid(key: &str, expected: impl ToString) -> ServerProblem {
 }
 
 impl ServerTable {
-    /// Validates the settings and expands their variables. Returns `None` for a disabled server.
-    pub(super) fn server(
-        &self,
-        name: &str,
-        variables: &Variables<'_>,
-    ) -> Result<Option<ServerConfig>, ToolsError> {
-        if self.disabled || self.enabled == Some(false) {
-            return Ok(None);
-        }
-        let server = self.validate(name, variables);
-        server.map(Some).map_err(|problem| ToolsError::Server {
-            name: name.to_owned(),
-            problem,
-        })
+    pub(super) fn is_disabled(&self) -> bool {
+        self.disabled || self.enabled == Some(false)
+    }
+
+    /// The value of `timeout`, unless it is overridden, or is the zero with which clients ask for their default.
+    pub(super) fn timeout_ms(&self) -> Option<f64> {
+        self.timeout
+            .filter(|timeout| self.timeout_secs.is_none() && *timeout != 0.0)
     }
 
     /// Whether the entry starts mcp-v8 with a list of servers, as it does when a client and mcp-v8 share one file.
@@ -114,12 +114,14 @@ impl ServerTable {
         self.args.iter().any(is_flag) || self.env.contains_key("MCP_V8_MCP_SERVERS")
     }
 
-    fn validate(
+    pub(super) fn validate(
         &self,
         name: &str,
         variables: &Variables<'_>,
+        warnings: &mut Vec<String>,
     ) -> Result<ServerConfig, ServerProblem> {
-        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_name_character) {
+        let name = name.replace(|letter| !is_name_character(letter), "_");
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
             return Err(ServerProblem::Name);
         }
         let sharing = match (self.shared, self.per) {
@@ -132,61 +134,88 @@ impl ServerTable {
             let owners = names.iter().map(|name| name.parse::<Owner>());
             owners.collect::<Result<Vec<_>, _>>()
         });
-        let call_timeout = self.timeout_secs.map(Duration::from_secs);
-        let call_timeout = call_timeout.or(self.timeout.map(Duration::from_millis));
-        let start_timeout = self.start_timeout_secs.map(Duration::from_secs);
+        let seconds = |milliseconds: f64| milliseconds / 1000.0;
+        let call_timeout = self.timeout_secs.or(self.timeout_ms().map(seconds));
+        let start_timeout = self
+            .start_timeout_secs
+            .or(self.startup_timeout_ms.map(seconds));
         Ok(ServerConfig {
-            name: name.to_owned(),
-            transport: self.transport(variables)?,
+            name,
+            transport: self.transport(variables, warnings)?,
             sharing,
             roles: self.roles.clone(),
             owners: owners.transpose().map_err(|it| invalid("owners", it))?,
             include_tools: self.include_tools.clone(),
             exclude_tools: self.exclude_tools.clone(),
-            start_timeout: check_timeout("start-timeout-secs", start_timeout)?,
-            call_timeout: check_timeout("timeout-secs", call_timeout)?,
+            start_timeout: check_timeout("start-timeout-secs", start_timeout, warnings)?,
+            call_timeout: check_timeout("timeout-secs", call_timeout, warnings)?,
         })
     }
 
-    fn transport(&self, variables: &Variables<'_>) -> Result<ServerTransport, ServerProblem> {
-        let is_http = match self.transport.as_deref() {
+    fn transport(
+        &self,
+        variables: &Variables<'_>,
+        warnings: &mut Vec<String>,
+    ) -> Result<ServerTransport, ServerProblem> {
+        let is_http = match &self.transport {
             None => self.url.is_some(),
-            Some("stdio") => false,
-            Some("http" | "streamable-http" | "streamable_http" | "streamableHttp") => true,
-            Some(other) => {
-                let transport = other.to_owned();
-                return Err(ServerProblem::Transport { transport });
-            }
+            Some(transport) => match transport
+                .to_ascii_lowercase()
+                .replace(['-', '_'], "")
+                .as_str()
+            {
+                "stdio" | "local" => false,
+                "http" | "streamablehttp" | "streamable" | "remote" => true,
+                _ => {
+                    return Err(ServerProblem::Transport {
+                        transport: transport.clone(),
+                    });
+                }
+            },
         };
         match (is_http, &self.command, &self.url) {
-            (false, Some(command), None) => {
-                self.stdio(command, variables).map(ServerTransport::Stdio)
-            }
-            (true, None, Some(url)) => self.http(url, variables).map(ServerTransport::Http),
+            (false, Some(command), None) => self
+                .stdio(command, variables, warnings)
+                .map(ServerTransport::Stdio),
+            (true, None, Some(url)) => self
+                .http(url, variables, warnings)
+                .map(ServerTransport::Http),
             _ => Err(ServerProblem::Address),
         }
     }
 
-    fn stdio(
+    fn environment(
         &self,
-        command: &str,
         variables: &Variables<'_>,
-    ) -> Result<StdioServer, ServerProblem> {
-        if !self.headers.is_empty() {
-            let (key, transport) = ("headers", "stdio");
-            return Err(ServerProblem::WrongTransport { key, transport });
-        }
-        let path = |key, text: &str| {
-            let path = variables.expand_plain(key, text)?;
-            Ok::<_, ServerProblem>(variables.workspace.join(path))
-        };
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<(String, Template)>, ServerProblem> {
         let mut env = match &self.env_file {
-            Some(file) => read_env_file(&path("env-file", file)?)?,
+            Some(file) => env_file::read(
+                &variables
+                    .workspace
+                    .join(expand_path("env-file", file, variables)?),
+                warnings,
+            )?,
             None => Vec::new(),
         };
         for name in &self.env_vars {
-            env.push((name.clone(), Template::literal(&variables.require(name)?)));
+            env.extend(
+                optional_variable(name, variables, warnings).map(|value| (name.clone(), value)),
+            );
         }
+        // A value may refer to the file's variables, and to other values that need only the node's.
+        let mut known = env.clone();
+        for (name, value) in &self.env {
+            known.extend(
+                variables
+                    .expand(value.reveal())
+                    .map(|value| (name.clone(), value)),
+            );
+        }
+        let variables = Variables {
+            entry_env: &known,
+            ..variables.clone()
+        };
         for (name, value) in &self.env {
             env.push((name.clone(), variables.expand(value.reveal())?));
         }
@@ -194,17 +223,56 @@ impl ServerTable {
         if env.iter().any(|(name, _)| is_invalid(name)) {
             return Err(invalid("env", "a name cannot be empty or contain `=`"));
         }
-        let command = variables.expand_plain("command", command)?;
+        Ok(env)
+    }
+
+    fn stdio(
+        &self,
+        command: &str,
+        variables: &Variables<'_>,
+        warnings: &mut Vec<String>,
+    ) -> Result<StdioServer, ServerProblem> {
+        if !self.headers.is_empty() {
+            let (key, transport) = ("headers", "stdio");
+            return Err(ServerProblem::WrongTransport { key, transport });
+        }
+        let env = self.environment(variables, warnings)?;
+        let variables = Variables {
+            entry_env: &env,
+            ..variables.clone()
+        };
+        let (program, leading_args) = split_command(command);
+        let command = expand_path("command", program, &variables)?;
         if command.is_empty() {
             return Err(invalid("command", "expected a program"));
         }
-        let args = self.args.iter().map(|arg| variables.expand(arg.reveal()));
-        let cwd = self.cwd.as_deref().map(|cwd| path("cwd", cwd));
+        let is_local = !REMOTE_LAUNCHERS
+            .iter()
+            .any(|name| Path::new(&command).ends_with(name));
+        let mut args = Vec::new();
+        for argument in leading_args
+            .split_whitespace()
+            .chain(self.args.iter().map(SecretText::reveal))
+        {
+            args.push(match variables.expand_home(argument) {
+                Some(path) if is_local && Path::new(&path).exists() => Template::literal(&path),
+                _ => variables.expand(argument)?,
+            });
+        }
+        let workspace = &variables.workspace;
+        let cwd = if let Some(cwd) = &self.cwd {
+            Some(workspace.join(expand_path("cwd", cwd, &variables)?))
+        } else {
+            let samples: Vec<_> = args.iter().map(sample).collect();
+            let words: Vec<_> = samples.iter().map(SecretText::reveal).collect();
+            let node_directory = std::env::current_dir().unwrap_or_default();
+            needs_workspace(&command, &words, workspace, &node_directory).then(|| workspace.clone())
+        };
         Ok(StdioServer {
             command,
-            args: args.collect::<Result<_, _>>()?,
+            args,
             env,
-            cwd: cwd.transpose()?,
+            cwd,
         })
     }
 
@@ -212,12 +280,18 @@ impl ServerTable {
         &self,
         url: &SecretText,
         variables: &Variables<'_>,
+        warnings: &mut Vec<String>,
     ) -> Result<HttpServer, ServerProblem> {
         if !self.args.is_empty() {
             let (key, transport) = ("args", "HTTP");
             return Err(ServerProblem::WrongTransport { key, transport });
         }
-        let sample = |template: &Template| template.render(|_| "secret".to_owned().into());
+        // Here the environment only supplies variables. If one is needed and missing, its expansion fails.
+        let env = self.environment(variables, warnings).unwrap_or_default();
+        let variables = Variables {
+            entry_env: &env,
+            ..variables.clone()
+        };
         let url = variables.expand(url.reveal())?;
         let Some(parsed) = http_url(sample(&url).reveal()) else {
             return Err(invalid("url", "expected an http:// or https:// URL"));
@@ -230,8 +304,14 @@ impl ServerTable {
             headers.push((name.clone(), variables.expand_header(value.reveal())?));
         }
         for (name, variable) in &self.env_http_headers {
-            let value = variables.require(variable)?;
-            headers.push((name.clone(), Template::literal(&value)));
+            headers.extend(
+                optional_variable(variable, &variables, warnings)
+                    .map(|value| (name.clone(), value)),
+            );
+        }
+        if let Some(token) = &self.bearer_token {
+            let value = variables.expand_header(&format!("Bearer {}", token.reveal()))?;
+            headers.push(("Authorization".to_owned(), value));
         }
         if let Some(variable) = &self.bearer_token_env_var {
             let value = format!("Bearer {}", variables.require(variable)?);
@@ -249,36 +329,59 @@ impl ServerTable {
     }
 }
 
-fn check_timeout(key: &str, timeout: Option<Duration>) -> Result<Option<Duration>, ServerProblem> {
-    match timeout {
-        Some(timeout) if timeout.is_zero() || timeout.as_secs() > TIMEOUT_SECS_MAX => {
-            Err(invalid(key, "expected more than zero and at most a day"))
-        }
-        timeout => Ok(timeout),
-    }
+/// Renders a template with a stand-in for each secret.
+fn sample(template: &Template) -> SecretText {
+    template.render(|_| "secret".to_owned().into())
 }
 
-/// Reads `NAME=value` lines. A line may start with `export`, and a value may be quoted.
-fn read_env_file(path: &Path) -> Result<Vec<(String, Template)>, ServerProblem> {
-    let problem = |reason: String| ServerProblem::EnvFile {
-        path: path.to_owned(),
-        reason,
+fn expand_path(
+    key: &'static str,
+    text: &str,
+    variables: &Variables<'_>,
+) -> Result<String, ServerProblem> {
+    let path = variables.expand_plain(key, text)?;
+    Ok(variables.expand_home(&path).unwrap_or(path))
+}
+
+/// Splits a command line such as `npx -y server`, which Cursor accepts. A path may contain spaces, and is not split.
+fn split_command(command: &str) -> (&str, &str) {
+    let is_command_line = |(program, rest): &(&str, &str)| {
+        let is_path = program.contains(['/', '$']) || Path::new(command).exists();
+        !is_path && !rest.contains(['"', '\'', '\\'])
     };
-    let text = std::fs::read_to_string(path).map_err(|error| problem(error.to_string()))?;
-    let text = Zeroizing::new(text);
-    let mut env = Vec::new();
-    for (index, line) in text.lines().map(str::trim).enumerate() {
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let assignment = line.strip_prefix("export ").unwrap_or(line);
-        let Some((name, value)) = assignment.split_once('=') else {
-            return Err(problem(format!("line {} is not NAME=value", index + 1)));
-        };
-        let value = value.trim();
-        let unquote = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
-        let value = unquote('"').or_else(|| unquote('\'')).unwrap_or(value);
-        env.push((name.trim().to_owned(), Template::literal(value)));
+    command
+        .split_once(' ')
+        .filter(is_command_line)
+        .unwrap_or((command, ""))
+}
+
+/// The value of a variable that is passed on only if it is set, as in Codex.
+fn optional_variable(
+    name: &str,
+    variables: &Variables<'_>,
+    warnings: &mut Vec<String>,
+) -> Option<Template> {
+    let value = (variables.environment)(name);
+    if value.is_none() {
+        warnings.push(format!(
+            "the environment variable {name} is not set, so it is not passed on"
+        ));
     }
-    Ok(env)
+    value.as_deref().map(Template::literal)
+}
+
+fn check_timeout(
+    key: &str,
+    seconds: Option<f64>,
+    warnings: &mut Vec<String>,
+) -> Result<Option<Duration>, ServerProblem> {
+    match seconds {
+        None => Ok(None),
+        Some(seconds) if seconds > TIMEOUT_SECS_MAX as f64 => {
+            warnings.push(format!("`{key}` is reduced to its maximum of one day"));
+            Ok(Some(Duration::from_secs(TIMEOUT_SECS_MAX)))
+        }
+        Some(seconds) if seconds > 0.0 => Ok(Some(Duration::from_secs_f64(seconds))),
+        Some(_) => Err(invalid(key, "expected more than zero")),
+    }
 }

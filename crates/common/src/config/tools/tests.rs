@@ -122,7 +122,7 @@ fn errors_name_the_remedy_and_no_value() {
         ),
         (
             r#"{"command": "a", "args": "hunter2"}"#,
-            "`args` is not valid: expected a sequence",
+            "`args` is not valid: expected an object or a list",
         ),
         (
             r#"{"command": "a", "shared": true, "per": "session"}"#,
@@ -132,7 +132,7 @@ fn errors_name_the_remedy_and_no_value() {
             r#"{"command": "a", "roles": ["root"]}"#,
             "`roles` is not valid",
         ),
-        (r#"{"command": "a", "timeout": 0}"#, "more than zero"),
+        (r#"{"command": "a", "timeout": -1}"#, "more than zero"),
         (
             r#"{"command": "a", "envFile": "missing"}"#,
             "environment file",
@@ -153,15 +153,16 @@ fn errors_name_the_remedy_and_no_value() {
         ),
         (r#""hunter2""#, "expected a map"),
         (r#"{"command": "a"}, "a_b": {"command": "b"}"#, "rename one"),
-        ("{", "not valid JSON"),
     ] {
         let json = format!(r#"{{"mcpServers": {{"a-b": {entry}}}}}"#);
-        let error = load("", &json).expect_err(entry);
+        let error = load("", &json).expect(entry).warnings.concat();
+        assert!(error.contains("is skipped"), "{error}");
         assert!(
             error.contains(expected) && !error.contains("hunter2"),
             "{error}"
         );
     }
+    assert!(load("", "{").unwrap_err().contains("not valid JSON"));
     assert!(load("", "[]").unwrap_err().contains("mcpServers"));
     for (line, expected) in [
         ("safe = 'all'", "\"hints\""),
@@ -258,6 +259,7 @@ fn expansion_accepts_any_text() {
         environment: &|_| Some("x".to_owned()),
         secrets: Vec::new(),
         workspace: "/".into(),
+        entry_env: &[],
     };
     for text in all_texts("${}:é") {
         match variables.expand_plain("command", &text) {

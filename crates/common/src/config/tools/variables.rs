@@ -8,6 +8,18 @@ use std::path::PathBuf;
 use super::error::ServerProblem;
 use crate::config::SecretText;
 
+/// Other clients' names for the directory that a file configures.
+const WORKSPACE_ALIASES: [&str; 6] = [
+    "workspaceRoot",
+    "workspacePath",
+    "cwd",
+    "extensionPath",
+    "CLAUDE_PROJECT_DIR",
+    "CLAUDE_PLUGIN_ROOT",
+];
+/// Maximum number of variables inside one default.
+const NESTED_VARIABLES_MAX: usize = 16;
+
 /// A setting that may contain credentials and references to secrets. `Debug` output hides the text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Template(Vec<Part>);
@@ -59,13 +71,15 @@ pub(super) struct Variables<'a> {
     pub secrets: Vec<&'a str>,
     /// The value of `${workspaceFolder}`.
     pub workspace: PathBuf,
+    /// The entry's own variables, which apply where the node's environment has none of that name.
+    pub entry_env: &'a [(String, Template)],
 }
 
 impl Variables<'_> {
     /// Expands each `${…}`, or a `$NAME` that is the whole text. Any other `$NAME` may be meant for a shell.
     pub fn expand(&self, text: &str) -> Result<Template, ServerProblem> {
         if let Some(name) = text.strip_prefix('$').filter(|name| is_bare_name(name)) {
-            return Ok(Template::literal(&self.require(name)?));
+            return self.lookup(name);
         }
         let mut template = Template::default();
         let mut rest = text;
@@ -75,9 +89,9 @@ impl Variables<'_> {
                 rest = after;
                 continue;
             }
-            let (variable, after) = after.split_once('}').ok_or(ServerProblem::Unclosed)?;
+            let (variable, after) = split_at_closing_brace(after).ok_or(ServerProblem::Unclosed)?;
             template.push_text(before);
-            template.0.push(self.resolve(variable)?);
+            template.0.extend(self.resolve(variable)?.0);
             rest = after;
         }
         template.push_text(rest);
@@ -92,6 +106,15 @@ impl Variables<'_> {
             }
             _ => self.expand(text),
         }
+    }
+
+    /// Replaces a leading `~` or `$HOME`. Returns `None` if the path has neither.
+    pub fn expand_home(&self, path: &str) -> Option<String> {
+        let rest = path
+            .strip_prefix('~')
+            .or_else(|| path.strip_prefix("$HOME"))?;
+        let home = (self.environment)("HOME")?;
+        (rest.is_empty() || rest.starts_with('/')).then(|| format!("{home}{rest}"))
     }
 
     /// Expands a setting that is shown in logs, and so must not refer to a secret.
@@ -111,19 +134,39 @@ impl Variables<'_> {
         })
     }
 
-    fn resolve(&self, variable: &str) -> Result<Part, ServerProblem> {
+    fn lookup(&self, name: &str) -> Result<Template, ServerProblem> {
+        self.require(name)
+            .map(|value| Template::literal(&value))
+            .or_else(|unset| {
+                let own = self.entry_env.iter().rfind(|(key, _)| key == name);
+                own.map(|(_, value)| value.clone()).ok_or(unset)
+            })
+    }
+
+    fn resolve(&self, variable: &str) -> Result<Template, ServerProblem> {
         if let Some(name) = variable.strip_prefix("secret:") {
             let name = name.to_owned();
             return match self.secrets.contains(&name.as_str()) {
-                true => Ok(Part::Secret(name)),
+                true => Ok(Template(vec![Part::Secret(name)])),
                 false => Err(ServerProblem::UnknownSecret { name }),
             };
         }
         if let Some(id) = variable.strip_prefix("input:") {
             return Err(ServerProblem::Input { id: id.to_owned() });
         }
+        if let Some((kind @ ("config" | "command" | "workspaceFolder"), rest)) =
+            variable.split_once(':')
+            && !rest.starts_with('-')
+        {
+            return Err(ServerProblem::EditorVariable {
+                kind: kind.to_owned(),
+            });
+        }
         let text = match variable {
             "workspaceFolder" => self.workspace.display().to_string(),
+            _ if WORKSPACE_ALIASES.contains(&variable) => {
+                (self.environment)(variable).unwrap_or_else(|| self.workspace.display().to_string())
+            }
             "workspaceFolderBasename" => {
                 let name = self.workspace.file_name().unwrap_or_default();
                 name.display().to_string()
@@ -135,14 +178,29 @@ impl Variables<'_> {
                 match name.split_once(":-") {
                     Some((name, default)) => {
                         let value = (self.environment)(name).filter(|value| !value.is_empty());
-                        value.unwrap_or_else(|| default.to_owned())
+                        match value {
+                            Some(value) => value,
+                            None if default.contains("${") => return self.expand(default),
+                            None => default.to_owned(),
+                        }
                     }
-                    None => self.require(name)?,
+                    None => return self.lookup(name),
                 }
             }
         };
-        Ok(Part::Text(text.into()))
+        Ok(Template::literal(&text))
     }
+}
+
+/// Splits the text after a `${` at the matching `}`. A default may contain variables, as in `${A:-${B}}`.
+fn split_at_closing_brace(text: &str) -> Option<(&str, &str)> {
+    let mut braces = text
+        .match_indices('}')
+        .enumerate()
+        .take(NESTED_VARIABLES_MAX + 1);
+    let (_, (end, _)) =
+        braces.find(|(closed, (end, _))| text[..*end].matches("${").count() == *closed)?;
+    Some((&text[..end], &text[end + 1..]))
 }
 
 /// Whether `name` is an upper-case identifier.

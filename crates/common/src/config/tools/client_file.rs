@@ -1,0 +1,105 @@
+//! Reads the files in which MCP clients list their servers.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Map, Value};
+use zeroize::Zeroizing;
+
+use super::entry::ServerEntry;
+use super::error::ToolsError;
+use crate::util::{json_text, text};
+
+/// JSON pointers to the objects that list servers. A file may have several.
+const SERVER_LISTS: [&str; 3] = ["/mcpServers", "/servers", "/mcp/servers"];
+/// The lists of Codex, Zed, Amp, VS Code's settings and workspaces, and dev containers.
+const OTHER_SERVER_LISTS: [&str; 6] = [
+    "/mcp_servers",
+    "/context_servers",
+    "/amp.mcpServers",
+    "/mcp.servers",
+    "/settings/mcp/servers",
+    "/customizations/vscode/mcp/servers",
+];
+/// The lists of OpenCode and of Claude's plugins. Other files have unrelated settings in these positions.
+const AMBIGUOUS_SERVER_LISTS: [&str; 2] = ["/mcp", ""];
+/// The directories in which clients keep a workspace's settings.
+const SETTINGS_DIRECTORIES: [&str; 5] = [".vscode", ".cursor", ".gemini", ".codex", ".zed"];
+
+/// Returns the entries of a file, with their names.
+pub(super) fn read(path: &Path) -> Result<Vec<(String, ServerEntry)>, ToolsError> {
+    let error = |reason: String| ToolsError::File {
+        path: path.to_owned(),
+        reason,
+    };
+    let document = parse(path).map_err(error)?;
+    let lists = server_lists(&document);
+    if lists.is_empty() {
+        return Err(error(
+            "it has no \"mcpServers\", \"servers\" or \"mcp_servers\" object".to_owned(),
+        ));
+    }
+    let entries = lists
+        .into_iter()
+        .flatten()
+        .filter(|(name, _)| is_selected(&document, name));
+    Ok(entries
+        .map(|(name, entry)| (name.clone(), ServerEntry(entry.clone())))
+        .collect())
+}
+
+fn parse(path: &Path) -> Result<Value, String> {
+    let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
+    let text = text::decode_owned(bytes).map_err(|error| error.to_string())?;
+    let text = Zeroizing::new(text);
+    if path
+        .extension()
+        .is_some_and(|extension| extension == "toml")
+    {
+        // The full error quotes the line, which may contain a credential.
+        return toml::from_str(&text).map_err(|error| {
+            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+            let line = 1 + before.filter(|byte| *byte == b'\n').count();
+            format!("line {line} is not valid TOML: {}", error.message())
+        });
+    }
+    let json = json_text::replace_lone_surrogates(&text);
+    let document = jsonc_parser::parse_to_serde_value::<Value>(&json, &Default::default());
+    document.map_err(|error| format!("it is not valid JSON: {error}"))
+}
+
+fn server_lists(document: &Value) -> Vec<&Map<String, Value>> {
+    let list_at = |pointer: &'static str| document.pointer(pointer)?.as_object();
+    let mut lists: Vec<_> = SERVER_LISTS.into_iter().filter_map(list_at).collect();
+    if lists.is_empty() {
+        lists.extend(OTHER_SERVER_LISTS.into_iter().filter_map(list_at));
+    }
+    if lists.is_empty() {
+        let is_server =
+            |entry: &Value| entry.get("command").is_some() || entry.get("url").is_some();
+        let mut candidates = AMBIGUOUS_SERVER_LISTS.into_iter().filter_map(list_at);
+        lists.extend(
+            candidates
+                .find(|list| list.values().all(Value::is_object) && list.values().any(is_server)),
+        );
+    }
+    lists
+}
+
+/// Applies Gemini CLI's lists of allowed and excluded servers.
+fn is_selected(document: &Value, name: &str) -> bool {
+    let contains_name = |pointer| {
+        let names = document.pointer(pointer)?.as_array()?;
+        Some(names.iter().any(|listed| listed == name))
+    };
+    contains_name("/mcp/allowed") != Some(false) && contains_name("/mcp/excluded") != Some(true)
+}
+
+/// The directory that the file configures.
+pub(super) fn workspace_of(file: &Path) -> PathBuf {
+    let mut path = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+    path.pop();
+    if SETTINGS_DIRECTORIES.iter().any(|name| path.ends_with(name)) {
+        path.pop();
+    }
+    path
+}

@@ -1,0 +1,209 @@
+//! Converts a server's entry from the forms of the various MCP clients to a [`ServerTable`].
+
+use std::fmt;
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::error::ServerProblem;
+use super::server_table::ServerTable;
+use crate::config::sources::unknown_key;
+use crate::util::lenient::Lenient;
+
+/// Keys that concern only a client's user interface, and are ignored without a warning.
+const INTERFACE_KEYS: [&str; 9] = [
+    "alwaysAllow",
+    "autoApprove",
+    "description",
+    "dev",
+    "gallery",
+    "name",
+    "source",
+    "trust",
+    "version",
+];
+/// Keys of Codex that have no effect here. Unlike other unknown keys, they are no error in the `--config` file.
+const CODEX_KEYS: [&str; 10] = [
+    "auth",
+    "default_tools_approval_mode",
+    "environment_id",
+    "experimental_environment",
+    "oauth",
+    "oauth_resource",
+    "required",
+    "scopes",
+    "supports_parallel_tool_calls",
+    "tools",
+];
+/// Keys that only Cline and its forks write.
+const CLINE_KEYS: [&str; 3] = ["alwaysAllow", "autoApprove", "transportType"];
+/// The longest `timeout` that Cline accepts.
+const CLINE_TIMEOUT_SECS_MAX: f64 = 3600.0;
+
+/// The kind of file that contains an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The `--config` file, in which a mistake prevents startup.
+    ConfigFile,
+    /// An `--mcp-servers` file. Other programs read it too, so it may have keys and entries that only they can use.
+    ClientFile,
+}
+
+/// A server's entry as it was written. `Debug` output hides it, because it may contain credentials.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[serde(transparent)]
+pub struct ServerEntry(pub(super) Value);
+
+impl fmt::Debug for ServerEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(server entry)")
+    }
+}
+
+impl ServerEntry {
+    /// Whether the entry refers to the named secret.
+    pub(super) fn mentions_secret(&self, name: &str) -> bool {
+        self.0.to_string().contains(&format!("${{secret:{name}}}"))
+    }
+
+    /// Checks the keys and the types of their values.
+    pub(super) fn table(
+        &self,
+        origin: Origin,
+        warnings: &mut Vec<String>,
+    ) -> Result<ServerTable, ServerProblem> {
+        let mut entry = self
+            .0
+            .as_object()
+            .ok_or(ServerProblem::NotAnObject)?
+            .clone();
+        normalize(&mut entry);
+        let is_from_cline = CLINE_KEYS.iter().any(|key| entry.contains_key(*key));
+        let mut known = Map::new();
+        let mut table = ServerTable::default();
+        for (key, value) in entry {
+            if INTERFACE_KEYS.contains(&key.as_str()) {
+                continue;
+            }
+            known.insert(key.clone(), value);
+            // Converting after each key attributes an error to that key.
+            let message = match Lenient::<ServerTable>::deserialize(Value::Object(known.clone())) {
+                Ok(Lenient(converted)) => {
+                    table = converted;
+                    continue;
+                }
+                Err(error) => error.to_string(),
+            };
+            let Some((_, advice)) = unknown_key::key_and_advice(&message) else {
+                // Serde's messages quote the offending value, which may be a credential.
+                let expected = message.rfind("expected").map(|start| &message[start..]);
+                let expected = expected.unwrap_or("it is set twice").to_owned();
+                return Err(ServerProblem::Value { key, expected });
+            };
+            if origin == Origin::ConfigFile && !CODEX_KEYS.contains(&key.as_str()) {
+                let advice =
+                    advice.unwrap_or_else(|| "see docs/mcp-servers.md for the keys".to_owned());
+                return Err(ServerProblem::UnknownKey { key, advice });
+            }
+            warnings.push(format!("ignoring the unsupported key {key:?}"));
+            known.remove(&key);
+        }
+        if let Some(timeout) = table.timeout_ms()
+            && (timeout < 1000.0 || (is_from_cline && timeout <= CLINE_TIMEOUT_SECS_MAX))
+        {
+            warnings.push(format!(
+                "`timeout` is in milliseconds, so calls fail after {timeout} ms; if it means seconds, as in Cline, \
+                 also set `timeout-secs` to {timeout}"
+            ));
+        }
+        Ok(table)
+    }
+}
+
+fn normalize(entry: &mut Map<String, Value>) {
+    // Continue nests the settings in `transport`, and Zed in `command`.
+    for key in ["transport", "command"] {
+        if let Some(Value::Object(nested)) = entry.get(key).cloned() {
+            entry.remove(key);
+            for (name, value) in nested {
+                let name = if name == "path" { key } else { name.as_str() };
+                entry.entry(name).or_insert(value);
+            }
+        }
+    }
+    // Settings dialogs leave unused fields empty.
+    let may_be_empty = ["type", "command", "args", "url", "envFile"];
+    entry.retain(|key, value| {
+        !(value.is_null() || (value.as_str() == Some("") && may_be_empty.contains(&key.as_str())))
+    });
+    for (preferred, other) in [
+        ("type", "transport"),
+        ("httpUrl", "url"),
+        ("httpUrl", "serverUrl"),
+        ("url", "serverUrl"),
+    ] {
+        if entry.contains_key(preferred) {
+            entry.remove(other);
+        }
+    }
+    normalize_opencode(entry);
+    // Codex also accepts `{ name = "NAME", source = "local" }`.
+    for variable in entry.get_mut("env_vars").map(members).unwrap_or_default() {
+        if let Some(name) = variable.get("name").cloned() {
+            *variable = name;
+        }
+    }
+    entry.values_mut().for_each(stringify_members);
+}
+
+/// OpenCode has the whole command line in `command`, calls `env` `environment`, and writes variables as `{env:NAME}`.
+fn normalize_opencode(entry: &mut Map<String, Value>) {
+    let words = entry.get("command").and_then(Value::as_array).cloned();
+    if words.is_none() && entry.get("type").and_then(Value::as_str) != Some("remote") {
+        return;
+    }
+    if let Some([program, arguments @ ..]) = words.as_deref() {
+        entry.insert("command".to_owned(), program.clone());
+        if let Value::Array(args) = entry.entry("args").or_insert(Value::Array(Vec::new())) {
+            *args = [arguments, args.as_slice()].concat();
+        }
+    }
+    if let Some(environment) = entry.remove("environment") {
+        entry.entry("env").or_insert(environment);
+    }
+    entry.values_mut().for_each(convert_opencode_variables);
+}
+
+fn convert_opencode_variables(value: &mut Value) {
+    if let Value::String(text) = value {
+        *text = text.replace("${env:", "{env:").replace("{env:", "${env:");
+    }
+    members(value)
+        .into_iter()
+        .for_each(convert_opencode_variables);
+}
+
+fn members(value: &mut Value) -> Vec<&mut Value> {
+    match value {
+        Value::Array(items) => items.iter_mut().collect(),
+        Value::Object(fields) => fields.values_mut().collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Converts numbers and booleans in `args`, `env` and `headers` to strings, as the clients do. `null` means unset.
+fn stringify_members(value: &mut Value) {
+    if let Value::Object(fields) = value {
+        fields.retain(|_, field| !field.is_null());
+    }
+    for member in members(value) {
+        // The parser has rounded an integer beyond 64 bits. It stays a number, and so is rejected.
+        let is_rounded = member.is_f64()
+            && member
+                .as_f64()
+                .is_some_and(|number| number.abs() >= i64::MAX as f64);
+        if (member.is_number() && !is_rounded) || member.is_boolean() {
+            *member = Value::String(member.to_string());
+        }
+    }
+}

@@ -2,6 +2,7 @@
 
 import { fill, h } from "../lib/dom.js";
 import { humanize } from "../lib/format.js";
+import { parseJson, parseNumber, primitiveText } from "../lib/json.js";
 import { field } from "./basics.js";
 import { isRecord, preview } from "./value.js";
 
@@ -70,8 +71,9 @@ export function schemaControl(anySchema, name, required) {
   }
   if (schema.type === "number" || schema.type === "integer") {
     const step = schema.type === "integer" ? 1 : "any";
-    const input = h("input", { type: "number", required, step, min: schema.minimum, max: schema.maximum, value: schema.default });
-    return control(input, () => (input.value === "" ? undefined : input.valueAsNumber));
+    const [min, max, value] = [schema.minimum, schema.maximum, schema.default].map(primitiveText);
+    const input = h("input", { type: "number", required, step, min, max, value });
+    return control(input, () => (input.value === "" ? undefined : parseNumber(input.value)));
   }
   if (schema.type === "string") {
     /** @type {Record<string, string>} */
@@ -85,7 +87,7 @@ export function schemaControl(anySchema, name, required) {
   const read = () => {
     if (input.value.trim() === "") return undefined;
     try {
-      return JSON.parse(input.value);
+      return parseJson(input.value);
     } catch (error) {
       if (allowsText) return input.value;
       throw new Error(`${title} is not valid JSON: ${error instanceof Error ? error.message : error}`);

@@ -2,6 +2,7 @@
 
 import { h } from "../lib/dom.js";
 import { formatCount, plural } from "../lib/format.js";
+import { isRawNumber, primitiveText } from "../lib/json.js";
 import { button } from "./actions.js";
 import { disclosure } from "./basics.js";
 import { clipped } from "./code.js";
@@ -18,7 +19,7 @@ const PICTURE_TYPES = ["image/png", "image/jpeg", "image/gif", "image/webp", "im
  * @returns {value is Record<string, Json>}
  */
 export function isRecord(value) {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !isRawNumber(value);
 }
 
 /**
@@ -47,7 +48,7 @@ function showInvisible(text) {
 function treeNode(value, openLevels, key) {
   const label = key !== undefined && h("span", "key", `${showInvisible(key)}: `);
   if (typeof value === "string") return h("div", "leaf", label, h("span", "token-string", `"${showInvisible(value)}"`));
-  if (typeof value !== "object" || value === null) return h("div", "leaf", label, h("span", "token-number", String(value)));
+  if (typeof value !== "object" || value === null || isRawNumber(value)) return h("div", "leaf", label, h("span", "token-number", primitiveText(value ?? "null")));
   const entries = Object.entries(value);
   const [open, close, noun] = Array.isArray(value) ? ["[", "]", "item"] : ["{", "}", "field"];
   if (!entries.length) return h("div", "leaf", label, open, close);
@@ -90,7 +91,7 @@ function columnsOf(value) {
 export function dataTable(label, titles, rows) {
   const columns = titles.map((title, index) => ({
     title,
-    class: rows.every((row) => /^-?[\d.,]*$/.test(String(row[index] ?? ""))) ? "numeric" : "",
+    class: rows.every((row) => /^-?[\d.,]*$/.test(JSON.stringify(row[index] ?? "").replaceAll('"', ""))) ? "numeric" : "",
     cell: (/** @type {Json[]} */ row) => (typeof row[index] === "string" ? row[index] : preview(row[index])),
   }));
   const element = table(label, columns, rows);

@@ -1,6 +1,7 @@
 // The client for the HTTP API: credentials, errors, retries and the state of the connection.
 
 import { withQuery } from "./address.js";
+import { parseJson } from "./json.js";
 
 const TOKEN_KEY = "mcp-v8.token";
 const RETRY_DELAY_MS_MIN = 250;
@@ -216,7 +217,7 @@ export function exchange(path, options, read) {
  */
 export async function request(path, options = {}) {
   const text = await exchange(path, options, (response) => response.text());
-  return text ? JSON.parse(text) : undefined;
+  return text ? parseJson(text) : undefined;
 }
 
 /**

@@ -1,6 +1,7 @@
 // Reads server-sent events with `fetch`. `EventSource` cannot send an Authorization header.
 
 import { ApiError, noResponse, retry, send } from "./api.js";
+import { parseJson } from "./json.js";
 
 /** The server sends a keep-alive comment every 15 seconds, so a longer silence means that the connection is dead. */
 const SILENCE_MS_MAX = 40_000;
@@ -84,7 +85,7 @@ export function follow(path, { query, signal, onConnect }, onEvent) {
         if (!chunk) return false;
         if (chunk.done) throw noResponse();
         for (const event of parser.push(chunk.value)) {
-          const data = JSON.parse(event.data);
+          const data = parseJson(event.data);
           if (event.name === "error" && data.detail) throw new ApiError(data, response.headers.get("X-Request-Id"));
           lastId = event.id ?? lastId;
           onEvent(event.name, data);

@@ -1,12 +1,14 @@
 //! Request parsing shared by all routes: buffered bodies, JSON and query parameters.
 
+use std::borrow::Cow;
+
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, FailedToBufferBody};
 use axum::extract::{FromRequest, Query, Request};
 use axum::http::{HeaderMap, Uri, header};
 use common::error_code::ErrorCode;
 use common::util::lenient::Lenient;
-use common::util::text;
+use common::util::{json_text, text};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use service::Services;
 
@@ -69,12 +71,12 @@ pub fn value(body: &[u8]) -> Result<serde_json::Value, Problem> {
         return Ok(serde_json::Value::Null);
     }
     // Skipping a value checks only its syntax, so it succeeds for valid JSON that exceeds a limit of the parser.
-    serde_json::from_str(&text).map_err(|error| match serde_json::from_str::<IgnoredAny>(&text) {
+    json_text::parse(&text).map_err(|error| match serde_json::from_str::<IgnoredAny>(&text) {
         Err(_) => json_problem(&error, None),
         Ok(_) => {
             let detail = format!("the body is valid JSON, but is not supported: {error}");
             Problem::new(ErrorCode::InvalidRequest, detail)
-                .hint("nest at most 127 levels, and use only finite numbers and valid Unicode")
+                .hint("nest at most 127 levels, and use only finite numbers")
                 .at(error.line(), error.column())
         }
     })
@@ -94,23 +96,31 @@ pub fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
             "the body is empty; it must be a JSON object",
         ));
     }
-    let mut reader = serde_json::Deserializer::from_str(&text);
+    // A field of raw JSON can hold a lone surrogate, so replace them only if another field has one.
+    object(&text).or_else(|problem| match json_text::replace_lone_surrogates(&text) {
+        Cow::Owned(replaced) => object(&replaced),
+        Cow::Borrowed(_) => Err(problem),
+    })
+}
+
+fn object<T: DeserializeOwned>(text: &str) -> Result<T, Problem> {
+    let mut reader = serde_json::Deserializer::from_str(text);
     let parsed = serde_path_to_error::deserialize(&mut reader);
     let parsed = parsed.map_err(|error| {
         let path = error.path().to_string();
         let field = (path != "." && path != "?").then_some(path);
         let error = error.into_inner();
         // Report a syntax error even if an invalid field comes before it.
-        match serde_json::from_str::<IgnoredAny>(&text) {
+        match serde_json::from_str::<IgnoredAny>(text) {
             Err(broken) => json_problem(&broken, None),
-            Ok(_) if !is_object(&text) => not_an_object(),
+            Ok(_) if !is_object(text) => not_an_object(),
             Ok(_) => json_problem(&error, field),
         }
     });
     let Lenient(parsed) = parsed?;
     reader.end().map_err(|error| json_problem(&error, None))?;
     // serde also accepts an array of field values for a struct, so check for an object explicitly.
-    match is_object(&text) {
+    match is_object(text) {
         true => Ok(parsed),
         false => Err(not_an_object()),
     }

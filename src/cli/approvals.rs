@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use clap::{Args, Subcommand};
+use common::util::json_text;
 use service::tasks::approvals::ApprovalKind;
 
 use super::exec::{report_refusal, usage_error};
@@ -65,7 +66,7 @@ pub async fn approvals(args: ApprovalsArgs) -> anyhow::Result<Exit> {
         Some(ApprovalsCommand::Deny { decision, outcome }) => (false, decision, outcome),
     };
     let outcome = match source::json("--outcome", outcome) {
-        Ok(outcome) => outcome.map(|it| serde_json::from_str(it.get())),
+        Ok(outcome) => outcome.map(|it| json_text::parse(it.get())),
         Err(error) => return Ok(usage_error(&error)),
     };
     let Some(approval) = open.approvals.iter().find(|it| it.approval_id == id) else {

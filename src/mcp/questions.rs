@@ -1,6 +1,7 @@
 //! Presents a task's questions as MCP elicitation forms, and reads the responses.
 
 use cluster::proto::TaskAsk;
+use common::util::json_text;
 use rmcp::model::InputRequest;
 use serde_json::{Value, json};
 use service::run::program::OUTCOME_SIGNAL;
@@ -50,7 +51,7 @@ pub(super) fn answer(ask: &TaskAsk, response: &Value) -> Option<Option<Value>> {
         ("decline", ..) if ask.name != OUTCOME_SIGNAL => Some(None),
         ("accept", AnswerLocation::Whole, _) => Some(Some(content.clone())),
         ("accept", AnswerLocation::Json, said @ Value::String(text)) => Some(Some(
-            serde_json::from_str(text).unwrap_or_else(|_| said.clone()),
+            json_text::parse(text).unwrap_or_else(|_| said.clone()),
         )),
         ("accept", _, value) => Some(Some(value.clone())),
         _ => None,

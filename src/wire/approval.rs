@@ -1,6 +1,7 @@
 //! JSON types for approvals and decisions.
 
 use cluster::proto::ApprovalDecision;
+use common::util::json_text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -54,7 +55,7 @@ pub struct ApprovalBody {
 impl From<&Approval> for ApprovalBody {
     fn from(approval: &Approval) -> Self {
         // Arguments that are nested too deeply for the parser are shown as their JSON text.
-        let parse = |json: &str| serde_json::from_str(json).unwrap_or_else(|_| json.into());
+        let parse = |json: &str| json_text::parse(json).unwrap_or_else(|_| json.into());
         Self {
             approval_id: approval.id.to_string(),
             task_id: approval.task.to_string(),

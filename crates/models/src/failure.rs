@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use common::util::json_text;
 use hyper::HeaderMap;
 use serde_json::Value;
 
@@ -34,8 +35,8 @@ pub(crate) fn from_response(
     headers: &HeaderMap,
     body: &[u8],
 ) -> ModelError {
-    let body = serde_json::from_slice(body)
-        .unwrap_or_else(|_| Value::from(String::from_utf8_lossy(body).trim()));
+    let text = String::from_utf8_lossy(body);
+    let body = json_text::parse(&text).unwrap_or_else(|_| Value::from(text.trim()));
     classify(model, status, headers, error_object(&body))
 }
 

@@ -17,6 +17,7 @@ mod metrics;
 mod model;
 mod protocol;
 mod provider;
+mod surrogates;
 #[cfg(test)]
 mod tests;
 mod transport;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use common::net::http_client::{HttpClient, read_body};
 use common::util::error_chain::error_chain;
+use common::util::json_text;
 use futures::{Stream, StreamExt as _, stream};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -16,6 +17,7 @@ use sse_stream::SseStream;
 use tokio::time::timeout;
 
 use crate::protocol::{Decoder, Progress};
+use crate::surrogates::SurrogateJoiner;
 use crate::{Model, ModelError, OnDelta, failure};
 
 /// Maximum size of a stream. Each token has an event of its own, so this is far more than the reply's size.
@@ -41,22 +43,22 @@ impl Transport {
         let response = Box::pin(self.send(model, body)).await?;
         let chunks = chunks(response.into_body(), self.silence_max);
         let mut events = pin!(SseStream::from_bytes_stream(chunks));
+        let mut joiner = SurrogateJoiner::default();
         while let Some(event) = events.next().await {
-            let data = match event.map_err(stream_error)?.data {
+            let event = event.map_err(stream_error)?;
+            let data = match event.data {
                 Some(data) if data == "[DONE]" => break,
-                Some(data) if !data.is_empty() => data,
+                Some(data) if !data.is_empty() && event.event.as_deref() != Some("ping") => data,
                 _ => continue,
             };
-            let event: Value = serde_json::from_str(&data).map_err(|error| {
-                ModelError::invalid_response(format!("an event is not JSON: {error}"))
-            })?;
-            let error = event.get(0).unwrap_or(&event).get("error");
-            if event["type"] == "error" || error.is_some_and(|error| !error.is_null()) {
-                return Err(failure::from_event(model, &event));
+            for data in joiner.push(data).into_iter().flatten() {
+                if decoder.event(&parse_event(model, &data)?, on_delta)? == Progress::Finished {
+                    return Ok(());
+                }
             }
-            if decoder.event(&event, on_delta)? == Progress::Finished {
-                break;
-            }
+        }
+        if let Some(data) = joiner.finish() {
+            decoder.event(&parse_event(model, &data)?, on_delta)?;
         }
         Ok(())
     }
@@ -141,4 +143,15 @@ fn stream_error(error: sse_stream::Error) -> ModelError {
     }
     // A gateway that fails in mid-stream appends plain text, so a retry may succeed.
     ModelError::connection(format!("the event stream is malformed: {error}"))
+}
+
+/// Parses an event, and fails if it reports an error.
+fn parse_event(model: &Model, data: &str) -> Result<Value, ModelError> {
+    let event: Value = json_text::parse(data)
+        .map_err(|error| ModelError::invalid_response(format!("an event is not JSON: {error}")))?;
+    let error = event.get(0).unwrap_or(&event).get("error");
+    if event["type"] == "error" || error.is_some_and(|error| !error.is_null()) {
+        return Err(failure::from_event(model, &event));
+    }
+    Ok(event)
 }

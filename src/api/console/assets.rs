@@ -37,6 +37,7 @@ const FILES: &[(&str, &str)] = embed! {
     "lib/format.js"
     "lib/highlight.js"
     "lib/inbox.js"
+    "lib/json.js"
     "lib/stream.js"
     "main.js"
     "styles/base.css"

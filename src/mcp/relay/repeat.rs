@@ -1,6 +1,7 @@
 //! Decides whether a request can be retried after its node exited while handling it.
 
 use common::error_code::ErrorCode;
+use common::util::json_text;
 use memchr::memmem;
 use rmcp::model::{CallToolResult, ContentBlock, JsonObject, RequestId};
 use serde::Deserialize;
@@ -26,7 +27,7 @@ struct Params {
 /// Whether a request with an unknown outcome can be sent again. Code is retried only once, because it may be what
 /// crashes the nodes. An idempotency key does not protect the external calls of a run that was not committed.
 pub(super) fn is_safe(line: &[u8], is_repeated: bool, may_have_called_out: bool) -> bool {
-    let Ok(request) = serde_json::from_slice::<Request>(line) else {
+    let Ok(request) = json_text::parse::<Request>(&String::from_utf8_lossy(line)) else {
         return false;
     };
     if request.method != "tools/call" {
@@ -90,7 +91,7 @@ pub(super) fn interruption(line: &[u8]) -> Option<Interruption> {
 
 /// Whether `reply` tells the client that the keyed write `request` did nothing.
 pub(super) fn refuses_keyed_write(request: &[u8], reply: &[u8]) -> bool {
-    let request = serde_json::from_slice::<Request>(request).ok();
+    let request = json_text::parse::<Request>(&String::from_utf8_lossy(request)).ok();
     let params = request.and_then(|request| request.params);
     params.is_some_and(|params| params.arguments.contains_key("idempotency_key"))
         && error_code(reply).is_some_and(|code| code.retryable() || code == ErrorCode::DiskFull)

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use common::hint::Reader;
+use common::util::json_text;
 use rmcp::model::{CallToolResult, ContentBlock};
 use serde::Serialize;
 use serde_json::Value;
@@ -108,7 +109,12 @@ fn structured(execution: Execution, delivered: Option<&RunAttachments>) -> (Valu
 /// Whether a result is small enough for the structured content and not nested too deeply for JSON parsers.
 pub(super) fn fits(result: &RawValue) -> bool {
     let json = result.get();
-    json.len() <= STRUCTURED_BYTES_MAX && serde_json::from_str::<Value>(json).is_ok()
+    json.len() <= STRUCTURED_BYTES_MAX && is_parsable(result)
+}
+
+/// Whether JSON parsers accept a value inside the levels that a reply adds around it.
+pub(super) fn is_parsable(value: &RawValue) -> bool {
+    json_text::parse::<Value>(&format!("[[[[[[{}]]]]]]", value.get())).is_ok()
 }
 
 /// Builds a reply from a text and its structured content.
@@ -119,7 +125,10 @@ pub(super) fn of_body(text: String, body: &impl Serialize) -> CallToolResult {
 }
 
 fn json_of(body: &impl Serialize) -> Value {
-    serde_json::to_value(body).expect("a reply is serializable")
+    // `to_value` rounds large integers in raw JSON and rejects its lone surrogates, but allows deeper nesting.
+    let json = serde_json::to_string(body).expect("a reply is serializable");
+    let value = json_text::parse(&json).or_else(|_| serde_json::to_value(body));
+    value.expect("callers remove raw JSON that cannot be parsed")
 }
 
 /// The text that a model reads about an execution, and which parts of it were truncated.

@@ -105,14 +105,22 @@ pub(super) async fn get(
     let name = arguments.required_text("name")?;
     arguments.finish()?;
     let tag = tags.get(&arguments.caller, &name, Freshness::Newest);
-    let tag = TagBody::from(tag.await?);
+    let mut tag = TagBody::from(tag.await?);
     let text = format!(
         "{}\n[{}version {}]",
         tag.value.get(),
         at_heap(&tag),
         tag.version
     );
+    quote_unparsable_value(&mut tag);
     Ok(reply::of_body(text, &tag))
+}
+
+/// HTTP stores any JSON, such as `1e999` or 200 levels of nesting. Structured content gets such a value as its text.
+fn quote_unparsable_value(tag: &mut TagBody) {
+    if !reply::is_parsable(&tag.value) {
+        tag.value = to_raw_value(tag.value.get()).expect("a string is serializable");
+    }
 }
 
 /// Returns a page of tags.
@@ -140,7 +148,7 @@ pub(super) async fn list(
         after: after.as_deref(),
     };
     let page = tags.list(&arguments.caller, filter, limit, Freshness::Newest);
-    let body = TagListBody::from(page.await?);
+    let mut body = TagListBody::from(page.await?);
     let mut lines: Vec<_> = body
         .tags
         .iter()
@@ -160,6 +168,7 @@ pub(super) async fn list(
     if let Some(next) = &body.next_after {
         lines.push(format!("[more: after {next}]"));
     }
+    body.tags.iter_mut().for_each(quote_unparsable_value);
     Ok(reply::of_body(lines.join("\n"), &body))
 }
 

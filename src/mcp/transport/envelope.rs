@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::{StatusCode, header};
 use axum::response::Response;
-use common::util::text;
+use common::util::{json_text, text};
 use rmcp::model::{ErrorData, JsonRpcError, RequestId};
 use serde::Deserialize;
 use serde_json::error::Category;
@@ -66,7 +66,9 @@ pub(in crate::mcp) fn cancelled_id(body: &[u8]) -> Option<RequestId> {
     Some(cancelled.params.request_id)
 }
 
-/// Reads the whole body and converts it to UTF-8. On failure, returns the error reply to send.
+/// Reads the whole body and converts it to UTF-8 that the SDK parses without loss.
+///
+/// On failure, returns the error reply to send.
 pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes, Box<Response>> {
     let body = to_bytes(body, bytes_max).await.map_err(|_| {
         let message = format!(
@@ -76,8 +78,11 @@ pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes
         Box::new(error_reply(StatusCode::PAYLOAD_TOO_LARGE, None, error))
     })?;
     match text::decode(&body) {
-        Ok(Cow::Borrowed(text)) => Ok(body.slice_ref(text.as_bytes())),
-        Ok(Cow::Owned(text)) => Ok(text.into()),
+        Ok(Cow::Borrowed(text)) => Ok(match json_text::for_serde(text) {
+            Cow::Borrowed(text) => body.slice_ref(text.as_bytes()),
+            Cow::Owned(text) => text.into(),
+        }),
+        Ok(Cow::Owned(text)) => Ok(json_text::for_serde(&text).into_owned().into()),
         Err(error) => {
             let error = ErrorData::parse_error(format!("cannot decode the body: {error}"), None);
             Err(Box::new(error_reply(StatusCode::BAD_REQUEST, None, error)))

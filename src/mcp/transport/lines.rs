@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
-use common::util::text;
+use common::util::{json_text, text};
 use rmcp::RoleServer;
 use rmcp::model::{ClientJsonRpcMessage, ErrorData, JsonRpcError, RequestId, ServerJsonRpcMessage};
 use rmcp::transport::Transport;
@@ -143,6 +143,7 @@ fn messages(line: &[u8]) -> Result<Vec<ClientJsonRpcMessage>, (Option<RequestId>
             ErrorData::parse_error(format!("cannot decode the line: {error}"), None),
         )
     })?;
+    let text = json_text::for_serde(&text);
     if is_batch(text.as_bytes()) {
         return serde_json::from_str(&text).map_err(|error| {
             let message = format!("not a list of JSON-RPC messages: {error}");

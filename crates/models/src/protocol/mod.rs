@@ -10,6 +10,7 @@ mod turns;
 use std::fmt::Display;
 
 use bytes::Bytes;
+use common::util::json_text;
 use serde_json::Value;
 use url::Url;
 
@@ -189,7 +190,7 @@ fn local_id(suffix: impl Display) -> String {
 
 /// Parses a call's arguments. Text that is not a JSON object is kept as a string, so that the model can be told.
 fn parse_arguments(text: &str) -> Value {
-    match serde_json::from_str(turns::non_blank(text).unwrap_or("{}")) {
+    match json_text::parse(turns::non_blank(text).unwrap_or("{}")) {
         Ok(object @ Value::Object(_)) => object,
         _ => text.into(),
     }

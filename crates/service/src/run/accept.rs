@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::caller::RequestId;
+use common::util::json_text;
 use supervisor::{RunAction, RunRequest};
 use tokio::time::Instant;
 use tracing::{Instrument as _, field};
@@ -190,7 +191,9 @@ impl Runs {
         let run = RunRequest {
             code: request.code,
             language: request.language,
-            input_json: request.input.map(|input| input.get().to_owned()),
+            input_json: request
+                .input
+                .map(|input| json_text::for_javascript(input.get()).into_owned()),
             limits: limits.run,
             reproducible: None,
             ask: RunAction::Run,

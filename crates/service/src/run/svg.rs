@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::util::json_text;
 use worker_protocol::{PICTURE_START_BYTES, picture_type};
 
 use super::StoredReply;
@@ -34,7 +35,7 @@ pub(super) fn source(reply: &StoredReply) -> Option<String> {
     if !start.starts_with('"') || !start.contains("<svg") {
         return None;
     }
-    let text: String = serde_json::from_str(json).ok()?;
+    let text: String = json_text::parse(json).ok()?;
     let is_svg = picture_type(text.as_bytes()) == Some(SVG) && text.trim_end().ends_with("</svg>");
     is_svg.then_some(text)
 }

@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cluster::proto::{LetterKind, TaskAsk, TaskLetter};
+use common::util::json_text;
 use serde_json::{Value, json};
 use worker_protocol::Pause;
 use worker_protocol::to_worker::Frame;
@@ -76,10 +77,11 @@ impl Delivery {
         vacant: &mut Vec<TaskAsk>,
     ) -> Result<(), Error> {
         let answer = |call, reply: Value| {
-            let answer = Frame::Answer(complete_answer(call, &reply, Vec::new()));
+            let mut answer = complete_answer(call, &reply, Vec::new());
+            answer.reply = json_text::for_javascript(&answer.reply).into_owned();
             pending_calls
                 .table()
-                .deliver_message(call, letter.time_ms, answer);
+                .deliver_message(call, letter.time_ms, Frame::Answer(answer));
         };
         let name = &ask.name;
         let value = match (letter.kind(), serde_json::from_slice::<Value>(content)) {

@@ -1,6 +1,7 @@
 //! Parses and validates the request of a `signal()` call.
 
 use cluster::proto::TaskAsk;
+use common::util::json_text;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -18,7 +19,7 @@ struct SignalRequest {
 
 /// Parses the request of a `signal()` call, or returns why it is invalid.
 pub(super) fn read(call: u32, request: &str) -> Result<TaskAsk, String> {
-    let parsed: SignalRequest = serde_json::from_str(request).map_err(|error| error.to_string())?;
+    let parsed: SignalRequest = json_text::parse(request).map_err(|error| error.to_string())?;
     if !cluster::state::is_name(&parsed.name) {
         return Err("a signal name must be 1 to 256 bytes without control characters".to_owned());
     }

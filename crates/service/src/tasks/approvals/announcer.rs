@@ -10,6 +10,7 @@ use cluster::proto::SetSetting;
 use cluster::proto::command::Kind;
 use common::caller::Caller;
 use common::util::clock::rfc3339;
+use common::util::json_text;
 use egress::Egress;
 use serde_json::{Value, json};
 use tokio_util::task::AbortOnDropHandle;
@@ -114,7 +115,7 @@ fn event(approval: &Approval) -> Value {
         "task_id": task.as_str(),
         "kind": approval.kind,
         "tool": tool,
-        "arguments": arguments.and_then(|it| serde_json::from_str::<Value>(it).ok()),
+        "arguments": arguments.and_then(|it| json_text::parse::<Value>(it).ok()),
         "requested_at": rfc3339(approval.requested_ms),
         "requested_by": approval.author,
         "belongs_to": approval.owner.to_string(),

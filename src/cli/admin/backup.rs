@@ -313,6 +313,10 @@ pub async fn restore(
             it.cluster_id
         )
     })?;
+    eprintln!(
+        "mcp-v8: warning: tasks continue from their state in the backup. A call that was approved and sent since then \
+         asks for approval again, and approving it sends it twice: check with the receiving service first"
+    );
     Ok(Exit::Completed)
 }
 

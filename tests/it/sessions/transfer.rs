@@ -68,7 +68,7 @@ fn without_its_first_commit(file: &[u8]) -> Vec<u8> {
                     sha256: encoder.sha256(),
                 }
             }
-            Record::Engine(_) | Record::Pack(_) => {}
+            Record::Engine(_) | Record::Pack(_) | Record::Restrictions(_) => {}
         }
         let record = Some(record);
         forged.extend_from_slice(&encoder.record(&SessionFileRecord { record }));
@@ -246,4 +246,28 @@ async fn cli_manages_sessions() {
     let missing = session(&["show", "nobody"]).await;
     assert_eq!(missing.code, Some(3), "{missing:?}");
     assert!(missing.err.contains("session_not_found"), "{missing:?}");
+}
+
+#[tokio::test]
+async fn import_preserves_restrictions() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = node_in(directory.path(), &[]).await;
+    for request in [
+        json!({"name": "closed", "allow_net": [], "allow_tools": []}),
+        json!({"name": "hosts", "allow_net": ["a.example", "b.example:8080"]}),
+        json!({"name": "tools", "allow_tools": ["github.search_*"]}),
+        json!({"name": "fork", "from": "hosts", "allow_net": ["a.example"]}),
+    ] {
+        let name = request["name"].as_str().expect("a name");
+        let (status, original) = post(&node, "/api/sessions", request.clone()).await;
+        assert_eq!(status, StatusCode::CREATED, "{original}");
+        let lists = |session: &Value| json!([session["allow_net"], session["allow_tools"]]);
+        assert_ne!(lists(&original), json!([null, null]));
+        if name == "closed" {
+            run(&node, name, "1").await;
+        }
+        let file = export(&node, name, "").await;
+        let (_, copy) = import(&node, &format!("{name}-copy"), file).await;
+        assert_eq!(lists(&copy), lists(&original), "{name}");
+    }
 }

@@ -10,8 +10,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cluster::names::Name;
 use cluster::proto::session_file_record::Record;
-use cluster::proto::{FinishTask, SessionFileCommit, SessionFileEngine, SessionFileHeader};
+use cluster::proto::{
+    FinishTask, SessionFileCommit, SessionFileEngine, SessionFileHeader, SessionFileRestrictions,
+};
 use common::caller::Caller;
+use common::config::HostEntry;
 use common::util::record_file::FileError;
 use futures::{Stream, StreamExt as _};
 use storage::BlobId;
@@ -19,11 +22,12 @@ use supervisor::{EngineId, EngineMetadata};
 
 use self::file::{SessionDecoder, SessionEncoder};
 use super::commit::{HeapCommitOutcome, PendingCommit, language_of};
-use super::history::create::InitialState;
+use super::history::create::{InitialState, hosts};
 use super::ownership::check_name;
 use super::{Error, HeapId, Reply, SessionInfo, Sessions};
 use crate::blobs::Pack;
 use crate::engines::Parts;
+use crate::run::Allowlists;
 
 /// Maximum number of concurrent imports. Further imports wait.
 pub(super) const IMPORTS_MAX: usize = 2;
@@ -77,8 +81,21 @@ fn parts_of(engine: SessionFileEngine) -> Parts {
     }
 }
 
+/// Validates a file's restrictions, because a session with a malformed list could never run.
+fn parse_restrictions(restrictions: SessionFileRestrictions) -> Result<Allowlists, FileError> {
+    let net = hosts(restrictions.allow_net);
+    let tools = hosts(restrictions.allow_tools);
+    for list in &net {
+        HostEntry::list(&list[..]).map_err(|_| FileError::Damaged)?;
+    }
+    for list in &tools {
+        Allowlists::check_tools(Some(list)).map_err(|_| FileError::Damaged)?;
+    }
+    Ok(Allowlists { net, tools })
+}
+
 impl Sessions {
-    /// Streams a session file that contains the session's full history and, with `with_engine`, its engine.
+    /// Streams a session file with the session's restrictions, its full history and, with `with_engine`, its engine.
     ///
     /// # Errors
     /// Fails if the session does not exist or its history or engine cannot be read. Later errors end the stream.
@@ -124,6 +141,14 @@ impl Sessions {
                 program: parts.program.to_vec(),
                 base_image: parts.base_image.to_vec(),
             })));
+        }
+        if !record.allow_net.is_empty() || !record.allow_tools.is_empty() {
+            first.push(
+                encoder.record(Record::Restrictions(SessionFileRestrictions {
+                    allow_net: record.allow_net,
+                    allow_tools: record.allow_tools,
+                })),
+            );
         }
         let first = futures::stream::iter(first.into_iter().map(Ok));
         let (mut parts, mut sent) = (Vec::<Part>::new(), HashSet::new());
@@ -193,6 +218,7 @@ impl Sessions {
         let mut decoder = SessionDecoder::new(delta.max(ENGINE_BYTES_MAX) + RECORD_OVERHEAD_MAX);
         let mut file = std::pin::pin!(file);
         let mut header: Option<(SessionFileHeader, EngineId)> = None;
+        let mut allowlists: Option<Allowlists> = None;
         let (mut heap, mut commits, mut ended) = (None, 0, false);
         let (mut packs, _references) = (HashSet::new(), inner.blobs.reference_guard());
         loop {
@@ -211,6 +237,9 @@ impl Sessions {
                     }
                     (Record::Engine(engine), Some((_, id))) => {
                         self.import_engine(*id, engine).await?
+                    }
+                    (Record::Restrictions(restrictions), Some(_)) if allowlists.is_none() => {
+                        allowlists = Some(parse_restrictions(restrictions)?);
                     }
                     (Record::Pack(pack), Some(_)) if Pack::is_pack(&pack) => {
                         let put = Box::pin(inner.blobs.put(pack, Instant::now() + PACK_TIMEOUT));
@@ -249,7 +278,7 @@ impl Sessions {
         let begins = InitialState {
             heap,
             engine_id: id.0.to_vec(),
-            allowlists: crate::run::Allowlists::default(),
+            allowlists: allowlists.unwrap_or_default(),
         };
         self.create_at(caller, &name, begins, deadline).await
     }

@@ -18,6 +18,7 @@ mod http_bad_input;
 mod http_follow;
 mod images;
 mod isolation;
+mod json_values;
 mod language;
 mod language_errors;
 mod limits;

@@ -1,5 +1,6 @@
 //! Connections to other MCP servers. Most tests use the client directly, against `tests/mcp/upstream.py`.
 
+mod client_files;
 mod faults;
 mod http;
 mod node;

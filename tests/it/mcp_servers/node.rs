@@ -69,8 +69,9 @@ async fn admin_shows_servers_and_none_outlives_the_node() {
 #[tokio::test]
 async fn invalid_settings_prevent_startup() {
     let setup = Setup::new();
-    let unset = json!({"github": {"command": "server", "env": {"TOKEN": "${GITHUB_TOKEN}"}}});
-    let refused = run(with_servers(&setup, "exec", &unset).arg("1")).await;
+    let unset = setup
+        .write_config("[mcp_servers.github]\ncommand = 'server'\nenv.TOKEN = '${GITHUB_TOKEN}'");
+    let refused = run(program().arg("--config").arg(unset)).await;
     assert_eq!(refused.code, Some(2), "{refused:?}");
     assert_mentions(&refused.err, "GITHUB_TOKEN is not set");
 

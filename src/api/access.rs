@@ -6,6 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use common::audit::AuditNote;
 use common::caller::{Caller, Forbidden, Owner, Role};
 use common::error_code::{CallerError as _, ErrorCode};
 use futures::StreamExt as _;
@@ -53,16 +54,14 @@ pub async fn check(State(access): State<Access>, mut request: Request, next: Nex
         .unwrap_or_default()
         .with_identity(known.identity.clone());
     let caller = caller.with_auth_method(known.proof.as_str());
-    let (caller, mut response) = match apply_owner_param(caller.clone(), &mut request) {
-        Ok(caller) => {
-            let response = authorize_and_run(&access, known, caller.clone(), request, next);
-            (caller, response.await)
-        }
-        Err(problem) => (caller, render_problem(request.uri(), problem)),
-    };
-    // The audit middleware reads the caller from the response.
-    response.extensions_mut().insert(caller);
-    response
+    let directed = apply_owner_param(caller.clone(), &mut request);
+    if let Some(note) = request.extensions().get::<AuditNote>() {
+        note.record_caller(directed.as_ref().unwrap_or(&caller));
+    }
+    match directed {
+        Ok(caller) => authorize_and_run(&access, known, caller, request, next).await,
+        Err(problem) => render_problem(request.uri(), problem),
+    }
 }
 
 /// Checks that the caller's role allows the method, then runs the handler. Event streams are tied to the credential.

@@ -1,15 +1,12 @@
-//! Audit middleware: records the caller, action, target and outcome of each completed request.
+//! Audit middleware: records the caller, action, target and outcome of each request.
 
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::Response;
-use common::audit::{
-    Audit, AuditNote, Entry, Outcome, Protocol, Target, audit_identity, forwarded_for,
-};
+use common::audit::{Audit, Outcome, Protocol, Target, forwarded_for};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
 
@@ -21,7 +18,6 @@ pub async fn record_request(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let started = Instant::now();
     if access::HEALTH_PATHS.contains(&request.uri().path()) {
         return next.run(request).await;
     }
@@ -32,10 +28,18 @@ pub async fn record_request(
     let request_id = request.extensions().get::<Caller>();
     let request_id = request_id.map_or_else(Default::default, |asked| asked.id.clone());
     let (peer, forwarded_for) = origin(&request);
-    let note = AuditNote::new(audit.clone());
-    request.extensions_mut().insert(note.clone());
-    let response = next.run(request).await;
-    let caller = response.extensions().get::<Caller>();
+    let mut pending = audit.begin(request_id, Protocol::Http, &action);
+    pending.note().update(|entry| {
+        entry.peer = peer;
+        entry.forwarded_for = forwarded_for;
+        entry.target = route.map_or_else(Target::default, |route| path_target(&route, &path));
+    });
+    // The MCP handler writes its own entries.
+    if access::MCP_PATHS.contains(&&path[..]) {
+        pending.only_for_denial();
+    }
+    request.extensions_mut().insert(pending.note().clone());
+    let response = pending.scope(next.run(request)).await;
     let code = response.extensions().get::<ErrorCode>().copied();
     let outcome = match code {
         Some(code) if matches!(response.status().as_u16(), 401 | 403) => Outcome::Denied { code },
@@ -43,31 +47,7 @@ pub async fn record_request(
             status: response.status().as_u16(),
         },
     };
-    // MCP tools write their own audit entries.
-    if access::MCP_PATHS.contains(&&path[..]) && matches!(outcome, Outcome::Allowed { .. }) {
-        return response;
-    }
-    let (noted, code) = note.take();
-    let named = route.map_or_else(Target::default, |route| path_target(&route, &path));
-    audit.record(Entry {
-        request_id,
-        who: caller.map(audit_identity),
-        peer,
-        forwarded_for,
-        protocol: Protocol::Http,
-        action,
-        target: Target {
-            belongs_to: caller.map(|caller| caller.owner.clone()),
-            session: named.session.or(noted.session),
-            heap: noted.heap,
-            approval: noted.approval,
-            decision: noted.decision,
-            ..named
-        },
-        outcome,
-        duration: started.elapsed(),
-        code,
-    });
+    pending.finish(outcome);
     response
 }
 
@@ -85,7 +65,7 @@ fn action(method: &Method, route: Option<&str>) -> String {
     )
 }
 
-/// Extracts the session, tag, task or execution that a path refers to.
+/// Extracts the resources that a path refers to.
 fn path_target(route: &str, path: &str) -> Target {
     let mut target = Target::default();
     let mut kind = "";
@@ -98,6 +78,8 @@ fn path_target(route: &str, path: &str) -> Target {
         let part = Some(part.decode_utf8_lossy().into_owned());
         match kind {
             "sessions" => target.session = part,
+            "agents" => target.agent = part,
+            "approvals" => target.approval = part,
             "tags" => target.tag = part,
             "templates" => target.template = part,
             "tasks" => target.task = part,

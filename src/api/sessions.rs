@@ -6,6 +6,7 @@ use axum::extract::{Path, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
+use common::audit::AuditNote;
 use common::caller::{Caller, Role};
 use futures::TryStreamExt as _;
 use serde::Deserialize;
@@ -128,6 +129,10 @@ pub async fn create(
     JsonBody(mut wanted): JsonBody<CreateSessionBody>,
 ) -> Result<(StatusCode, Json<SessionBody>), Problem> {
     state.complete(&caller, &mut [&mut wanted.heap]).await?;
+    AuditNote::update_current(|entry| {
+        entry.target.session = Some(wanted.name.clone());
+        entry.target.heap.clone_from(&wanted.heap);
+    });
     let point = wanted.point()?;
     let allowlists = Some(wanted.allowlists());
     let sessions = sessions(&state)?;

@@ -1,12 +1,10 @@
 //! Audit logging for calls from operators and client programs on the cluster port. Calls between nodes are not logged.
 
-use std::time::Instant;
-
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use cluster::peers::Caller as Peer;
-use common::audit::{Audit, AuditActor, Entry, Outcome, Protocol, Target};
+use common::audit::{Audit, AuditActor, Outcome, Protocol};
 use common::caller::{Caller, Identity};
 use common::error_code::ErrorCode;
 use tonic::{Code, Status};
@@ -33,30 +31,24 @@ pub(super) async fn record_call(
     let service = service.rsplit('.').next().unwrap_or(service);
     let action = format!("{service}.{method}");
     let caller = Caller::of(request.headers());
-    let started = Instant::now();
-    let response = next.run(request).await;
+    let pending = audit.begin(caller.id, Protocol::Grpc, &action);
+    pending.note().update(|entry| {
+        entry.who = Some(AuditActor {
+            identity: Identity::default(),
+            proof: "cluster",
+        });
+    });
+    let response = pending.scope(next.run(request)).await;
     // Only a call that failed immediately has its status in the headers; otherwise it is in the trailers.
     let status = Status::from_header_map(response.headers());
     let status = status.map_or(Code::Ok, |status| status.code());
     let who = response.extensions().get::<AuditActor>().cloned();
-    audit.record(Entry {
-        request_id: caller.id,
-        who: match status {
-            Code::Unauthenticated => None,
-            _ => Some(who.unwrap_or_else(|| AuditActor {
-                identity: Identity::default(),
-                proof: "cluster",
-            })),
-        },
-        peer: None,
-        forwarded_for: None,
-        protocol: Protocol::Grpc,
-        action,
-        target: Target::default(),
-        outcome: outcome(status),
-        duration: started.elapsed(),
-        code: None,
+    pending.note().update(|entry| {
+        entry.who = who
+            .or(entry.who.take())
+            .filter(|_| status != Code::Unauthenticated);
     });
+    pending.finish(outcome(status));
     response
 }
 

@@ -1,77 +1,115 @@
-//! Builds the audit log entry for a tool call.
+//! Builds the audit log entries of MCP requests.
 
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use axum::extract::ConnectInfo;
 use axum::http::request::Parts;
-use common::audit::{Audit, Entry, Outcome, Protocol, Target, audit_identity, forwarded_for};
-use common::caller::{Caller, Role};
-use common::error_code::ErrorCode;
-use rmcp::model::{CallToolRequestParams, JsonObject};
+use common::audit::{Audit, Outcome, PendingEntry, Protocol, Target, forwarded_for};
+use common::caller::Caller;
+use percent_encoding::percent_decode_str;
+use rmcp::model::{CallToolRequestParams, ErrorCode as RpcCode};
+use rmcp::service::RequestContext;
+use rmcp::{ErrorData, RoleServer};
+use tokio_util::sync::CancellationToken;
 
-use super::tools;
+/// The audit entry of a request in progress. It does nothing if auditing is off.
+pub(super) struct RequestAudit(Option<(PendingEntry, CancellationToken)>);
 
-/// The audit entry of a tool call that is in progress.
-pub(super) struct ToolCallAudit {
-    begun: Instant,
-    entry: Entry,
-}
-
-impl ToolCallAudit {
-    /// Starts the entry and the call's timer.
+impl RequestAudit {
+    /// Starts the entry of a request.
     pub fn begin(
+        audit: Option<&Audit>,
+        caller: &Caller,
+        context: &RequestContext<RoleServer>,
+        action: &str,
+        target: Target,
+    ) -> Self {
+        let Some(audit) = audit else {
+            return Self(None);
+        };
+        let parts = context.extensions.get::<Parts>();
+        let peer = parts.and_then(|parts| parts.extensions.get::<ConnectInfo<SocketAddr>>());
+        let pending = audit.begin(caller.id.clone(), Protocol::Mcp, action);
+        pending.note().update(|entry| {
+            entry.peer = peer.map(|peer| peer.0);
+            entry.forwarded_for = parts.and_then(|parts| forwarded_for(&parts.headers));
+            entry.target = target;
+        });
+        pending.note().record_caller(caller);
+        Self(Some((pending, context.ct.clone())))
+    }
+
+    /// Starts the entry of a tool call. `default_session` comes from the request's header.
+    pub fn of_tool_call(
         audit: &Audit,
         caller: &Caller,
+        context: &RequestContext<RoleServer>,
         request: &CallToolRequestParams,
-        parts: Option<&Parts>,
+        default_session: Option<String>,
     ) -> Self {
-        let arguments = request.arguments.as_ref();
-        let code = arguments.and_then(|it| it.get("code")?.as_str());
-        let peer = parts.and_then(|parts| parts.extensions.get::<ConnectInfo<SocketAddr>>());
-        let is_denied = caller.role < Role::User && !tools::is_read_only(&request.name);
-        let entry = Entry {
-            request_id: caller.id.clone(),
-            who: Some(audit_identity(caller)),
-            peer: peer.map(|peer| peer.0),
-            forwarded_for: parts.and_then(|parts| forwarded_for(&parts.headers)),
-            protocol: Protocol::Mcp,
-            action: request.name.to_string(),
-            target: arguments.map_or_else(Target::default, |it| target(&request.name, it)),
-            outcome: match is_denied {
-                true => Outcome::Denied {
-                    code: ErrorCode::Forbidden,
-                },
-                // A tool error is still a successful MCP response.
-                false => Outcome::Allowed { status: 200 },
-            },
-            duration: std::time::Duration::ZERO,
-            code: code.and_then(|code| audit.code(code)),
+        let tool: &str = &request.name;
+        let text = |name: &str| Some(request.arguments.as_ref()?.get(name)?.as_str()?.to_owned());
+        let code = text(if tool == "bash" { "command" } else { "code" });
+        let uses_default = (code.is_some() && text("heap").is_none())
+            || (tool.starts_with("session_") && tool != "session_list");
+        let target = Target {
+            session: text("session").or(default_session.filter(|_| uses_default)),
+            tag: text("name").filter(|_| tool.starts_with("tag_")),
+            template: text("template"),
+            task: text("task_id"),
+            execution: text("execution_id"),
+            heap: text("heap"),
+            agent: text("agent_id"),
+            project: text("project"),
+            ..Target::default()
         };
-        Self {
-            begun: Instant::now(),
-            entry,
+        let begun = Self::begin(Some(audit), caller, context, tool, target);
+        if let (Some((pending, _)), Some(code)) = (&begun.0, code) {
+            pending
+                .note()
+                .update(|entry| entry.code = audit.code(&code));
         }
+        begun
     }
 
-    /// Completes the entry with the call's duration.
-    pub fn end(self) -> Entry {
-        Entry {
-            duration: self.begun.elapsed(),
-            ..self.entry
-        }
+    /// Serves the request and writes its entry. An error with a code records itself when it is rendered.
+    pub async fn record<T>(
+        self,
+        work: impl Future<Output = Result<T, ErrorData>>,
+    ) -> Result<T, ErrorData> {
+        let Some((pending, cancellation)) = self.0 else {
+            return work.await;
+        };
+        let result = pending.scope(work).await;
+        let status = match &result {
+            Ok(_) => 200,
+            Err(_) if cancellation.is_cancelled() => return result,
+            Err(error) if error.code == RpcCode::INTERNAL_ERROR => 500,
+            Err(_) => 400,
+        };
+        pending.finish(Outcome::Allowed { status });
+        result
     }
 }
 
-/// Extracts the objects that a tool call refers to from its arguments.
-fn target(tool: &str, arguments: &JsonObject) -> Target {
-    let text = |name| Some(arguments.get(name)?.as_str()?.to_owned());
+/// The target of a request about a task.
+pub(super) fn task_target(id: &str) -> Target {
     Target {
-        session: text("session"),
-        tag: text("name").filter(|_| tool.starts_with("tag_")),
-        task: text("task_id"),
-        execution: text("execution_id"),
-        heap: text("heap"),
+        task: Some(id.to_owned()),
+        ..Target::default()
+    }
+}
+
+/// The agent, session or execution to which a resource belongs.
+pub(super) fn resource_target(uri: &str) -> Target {
+    let name_after = |scheme: &str| {
+        let name = uri.strip_prefix(scheme)?.split(['/', '?']).next()?;
+        Some(percent_decode_str(name).decode_utf8_lossy().into_owned())
+    };
+    Target {
+        agent: name_after(super::agent_resources::SCHEME),
+        session: name_after(super::workspace::SCHEME),
+        execution: name_after("exec://"),
         ..Target::default()
     }
 }

@@ -1,6 +1,7 @@
 //! Converts service errors into tool errors and JSON-RPC errors.
 
-use common::error_code::CallerError;
+use common::audit::{AuditNote, Outcome};
+use common::error_code::{CallerError, ErrorCode};
 use common::hint::Reader;
 use rmcp::ErrorData;
 use rmcp::model::{CallToolResult, ContentBlock, ErrorCode as RpcCode};
@@ -10,6 +11,7 @@ use rmcp::model::{CallToolResult, ContentBlock, ErrorCode as RpcCode};
 pub(super) struct ToolError {
     /// The error code, message, hint and retry delay, worded for a model.
     pub text: String,
+    code: ErrorCode,
 }
 
 impl<E: CallerError> From<E> for ToolError {
@@ -21,13 +23,17 @@ impl<E: CallerError> From<E> for ToolError {
         if let Some(retry_after_ms) = error.retry_after_ms() {
             text.push_str(&format!("\nTry again in {retry_after_ms} ms."));
         }
-        Self { text }
+        Self {
+            text,
+            code: error.code(),
+        }
     }
 }
 
 /// The result has no structured content, because an error does not match the tool's output schema.
 impl From<ToolError> for CallToolResult {
     fn from(error: ToolError) -> Self {
+        record_outcome(error.code);
         Self::error(vec![ContentBlock::text(error.text)])
     }
 }
@@ -35,8 +41,14 @@ impl From<ToolError> for CallToolResult {
 /// Builds the JSON-RPC error for a request that has no tool result to carry the error.
 pub(super) fn error_data(error: &impl CallerError) -> ErrorData {
     let code = error.code();
+    record_outcome(code);
     let rpc = i32::try_from(code.json_rpc_code()).unwrap_or(-32603);
     let hint = error.hint().map(|hint| Reader::Model.adapt_hint(hint));
     let data = serde_json::json!({ "code": code, "hint": hint });
     ErrorData::new(RpcCode(rpc), error.to_string(), Some(data))
+}
+
+/// Passes the code to the audit log, because a rendered tool error has only text.
+fn record_outcome(code: ErrorCode) {
+    AuditNote::update_current(|entry| entry.outcome = Outcome::of_error(code));
 }

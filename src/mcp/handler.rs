@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use common::audit::Target;
 use common::caller::{Caller, Role};
 use rmcp::model::{
     CacheScope, CallToolRequestParams, CallToolResponse, CallToolResult, CancelTaskParams,
@@ -23,7 +24,7 @@ use service::Services;
 use service::tasks::{NewTask, Tasks};
 
 use super::approvals::WaitingRun;
-use super::audit::ToolCallAudit;
+use super::audit::{RequestAudit, resource_target, task_target};
 use super::console::CallNotifier;
 use super::error::{ToolError, error_data};
 use super::guide::{self, DataLocation};
@@ -166,11 +167,44 @@ impl McpHandler {
         let Some(audit) = self.shared.services.audit.clone() else {
             return self.dispatch_tool_call(caller, request, context).await;
         };
-        let parts = context.extensions.get::<axum::http::request::Parts>();
-        let line = ToolCallAudit::begin(&audit, &caller, &request, parts);
-        let answered = self.dispatch_tool_call(caller, request, context).await;
-        audit.record(line.end());
-        answered
+        let session = session_of(&context).ok().flatten();
+        let entry = RequestAudit::of_tool_call(&audit, &caller, &context, &request, session);
+        entry
+            .record(Box::pin(self.dispatch_tool_call(caller, request, context)))
+            .await
+    }
+
+    fn audit(
+        &self,
+        context: &RequestContext<RoleServer>,
+        action: &str,
+        target: Target,
+    ) -> RequestAudit {
+        let audit = self.shared.services.audit.as_ref();
+        RequestAudit::begin(audit, &caller_of(context), context, action, target)
+    }
+
+    async fn resource(
+        &self,
+        uri: &str,
+        context: &RequestContext<RoleServer>,
+    ) -> Result<ReadResourceResponse, ErrorData> {
+        if uri == schemas::URI {
+            return Ok(schemas::contents(self.shared.tools.result_schemas()).into());
+        }
+        if uri.starts_with(super::agent_resources::SCHEME) {
+            let (agents, caller) = (&self.shared.services.agents, caller_of(context));
+            let read = Box::pin(super::agent_resources::read(agents, &caller, uri));
+            return read.await.map(Into::into);
+        }
+        if uri.starts_with(super::workspace::SCHEME) {
+            let (files, caller) = (&self.shared.services.files, caller_of(context));
+            let read = Box::pin(super::workspace::read(files, &caller, uri));
+            return read.await.map(Into::into);
+        }
+        let executions = &self.shared.services.executions;
+        let read = resources::read(executions, &caller_of(context), uri).await;
+        read.map(Into::into)
     }
 
     /// Adapts a tool's result to the client's transport and protocol version.
@@ -361,12 +395,16 @@ impl ServerHandler for McpHandler {
         request: GetTaskParams,
         context: RequestContext<RoleServer>,
     ) -> Result<GetTaskResult, ErrorData> {
-        tasks::get(
-            &self.shared.services,
-            &caller_of(&context),
-            &request.task_id,
-        )
-        .await
+        let entry = self.audit(&context, "tasks/get", task_target(&request.task_id));
+        let work = Box::pin(async {
+            tasks::get(
+                &self.shared.services,
+                &caller_of(&context),
+                &request.task_id,
+            )
+            .await
+        });
+        entry.record(work).await
     }
 
     async fn update_task(
@@ -374,17 +412,21 @@ impl ServerHandler for McpHandler {
         request: UpdateTaskParams,
         context: RequestContext<RoleServer>,
     ) -> Result<(), ErrorData> {
-        let caller = caller_of(&context);
-        caller
-            .require(Role::User)
-            .map_err(|error| error_data(&error))?;
-        tasks::update(
-            &self.shared.services,
-            &caller,
-            &request.task_id,
-            &request.input_responses,
-        )
-        .await
+        let entry = self.audit(&context, "tasks/update", task_target(&request.task_id));
+        let work = Box::pin(async {
+            let caller = caller_of(&context);
+            caller
+                .require(Role::User)
+                .map_err(|error| error_data(&error))?;
+            tasks::update(
+                &self.shared.services,
+                &caller,
+                &request.task_id,
+                &request.input_responses,
+            )
+            .await
+        });
+        entry.record(work).await
     }
 
     async fn cancel_task(
@@ -392,11 +434,15 @@ impl ServerHandler for McpHandler {
         request: CancelTaskParams,
         context: RequestContext<RoleServer>,
     ) -> Result<(), ErrorData> {
-        let caller = caller_of(&context);
-        caller
-            .require(Role::User)
-            .map_err(|error| error_data(&error))?;
-        tasks::cancel(self.tasks(), &caller, &request.task_id).await
+        let entry = self.audit(&context, "tasks/cancel", task_target(&request.task_id));
+        let work = Box::pin(async {
+            let caller = caller_of(&context);
+            caller
+                .require(Role::User)
+                .map_err(|error| error_data(&error))?;
+            tasks::cancel(self.tasks(), &caller, &request.task_id).await
+        });
+        entry.record(work).await
     }
 
     async fn list_prompts(
@@ -447,22 +493,10 @@ impl ServerHandler for McpHandler {
         request: ReadResourceRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<ReadResourceResponse, ErrorData> {
-        if request.uri == schemas::URI {
-            return Ok(schemas::contents(self.shared.tools.result_schemas()).into());
-        }
-        if request.uri.starts_with(super::agent_resources::SCHEME) {
-            let (agents, caller) = (&self.shared.services.agents, caller_of(&context));
-            let read = Box::pin(super::agent_resources::read(agents, &caller, &request.uri));
-            return read.await.map(Into::into);
-        }
-        if request.uri.starts_with(super::workspace::SCHEME) {
-            let (files, caller) = (&self.shared.services.files, caller_of(&context));
-            let read = Box::pin(super::workspace::read(files, &caller, &request.uri));
-            return read.await.map(Into::into);
-        }
-        let executions = &self.shared.services.executions;
-        let read = resources::read(executions, &caller_of(&context), &request.uri).await;
-        read.map(Into::into)
+        let entry = self.audit(&context, "resources/read", resource_target(&request.uri));
+        entry
+            .record(Box::pin(self.resource(&request.uri, &context)))
+            .await
     }
 
     async fn on_custom_request(

@@ -249,13 +249,21 @@ async fn garbage_loop(core: Arc<Core>) {
             if due.is_empty() {
                 break;
             }
+            let mut has_removed = false;
             for kind in due {
-                if let Err(error) = core
+                match core
                     .propose(kind, Writer::default(), Instant::now() + PROPOSAL_TIMEOUT)
                     .await
                 {
-                    tracing::warn!(%error, "garbage collection failed; will retry");
+                    Ok(committed) => {
+                        has_removed |= !matches!(committed.reply.outcome, Some(crate::proto::reply::Outcome::Expired(expired)) if expired.count == 0);
+                    }
+                    Err(error) => tracing::warn!(%error, "garbage collection failed; will retry"),
                 }
+            }
+            // What an import has pinned stays due.
+            if !has_removed {
+                break;
             }
             rounds += 1;
         }

@@ -53,6 +53,9 @@ pub const TEMPLATES: u32 = 9;
 /// First level at which nodes lock a project while they change it, and enforce its owners and the caps on budgets.
 pub const PROJECT_GUARDS: u32 = 10;
 
+/// First level at which an import pins its heaps and blobs.
+pub const IMPORT_PINS: u32 = 10;
+
 /// Returns the level that a command requires, or 0 for the base level. A command for an owner other than `admin` also
 /// requires [`OWNERS`], which this function does not check.
 pub(crate) fn level_of(kind: &Kind) -> u32 {
@@ -80,6 +83,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::CreateTask(command) if command.deadline_ms > 0 || command.skips_overlap => PROGRAMS,
         Kind::CancelTask(command) if command.grace_ms > 0 || !command.report.is_empty() => PROGRAMS,
         Kind::CommitHeap(command) if !command.packs.is_empty() => PACKS,
+        Kind::PinImport(_) => IMPORT_PINS,
         Kind::RecordApply(_) => PROJECT_GUARDS,
         Kind::PutPackage(_) => PACKS,
         Kind::ClaimSession(command) if command.lapsed_fence > 0 => LAPSED_CLAIMS_LEVEL,

@@ -34,8 +34,8 @@ pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
 pub use self::level::{AGENTS, TEMPLATES};
 pub use self::level::{
-    APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS,
-    PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, PROJECT_GUARDS, TOOLS,
+    APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, IMPORT_PINS, LAPSED_CLAIMS_LEVEL,
+    LEVEL, OWNERS, PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, PROJECT_GUARDS, TOOLS,
 };
 pub(crate) use self::level::{ARCHITECTURES, HEAP_RELEASE_LEVEL, level_of};
 pub use self::machine::{SnapshotBuilder, StateMachine};

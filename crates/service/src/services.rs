@@ -175,6 +175,7 @@ impl Services {
             Files::new(executions.clone(), sessions.clone()),
         );
         let parts = AgentParts {
+            audit: audit.clone(),
             cluster: cluster.clone(),
             blobs: blobs.clone(),
             workers: workers.clone(),

@@ -61,6 +61,7 @@ pub fn node_status(status: &NodeStatus) -> NodeStatusReply {
         bucket_failure: String::new(),
         net_policy: String::new(),
         programs_hindered: 0,
+        upgrade_warning: None,
         unreachable: status.unreachable.iter().copied().collect(),
         isolated: status.isolated,
     }

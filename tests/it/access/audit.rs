@@ -11,7 +11,7 @@ use crate::support::wait_until;
 const CODE: &str = "'what nobody else is to read'";
 
 /// Parses the lines of an audit log.
-fn lines(file: &Path) -> Vec<Value> {
+pub(super) fn lines(file: &Path) -> Vec<Value> {
     let text = std::fs::read_to_string(file).expect("the path exists");
     let lines = text.lines().map(serde_json::from_str);
     lines.collect::<Result<_, _>>().expect("each line is JSON")

@@ -6,6 +6,7 @@ mod agents;
 mod approvals;
 mod audit;
 mod calls;
+mod guards;
 mod https;
 mod keys;
 mod names;

@@ -8,10 +8,11 @@ use common::util::record_file::{Decoder, Encoder};
 use reqwest::{Client, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::engines::admin;
-use super::{get, node_in, post, result_text, run};
-use crate::support::{Node, program, run as run_program};
+use super::{delete, get, node_in, post, result_text, run};
+use crate::support::{Node, program, run as run_program, wait_until};
 
 async fn export(node: &Node, session: &str, query: &str) -> Vec<u8> {
     let reply = node
@@ -270,4 +271,46 @@ async fn import_preserves_restrictions() {
         let (_, copy) = import(&node, &format!("{name}-copy"), file).await;
         assert_eq!(lists(&copy), lists(&original), "{name}");
     }
+}
+
+#[tokio::test]
+async fn collection_spares_an_import_in_progress() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = node_in(directory.path(), &["--heap-ttl-secs", "1"]).await;
+    let exists = async |heap: &Value| {
+        // The name is taken, so the request only looks the heap up and never references it.
+        let request = json!({"name": "taken", "heap": heap});
+        post(&node, "/api/sessions", request).await.0 != StatusCode::NOT_FOUND
+    };
+    post(&node, "/api/sessions", json!({"name": "taken"})).await;
+    let heap = run(&node, "s", "var n = 42").await["heap"].clone();
+    let marker = run(&node, "marker", "1").await["heap"].clone();
+    let file = export(&node, "s", "").await;
+    delete(&node, "/api/sessions/s").await;
+    wait_until("the original's collection", async || !exists(&heap).await).await;
+
+    let address = node.url("").replace("http://", "");
+    let mut stream = tokio::net::TcpStream::connect(&address)
+        .await
+        .expect("a connection");
+    let head = format!(
+        "POST /api/sessions/t/import HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
+        file.len()
+    );
+    let (most, last) = file.split_at(file.len() - 1);
+    stream
+        .write_all(&[head.as_bytes(), most].concat())
+        .await
+        .expect("a write");
+    wait_until("the imported heap", async || exists(&heap).await).await;
+    delete(&node, "/api/sessions/marker").await;
+    wait_until("a later collection", async || !exists(&marker).await).await;
+    stream.write_all(last).await.expect("a write");
+    let mut response = String::new();
+    stream
+        .read_to_string(&mut response)
+        .await
+        .expect("a response");
+    assert!(response.starts_with("HTTP/1.1 201"), "{response}");
+    assert_eq!(result_text(&node, "t", "n").await, "42");
 }

@@ -260,6 +260,7 @@ fn is_allowed_on_low_disk(kind: &Kind) -> bool {
             | Kind::ExpireTasks(_)
             | Kind::ExpireIdempotencyKeys(_)
             | Kind::CollectGarbage(_)
+            | Kind::PinImport(crate::proto::PinImport { release: true, .. })
             | Kind::RegisterNode(_)
             | Kind::NodeUp(_)
             | Kind::NodeDown(_)

@@ -13,7 +13,8 @@
 //! | | deletes at most 256 of each kind per command, and replies with the count |
 
 use super::{
-    Abort, Context, Outcome, StoreError, Transaction, View, blobs, left_heaps, owners, refuse,
+    Abort, Context, Outcome, StoreError, Transaction, View, blobs, import_pins, left_heaps, owners,
+    refuse,
 };
 use crate::proto::{self, CommitRecord, ImageRecord, Reason};
 use crate::state::table::{self, Table};
@@ -78,8 +79,16 @@ pub(super) fn collect<V: View>(
     let limit = command.limit.min(COLLECTED_MAX) as usize;
     let before = |table: Table, time: u64| (table.key(&[]), table.key(&[&time.to_be_bytes()]));
     let (from, to) = before(Table::LooseHeaps, command.heaps_before_ms);
-    let heaps = rows.keys_before(&from, &to, limit)?;
-    let (from, to) = before(Table::LooseBlobs, command.blobs_before_ms);
+    let mut heaps = rows.keys_before(&from, &to, limit)?;
+    let mut blobs_before_ms = command.blobs_before_ms;
+    for pin in import_pins::active(rows, context)? {
+        heaps.retain(|key| {
+            table::time_of(key)
+                .is_none_or(|(_, heap)| pin.heaps.iter().all(|pinned| pinned != heap))
+        });
+        blobs_before_ms = blobs_before_ms.min(pin.started_ms);
+    }
+    let (from, to) = before(Table::LooseBlobs, blobs_before_ms);
     let loose_blobs = rows.keys_before(&from, &to, limit)?;
     for key in &heaps {
         rows.delete(key)?;

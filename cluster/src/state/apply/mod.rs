@@ -17,6 +17,7 @@ mod commits;
 mod engines;
 mod garbage;
 mod idempotency;
+mod import_pins;
 mod inbox;
 mod keys;
 mod left_heaps;
@@ -273,6 +274,7 @@ fn dispatch<V: View>(
         Kind::MarkTemplateHeap(command) => {
             templates::mark(rows, &command.heap_id, command.memory_bytes).map(|_| done())
         }
+        Kind::PinImport(command) => import_pins::pin(rows, context, command),
         Kind::RecordApply(command) => agent_projects::record_apply(rows, context, command),
         Kind::PutKey(command) => keys::put(rows, context, command),
         Kind::DeleteKey(command) => keys::delete(rows, &command),

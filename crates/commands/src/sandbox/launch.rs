@@ -139,6 +139,7 @@ fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
     let reason = if texts()
         .chain(variables)
         .chain(guests)
+        .chain(&spec.hidden_directories)
         .any(|text| text.contains('\0'))
     {
         NUL
@@ -228,9 +229,17 @@ impl Builder {
             guest: WORKSPACE.to_owned(),
             is_writable: true,
         };
-        let mounts = shared.layout.mounts.iter().chain(&spec.extra_mounts);
-        for mount in [&workspace].into_iter().chain(mounts) {
+        for mount in [&workspace].into_iter().chain(&shared.layout.mounts) {
             self.add_mount(mount)?;
+        }
+        for directory in &spec.hidden_directories {
+            self.add(["--tmpfs", directory.as_str()]);
+        }
+        for mount in &spec.extra_mounts {
+            self.add_mount(mount)?;
+        }
+        for directory in &spec.hidden_directories {
+            self.add(["--remount-ro", directory.as_str()]);
         }
         // The first two have no size limit. In `/proc`, the command could lower its OOM score.
         for directory in ["/", "/dev", "/proc"] {

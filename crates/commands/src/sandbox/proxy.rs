@@ -165,11 +165,18 @@ impl Proxy {
             denied("it must be in `allow-net` of [commands], and in any `allow_net` of the session or request")
         })?;
         let node_policy = self.egress.policy(std::iter::empty());
-        if !node_policy.is_ok_and(|policy| !policy.has_approval_rule(to)) {
+        let Some(node_policy) = node_policy
+            .ok()
+            .filter(|policy| !policy.has_approval_rule(to))
+        else {
             return Err(denied(
                 "requests to this host need approval, so use `fetch` in a task",
             ));
-        }
+        };
+        self.egress
+            .net()
+            .check_tunnel_alias(&node_policy, to)
+            .await?;
         if let Some(before_connect) = &self.before_connect {
             self.recorded.get_or_try_init(|| before_connect()).await?;
         }

@@ -29,6 +29,8 @@ pub struct CommandSpec {
     pub workspace: PathBuf,
     /// Further host directories. The disk limit does not cover them.
     pub extra_mounts: Vec<ExtraMount>,
+    /// Directories in the sandbox that appear empty, except for the extra mounts beneath them.
+    pub hidden_directories: Vec<String>,
     /// The `allow_net` lists of the session and the request. Each narrows `[commands] allow-net`.
     pub host_lists: Vec<Vec<String>>,
     /// Records that the command is about to use the network.
@@ -45,6 +47,7 @@ impl CommandSpec {
             cwd: WORKSPACE.to_owned(),
             workspace,
             extra_mounts: Vec::new(),
+            hidden_directories: Vec::new(),
             host_lists: Vec::new(),
             before_connect: None,
         }

@@ -58,6 +58,8 @@ pub enum Protocol {
     Grpc,
     /// A CLI command on the node's machine.
     Cli,
+    /// A tool call of an agent.
+    Agent,
 }
 
 /// The objects that an action applied to, as far as the request names them.
@@ -84,6 +86,12 @@ pub struct Target {
     /// The heap's hash, or a prefix of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heap: Option<String>,
+    /// The agent id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub agent: Option<String>,
+    /// The agent's project.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub project: Option<String>,
     /// The approval that the request decides.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approval: Option<String>,
@@ -98,7 +106,7 @@ impl Target {
         *self == Self::default()
     }
 
-    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 7] {
+    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 9] {
         let Self {
             belongs_to: _,
             session,
@@ -107,10 +115,14 @@ impl Target {
             task,
             execution,
             heap,
+            agent,
+            project,
             approval,
             decision: _,
         } = self;
-        [session, tag, template, task, execution, heap, approval]
+        [
+            session, tag, template, task, execution, heap, agent, project, approval,
+        ]
     }
 }
 
@@ -134,6 +146,19 @@ pub enum Outcome {
         /// The error code returned to the caller.
         code: ErrorCode,
     },
+}
+
+impl Outcome {
+    /// The client disconnected or cancelled before the response. The action may still have taken effect.
+    pub const ABANDONED: Self = Self::Allowed { status: 499 };
+
+    /// The outcome of a request that failed with `code`.
+    pub fn of_error(code: ErrorCode) -> Self {
+        match code.http_status() {
+            401 | 403 => Self::Denied { code },
+            status => Self::Allowed { status },
+        }
+    }
 }
 
 /// A run's source code, truncated to 4 KiB.

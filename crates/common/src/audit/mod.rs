@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 pub use self::entry::{AuditActor, Code, Entry, Outcome, Protocol, Target};
 use self::line::Line;
-pub use self::note::AuditNote;
+pub use self::note::{AuditNote, PendingEntry};
 pub use self::origin::{audit_identity, forwarded_for};
 use self::writer::{Message, Writer};
 use crate::config::AuditConfig;

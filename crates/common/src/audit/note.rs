@@ -1,47 +1,129 @@
-//! Lets a request handler add details to its audit entry.
+//! The audit entry of a request in progress, to which each layer adds the details that it knows.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
-use super::{Audit, Code, Target};
+use super::{Audit, Entry, Outcome, Protocol, Target, audit_identity};
+use crate::caller::{Caller, RequestId};
 
-/// Details that a handler adds to its request's audit entry, which is written when the request ends.
+tokio::task_local! {
+    static CURRENT: AuditNote;
+}
+
+/// Writes an entry when it is dropped, so that a request is recorded even if its future never completes.
+pub struct PendingEntry {
+    note: AuditNote,
+    started: Instant,
+    is_only_for_denial: bool,
+}
+
+/// A handle that adds details to a [`PendingEntry`].
 #[derive(Clone)]
 pub struct AuditNote {
     audit: Audit,
-    noted: Arc<Mutex<(Target, Option<Code>)>>,
+    entry: Arc<Mutex<Entry>>,
+}
+
+impl Audit {
+    /// Starts an entry. Its outcome is [`Outcome::ABANDONED`] until another is set.
+    pub fn begin(&self, request_id: RequestId, protocol: Protocol, action: &str) -> PendingEntry {
+        let entry = Entry {
+            request_id,
+            who: None,
+            peer: None,
+            forwarded_for: None,
+            protocol,
+            action: action.to_owned(),
+            target: Target::default(),
+            outcome: Outcome::ABANDONED,
+            duration: Duration::ZERO,
+            code: None,
+        };
+        PendingEntry {
+            note: AuditNote {
+                audit: self.clone(),
+                entry: Arc::new(Mutex::new(entry)),
+            },
+            started: Instant::now(),
+            is_only_for_denial: false,
+        }
+    }
+}
+
+impl PendingEntry {
+    /// The handle for adding details.
+    pub fn note(&self) -> &AuditNote {
+        &self.note
+    }
+
+    /// Discards the entry unless the request is denied.
+    pub fn only_for_denial(&mut self) {
+        self.is_only_for_denial = true;
+    }
+
+    /// Runs `work` with this entry as the current one. Tasks that it spawns do not inherit the entry.
+    pub fn scope<F: Future>(&self, work: F) -> tokio::task::futures::TaskLocalFuture<AuditNote, F> {
+        CURRENT.scope(self.note.clone(), work)
+    }
+
+    /// Writes the entry with `outcome`, unless an inner layer has set one.
+    pub fn finish(self, outcome: Outcome) {
+        self.note.update(|entry| {
+            if entry.outcome == Outcome::ABANDONED {
+                entry.outcome = outcome;
+            }
+        });
+    }
+}
+
+impl Drop for PendingEntry {
+    fn drop(&mut self) {
+        let mut entry = self.note.entry().clone();
+        entry.duration = self.started.elapsed();
+        if !self.is_only_for_denial || matches!(entry.outcome, Outcome::Denied { .. }) {
+            self.note.audit.record(entry);
+        }
+    }
 }
 
 impl AuditNote {
-    /// Creates an empty note for an entry in `audit`.
-    pub fn new(audit: Audit) -> Self {
-        Self {
-            audit,
-            noted: Arc::default(),
+    /// Changes the entry of the request that this task is serving, if it has one.
+    pub fn update_current(change: impl FnOnce(&mut Entry)) {
+        if let Ok(note) = CURRENT.try_with(Self::clone) {
+            note.update(change);
         }
+    }
+
+    /// Changes the entry.
+    pub fn update(&self, change: impl FnOnce(&mut Entry)) {
+        change(&mut self.entry());
+    }
+
+    /// Records the authenticated caller and the owner whose resources it addresses.
+    pub fn record_caller(&self, caller: &Caller) {
+        let mut entry = self.entry();
+        entry.who = Some(audit_identity(caller));
+        entry.target.belongs_to = Some(caller.owner.clone());
     }
 
     /// Records the code that the request runs and the session or heap that it runs in.
     pub fn record_run(&self, code: &str, session: Option<&str>, heap: Option<&str>) {
-        let target = Target {
-            session: session.map(str::to_owned),
-            heap: heap.map(str::to_owned),
-            ..Target::default()
-        };
-        let noted = (target, self.audit.code(code));
-        *self.noted.lock().unwrap_or_else(PoisonError::into_inner) = noted;
+        let mut entry = self.entry();
+        entry.target.session = session.map(str::to_owned);
+        entry.target.heap = heap.map(str::to_owned);
+        entry.code = self.audit.code(code);
     }
 
     /// Records the decision that the request makes about an approval.
     pub fn record_decision(&self, approval: &str, approves: bool) {
-        let (target, _) = &mut *self.noted.lock().unwrap_or_else(PoisonError::into_inner);
-        target.approval = Some(approval.to_owned());
-        target.decision = Some(if approves { "approve" } else { "deny" });
+        let mut entry = self.entry();
+        entry.target.approval = Some(approval.to_owned());
+        entry.target.decision = Some(if approves { "approve" } else { "deny" });
     }
 
-    /// Takes the recorded target and code.
-    pub fn take(self) -> (Target, Option<Code>) {
-        std::mem::take(&mut *self.noted.lock().unwrap_or_else(PoisonError::into_inner))
+    fn entry(&self) -> MutexGuard<'_, Entry> {
+        self.entry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The `[agents]` table: who may start agents and apply their changes, and the default budget.
+//! The `[agents]` table: who may start agents and read or change projects, and the limits of budgets.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::{Error, Settings};
 use crate::caller::{Caller, Owner, Role};
 
 /// In a list of owners, stands for all of them.
-const ALL_OWNERS: &str = "*";
+pub(super) const ALL_OWNERS: &str = "*";
 
 /// The settings of coding agents, as written in the `[agents]` table.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -18,6 +18,8 @@ pub struct AgentsConfig {
     pub owners: Vec<String>,
     /// For each project, the owners that may apply changes to it, in addition to admins.
     pub projects: BTreeMap<String, Vec<String>>,
+    /// For each restricted project, the owners that may read it. The key `*` covers the projects without an entry.
+    pub readers: BTreeMap<String, Vec<String>>,
     /// Maximum size of the files that are copied from a project, in MiB.
     pub project_mb: u64,
     /// The default number of model calls per message.
@@ -26,13 +28,19 @@ pub struct AgentsConfig {
     pub budget_tokens: u64,
     /// The default cost per message, for models that have prices.
     pub budget_usd: Option<f64>,
+    /// The cap on model calls per message.
+    pub budget_turns_max: Option<u64>,
+    /// The cap on tokens per message.
+    pub budget_tokens_max: Option<u64>,
+    /// The cap on the cost per message. With it, only models that have prices can be used.
+    pub budget_usd_max: Option<f64>,
     /// Maximum number of agents whose loops run on this node at once. Further agents wait.
     pub running_max: u32,
     /// The URL that is notified when an agent stops or needs a person.
     pub webhook: Option<String>,
 }
 
-// `Settings` must be `Eq`. The only float is rejected at startup if it is NaN.
+// `Settings` must be `Eq`. A float is rejected at startup if it is NaN.
 impl Eq for AgentsConfig {}
 
 impl Default for AgentsConfig {
@@ -40,10 +48,14 @@ impl Default for AgentsConfig {
         Self {
             owners: Vec::new(),
             projects: BTreeMap::new(),
+            readers: BTreeMap::new(),
             project_mb: 256,
             budget_turns: 200,
             budget_tokens: 20_000_000,
             budget_usd: None,
+            budget_turns_max: None,
+            budget_tokens_max: None,
+            budget_usd_max: None,
             running_max: 1000,
             webhook: None,
         }
@@ -81,6 +93,32 @@ impl AgentsConfig {
                 positive,
                 config.budget_usd.is_none_or(|usd| usd > 0.0),
             ),
+            (
+                "budget-turns-max",
+                positive,
+                config.budget_turns_max != Some(0),
+            ),
+            (
+                "budget-tokens-max",
+                positive,
+                config.budget_tokens_max != Some(0),
+            ),
+            (
+                "budget-usd-max",
+                positive,
+                config
+                    .budget_usd_max
+                    .is_none_or(|usd| usd.is_finite() && usd > 0.0),
+            ),
+            ("readers", owners, config.readers.values().all(are_owners)),
+            (
+                "readers",
+                "keyed by project names or \"*\", without paths or patterns",
+                config
+                    .readers
+                    .keys()
+                    .all(|name| name == "*" || !name.contains(['/', '*'])),
+            ),
             ("running-max", positive, config.running_max > 0),
             (
                 "webhook",
@@ -97,6 +135,13 @@ impl AgentsConfig {
     /// Maximum size of the files that are copied from a project.
     pub fn project_bytes_max(&self) -> u64 {
         self.project_mb << 20
+    }
+
+    /// Whether any limit of a budget is capped.
+    pub fn has_budget_caps(&self) -> bool {
+        self.budget_turns_max.is_some()
+            || self.budget_tokens_max.is_some()
+            || self.budget_usd_max.is_some()
     }
 
     /// Whether the caller may make the server call models. Without authentication, every caller is an admin.
@@ -151,6 +196,10 @@ mod tests {
             "owners = ['']",
             "budget-turns = 0",
             "budget-usd = nan",
+            "budget-turns-max = 0",
+            "budget-usd-max = nan",
+            "readers = { shop = [''] }",
+            "readers = { 'shop/' = [] }",
             "webhook = 'ftp://a.example'",
         ] {
             let error = read(&format!("[agents]\n{line}")).unwrap_err();

@@ -86,6 +86,8 @@ impl Net {
             &outgoing.headers,
         );
         step.set_rule(&permit.rule);
+        self.check_request_alias(&call_context.policy, &outgoing, outgoing.method.as_str())
+            .await?;
         let put_back = self.0.secrets.redactor(&outgoing.to);
         let (upload, feed) = self.fill(&mut outgoing, &permit, from_code)?;
         let target = outgoing.target()?;

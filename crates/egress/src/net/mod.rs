@@ -7,6 +7,7 @@
 //! * `connection`, `pool`: send a request on a connection, and keep idle connections for reuse.
 //! * `decode`: decompresses bodies. `fault`: converts errors into the failures that scripts see.
 
+mod aliases;
 mod connect;
 mod connection;
 mod decode;

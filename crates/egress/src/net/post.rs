@@ -30,6 +30,7 @@ impl Net {
         outgoing.headers.extend(headers);
         outgoing.headers.insert(CONTENT_LENGTH, body.len().into());
         let target = outgoing.target()?;
+        self.check_request_alias(policy, &outgoing, "POST").await?;
         let key = Key {
             principal: Principal::default(),
             permit: policy.permit(&outgoing.to, "POST", url.path())?,

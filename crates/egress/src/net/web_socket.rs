@@ -96,6 +96,8 @@ impl Net {
             .policy
             .permit(to, WEB_SOCKET, outgoing.url.path())?;
         step.set_rule(&permit.rule);
+        self.check_request_alias(&call_context.policy, &outgoing, WEB_SOCKET)
+            .await?;
         let key = generate_key();
         let headers = &mut outgoing.headers;
         let own = [

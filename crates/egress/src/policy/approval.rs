@@ -4,15 +4,19 @@
 //! less, because another rule may allow whatever it misses. It therefore matches every spelling that a server might
 //! treat as the same request.
 
+use std::net::IpAddr;
+
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
-use common::config::{HostEntry, NetRule};
+use common::config::{HostEntry, Hosts, NetRule};
 use percent_encoding::percent_decode_str;
-use url::Url;
+use url::{Host, Url};
 
 use super::Destination;
+use super::address::effective_addresses;
 use super::path::{DECODE_PASSES_MAX, may_traverse};
 use super::permit::AllowedAddresses;
+use super::rules::is_local;
 
 /// Headers with which common web frameworks let a client replace the method.
 const METHOD_HEADERS: [&str; 3] = [
@@ -40,6 +44,34 @@ impl ApprovalRules {
         entries.any(|entry| has_host(entry, to))
     }
 
+    /// The hosts that any rule lists for a port.
+    pub fn hosts_on(&self, port: u16) -> Vec<Hosts> {
+        hosts_on(self.0.iter(), port)
+    }
+
+    /// The hosts on which a request with this port, method and path needs approval.
+    pub fn hosts_for(
+        &self,
+        port: u16,
+        method: &str,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Vec<Hosts> {
+        let has_method = |listed: &String| {
+            let mut overrides = METHOD_HEADERS
+                .into_iter()
+                .flat_map(|name| headers.get_all(name));
+            method.eq_ignore_ascii_case(listed)
+                || overrides.any(|value| value.as_bytes().eq_ignore_ascii_case(listed.as_bytes()))
+        };
+        let rules = self.0.iter().filter(|rule| {
+            (rule.methods.is_empty() || rule.methods.iter().any(has_method))
+                && (rule.paths.is_empty()
+                    || rule.paths.iter().any(|prefix| may_cover(prefix, path)))
+        });
+        hosts_on(rules, port)
+    }
+
     pub fn match_request(
         &self,
         to: &Destination,
@@ -47,29 +79,45 @@ impl ApprovalRules {
         path: &str,
         headers: &HeaderMap,
     ) -> bool {
-        let values = |name| {
-            let all = headers.get_all(name).into_iter();
-            all.filter_map(|value| value.to_str().ok())
-        };
         // A server that is reached under one name may serve the host that the header names.
-        let named = values(HOST.as_str()).filter_map(|host| {
-            let url = Url::parse(&format!("http://{host}")).ok()?;
+        let named = headers.get_all(HOST).into_iter().filter_map(|host| {
+            let url = Url::parse(&format!("http://{}", host.to_str().ok()?)).ok()?;
             Destination::of(&url)
         });
-        let hosts: Vec<_> = named.chain([to.clone()]).collect();
-        let overrides = METHOD_HEADERS.into_iter().flat_map(values);
-        let methods: Vec<_> = overrides.chain([method]).collect();
-        let has_method = |listed: &String| methods.iter().any(|it| it.eq_ignore_ascii_case(listed));
-        let has_destination = |entry: &HostEntry| {
-            entry.port.is_none_or(|port| port == to.port)
-                && hosts.iter().any(|host| has_host(entry, host))
-        };
-        self.0.iter().any(|rule| {
-            rule.hosts.iter().any(has_destination)
-                && (rule.methods.is_empty() || rule.methods.iter().any(has_method))
-                && (rule.paths.is_empty() || rule.paths.iter().any(|it| may_cover(it, path)))
-        })
+        let destinations: Vec<_> = named.chain([to.clone()]).collect();
+        let listed = self.hosts_for(to.port, method, path, headers);
+        listed
+            .iter()
+            .any(|hosts| destinations.iter().any(|to| covers(hosts, to)))
     }
+}
+
+fn hosts_on<'a>(rules: impl Iterator<Item = &'a NetRule>, port: u16) -> Vec<Hosts> {
+    let entries = rules.flat_map(|rule| &rule.hosts);
+    let entries = entries.filter(|entry| entry.port.is_none_or(|listed| listed == port));
+    entries.map(|entry| entry.hosts.clone()).collect()
+}
+
+/// Whether `hosts` includes the destination, as far as that is known without DNS.
+pub(crate) fn covers(hosts: &Hosts, to: &Destination) -> bool {
+    let is_local_address = |address: IpAddr| address.is_loopback() || address.is_unspecified();
+    let is_local_alias = match (hosts, &to.host) {
+        (Hosts::Name(listed), Host::Domain(name)) => listed == "localhost" && is_local(name),
+        (Hosts::Name(listed) | Hosts::Below(listed), _) => {
+            is_local(listed)
+                && to.address().is_some_and(|address| {
+                    is_local_address(address)
+                        || effective_addresses(address)
+                            .into_iter()
+                            .any(is_local_address)
+                })
+        }
+        (Hosts::Network(network), Host::Domain(name)) => {
+            is_local(name) && network.contains(IpAddr::from([127, 0, 0, 1]))
+        }
+        _ => false,
+    };
+    is_local_alias || AllowedAddresses::default().add(to, hosts, false)
 }
 
 fn has_host(entry: &HostEntry, to: &Destination) -> bool {

@@ -15,11 +15,12 @@ use std::sync::Arc;
 
 use axum::http::HeaderMap;
 pub use common::config::HostError as PolicyError;
-use common::config::{Effects, HostEntry, NetConfig, NetRule};
+use common::config::{Effects, HostEntry, Hosts, NetConfig, NetRule};
 use common::util::hex;
 use sha2::{Digest as _, Sha256};
 
 use self::approval::ApprovalRules;
+pub(crate) use self::approval::covers;
 pub use self::destination::Destination;
 pub use self::permit::Permit;
 use self::rules::Rules;
@@ -123,6 +124,25 @@ impl Policy {
         headers: &HeaderMap,
     ) -> bool {
         self.has_approval_rules() && self.approvals.match_request(to, method, path, headers)
+    }
+
+    /// The hosts that a tunnel to `port` must not reach, because they have approval rules.
+    pub(crate) fn guarded_from_tunnel(&self, port: u16) -> Vec<Hosts> {
+        self.approvals.hosts_on(port)
+    }
+
+    /// The hosts that a request must not reach, because it needs approval there but not under its own URL.
+    pub(crate) fn guarded_from_request(
+        &self,
+        to: &Destination,
+        method: &str,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Vec<Hosts> {
+        if self.needs_approval(to, method, path, headers) {
+            return Vec::new();
+        }
+        self.approvals.hosts_for(to.port, method, path, headers)
     }
 
     /// A short hash of the node's normalized rules and of its secrets' names and hosts. It is equal on all nodes with

@@ -168,7 +168,7 @@ fn is_below(name: &str, above: &str) -> bool {
 }
 
 /// Whether a name is `localhost` or a subdomain of it, which always means the local machine (RFC 6761).
-fn is_local(name: &str) -> bool {
+pub(super) fn is_local(name: &str) -> bool {
     name == "localhost" || is_below(name, "localhost")
 }
 

@@ -83,6 +83,7 @@ impl Agents {
         let project = decode::<AgentSettings>(&record.settings)?.project;
         let project = project.ok_or(Error::NoProject)?;
         self.require_protected()?;
+        self.require_readable(caller, Some(&project))?;
         if !self.0.config.agents.may_apply(caller, &project) {
             return Err(Error::MayNotApply { project });
         }

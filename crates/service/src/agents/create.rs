@@ -17,7 +17,7 @@ use super::events::{LogEntry, StoredEvent};
 use super::record::{AgentSettings, Summary, decode, encode, session_name};
 use super::{
     Agent, AgentFork, AgentMessage, Agents, Budget, CreatedAgent, Error, ForkOrigin, LoopInput,
-    NewAgent, prompt, tools, transcript,
+    NewAgent, audit, prompt, tools, transcript,
 };
 use crate::run::{ExecutionRequest, Language};
 use crate::sessions::{HeapId, Point, Target};
@@ -120,7 +120,9 @@ impl Agents {
     /// Fails if the caller may not run agents, the request is invalid, the model has no key, the workspace cannot be
     /// created, or the cluster cannot commit.
     pub async fn create(&self, caller: &Caller, new: NewAgent) -> Result<CreatedAgent, Error> {
+        audit::note_new_agent(&new);
         self.require_may_start(caller)?;
+        self.require_readable(caller, new.project.as_deref())?;
         check_text("prompt", &new.prompt)?;
         if new.project.is_some() && new.session.is_some() {
             let reason = "give either `project` or `session`, not both";
@@ -132,6 +134,7 @@ impl Agents {
         }
         let model = self.0.models.resolve(new.model.as_deref())?;
         check_budget(new.budget, &model)?;
+        self.check_caps(new.budget, &model)?;
         let settings = AgentSettings {
             title: title(&new)?,
             model: model.name().to_owned(),
@@ -142,14 +145,16 @@ impl Agents {
         };
         let key = RequestKey::new(new.idempotency_key.as_ref(), &new)?;
         if let Some(created) = self.created_before(caller, &key).await? {
+            audit::note_id(&created.agent.agent_id);
             return Ok(created);
         }
         if let Some(project) = &new.project {
             self.0.projects.require(project).await?;
         }
         let (agents, caller) = (self.clone(), caller.clone());
+        let id = TaskId::random().to_string();
+        audit::note_id(&id);
         detached(async move {
-            let id = TaskId::random().to_string();
             let from = new.session.as_deref().map(|name| (name, Point::Head));
             let sessions = agents.0.parts.executions.sessions()?;
             let (name, template) = (workspace_name(&id), new.template.as_deref());
@@ -202,7 +207,7 @@ impl Agents {
         let event = StoredEvent::Start {
             system: prompt::system(new.project.as_deref(), instructions.as_deref()),
             tools: tools::specs(self.may_run_commands(caller)),
-            budget,
+            budget: self.capped(budget),
         };
         let time_ms = now_ms();
         Ok(Draft {
@@ -277,6 +282,7 @@ impl Agents {
         let record = self.visible_record(caller, id).await?;
         self.require_may_start(caller)?;
         let mut settings: AgentSettings = decode(&record.settings)?;
+        self.require_readable(caller, settings.project.as_deref())?;
         let (turn, turns) = (fork.turn, decode::<Summary>(&record.summary)?.turns);
         if turn > turns {
             let reason = format!("there is no turn {turn}: the agent has taken {turns}");
@@ -412,6 +418,7 @@ impl Agents {
         let settings: AgentSettings = decode(&record.settings)?;
         let model = self.0.models.resolve(Some(&settings.model))?;
         check_budget(message.budget, &model)?;
+        self.check_caps(message.budget, &model)?;
         let key = RequestKey::new(message.idempotency_key.as_ref(), &message)?;
         let caller = caller.clone().for_owner(Owner::of_record(&record.owner));
         let _references = self.0.parts.blobs.reference_guard();

@@ -42,6 +42,14 @@ pub enum Error {
         /// The project.
         project: String,
     },
+    /// The project is restricted to other owners.
+    #[error(
+        "you may not read the project {project:?}: the operator must list your owner in [agents.readers]"
+    )]
+    MayNotRead {
+        /// The project's name.
+        project: String,
+    },
     /// The agent has no project to apply its changes to.
     #[error("the agent has no project: download its diff or its files instead")]
     NoProject,
@@ -142,7 +150,10 @@ impl CallerError for Error {
             Self::Field { .. } | Self::Model(ModelError::UnknownModel { .. }) => {
                 ErrorCode::InvalidRequest
             }
-            Self::MayNotStart | Self::OpenToAll | Self::MayNotApply { .. } => ErrorCode::Forbidden,
+            Self::MayNotStart
+            | Self::OpenToAll
+            | Self::MayNotApply { .. }
+            | Self::MayNotRead { .. } => ErrorCode::Forbidden,
             Self::NoProject | Self::Running | Self::TaskOver | Self::Changed => {
                 ErrorCode::AgentState
             }

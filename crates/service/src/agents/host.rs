@@ -146,7 +146,7 @@ impl LoopHost {
                 let called = called.map_err(|it| failure = Some(it));
                 called.ok().map(|it| Checkpoint::Event(Box::new(it)))
             }
-            Action::Tool { remark } => Some(match Box::pin(self.run_tool()).await? {
+            Action::Tool { remark } => Some(match Box::pin(self.run_audited_tool()).await? {
                 Ok(mut output) => {
                     output.text.extend(remark.map(|it| format!("\n\n{it}")));
                     self.tool_result(output, None)?

@@ -5,14 +5,17 @@
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
 //! * `loop.js`: decides what an agent does next; `driver`: runs it; `host`: performs and commits its actions, with
 //!   `model_calls` and `tool_calls`.
+//! * `guards`: caps on budgets and readers of projects; `audit`: entries of the audit log.
 //! * `tools`, `prompt`: what the model is offered and told.
 
 mod apply;
+mod audit;
 mod create;
 mod driver;
 mod error;
 mod events;
 mod follow;
+mod guards;
 mod host;
 mod model_calls;
 mod notify;
@@ -34,6 +37,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{AgentRecord, AgentState, CancelAgent, DeleteAgent};
 use cluster::state::{PAGE_ROWS_MAX, StateReader};
+use common::audit::Audit;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::Config;
 use egress::Egress;
@@ -63,6 +67,7 @@ pub struct Agents(Arc<Inner>);
 
 /// The services that agents are built from.
 pub(crate) struct AgentParts {
+    pub audit: Option<Audit>,
     pub cluster: Cluster,
     pub blobs: Blobs,
     pub workers: Workers,
@@ -275,6 +280,7 @@ impl Agents {
     async fn visible_record(&self, caller: &Caller, id: &str) -> Result<AgentRecord, Error> {
         self.0.parts.cluster.linearizable(caller.deadline()).await?;
         let record = self.local_record(id).await?;
+        audit::note_agent(&record);
         match caller.can_see(&Owner::of_record(&record.owner)) {
             true => Ok(record),
             false => Err(Error::NotFound { id: id.to_owned() }),

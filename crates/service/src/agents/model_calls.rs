@@ -119,11 +119,14 @@ impl LoopHost {
         text_only: bool,
     ) -> Result<(Reply, Option<f64>), Failure> {
         let transcript = &self.transcript;
-        if let Some(limit) = transcript.exhausted_limit() {
+        if let Some(limit) = transcript.exhausted_limit(self.agents.capped(transcript.budget)) {
             let message = format!("the budget of {limit} is used up; send a message to continue");
             return Err(Failure::new(FailureKind::Budget, message));
         }
         let model = self.model()?;
+        self.agents
+            .check_caps(None, &model)
+            .map_err(|error| Failure::new(FailureKind::Budget, error.to_string()))?;
         let request = Request {
             system: &transcript.system,
             tools: &transcript.tools,

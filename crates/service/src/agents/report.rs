@@ -39,7 +39,8 @@ impl Agents {
                 && self.0.config.agents.may_apply(caller, &name),
             name,
         };
-        let names = self.0.projects.names().await?;
+        let mut names = self.0.projects.names().await?;
+        names.retain(|name| self.may_read_project(caller, name));
         let projects = names.into_iter().map(project).collect();
         Ok(ProjectList { projects })
     }

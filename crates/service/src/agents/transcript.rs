@@ -161,8 +161,8 @@ impl Transcript {
     }
 
     /// Describes the limit of the budget that is reached, if any.
-    pub fn exhausted_limit(&self) -> Option<String> {
-        let (budget, spent) = (self.budget, &self.spent);
+    pub fn exhausted_limit(&self, budget: Budget) -> Option<String> {
+        let spent = &self.spent;
         let turns = budget.turns.filter(|max| spent.turns >= *max);
         let tokens = budget.tokens.filter(|max| spent.tokens >= *max);
         let usd = budget.usd.filter(|max| spent.usd >= *max);

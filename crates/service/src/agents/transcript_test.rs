@@ -59,7 +59,10 @@ fn a_message_follows_the_results_of_the_turn_that_missed_it() {
 
 #[test]
 fn each_message_renews_the_budget() {
-    let limit_after = |count| replay(conversation().into_iter().take(count)).exhausted_limit();
+    let limit_after = |count| {
+        let transcript = replay(conversation().into_iter().take(count));
+        transcript.exhausted_limit(transcript.budget)
+    };
     assert_eq!(limit_after(5), None);
     assert_eq!(limit_after(6).as_deref(), Some("2 turns"));
     assert_eq!(limit_after(7), None);

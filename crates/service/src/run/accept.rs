@@ -106,7 +106,11 @@ impl Runs {
     ) -> Result<(Arc<ExecutionRecord>, Option<ExecutionFuture>), Error> {
         let inner = &self.inner;
         let limits = self.limits(&request)?;
-        let workspace = Workspace::new(inner.workspaces.clone(), request.files.clone());
+        let projects = inner
+            .config
+            .workspace
+            .project_access(&request.owner, request.role());
+        let workspace = Workspace::new(inner.workspaces.clone(), request.files.clone(), projects);
         let context = RunContext::new(inner, &request, turn.as_ref(), limits, &workspace)?;
         let key = match &request.idempotency_key {
             Some(key) => Some(key::of(key, turn.as_ref().map(Turn::scope), &request)?),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
+use common::config::ProjectAccess;
 use egress::CallContext;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::de::DeserializeOwned;
@@ -50,6 +51,8 @@ impl RunFileRequest {
 /// The part of one run's files that lives in the node rather than in the worker.
 pub struct Workspace {
     all: Workspaces,
+    /// The projects that the run may read.
+    pub(crate) projects: ProjectAccess,
     pub(super) file_request: Option<Arc<RunFileRequest>>,
     /// The external inputs so far, and those of their packs that may not be stored as blobs yet.
     inputs: Mutex<(FileInputs, BTreeMap<BlobId, Pack>)>,
@@ -73,10 +76,15 @@ struct StorePack {
 
 impl Workspace {
     /// Creates the workspace for a run with the given file request.
-    pub fn new(all: Workspaces, file_request: Option<Arc<RunFileRequest>>) -> Arc<Self> {
+    pub fn new(
+        all: Workspaces,
+        file_request: Option<Arc<RunFileRequest>>,
+        projects: ProjectAccess,
+    ) -> Arc<Self> {
         Arc::new(Self {
             packages: all.0.packages.for_run(),
             all,
+            projects,
             file_request,
             inputs: Mutex::default(),
             staged: Mutex::default(),
@@ -86,7 +94,7 @@ impl Workspace {
 
     /// Creates an empty workspace for another run on the same node.
     pub fn sibling(&self) -> Arc<Self> {
-        Self::new(self.all.clone(), None)
+        Self::new(self.all.clone(), None, self.projects.clone())
     }
 
     /// Creates the workspace for one slice of this run's durable program. Only the first slice writes the request's
@@ -99,7 +107,7 @@ impl Workspace {
                 ..RunFileRequest::default()
             }),
         });
-        Self::new(self.all.clone(), request)
+        Self::new(self.all.clone(), request, self.projects.clone())
     }
 
     /// Builds the file settings that are sent to the worker with the code. `is_kept` is true for a run in a session or
@@ -271,8 +279,13 @@ impl Workspace {
                 left.map_err(Failure::io)?;
             }
         }
-        self.blocking(move |this| this.all.0.mounts.answer(&request, &question.body))
-            .await
+        self.blocking(move |this| {
+            this.all
+                .0
+                .mounts
+                .answer(&request, &question.body, &this.projects)
+        })
+        .await
     }
 
     pub(crate) async fn pack(self: &Arc<Self>, id: BlobId) -> Result<Pack, Failure> {

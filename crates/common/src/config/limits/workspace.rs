@@ -1,5 +1,6 @@
 //! Settings for the file system that user code sees.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::config::range::Range;
@@ -12,6 +13,8 @@ pub struct WorkspaceConfig {
     pub workspace_mb: u32,
     /// The directories mounted under `/mnt`.
     pub mounts: Vec<Mount>,
+    /// The `[agents.readers]` table, which also restricts mounts.
+    pub project_readers: BTreeMap<String, Vec<String>>,
 }
 
 /// A host directory that user code can access.
@@ -30,6 +33,7 @@ impl Default for WorkspaceConfig {
         Self {
             workspace_mb: 2048,
             mounts: Vec::new(),
+            project_readers: BTreeMap::new(),
         }
     }
 }
@@ -71,6 +75,9 @@ impl WorkspaceConfig {
             && !config.has("projects")
         {
             config.mounts.push(Mount::new("projects", directory));
+        }
+        if let Some(agents) = &settings.agents {
+            config.project_readers.clone_from(&agents.readers);
         }
         Ok(config)
     }

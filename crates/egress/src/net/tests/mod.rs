@@ -1,5 +1,6 @@
 //! Test harness that simulates the script, the hosts and DNS. All traffic stays on the local machine.
 
+mod aliases;
 mod bodies;
 mod failures;
 mod fetching;

@@ -272,6 +272,8 @@ impl LiveCommands {
             before_connect: Some(record_side_effect(calls, log_entry)),
             ..CommandSpec::new(command.program, command.args, checkout.workspace())
         };
+        let spec = super::project_mounts::restrict(spec, config, workspace.projects.clone()).await;
+        let spec = spec.map_err(|error| CommandFailure::new("EIO", &error))?;
         match self.node.sandbox.spawn(spec).await {
             Ok(command) => {
                 let running = Running {

@@ -9,6 +9,7 @@ mod live;
 mod node;
 mod packs;
 mod process;
+mod project_mounts;
 mod protocol;
 pub(super) mod script;
 mod wake;

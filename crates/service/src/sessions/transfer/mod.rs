@@ -1,6 +1,7 @@
 //! Exports a session to a single file, and imports such a file into a cluster.
 
 pub(super) mod file;
+mod pin;
 
 use std::collections::HashSet;
 use std::io;
@@ -21,6 +22,7 @@ use storage::BlobId;
 use supervisor::{EngineId, EngineMetadata};
 
 use self::file::{SessionDecoder, SessionEncoder};
+use self::pin::ImportPin;
 use super::commit::{HeapCommitOutcome, PendingCommit, language_of};
 use super::history::create::{InitialState, hosts};
 use super::ownership::check_name;
@@ -218,6 +220,7 @@ impl Sessions {
         let mut decoder = SessionDecoder::new(delta.max(ENGINE_BYTES_MAX) + RECORD_OVERHEAD_MAX);
         let mut file = std::pin::pin!(file);
         let mut header: Option<(SessionFileHeader, EngineId)> = None;
+        let mut pin = ImportPin::new(inner.cluster.clone());
         let mut allowlists: Option<Allowlists> = None;
         let (mut heap, mut commits, mut ended) = (None, 0, false);
         let (mut packs, _references) = (HashSet::new(), inner.blobs.reference_guard());
@@ -227,6 +230,7 @@ impl Sessions {
                 break;
             };
             decoder.push(&bytes.map_err(|_| FileError::Unread)?);
+            pin.renew_if_due().await?;
             while let Some(record) = decoder.next()? {
                 match (record, &header) {
                     _ if ended => return Err(FileError::Damaged.into()),
@@ -253,7 +257,9 @@ impl Sessions {
                             self.require_open_engine(*id).await?;
                         }
                         let template_bytes = commit.template_bytes;
-                        let imported = self.import_commit(caller, *id, heap, commit).await?;
+                        let imported = self
+                            .import_commit(caller, *id, heap, commit, &mut pin)
+                            .await?;
                         if let Some(bytes) = template_bytes {
                             Box::pin(self.mark_template_heap(imported, bytes)).await?;
                         }
@@ -317,6 +323,7 @@ impl Sessions {
         engine: EngineId,
         parent: Option<HeapId>,
         commit: SessionFileCommit,
+        pin: &mut ImportPin,
     ) -> Result<HeapId, Error> {
         let wanted = PendingCommit {
             engine,
@@ -344,6 +351,7 @@ impl Sessions {
         if heap.0[..] != commit.heap_id {
             return Err(FileError::Damaged.into());
         }
+        pin.advance(&heap.0).await?;
         if self.inner.cluster.state().commit(&heap.0).await?.is_some() {
             return Ok(heap);
         }

@@ -3,7 +3,7 @@
 mod root;
 
 use bytes::Bytes;
-use common::config::Mount;
+use common::config::{Mount, ProjectAccess};
 use rustix::io::Errno;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -97,13 +97,18 @@ impl Mounts {
     }
 
     /// Performs a request. The caller must first check it with [`Mounts::changed_by`].
-    pub fn answer(&self, request: &Request, body: &[u8]) -> Result<(Value, Bytes), Failure> {
+    pub fn answer(
+        &self,
+        request: &Request,
+        body: &[u8],
+        access: &ProjectAccess,
+    ) -> Result<(Value, Bytes), Failure> {
         let reply = |found: Value| json!({"node": self.node, "found": found});
         if request.path.is_empty() && matches!(request.action, Action::List) {
-            return Ok((reply(json!(self.list())), Bytes::new()));
+            return Ok((reply(json!(self.list(access))), Bytes::new()));
         }
         let (mount, path) = self.find(request)?;
-        let root = Root::open(&mount.directory)?;
+        let root = Root::open(&mount.directory)?.restricted_to(access);
         let (mut found, mut bytes) = (Value::Null, Vec::new());
         match request.action {
             Action::Stat => found = json!(root.stat(path)?),
@@ -128,8 +133,14 @@ impl Mounts {
         Ok((reply(found), bytes.into()))
     }
 
-    fn list(&self) -> Vec<(&str, EntryMetadata)> {
-        let facts = |mount: &Mount| Root::open(&mount.directory).ok()?.stat(".").ok();
+    fn list(&self, access: &ProjectAccess) -> Vec<(&str, EntryMetadata)> {
+        let facts = |mount: &Mount| {
+            Root::open(&mount.directory)
+                .ok()?
+                .restricted_to(access)
+                .stat(".")
+                .ok()
+        };
         let mounts = self.mounts.iter();
         mounts
             .filter_map(|mount| Some((&mount.name[..], facts(mount)?)))

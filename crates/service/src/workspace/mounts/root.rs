@@ -2,11 +2,12 @@
 
 use std::fs::{File, FileTimes};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use common::config::ProjectAccess;
 use rustix::fs::{self, AtFlags, Dir, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 use serde::Serialize;
@@ -19,7 +20,11 @@ const NAMES_MAX: usize = 100_000;
 
 /// A mounted directory. The kernel resolves every path beneath it, so neither `..` nor a symbolic link can escape, even
 /// if the directory is modified concurrently.
-pub(super) struct Root(OwnedFd);
+pub(super) struct Root {
+    directory: OwnedFd,
+    /// The projects directory and the run's access to it, if that is restricted.
+    projects: Option<(PathBuf, ProjectAccess)>,
+}
 
 /// The metadata of a directory entry.
 #[derive(Serialize)]
@@ -39,19 +44,45 @@ pub(super) struct EntryMetadata {
 impl Root {
     pub fn open(directory: &Path) -> Result<Self, Failure> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        Ok(Self(fs::open(directory, flags, Mode::empty())?))
+        Ok(Self {
+            directory: fs::open(directory, flags, Mode::empty())?,
+            projects: None,
+        })
+    }
+
+    /// Makes the projects that `access` excludes appear not to exist.
+    pub fn restricted_to(mut self, access: &ProjectAccess) -> Self {
+        self.projects = access.restricted_root().map(|root| (root, access.clone()));
+        self
+    }
+
+    /// Checks an open file, or its entry `name`. The kernel reports where the file really is, which covers links from
+    /// other projects and mounts that overlap with the projects directory.
+    fn require_visible(&self, file: File, name: Option<&str>) -> Result<File, Failure> {
+        if let Some((root, access)) = &self.projects {
+            let mut path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
+            path.extend(name);
+            if !access.allows_path(root, &path) {
+                return Err(Errno::NOENT.into());
+            }
+            // Renaming the projects directory would move its projects out of the restriction.
+            if name.is_some() && root.starts_with(&path) {
+                return Err(Errno::BUSY.into());
+            }
+        }
+        Ok(file)
     }
 
     fn open_beneath(&self, path: &str, flags: OFlags, mode: u32) -> Result<File, Failure> {
         let rules = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
         match fs::openat2(
-            &self.0,
+            &self.directory,
             path,
             flags | OFlags::CLOEXEC,
             permissions(mode),
             rules,
         ) {
-            Ok(file) => Ok(file.into()),
+            Ok(file) => self.require_visible(file.into(), None),
             Err(Errno::XDEV) => Err(escape_error()),
             Err(Errno::NOSYS) => Err(Failure::io("mounts require openat2 (Linux 5.6 or later)")),
             Err(errno) => Err(errno.into()),
@@ -75,10 +106,10 @@ impl Root {
     fn open_parent<'a>(&self, path: &'a str) -> Result<(File, &'a str), Failure> {
         match path.rsplit_once('/').unwrap_or((".", path)) {
             (_, "" | "." | "..") => Err(Errno::BUSY.into()),
-            (directory, name) => Ok((
-                self.open_beneath(directory, OFlags::PATH | OFlags::DIRECTORY, 0)?,
-                name,
-            )),
+            (directory, name) => {
+                let parent = self.open_beneath(directory, OFlags::PATH | OFlags::DIRECTORY, 0)?;
+                Ok((self.require_visible(parent, Some(name))?, name))
+            }
         }
     }
 
@@ -150,6 +181,9 @@ impl Root {
     }
 
     pub fn make_file(&self, path: &str, mode: u32, is_new: bool) -> Result<(), Failure> {
+        if self.projects.is_some() {
+            self.open_parent(path)?;
+        }
         match self.open_beneath(path, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL, mode) {
             Err(failure) if failure == Errno::EXIST.into() && !is_new => Ok(()),
             // Override the node's private umask, because other users need to read these files. The file stays

@@ -1,0 +1,75 @@
+//! Hides from a command the projects that its owner may not read.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use commands::{CommandSpec, ExtraMount};
+use common::config::{CommandsConfig, ProjectAccess};
+
+/// Covers each view of the projects directory, and mounts the readable projects again. A project that is created
+/// while the command runs therefore stays hidden.
+pub(super) async fn restrict(
+    mut spec: CommandSpec,
+    config: &CommandsConfig,
+    access: ProjectAccess,
+) -> io::Result<CommandSpec> {
+    let views = host_views(config);
+    let restricted = tokio::task::spawn_blocking(move || -> io::Result<CommandSpec> {
+        if let Some(root) = access.restricted_root() {
+            spec.extra_mounts
+                .retain(|mount| access.allows_path(&root, &mount.host));
+            for view in views {
+                restrict_view(&mut spec, view, &root, &access)?;
+            }
+        }
+        Ok(spec)
+    });
+    restricted.await.map_err(io::Error::other)?
+}
+
+/// The host directories that every command sees.
+fn host_views(config: &CommandsConfig) -> Vec<ExtraMount> {
+    let paths = config.read_only_paths.iter().cloned();
+    let paths = paths.chain([PathBuf::from("/usr")]).map(|host| ExtraMount {
+        guest: host.to_string_lossy().into_owned(),
+        host,
+        is_writable: false,
+    });
+    let mounts = config.mounts.iter().map(|mount| ExtraMount {
+        host: mount.directory.clone(),
+        guest: format!("/mnt/{}", mount.name),
+        is_writable: mount.is_writable,
+    });
+    paths.chain(mounts).collect()
+}
+
+fn restrict_view(
+    spec: &mut CommandSpec,
+    view: ExtraMount,
+    root: &Path,
+    access: &ProjectAccess,
+) -> io::Result<()> {
+    let host = view.host.canonicalize()?;
+    if !access.allows_path(root, &host) {
+        spec.hidden_directories.push(view.guest);
+    } else if let Ok(relative) = root.strip_prefix(&host) {
+        let mut guest = PathBuf::from(view.guest);
+        guest.extend(relative);
+        let guest = guest.to_string_lossy().into_owned();
+        for entry in root.read_dir()? {
+            let entry = entry?;
+            if let Ok(name) = entry.file_name().into_string()
+                && access.allows(&name)
+                && entry.file_type()?.is_dir()
+            {
+                spec.extra_mounts.push(ExtraMount {
+                    host: entry.path(),
+                    guest: format!("{guest}/{name}"),
+                    is_writable: view.is_writable,
+                });
+            }
+        }
+        spec.hidden_directories.push(guest);
+    }
+    Ok(())
+}

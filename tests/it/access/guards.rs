@@ -1,0 +1,172 @@
+//! The operator's control over agents: readers of projects, caps on budgets, and the audit log.
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::AuthNode;
+use super::audit::lines;
+use super::person::Person;
+use crate::support::stand_in::StandIn;
+use crate::support::{program, wait_until};
+
+const READERS: &str = "[agents]\nowners = ['*']\n[agents.readers]\npayroll = ['alice']\n";
+
+async fn start_node(models: &StandIn, config: &str) -> (AuthNode, TempDir) {
+    let files = tempfile::tempdir().expect("a directory");
+    let projects = files.path().join("all/projects");
+    for name in ["payroll", "shop"] {
+        let modules = projects.join(name).join("node_modules");
+        std::fs::create_dir_all(&modules).expect("a directory");
+        std::fs::write(modules.join("a"), format!("{name}-contents")).expect("a file");
+    }
+    std::os::unix::fs::symlink("../payroll", projects.join("shop/link")).expect("a link");
+    std::fs::write(files.path().join("config.toml"), config).expect("a file");
+    let mut command = program();
+    command.args([
+        "--auth",
+        "keys",
+        "--allow-commands",
+        "--verify-states=false",
+        "--audit-code",
+    ]);
+    command
+        .arg("--config")
+        .arg(files.path().join("config.toml"));
+    command
+        .arg("--audit-log")
+        .arg(files.path().join("audit.jsonl"));
+    command.arg("--mount").arg(format!(
+        "all={0}/all,inner={0}/all/projects/payroll",
+        files.path().display()
+    ));
+    command.envs(models.env()).env("PROJECTS_PATH", projects);
+    command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    let data = tempfile::tempdir().expect("a directory");
+    (AuthNode::spawn(data, command).await, files)
+}
+
+async fn run_agent(person: &Person, request: Value) -> (String, Value) {
+    let agent = person.succeeds("POST /api/agents", request).await;
+    let path = format!("/api/agents/{}", agent["agent_id"].as_str().expect("an id"));
+    let agent = person.get(&format!("{path}?wait=50")).await;
+    (path, agent)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_readers_reach_a_project() {
+    let models = StandIn::start(json!({})).await;
+    let config = format!("{READERS}[commands]\nmounts = ['all', 'inner']");
+    let (server, _files) = start_node(&models, &config).await;
+    for (name, is_reader) in [("alice", true), ("bob", false)] {
+        let person = server.person(name, &[]).await;
+        let listed = person.get("/api/projects").await.to_string();
+        assert_eq!(listed.contains("payroll"), is_reader, "{listed}");
+        let new = json!({"prompt": "hello", "project": "payroll"});
+        let (status, reply) = person.ask("POST /api/agents", new).await;
+        assert_eq!(status, if is_reader { 201 } else { 403 }, "{reply}");
+        for path in [
+            "projects/payroll",
+            "all/projects/payroll",
+            "all/projects/shop/link",
+            "inner",
+            "all/projects/shop",
+        ] {
+            let modules = format!("/mnt/{path}/node_modules");
+            let read = format!("require('fs').readFileSync('{modules}/a', 'utf8')");
+            let linked = format!(
+                "require('fs').symlinkSync('{modules}', 'node_modules');
+                 String(require('child_process').execSync('cat node_modules/a'))"
+            );
+            for code in [read, linked] {
+                let reply = person
+                    .succeeds("POST /api/exec", json!({"code": code}))
+                    .await;
+                let expected = is_reader || path.ends_with("shop");
+                assert_eq!(
+                    reply.to_string().contains("-contents"),
+                    expected,
+                    "{name}: {code}: {reply}"
+                );
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn budgets_cannot_exceed_the_caps() {
+    let step = json!({"calls": [{"name": "write", "input": {"file_path": "a", "content": "a"}}]});
+    let models = StandIn::start(json!({"write": [step, step, step]})).await;
+    let config = "[agents]\nowners = ['*']\nbudget-turns-max = 2\nbudget-tokens-max = 1000000";
+    let (server, _files) = start_node(&models, config).await;
+    let alice = server.person("alice", &[]).await;
+    let (path, agent) = run_agent(&alice, json!({"prompt": "write"})).await;
+    assert_eq!(agent["turns"], 2, "{agent}");
+    assert_eq!(agent["waiting"]["reason"], "budget");
+    for budget in [json!({"turns": 3}), json!({"tokens": 1_000_001})] {
+        let new = json!({"prompt": "write", "budget": budget});
+        assert_eq!(alice.ask("POST /api/agents", new).await.0, 400);
+        let message = json!({"text": "more", "budget": budget});
+        assert_eq!(
+            alice.ask(&format!("POST {path}/messages"), message).await.0,
+            400
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn audit_log_covers_agents_and_abandoned_requests() {
+    let step = json!({"calls": [{"name": "bash", "input": {"command": "echo a >a"}}]});
+    let models = StandIn::start(json!({"write": [step]})).await;
+    let config = "[agents]\nowners = ['alice']\n[agents.projects]\nshop = ['alice']";
+    let (server, files) = start_node(&models, config).await;
+    let alice = server.person("alice", &[]).await;
+    let bob = server.person("bob", &[]).await;
+    let endless = json!({"code": "await new Promise((resolve) => setTimeout(resolve, 25_000))"});
+    let request = tokio::spawn(alice.request("POST /api/exec").json(&endless).send());
+    wait_until("the run", async || {
+        alice.get("/api/executions").await["executions"][0].is_object()
+    })
+    .await;
+    request.abort();
+    let (path, agent) = run_agent(&alice, json!({"prompt": "write", "project": "shop"})).await;
+    alice
+        .succeeds(&format!("POST {path}/apply"), Value::Null)
+        .await;
+    alice
+        .succeeds(&format!("POST {path}/messages"), json!({"text": "hello"}))
+        .await;
+    alice
+        .call("agent_cancel", json!({"agent_id": agent["agent_id"]}))
+        .await;
+    alice.ask(&format!("DELETE {path}"), Value::Null).await;
+    alice.call("bash", json!({"command": "true"})).await;
+    bob.call("agent_start", json!({"prompt": "hello"})).await;
+    bob.call("tag_get", json!({"name": "missing"})).await;
+    server.stop().await;
+
+    let lines = lines(&files.path().join("audit.jsonl"));
+    let line = |protocol: &str, action: &str| {
+        let found = lines
+            .iter()
+            .find(|line| line["protocol"] == protocol && line["action"] == action);
+        found.unwrap_or_else(|| panic!("no {protocol} {action} in {lines:#?}"))
+    };
+    assert_eq!(line("http", "exec")["status"], 499);
+    assert_eq!(line("http", "exec")["principal"], "alice");
+    for (protocol, action) in [
+        ("http", "createAgent"),
+        ("http", "applyAgent"),
+        ("http", "sendAgentMessage"),
+        ("http", "deleteAgent"),
+        ("mcp", "agent_cancel"),
+        ("agent", "bash"),
+    ] {
+        let target = &line(protocol, action)["target"];
+        assert_eq!(target["agent"], agent["agent_id"], "{action}");
+        assert_eq!(target["project"], "shop", "{action}");
+    }
+    assert_eq!(line("agent", "bash")["code"], "echo a >a");
+    assert_eq!(line("mcp", "bash")["code"], "true");
+    assert_eq!(line("mcp", "agent_start")["outcome"], "denied");
+    assert_eq!(line("mcp", "tag_get")["status"], 404);
+}

@@ -45,9 +45,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::InvalidRequest => {
             "`field` and `detail` identify the problem; [api.md](api.md) lists all fields."
         }
-        ErrorCode::ProjectNotFound => {
-            "`GET /api/projects` lists the [projects](projects.md)."
-        }
+        ErrorCode::ProjectNotFound => "`GET /api/projects` lists the [projects](projects.md).",
         ErrorCode::ProjectTooLarge => {
             "Add large files to `.gitignore`, or raise `project-mb` in `[agents]`."
         }

@@ -1,6 +1,6 @@
 //! Describes a cluster's problems from the statuses of its nodes, for `admin status` and `GET /api/cluster`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use cluster::proto::{AdminMember, NodeStatusReply};
 
@@ -100,11 +100,6 @@ fn cluster_problems(report: &ClusterReport<'_>, hashes: &[StateHash]) -> Vec<Str
     }
     problems.extend(state_divergence(hashes));
     problems.extend(net_policy_mismatch(report));
-    let warnings = report
-        .statuses
-        .iter()
-        .filter_map(|status| status.upgrade_warning.clone());
-    problems.extend(warnings.collect::<BTreeSet<_>>());
     problems
 }
 

@@ -68,6 +68,9 @@ struct NodeRow {
     #[serde(skip_serializing_if = "String::is_empty")]
     net_policy: String,
     version: String,
+    /// Unlike problems, these do not change the exit code, which a rolling upgrade waits for.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// Queries every discoverable node and prints the cluster status.
@@ -134,6 +137,7 @@ fn row(answer: &NodeStatusReply) -> NodeRow {
         bucket_behind_entries: answer.bucket_behind_entries,
         net_policy: answer.net_policy.clone(),
         version: answer.version.clone(),
+        warnings: answer.warnings.clone(),
     }
 }
 
@@ -191,6 +195,11 @@ fn table(status: &ClusterStatus) -> String {
         status.voters,
         columns(&head, &rows)
     );
+    for node in &status.nodes {
+        for warning in &node.warnings {
+            text.push_str(&format!("\n\nwarning: {}: {warning}", node.name));
+        }
+    }
     for problem in &status.problems {
         text.push_str(&format!("\n\n! {problem}"));
     }

@@ -61,7 +61,7 @@ pub fn node_status(status: &NodeStatus) -> NodeStatusReply {
         bucket_failure: String::new(),
         net_policy: String::new(),
         programs_hindered: 0,
-        upgrade_warning: None,
+        warnings: Vec::new(),
         unreachable: status.unreachable.iter().copied().collect(),
         isolated: status.isolated,
     }

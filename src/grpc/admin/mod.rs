@@ -76,7 +76,12 @@ impl Admin for AdminService {
         reply.executions_running = stats.unfinished.saturating_sub(stats.queued) as u64;
         reply.executions_queued = stats.queued as u64;
         (reply.executions_finished, reply.executions_duration_us) = service::metrics::run_totals();
-        reply.upgrade_warning = self.services.agents.older_member_warning();
+        reply
+            .warnings
+            .clone_from(&self.services.config.tools.warnings);
+        reply
+            .warnings
+            .extend(self.services.agents.older_member_warning());
         reply.net_policy = self.services.egress.fingerprint();
         let tasks = self.services.cluster.state().task_counts().await;
         reply.programs_hindered = tasks.map_or(0, |it| it.hindered);

@@ -2,10 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use common::caller::Caller;
 use mcp_v8::mcp::{McpHandler, caller_of};
 use rmcp::{ErrorData, RoleServer, model::*, service::RequestContext};
 use serde_json::{json, value::to_raw_value};
-use service::run::{ExecutionRequest, Language, LimitOverrides};
+use service::run::{ExecutionRequest, Language, LimitOverrides, RunOptions};
 use service::tasks::NewTask;
 
 use crate::{input, node::ACCEPTED_OUTPUT_BYTES};
@@ -46,6 +47,7 @@ pub async fn call(
         "slow_compute" => {
             let seconds = arguments.get("seconds").cloned().unwrap_or(json!(1));
             task(
+                &caller,
                 SLOW,
                 json!({ "seconds": seconds, "label": text("label") }),
                 None,
@@ -56,14 +58,14 @@ pub async fn call(
             let required = ClientCapabilities::builder().enable_tasks().build();
             return Err(ErrorData::missing_required_client_capability(required));
         }
-        "failing_job" => task(FAILING, json!(null), None),
+        "failing_job" => task(&caller, FAILING, json!(null), None),
         // This limit exceeds what the executing node allows, so the code never starts.
-        "protocol_error_job" => task("1", json!(null), Some(ACCEPTED_OUTPUT_BYTES)),
+        "protocol_error_job" => task(&caller, "1", json!(null), Some(ACCEPTED_OUTPUT_BYTES)),
         "test_tool_with_task" => {
             let answers = request.input_responses.unwrap_or_default();
             match input::text_of(answers.get("user_name"), "name") {
                 None => return Ok(input::ask_for_name().into()),
-                Some(name) => task("`Hello, ${input}!`", json!(name), None),
+                Some(name) => task(&caller, "`Hello, ${input}!`", json!(name), None),
             }
         }
         name => {
@@ -79,7 +81,12 @@ pub async fn call(
     Ok(handler.begin_task(&caller, task, wait).await)
 }
 
-fn task(code: &str, input: serde_json::Value, output_bytes: Option<u64>) -> NewTask {
+fn task(
+    caller: &Caller,
+    code: &str,
+    input: serde_json::Value,
+    output_bytes: Option<u64>,
+) -> NewTask {
     let input = to_raw_value(&input).expect("a JSON value is serializable");
     NewTask {
         requires: Vec::new(),
@@ -88,12 +95,12 @@ fn task(code: &str, input: serde_json::Value, output_bytes: Option<u64>) -> NewT
             code: code.to_owned(),
             language: Language::JavaScript,
             input: Some(Arc::from(input)),
-            limits: LimitOverrides {
+            options: RunOptions::from(LimitOverrides {
                 timeout_ms: Some(90_000),
                 output_bytes,
                 ..LimitOverrides::default()
-            },
-            ..ExecutionRequest::default()
+            }),
+            ..ExecutionRequest::new(caller)
         })
     }
 }

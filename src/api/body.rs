@@ -1,11 +1,11 @@
 //! Parses the body of `POST /api/exec`: JSON, raw source code, or a multipart form with files.
 
 use axum::http::{HeaderMap, Uri, header};
-use common::config::LimitOverrides;
+use common::config::RunOptions;
 use common::error_code::ErrorCode;
 use common::util::text;
-use common::with_limits;
-use serde::Deserialize;
+use common::with_run_options;
+use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use service::workspace::FilePath;
 use utoipa::IntoParams;
@@ -15,8 +15,8 @@ use super::input::{BufferedBody, json, query};
 use super::parts::MultipartForm;
 use crate::wire::{ExecutionRequestBody, LanguageName};
 
-with_limits! {
-    param
+with_run_options! {
+    query
     /// Query parameters for a request whose body is source code. A JSON request has these options in its body.
     #[derive(Debug, Default, Deserialize, IntoParams)]
     #[serde(deny_unknown_fields)]
@@ -34,10 +34,7 @@ with_limits! {
         heap: Option<String>,
         /// The template to start from. An empty value means none.
         template: Option<String>,
-        /// Comma-separated hosts that the code may reach, among those the node allows. An empty value allows none.
-        allow_net: Option<String>,
-        /// Comma-separated MCP servers and tools that the code may call. An empty value allows none.
-        allow_tools: Option<String>,
+    } then {
         /// Comma-separated files and directories to return in the response.
         return_files: Option<String>,
         /// Makes retries safe. Equivalent to the `Idempotency-Key` header.
@@ -156,7 +153,7 @@ fn source(
     language: Option<LanguageName>,
 ) -> Result<ExecutionRequestBody, Problem> {
     let options: SourceOptions = query(uri)?;
-    let limits = LimitOverrides::from(&options);
+    let run_options = RunOptions::from(&options);
     let code = text::decode(body).map_err(|error| {
         let detail = format!("cannot decode the source code: {error}");
         Problem::new(ErrorCode::InvalidRequest, detail)
@@ -182,11 +179,17 @@ fn source(
         session: options.session,
         heap: options.heap,
         template: options.template,
-        allow_net: options.allow_net.as_deref().map(split_commas),
-        allow_tools: options.allow_tools.as_deref().map(split_commas),
         idempotency_key: options.idempotency_key,
-        ..limits.into()
+        ..run_options.into()
     })
+}
+
+/// Deserializes a query parameter that holds a list.
+fn comma_separated<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Vec<String>>, D::Error> {
+    let list = Option::<String>::deserialize(deserializer)?;
+    Ok(list.as_deref().map(split_commas))
 }
 
 /// Splits a comma-separated list, trimming entries and dropping empty ones.

@@ -4,12 +4,13 @@ use std::path::PathBuf;
 
 use clap::builder::ArgPredicate;
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
-use common::config::{LimitOverrides, SandboxMode, Settings};
+use common::config::{SandboxMode, Settings};
 use service::run::Language;
 
 use super::admin::AdminArgs;
 use super::approvals::ApprovalsArgs;
 use super::key::KeyArgs;
+use super::run_options::RunOptionArgs;
 use super::server::{DEFAULT_URL, Server};
 use super::tag::TagArgs;
 use super::task::TaskArgs;
@@ -171,7 +172,7 @@ pub struct ExecArgs {
     #[arg(long, value_name = "KEY", requires = "server")]
     pub idempotency_key: Option<String>,
     #[command(flatten)]
-    pub limits: LimitArgs,
+    pub options: RunOptionArgs,
     /// Mount directories under `/mnt`: `NAME=DIR` is read-only, `NAME=DIR:rw` is writable
     #[arg(
         long,
@@ -180,10 +181,6 @@ pub struct ExecArgs {
         conflicts_with = "server"
     )]
     pub mount: Option<Vec<String>>,
-    /// Allow the code to connect to these comma-separated hosts (same syntax as the server's --allow-net); with --url,
-    /// the server must allow them too
-    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
-    pub allow_net: Option<Vec<String>>,
     /// Trust the CA certificates in this PEM file, in addition to the system's, for the code's requests and the package
     /// registry
     #[arg(long, value_name = "FILE", conflicts_with = "server")]
@@ -227,71 +224,6 @@ pub struct TestArgs {
     /// Print the results in this format
     #[arg(long, value_name = "NAME", requires = "test", value_parser = ["spec", "tap", "dot", "junit"])]
     pub test_reporter: Option<String>,
-}
-
-/// The execution timeout, in seconds or milliseconds.
-#[derive(Clone, Copy, Debug, Args)]
-pub struct TimeoutArgs {
-    /// Maximum wall-clock time, in seconds
-    #[arg(long, value_name = "SECONDS", help_heading = "Limits")]
-    timeout_secs: Option<u64>,
-    /// Maximum wall-clock time, in milliseconds
-    #[arg(
-        long,
-        value_name = "MS",
-        help_heading = "Limits",
-        conflicts_with = "timeout_secs"
-    )]
-    timeout_ms: Option<u64>,
-}
-
-impl TimeoutArgs {
-    /// The timeout in milliseconds, if either flag was given.
-    pub fn ms(self) -> Option<u64> {
-        let secs = self.timeout_secs;
-        self.timeout_ms
-            .or(secs.map(|seconds| seconds.saturating_mul(1000)))
-    }
-}
-
-/// Limits for a single execution.
-#[derive(Debug, Args)]
-pub struct LimitArgs {
-    #[command(flatten)]
-    timeout: TimeoutArgs,
-    /// Maximum JavaScript heap size, in MiB
-    #[arg(long, value_name = "MIB", help_heading = "Limits")]
-    heap_mb: Option<u64>,
-    /// Maximum total size of ArrayBuffers, in MiB
-    #[arg(long, value_name = "MIB", help_heading = "Limits")]
-    array_buffer_mb: Option<u64>,
-    /// Maximum process memory, excluding shared memory, in MiB
-    #[arg(long, value_name = "MIB", help_heading = "Limits")]
-    memory_mb: Option<u64>,
-    /// Maximum JavaScript stack size, in KiB
-    #[arg(long, value_name = "KIB", help_heading = "Limits")]
-    stack_kb: Option<u64>,
-    /// Maximum result size, in bytes
-    #[arg(long, value_name = "BYTES", help_heading = "Limits")]
-    result_bytes: Option<u64>,
-    /// Maximum console output to retain, in bytes
-    #[arg(long, value_name = "BYTES", help_heading = "Limits")]
-    output_bytes: Option<u64>,
-}
-
-impl LimitArgs {
-    /// The limits that were set on the command line.
-    pub fn overrides(&self) -> LimitOverrides {
-        LimitOverrides {
-            timeout_ms: self.timeout.ms(),
-            heap_mb: self.heap_mb,
-            array_buffer_mb: self.array_buffer_mb,
-            memory_mb: self.memory_mb,
-            stack_kb: self.stack_kb,
-            result_bytes: self.result_bytes,
-            output_bytes: self.output_bytes,
-        }
-    }
 }
 
 /// The language of the code.

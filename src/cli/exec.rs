@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use commands::Sandbox;
-use common::caller::{Owner, Principal};
+use common::caller::Caller;
 use common::config::{Config, Machine, Settings};
 use common::hint::Reader;
 use egress::Egress;
@@ -16,7 +16,7 @@ use mcp_client::McpServers;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use service::packages::Packages;
-use service::run::{Event, ExecutionRequest, Runs, level_prefix};
+use service::run::{Allowlists, Event, ExecutionRequest, Runs, level_prefix};
 use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
 
@@ -79,7 +79,12 @@ async fn local(
     }: Project,
     input: Option<Arc<RawValue>>,
 ) -> anyhow::Result<Exit> {
-    let limits = args.limits.overrides();
+    let mut run_options = args.options.to_options();
+    // Without a server, the flag grants access instead of narrowing it.
+    let allow_net = run_options.allow_net.take();
+    if let Err(error) = Allowlists::check_tools(run_options.allow_tools.as_deref()) {
+        return Ok(usage_error(&format!("--allow-tools: {error}")));
+    }
     let file = match args.config.as_deref().map(Settings::from_file).transpose() {
         Ok(file) => file.unwrap_or_default(),
         Err(error) => return Ok(usage_error(&error)),
@@ -97,9 +102,9 @@ async fn local(
         npm_registry: args.packages.npm_registry.clone(),
         npmrc: args.packages.npmrc.clone(),
         npm_hosts: args.packages.npm_hosts.clone(),
-        ..Settings::allowing(limits)
+        ..Settings::allowing(run_options.limits)
     };
-    let settings = settings.or(file.network_settings_only(args.allow_net.clone()));
+    let settings = settings.or(file.network_settings_only(allow_net));
     let config = match Config::new(settings, &Machine::read()) {
         Ok(config) => config,
         Err(error) => return Ok(usage_error(&error)),
@@ -136,21 +141,9 @@ async fn local(
         code: source.code,
         language: source.language.into(),
         input,
-        target: None,
-        template: None,
-        limits,
-        allow_net: None,
-        allow_tools: None,
-        role: None,
-        replies_of: None,
-        told: None,
+        options: run_options,
         files: (!files.given.is_empty()).then(|| Arc::new(files)),
-        idempotency_key: None,
-        only_found: false,
-        program: None,
-        principal: Principal::default(),
-        owner: Owner::default(),
-        task: None,
+        ..ExecutionRequest::new(&Caller::default())
     };
     let taken = runs.run(request, None, Some(Duration::ZERO)).await?;
     let id = taken.id;
@@ -224,9 +217,8 @@ async fn remote(
         session: args.session.clone(),
         heap: args.heap.clone(),
         template: args.template.clone(),
-        allow_net: args.allow_net.clone(),
         idempotency_key: args.idempotency_key.clone(),
-        ..args.limits.overrides().into()
+        ..args.options.to_options().into()
     };
     let body = Bytes::from(serde_json::to_vec(&request)?);
     let reply = http_client::call(url, "/api/exec", Some(body)).await?;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use anyhow::{bail, ensure};
 use axum::http::Method;
 use bytes::Bytes;
+use common::config::RunOptions;
 use common::error_code::ErrorCode;
 use serde::Serialize;
 use serde_json::Value;
@@ -246,7 +247,7 @@ fn request(commit: &CommitBody, session: &str) -> anyhow::Result<ExecutionReques
         session: Some(session.to_owned()),
         // Always set: code that made no call in the old engine may make one in the new engine.
         replies_of: Some(commit.heap.clone()),
-        ..commit.limits.unwrap_or_default().into()
+        ..RunOptions::from(commit.limits.unwrap_or_default()).into()
     })
 }
 

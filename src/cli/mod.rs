@@ -17,6 +17,7 @@ mod migrate;
 mod package_args;
 mod project;
 mod report;
+mod run_options;
 mod sandbox;
 mod sandbox_commands;
 mod server;

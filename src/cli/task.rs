@@ -8,8 +8,9 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use service::tasks::TaskStatus;
 
-use super::args::{LanguageArg, TimeoutArgs};
+use super::args::LanguageArg;
 use super::exec::{report_refusal, usage_error};
+use super::run_options::RunOptionArgs;
 use super::server::Server;
 use super::session::{parse, percent_encode};
 use super::source::{self, Source};
@@ -130,9 +131,9 @@ pub struct CreateArgs {
     language: LanguageArg,
     /// Resume from a step of another task instead of running new code
     #[arg(long, value_name = "TASK@STEP", value_parser = step, conflicts_with_all = [
-        "code", "input", "session", "run_at", "delay_ms", "cron", "retries", "labels", "idempotency_key", "deadline", "TimeoutArgs",
-        "template",
-    ])]
+        "code", "input", "session", "run_at", "delay_ms", "cron", "retries", "labels", "idempotency_key", "deadline",
+        "template", "heap",
+    ], conflicts_with_all = RunOptionArgs::ids())]
     from: Option<(String, u64)>,
     /// Fail the task if it has not finished this long after it was due to start, such as 30d
     #[arg(long, value_name = "TIME")]
@@ -149,6 +150,9 @@ pub struct CreateArgs {
     /// Run the task in this session
     #[arg(long, value_name = "SESSION")]
     session: Option<String>,
+    /// Run the task from this heap, as an unnamed branch
+    #[arg(long, value_name = "HEAP", conflicts_with_all = ["session", "template"])]
+    heap: Option<String>,
     /// Start no earlier than this time (RFC 3339)
     #[arg(long, value_name = "TIME", conflicts_with_all = ["delay_ms", "cron"])]
     run_at: Option<String>,
@@ -171,7 +175,7 @@ pub struct CreateArgs {
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
     #[command(flatten)]
-    timeout: TimeoutArgs,
+    options: RunOptionArgs,
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {
@@ -318,6 +322,7 @@ impl Tasks {
             language: Some(source.language.into()),
             input,
             session: args.session,
+            heap: args.heap,
             template: args.template,
             run_at: args.run_at,
             delay_ms: args.delay_ms,
@@ -328,8 +333,7 @@ impl Tasks {
             retries: args.retries,
             labels: args.labels.into_iter().collect::<BTreeMap<_, _>>(),
             idempotency_key: args.idempotency_key,
-            timeout_ms: args.timeout.ms(),
-            ..NewTaskBody::default()
+            ..args.options.to_options().into()
         };
         submit_task(
             &self.server,

@@ -9,9 +9,10 @@ use service::templates::Template;
 use service::workspace::{FileContents, FilePath};
 
 use super::Exit;
-use super::args::{LanguageArg, LimitArgs};
+use super::args::LanguageArg;
 use super::exec::{report_refusal, usage_error};
 use super::http_client::{self, Reply};
+use super::run_options::RunOptionArgs;
 use super::server::Server;
 use super::session::{self, parse, percent_encode};
 use super::source::{self, Source};
@@ -70,7 +71,7 @@ struct CreateArgs {
     #[arg(long)]
     shared: bool,
     #[command(flatten)]
-    limits: LimitArgs,
+    options: RunOptionArgs,
 }
 
 /// Runs a `template` subcommand.
@@ -129,7 +130,7 @@ impl CreateArgs {
             heap: self.heap.clone(),
             description: self.description.clone(),
             shared: self.shared.then_some(true),
-            ..self.limits.overrides().into()
+            ..self.options.to_options().into()
         })
     }
 }

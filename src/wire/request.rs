@@ -7,11 +7,11 @@ use common::caller::{Caller, MalformedOwner};
 use common::config::HostError;
 use common::error_code::{CallerError, ErrorCode};
 use common::util::raw_json;
-use common::with_limits;
+use common::with_run_options;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use service::run::{ExecutionRequest, Language, LimitOverrides};
+use service::run::{ExecutionRequest, Language, RunOptions};
 use service::sessions::{MalformedHeap, Target};
 use service::workspace::{FileContents, FilePath, RunFileRequest};
 use utoipa::ToSchema;
@@ -20,8 +20,8 @@ use utoipa::ToSchema;
 pub const LARGE_BODY_HINT: &str = "upload large data as a session file with PUT /api/sessions/{name}/files/{path}; an \
                                  operator can raise --body-bytes-max";
 
-with_limits! {
-    schema
+with_run_options! {
+    json
     /// Code to run.
     #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema, ToSchema)]
     #[serde(deny_unknown_fields)]
@@ -68,14 +68,7 @@ with_limits! {
         /// to the template `default`, if there is one. Cannot be combined with `heap`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub template: Option<String>,
-        /// Limits the code to these of the node's allowed hosts, in `--allow-net` syntax; `[]` allows none. Defaults to
-        /// all that the node allows.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub allow_net: Option<Vec<String>>,
-        /// Limits the code to these MCP servers and tools, such as `github` or `slack.post_*`. Defaults to all, or to
-        /// none if `allow_net` is set.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub allow_tools: Option<Vec<String>>,
+    } then {
         /// The heap of an earlier run whose recorded replies answer this run's external calls, so that nothing is sent.
         /// `mcp-v8 session migrate` uses this to replay runs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -229,8 +222,8 @@ impl From<LanguageName> for Language {
 impl ExecutionRequestBody {
     /// Validates the body and converts it into an execution request for `caller`.
     pub fn into_request(self, caller: &Caller) -> Result<ExecutionRequest, ValidationError> {
-        let limits = LimitOverrides::from(&self);
-        let timeout_ms = match (self.timeout_ms, self.execution_timeout_secs) {
+        let mut options = RunOptions::from(&self);
+        options.limits.timeout_ms = match (self.timeout_ms, self.execution_timeout_secs) {
             (Some(_), Some(_)) => {
                 return Err(ValidationError::Both {
                     field: "timeout_ms",
@@ -254,21 +247,10 @@ impl ExecutionRequestBody {
             input: self.input,
             template: template(self.template, self.heap.as_deref())?,
             target: target(caller, self.session, self.heap)?,
-            limits: LimitOverrides {
-                timeout_ms,
-                ..limits
-            },
-            allow_net: self.allow_net,
-            allow_tools: self.allow_tools,
-            role: Some(caller.role),
+            options,
             replies_of: self.replies_of.map(|heap| heap.parse()).transpose()?,
-            told: None,
             idempotency_key: self.idempotency_key,
-            only_found: false,
-            program: None,
-            principal: caller.principal.clone(),
-            owner: caller.owner.clone(),
-            task: None,
+            ..ExecutionRequest::new(caller)
         })
     }
 }
@@ -286,8 +268,8 @@ mod tests {
         let body = parse(r#"{"code":"1","heap_memory_max_mb":32,"execution_timeout_secs":7}"#)
             .expect("well formed");
         let request = body.into_request(&Caller::default()).expect("valid");
-        assert_eq!(request.limits.heap_mb, Some(32));
-        assert_eq!(request.limits.timeout_ms, Some(7000));
+        assert_eq!(request.options.limits.heap_mb, Some(32));
+        assert_eq!(request.options.limits.timeout_ms, Some(7000));
         assert!(parse(r#"{"code":"1","heap_memory_max_mb":32,"heap_mb":32}"#).is_err());
         let both = parse(r#"{"code":"1","timeout_ms":1,"execution_timeout_secs":1}"#);
         assert!(

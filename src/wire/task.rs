@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use common::caller::Caller;
-use common::config::LimitOverrides;
+use common::config::RunOptions;
 use common::util::raw_json;
-use common::with_limits;
+use common::with_run_options;
 use egress::CallRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -25,8 +25,8 @@ const BACKOFF_MS: u64 = 1000;
 /// Default maximum delay between retries, in milliseconds.
 const BACKOFF_MS_MAX: u64 = 60_000;
 
-with_limits! {
-    schema
+with_run_options! {
+    json
     /// A task: code that runs even if nodes fail.
     #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema, ToSchema)]
     #[serde(deny_unknown_fields)]
@@ -70,12 +70,7 @@ with_limits! {
         /// to the template `default`, if there is one. Cannot be combined with `heap`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub template: Option<String>,
-        /// Narrows the hosts that the node allows, in `--allow-net` syntax; `[]` for none. Default: all allowed hosts.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub allow_net: Option<Vec<String>>,
-        /// Limits the code to these MCP servers and tools, such as `github`. Default: all, or none with `allow_net`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub allow_tools: Option<Vec<String>>,
+    } then {
         /// Earliest start time (RFC 3339). Excludes `delay_ms` and `cron`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(format = DateTime)]
@@ -135,7 +130,7 @@ impl NewTaskBody {
             .as_deref()
             .map(common::util::duration::parse)
             .transpose()?;
-        let limits = LimitOverrides::from(&self);
+        let run_options = RunOptions::from(&self);
         let request = ExecutionRequestBody {
             code: self.code,
             language: self.language,
@@ -145,10 +140,8 @@ impl NewTaskBody {
             session: self.session,
             heap: self.heap,
             template: self.template,
-            allow_net: self.allow_net,
-            allow_tools: self.allow_tools,
             idempotency_key: self.idempotency_key,
-            ..limits.into()
+            ..run_options.into()
         };
         Ok(NewTask {
             requires: Vec::new(),

@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use common::caller::Caller;
 use common::util::raw_json;
-use common::with_limits;
+use common::with_run_options;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use service::run::LimitOverrides;
+use service::run::RunOptions;
 use service::templates::{Template, TemplateOptions, TemplateSource};
 use service::workspace::{FileContents, FilePath};
 use utoipa::ToSchema;
 
 use super::{ExecutionRequestBody, LanguageName, ValidationError};
 
-with_limits! {
-    schema
+with_run_options! {
+    json
     /// A template to create or replace. Set `code` or `heap`. The code's time and memory limits default to the server's
-    /// maximums.
+    /// maximums. Limits and allowlists apply to the setup code, not to the runs that start from the template.
     #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
     #[serde(deny_unknown_fields)]
     #[schema(example = json!({"code": "const rates = { eur: 1.1 }", "description": "`rates`: dollars per unit"}))]
@@ -68,7 +68,7 @@ impl PutTemplateBody {
         self,
         caller: &Caller,
     ) -> Result<(TemplateSource, TemplateOptions), ValidationError> {
-        let limits = LimitOverrides::from(&self);
+        let run_options = RunOptions::from(&self);
         let (field, other) = ("code", "heap");
         let source = match (self.code, self.heap) {
             (Some(_), Some(_)) => return Err(ValidationError::Both { field, other }),
@@ -81,6 +81,14 @@ impl PutTemplateBody {
                 };
                 return Err(ValidationError::Both { field, other });
             }
+            (None, Some(_)) if self.allow_net.is_some() || self.allow_tools.is_some() => {
+                let field = if self.allow_net.is_some() {
+                    "allow_net"
+                } else {
+                    "allow_tools"
+                };
+                return Err(ValidationError::Both { field, other });
+            }
             (None, Some(heap)) => TemplateSource::Heap(heap.parse()?),
             (Some(code), None) => {
                 let run = ExecutionRequestBody {
@@ -88,7 +96,7 @@ impl PutTemplateBody {
                     language: self.language,
                     input: self.input,
                     files: self.files,
-                    ..limits.into()
+                    ..run_options.into()
                 };
                 TemplateSource::Code(Box::new(run.into_request(caller)?))
             }

@@ -4,7 +4,7 @@ use common::config::CommandsConfig;
 use rmcp::model::{CallToolResult, ToolAnnotations};
 use serde_json::json;
 use service::Services;
-use service::run::{ExecutionRequest, Language, LimitOverrides};
+use service::run::{ExecutionRequest, Language, LimitOverrides, RunOptions};
 
 use super::arguments::Arguments;
 use super::definitions::{Definition, WAIT_MS_MAX, input, integer_schema, tool};
@@ -65,15 +65,12 @@ pub(super) async fn call(
         language: Language::Bash,
         target: target(caller, session, None)?,
         template,
-        limits: LimitOverrides {
+        options: RunOptions::from(LimitOverrides {
             timeout_ms,
             ..LimitOverrides::default()
-        },
+        }),
         idempotency_key,
-        principal: caller.principal.clone(),
-        role: Some(caller.role),
-        owner: caller.owner.clone(),
-        ..ExecutionRequest::default()
+        ..ExecutionRequest::new(caller)
     };
     let timeout_max = services.config.commands.as_ref().map(|it| it.timeout_max);
     let timeout_ms_max = timeout_max.unwrap_or_default().as_millis() as u64;

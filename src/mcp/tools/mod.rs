@@ -9,6 +9,7 @@ mod executions;
 mod reply;
 mod result_text;
 mod run;
+mod run_options;
 mod session_diff;
 mod sessions;
 mod tags;

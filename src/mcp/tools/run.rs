@@ -4,14 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::caller::Caller;
-use common::config::{PerLimit, RunConfig};
+use common::config::RunConfig;
 use futures::StreamExt;
 use rmcp::model::CallToolResult;
 use serde_json::value::to_raw_value;
 use service::executions::Executions;
-use service::run::{
-    Allowlists, Event, Execution, ExecutionId, ExecutionRequest, Language, LimitOverrides,
-};
+use service::run::{Allowlists, Event, Execution, ExecutionId, ExecutionRequest, Language};
 use service::workspace::RunFileRequest;
 
 /// The arguments that write and return files.
@@ -19,7 +17,7 @@ pub(super) const FILE_ARGUMENTS: [&str; 2] = ["files", "return_files"];
 
 use super::arguments::{ArgumentError, Arguments, wrong_type};
 use super::definitions::WAIT_MS_MAX;
-use super::{ToolError, reply};
+use super::{ToolError, reply, run_options};
 use crate::mcp::console::CallNotifier;
 use crate::wire::{ValidationError, target, template};
 
@@ -36,7 +34,7 @@ pub(super) async fn run_js(
         .limits
         .timeout_ms
         .max
-        .max(request.limits.timeout_ms.unwrap_or_default());
+        .max(request.options.limits.timeout_ms.unwrap_or_default());
     run_and_follow(
         executions,
         &arguments.caller,
@@ -102,7 +100,7 @@ pub(super) async fn start(
     mut arguments: Arguments,
 ) -> Result<CallToolResult, ToolError> {
     let mut request = request_with_files(&mut arguments)?;
-    let timeout_ms = &mut request.limits.timeout_ms;
+    let timeout_ms = &mut request.options.limits.timeout_ms;
     timeout_ms.get_or_insert(config.limits.timeout_ms.max);
     let taken = executions.run(request, Some(Duration::ZERO));
     Ok(reply::of_execution(taken.await?))
@@ -156,14 +154,12 @@ fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
             Some(Arc::from(raw))
         }
     };
-    let limits = PerLimit::BUILTIN.try_map(|name, _| arguments.number(name))?;
-    let limits = apply_limit_aliases(limits.into(), arguments)?;
+    let limits = run_options::limits(arguments)?;
     let (session, heap) = (arguments.text("session")?, arguments.text("heap")?);
     let template = template(arguments.text("template")?, heap.as_deref())?;
     let target = target(&arguments.caller, session, heap)?;
-    let allow_net = arguments.texts("allow_net")?;
-    let allow_tools = arguments.texts("allow_tools")?;
-    Allowlists::check_tools(allow_tools.as_deref()).map_err(ValidationError::from)?;
+    let options = run_options::with_limits(arguments, limits)?;
+    Allowlists::check_tools(options.allow_tools.as_deref()).map_err(ValidationError::from)?;
     let idempotency_key = arguments.text("idempotency_key")?;
     arguments.finish()?;
     Ok(ExecutionRequest {
@@ -172,46 +168,10 @@ fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
         input,
         target,
         template,
-        limits,
-        allow_net,
-        allow_tools,
-        role: Some(arguments.caller.role),
-        replies_of: None,
-        told: None,
-        files: None,
+        options,
         idempotency_key,
-        only_found: false,
-        program: None,
-        principal: arguments.caller.principal.clone(),
-        owner: arguments.caller.owner.clone(),
-        task: None,
+        ..ExecutionRequest::new(&arguments.caller)
     })
-}
-
-/// Accepts the limit names used by similar servers as aliases. They are not listed in the schema.
-fn apply_limit_aliases(
-    mut limits: LimitOverrides,
-    arguments: &mut Arguments,
-) -> Result<LimitOverrides, ArgumentError> {
-    let heap_mb = arguments.number("heap_memory_max_mb")?;
-    limits.heap_mb = one_of(("heap_mb", limits.heap_mb), ("heap_memory_max_mb", heap_mb))?;
-    let secs = arguments.number("execution_timeout_secs")?;
-    let timeout_ms = secs.map(|secs| secs.saturating_mul(1000));
-    limits.timeout_ms = one_of(
-        ("timeout_ms", limits.timeout_ms),
-        ("execution_timeout_secs", timeout_ms),
-    )?;
-    Ok(limits)
-}
-
-fn one_of(
-    (first, ours): (&'static str, Option<u64>),
-    (second, other): (&'static str, Option<u64>),
-) -> Result<Option<u64>, ArgumentError> {
-    match (ours, other) {
-        (Some(_), Some(_)) => Err(ArgumentError::Both { first, second }),
-        (ours, other) => Ok(ours.or(other)),
-    }
 }
 
 fn language(name: Option<String>) -> Result<Language, ArgumentError> {
@@ -268,7 +228,7 @@ mod tests {
         }
         let request = parse(arguments).unwrap();
         assert_eq!(request.code, "text");
-        assert_eq!(request.limits.output_bytes, Some(7));
+        assert_eq!(request.options.limits.output_bytes, Some(7));
         assert_eq!(request.target, Some(Target::Session(Name::new("", "text"))));
         let heap = "0a".repeat(32);
         let branch = parse(json!({"code": "1", "heap": heap})).unwrap();
@@ -285,8 +245,8 @@ mod tests {
         let request =
             parse(json!({"code": "1", "heap_memory_max_mb": 16, "execution_timeout_secs": 2}))
                 .unwrap();
-        assert_eq!(request.limits.heap_mb, Some(16));
-        assert_eq!(request.limits.timeout_ms, Some(2000));
+        assert_eq!(request.options.limits.heap_mb, Some(16));
+        assert_eq!(request.options.limits.timeout_ms, Some(2000));
         let error = parse(json!({"code": "1", "heap_mb": 1, "heap_memory_max_mb": 2}));
         assert!(error.unwrap_err().contains("cannot be combined"));
     }

@@ -228,10 +228,8 @@ impl Agents {
             code: GIT_INIT.to_owned(),
             language: Language::Bash,
             target: Some(Target::Session(caller.name(session))),
-            principal: caller.principal.clone(),
-            owner: caller.owner.clone(),
             role: Some(super::tool_role(caller)),
-            ..ExecutionRequest::default()
+            ..ExecutionRequest::new(caller)
         };
         let reply = self.0.parts.executions.run(request, None).await?.reply;
         // An agent can work without git, which may not be installed.
@@ -446,7 +444,9 @@ impl Agents {
         // The task's code only describes it in lists: each node runs its own version of the loop.
         let mut task = NewTask::once(ExecutionRequest {
             code: format!("\"agent {id}\""),
-            ..ExecutionRequest::default()
+            // The loop reads its role from the input below.
+            role: None,
+            ..ExecutionRequest::new(caller)
         });
         task.labels = super::task_labels(id);
         task.requires = vec![super::model_capability(&settings.model)];

@@ -55,7 +55,7 @@ impl LoopHost {
         if transcript.tools.iter().all(|it| it.name != call.name) {
             return Ok(Ok(failed(format!("There is no tool {:?}.", call.name))));
         }
-        let request = match tools::request(&call.name, &call.input) {
+        let request = match tools::request(&self.caller, &call.name, &call.input) {
             Ok(request) => self.in_workspace(request),
             Err(text) => return Ok(Ok(failed(text))),
         };
@@ -78,7 +78,7 @@ impl LoopHost {
             Err(error) => return Err(error),
         };
         let path = format!("/tmp/output/turn-{turn}-call-{index}.txt");
-        if let Some((text, save)) = tools::cut(&output.text, &path) {
+        if let Some((text, save)) = tools::cut(&self.caller, &output.text, &path) {
             let save = self.in_workspace(save);
             let problem = match self.run(save, &format!("{key}:output"), true).await {
                 Ok(saved) => saved.and_then(|reply| reply.error).map(|it| it.message),
@@ -95,9 +95,6 @@ impl LoopHost {
     fn in_workspace(&self, request: ExecutionRequest) -> ExecutionRequest {
         ExecutionRequest {
             target: Some(Target::Session(Name::from_stored(&self.record.session))),
-            principal: self.caller.principal.clone(),
-            owner: self.caller.owner.clone(),
-            role: Some(self.caller.role),
             ..request
         }
     }

@@ -177,7 +177,7 @@ impl Executions {
         if made_calls && journal.is_none() && brought.is_none() {
             return Err(Error::RepliesNotKept { heap });
         }
-        request.told = Some(
+        request.replay_journal = Some(
             journal
                 .unwrap_or_else(|| StoredJournal::default().encode())
                 .into(),

@@ -265,9 +265,7 @@ impl Files {
             })),
             target: Some(Target::Session(caller.name(session))),
             idempotency_key: key,
-            principal: caller.principal.clone(),
-            owner: caller.owner.clone(),
-            ..ExecutionRequest::default()
+            ..ExecutionRequest::new(caller)
         };
         // Boxed because this future is large and would otherwise be embedded in that of every request.
         let reply = Box::pin(self.executions.run(request, None)).await?.reply;

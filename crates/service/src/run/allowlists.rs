@@ -1,6 +1,8 @@
 //! The `allow_net` and `allow_tools` lists that restrict a run. Sessions, tasks and requests each contribute some, and
 //! a later one can only narrow what an earlier one allows.
 
+use common::config::RunOptions;
+
 /// Maximum number of entries in one `allow_tools` list.
 const TOOL_ENTRIES_MAX: usize = 64;
 /// Maximum size of one `allow_tools` list. A task stores its list in its record.
@@ -26,6 +28,12 @@ pub enum ToolListError {
         "{0:?} is not a server or a tool; write entries such as \"github\" or \"github.search_*\""
     )]
     Entry(String),
+}
+
+impl From<&RunOptions> for Allowlists {
+    fn from(options: &RunOptions) -> Self {
+        Self::of(options.allow_net.clone(), options.allow_tools.clone())
+    }
 }
 
 impl Allowlists {

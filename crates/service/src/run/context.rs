@@ -54,7 +54,7 @@ impl RunContext {
         let features = node.feature_providers.features_of(&scope)?;
         let features_json = features.to_json();
         let call_log = Arc::default();
-        let calls = match &request.told {
+        let calls = match &request.replay_journal {
             Some(journal) => CallMode::Repeated(StoredJournal::decode(journal)?),
             None => CallMode::Open(
                 node.egress.clone(),

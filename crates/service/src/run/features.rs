@@ -46,7 +46,7 @@ impl RunScope<'_> {
     pub fn allowlists(&self) -> Allowlists {
         let request = self.request;
         let inherited = request.program.as_ref().map(|it| it.allowlists());
-        Allowlists::of(request.allow_net.clone(), request.allow_tools.clone())
+        Allowlists::from(&request.options)
             .and(inherited.unwrap_or_default())
             .and(self.turn.map(Turn::allowlists).unwrap_or_default())
     }
@@ -55,7 +55,7 @@ impl RunScope<'_> {
     pub fn host_lists(&self) -> impl Iterator<Item = &[String]> {
         (self.turn.map_or(&[][..], Turn::allow_net).iter())
             .chain(self.request.program.iter().flat_map(|it| &it.allow_net))
-            .chain(&self.request.allow_net)
+            .chain(&self.request.options.allow_net)
             .map(Vec::as_slice)
     }
 }

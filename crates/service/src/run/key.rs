@@ -6,7 +6,7 @@ use common::caller::{Owner, Principal};
 use common::config::PerLimit;
 use sha2::{Digest as _, Sha256};
 
-use super::{Error, ExecutionRequest};
+use super::{Error, ExecutionRequest, RunOptions};
 use crate::sessions::Scope;
 
 /// Maximum length of a key.
@@ -51,19 +51,24 @@ pub(super) fn of(
             hash.update(input.get());
         }
     }
-    for (_, limit) in PerLimit::from(request.limits).each() {
+    let RunOptions {
+        limits,
+        allow_net,
+        allow_tools,
+    } = &request.options;
+    for (_, limit) in PerLimit::from(*limits).each() {
         // No limit can be 0, so 0 represents an omitted limit.
         hash.update(limit.unwrap_or(0).to_le_bytes());
     }
     // Hash these fields only if present, so that the digests of requests without them stay unchanged.
-    if let Some(hosts) = &request.allow_net {
+    if let Some(hosts) = allow_net {
         hash.update((hosts.len() as u64).to_le_bytes());
         for host in hosts {
             hash.update((host.len() as u64).to_le_bytes());
             hash.update(host);
         }
     }
-    if let Some(tools) = &request.allow_tools {
+    if let Some(tools) = allow_tools {
         hash.update(b"allow_tools");
         hash.update(serde_json::to_vec(tools).expect("plain data serializes to JSON"));
     }
@@ -88,41 +93,26 @@ pub(super) fn of(
 mod tests {
     use std::collections::HashSet;
 
+    use common::caller::Caller;
     use serde_json::value::RawValue;
 
     use super::*;
-    use crate::run::{Language, LimitOverrides};
+    use crate::run::Language;
 
     #[test]
     fn requests_that_differ_have_digests_that_differ() {
         let plain = ExecutionRequest {
             code: "1".into(),
-            language: Language::Auto,
-            input: None,
-            target: None,
-            template: None,
-            limits: LimitOverrides::default(),
-            allow_net: None,
-            allow_tools: None,
-            role: None,
-            replies_of: None,
-            told: None,
-            files: None,
-            idempotency_key: None,
-            only_found: false,
-            program: None,
-            principal: Principal::default(),
-            owner: Owner::default(),
-            task: None,
+            ..ExecutionRequest::new(&Caller::default())
         };
         let input = |json: &str| {
             let json = RawValue::from_string(json.to_owned()).expect("valid JSON");
             Some(Arc::from(json))
         };
         let mut heap = plain.clone();
-        heap.limits.heap_mb = Some(1);
+        heap.options.limits.heap_mb = Some(1);
         let mut memory = plain.clone();
-        memory.limits.memory_mb = Some(1);
+        memory.options.limits.memory_mb = Some(1);
         let requests = [
             plain.clone(),
             ExecutionRequest {
@@ -144,11 +134,17 @@ mod tests {
             heap,
             memory,
             ExecutionRequest {
-                allow_net: Some(Vec::new()),
+                options: RunOptions {
+                    allow_net: Some(Vec::new()),
+                    ..RunOptions::default()
+                },
                 ..plain.clone()
             },
             ExecutionRequest {
-                allow_net: Some(vec!["a.example".to_owned()]),
+                options: RunOptions {
+                    allow_net: Some(vec!["a.example".to_owned()]),
+                    ..RunOptions::default()
+                },
                 ..plain.clone()
             },
         ];
@@ -162,26 +158,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_keys() {
-        let request = ExecutionRequest {
-            code: String::new(),
-            language: Language::Auto,
-            input: None,
-            target: None,
-            template: None,
-            limits: LimitOverrides::default(),
-            allow_net: None,
-            allow_tools: None,
-            role: None,
-            replies_of: None,
-            told: None,
-            files: None,
-            idempotency_key: None,
-            only_found: false,
-            program: None,
-            principal: Principal::default(),
-            owner: Owner::default(),
-            task: None,
-        };
+        let request = ExecutionRequest::new(&Caller::default());
         assert!(of("", None, &request).is_err());
         assert!(of(&"k".repeat(KEY_BYTES_MAX), None, &request).is_ok());
         assert!(of(&"k".repeat(KEY_BYTES_MAX + 1), None, &request).is_err());

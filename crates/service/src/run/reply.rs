@@ -84,9 +84,9 @@ pub struct RunInputs {
 impl RunInputs {
     /// Extracts the inputs from a request.
     pub(super) fn of(request: &ExecutionRequest) -> Self {
-        let limits = request.limits;
+        let limits = request.options.limits;
         Self {
-            allow_net: request.allow_net.clone(),
+            allow_net: request.options.allow_net.clone(),
             journal: None,
             brought: None,
             input: request.input.clone(),

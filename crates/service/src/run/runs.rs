@@ -192,7 +192,7 @@ impl Runs {
         }
         match request.language {
             Language::Bash => self.inner.script_limits(request),
-            _ => Limits::resolve(config, &request.limits),
+            _ => Limits::resolve(config, &request.options.limits),
         }
     }
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use common::caller::{Owner, Principal, Role};
-pub use common::config::LimitOverrides;
+use common::caller::{Caller, Owner, Principal, Role};
+pub use common::config::{LimitOverrides, RunOptions};
 use common::util::raw_json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,8 +15,8 @@ use super::{Execution, ExecutionId};
 use crate::sessions::{HeapId, Target, TaskFence};
 use crate::workspace::RunFileRequest;
 
-/// A request to run code. The serialized form is used only between nodes.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// A request to run code. The serialized form is sent between nodes, and hashed for a task's idempotency key.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ExecutionRequest {
     /// The source text.
     pub code: String,
@@ -32,20 +32,15 @@ pub struct ExecutionRequest {
     /// an empty name means none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<String>,
-    /// Overrides of the configured limits.
-    pub limits: LimitOverrides,
-    /// Restricts the run to these hosts, among those that the node allows. Defaults to all allowed hosts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub allow_net: Option<Vec<String>>,
-    /// Restricts the run to these MCP servers and tools. Defaults to all, or to none if `allow_net` is set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub allow_tools: Option<Vec<String>>,
+    /// The limits and restrictions of the run.
+    #[serde(flatten)]
+    pub options: RunOptions,
     /// Replays the call journal of the run that produced this heap, instead of making real calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replies_of: Option<HeapId>,
     /// The call journal of `replies_of`, once it has been loaded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub told: Option<Arc<str>>,
+    #[serde(rename = "told", default, skip_serializing_if = "Option::is_none")]
+    pub replay_journal: Option<Arc<str>>,
     /// The files to write before the run and to return after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Arc<RunFileRequest>>,
@@ -72,6 +67,28 @@ pub struct ExecutionRequest {
 }
 
 impl ExecutionRequest {
+    /// An empty request with the identity of `caller`.
+    pub fn new(caller: &Caller) -> Self {
+        Self {
+            code: String::new(),
+            language: Language::Auto,
+            input: None,
+            target: None,
+            template: None,
+            options: RunOptions::default(),
+            replies_of: None,
+            replay_journal: None,
+            files: None,
+            idempotency_key: None,
+            only_found: false,
+            principal: caller.principal.clone(),
+            role: Some(caller.role),
+            owner: caller.owner.clone(),
+            program: None,
+            task: None,
+        }
+    }
+
     /// The role that decides which optional features the run may use. Older nodes and tasks do not record one.
     pub fn role(&self) -> Role {
         match self.role {

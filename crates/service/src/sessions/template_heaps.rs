@@ -93,7 +93,7 @@ impl Sessions {
     ) -> Result<Option<TemplateHeap>, Error> {
         let (owner, name) = (&request.owner, request.template.as_deref());
         // A migration replays a whole history, including the runs of its template.
-        let is_replay = request.told.is_some();
+        let is_replay = request.replay_journal.is_some();
         if name.is_none() && (is_replay || self.local_template(owner, None)?.is_none()) {
             return Ok(None);
         }

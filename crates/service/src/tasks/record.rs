@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use super::{Error, FailedAttempt, NewTask, Progress, Task, TaskId, TaskStatus};
 use crate::run::program::ProgramStart;
-use crate::run::{Allowlists, ExecutionId, ExecutionRequest, Language, LimitOverrides};
+use crate::run::{Allowlists, ExecutionId, ExecutionRequest, Language, RunOptions};
 use crate::sessions::{HeapId, Target, TaskFence};
 use crate::workspace::RunFileRequest;
 
@@ -25,12 +25,8 @@ const RESERVED_BYTES: usize = 6 * 1024;
 pub(super) struct TaskOptions {
     #[serde(default)]
     language: i32,
-    #[serde(default)]
-    limits: LimitOverrides,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    allow_net: Option<Vec<String>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    allow_tools: Option<Vec<String>>,
+    #[serde(flatten)]
+    run: RunOptions,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     role: Option<Role>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -71,9 +67,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         && request.code.len() + input_bytes <= TASK_REQUEST_BYTES_MAX - RESERVED_BYTES;
     let options = TaskOptions {
         language: request.language.into(),
-        limits: request.limits,
-        allow_net: request.allow_net,
-        allow_tools: request.allow_tools,
+        run: request.options,
         role: request.role,
         template: request.template,
         resumes: request.program,
@@ -157,13 +151,11 @@ pub(super) fn request(
         language: Language::try_from(options.language).map_err(|_| Error::Record)?,
         input,
         target,
-        limits: options.limits,
-        allow_net: options.allow_net,
-        allow_tools: options.allow_tools,
+        options: options.run,
         role: options.role,
         template: options.template,
         replies_of: None,
-        told: None,
+        replay_journal: None,
         files,
         idempotency_key: None,
         only_found: false,
@@ -219,7 +211,7 @@ pub(super) fn allowlists(record: &TaskRecord) -> Result<Allowlists, Error> {
     Ok(of_session
         .unwrap_or_default()
         .and(inherited.unwrap_or_default())
-        .and(Allowlists::of(options.allow_net, options.allow_tools)))
+        .and(Allowlists::from(&options.run)))
 }
 
 /// Maps a record's state to the public status.
@@ -300,7 +292,10 @@ pub(super) fn task(record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task, Err
 mod tests {
     use std::collections::BTreeMap;
 
+    use common::caller::Caller;
+
     use super::*;
+    use crate::run::LimitOverrides;
     use crate::tasks::When;
 
     fn new(code: String, input: Option<&str>, target: Option<Target>) -> NewTask {
@@ -315,22 +310,11 @@ mod tests {
                 input,
                 target,
                 template: Some("data".to_owned()),
-                limits: LimitOverrides {
+                options: RunOptions::from(LimitOverrides {
                     timeout_ms: Some(7),
                     ..LimitOverrides::default()
-                },
-                allow_net: None,
-                allow_tools: None,
-                role: None,
-                replies_of: None,
-                told: None,
-                files: None,
-                idempotency_key: None,
-                only_found: false,
-                program: None,
-                principal: Principal::default(),
-                owner: Owner::default(),
-                task: None,
+                }),
+                ..ExecutionRequest::new(&Caller::default())
             },
             when: When::Now,
             retries: 2,
@@ -371,7 +355,7 @@ mod tests {
             assert_eq!(run.code, code);
             assert_eq!(run.input.as_ref().map(|input| input.get()), input);
             assert_eq!((run.target, run.language), (target, Language::TypeScript));
-            assert_eq!(run.limits.timeout_ms, Some(7));
+            assert_eq!(run.options.limits.timeout_ms, Some(7));
             assert_eq!(run.task.unwrap().fence, 9);
         }
     }

@@ -202,11 +202,8 @@ impl Tasks {
             code: serde_json::json!(format!("goes on from {}@{}", step.task, step.number))
                 .to_string(),
             target: Some(target),
-            limits: given.limits.unwrap_or_default(),
+            options: given.limits.unwrap_or_default().into(),
             idempotency_key: key,
-            principal: caller.principal.clone(),
-            role: Some(caller.role),
-            owner: caller.owner.clone(),
             program: Some(Box::new(ProgramStart {
                 step: Some(taken.heap),
                 is_end_kept: true,
@@ -214,7 +211,7 @@ impl Tasks {
                 allow_net: allowlists.net,
                 allow_tools: allowlists.tools,
             })),
-            ..ExecutionRequest::default()
+            ..ExecutionRequest::new(caller)
         };
         Box::pin(self.create(caller, NewTask::once(request))).await
     }

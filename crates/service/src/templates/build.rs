@@ -34,19 +34,25 @@ fn committed_heap(
 
 impl Templates {
     pub(super) async fn build(&self, mut request: ExecutionRequest) -> Result<HeapId, Error> {
-        request.limits = self.setup_limits(request.language, request.limits);
+        request.options.limits = self.setup_limits(request.language, request.options.limits);
         let execution = Box::pin(self.executions.run_setup(request)).await?;
         committed_heap(execution, None, 1, false)
     }
 
     /// Builds a heap by running `imports` twice. The first import after a run that loaded modules checks all their files
     /// for changes, which every run from the template would otherwise repeat.
-    pub(super) async fn build_imports(&self, imports: String) -> Result<HeapId, Error> {
+    pub(super) async fn build_imports(
+        &self,
+        caller: &Caller,
+        imports: String,
+    ) -> Result<HeapId, Error> {
         let request = |parent: Option<HeapId>| ExecutionRequest {
             code: imports.clone(),
             target: parent.map(Target::Heap),
-            limits: self.setup_limits(Language::Auto, LimitOverrides::default()),
-            ..ExecutionRequest::default()
+            options: self
+                .setup_limits(Language::Auto, LimitOverrides::default())
+                .into(),
+            ..ExecutionRequest::new(caller)
         };
         let loaded = Some(self.build(request(None)).await?);
         let execution = Box::pin(self.executions.run(request(loaded), None)).await?;
@@ -136,18 +142,17 @@ impl Templates {
             language,
             input: reply.given.input,
             target: parent.map(Target::Heap),
-            limits: self.setup_limits(
-                language,
-                LimitOverrides {
-                    stack_kb,
-                    ..LimitOverrides::default()
-                },
-            ),
+            options: self
+                .setup_limits(
+                    language,
+                    LimitOverrides {
+                        stack_kb,
+                        ..LimitOverrides::default()
+                    },
+                )
+                .into(),
             replies_of: Some(original),
-            principal: caller.principal.clone(),
-            role: Some(caller.role),
-            owner: caller.owner.clone(),
-            ..ExecutionRequest::default()
+            ..ExecutionRequest::new(caller)
         };
         let execution = match parent {
             None => Box::pin(self.executions.run_setup(request)).await?,

@@ -79,7 +79,7 @@ impl Templates {
         };
         let imports: Vec<_> = packages.iter().map(|it| import_statements(it)).collect();
         self.executions.sessions()?.require_template_support()?;
-        let heap = Box::pin(self.build_imports(imports.join("\n"))).await?;
+        let heap = Box::pin(self.build_imports(&caller, imports.join("\n"))).await?;
         let options = TemplateOptions {
             shared: Some(true),
             description: Some(format!(

@@ -74,42 +74,6 @@ macro_rules! limits {
     };
 }
 
-/// Defines a struct with the given fields followed by one field per limit. The first token selects the utoipa
-/// attribute for those fields: `schema` or `param`.
-#[macro_export]
-macro_rules! with_limits {
-    (
-        { $describe:ident $(#[$meta:meta])* pub struct $name:ident { $($own:tt)* } }
-        $($(#[$about:meta])* $limit:ident[$($alias:literal)?] $bound:tt $flags:tt)*
-    ) => {
-        $(#[$meta])*
-        pub struct $name {
-            $($own)*
-            $(
-                $(#[$about])*
-                #[serde(default, $(alias = $alias,)? skip_serializing_if = "Option::is_none")]
-                #[$describe(minimum = 1)]
-                pub $limit: Option<u64>,
-            )*
-        }
-
-        impl From<&$name> for $crate::config::LimitOverrides {
-            fn from(request: &$name) -> Self {
-                Self { $($limit: request.$limit,)* }
-            }
-        }
-
-        impl From<$crate::config::LimitOverrides> for $name {
-            fn from(request: $crate::config::LimitOverrides) -> Self {
-                Self { $($limit: request.$limit,)* ..Self::default() }
-            }
-        }
-    };
-    ($($given:tt)*) => {
-        $crate::limits! { with_limits! { $($given)* } }
-    };
-}
-
 macro_rules! define {
     (
         {}

@@ -8,6 +8,7 @@ mod specs;
 
 use std::sync::Arc;
 
+use common::caller::Caller;
 pub use output::{ToolOutput, cut, result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -67,26 +68,42 @@ struct BashInput {
     timeout_ms: Option<u64>,
 }
 
-/// The run that performs a call of any tool but `ask_user`. The caller adds the target, the key and the principal.
+/// The run that performs a call of any tool but `ask_user`. The caller adds the target and the key.
 ///
 /// # Errors
 /// The tool is unknown or its arguments are invalid. The error is a message for the model.
-pub fn request(name: &str, input: &Value) -> Result<ExecutionRequest, String> {
+pub fn request(caller: &Caller, name: &str, input: &Value) -> Result<ExecutionRequest, String> {
     let source = |code, language, timeout_ms: Option<u64>| {
         let mut request = ExecutionRequest {
             code,
             language,
-            ..ExecutionRequest::default()
+            ..ExecutionRequest::new(caller)
         };
-        request.limits.timeout_ms = timeout_ms.filter(|ms| *ms > 0);
+        request.options.limits.timeout_ms = timeout_ms.filter(|ms| *ms > 0);
         request
     };
     Ok(match name {
-        "read" => script(include_str!("js/read.js"), &parse::<ReadInput>(input)?),
-        "write" => script(WRITE_SCRIPT, &parse::<WriteInput>(input)?),
-        "edit" => script(include_str!("js/edit.js"), &parse::<EditInput>(input)?),
-        "glob" => script(include_str!("js/glob.js"), &parse::<SearchInput>(input)?),
-        "grep" => script(include_str!("js/grep.js"), &parse::<SearchInput>(input)?),
+        "read" => script(
+            caller,
+            include_str!("js/read.js"),
+            &parse::<ReadInput>(input)?,
+        ),
+        "write" => script(caller, WRITE_SCRIPT, &parse::<WriteInput>(input)?),
+        "edit" => script(
+            caller,
+            include_str!("js/edit.js"),
+            &parse::<EditInput>(input)?,
+        ),
+        "glob" => script(
+            caller,
+            include_str!("js/glob.js"),
+            &parse::<SearchInput>(input)?,
+        ),
+        "grep" => script(
+            caller,
+            include_str!("js/grep.js"),
+            &parse::<SearchInput>(input)?,
+        ),
         "run_js" => {
             let CodeInput { code, timeout_ms } = parse(input)?;
             source(code, Language::Auto, timeout_ms)
@@ -110,7 +127,7 @@ fn parse<T: DeserializeOwned>(input: &Value) -> Result<T, String> {
 }
 
 /// Builds a single expression, which leaves no declarations in the session.
-fn script(tool: &'static str, input: &impl Serialize) -> ExecutionRequest {
+fn script(caller: &Caller, tool: &'static str, input: &impl Serialize) -> ExecutionRequest {
     let [harness, tool] = [include_str!("js/harness.js"), tool].map(|module| {
         let (_, function) = module
             .split_once("export default ")
@@ -122,7 +139,7 @@ fn script(tool: &'static str, input: &impl Serialize) -> ExecutionRequest {
         code: format!("await ({harness})({tool}, input)"),
         language: Language::JavaScript,
         input: Some(Arc::from(input)),
-        ..ExecutionRequest::default()
+        ..ExecutionRequest::new(caller)
     }
 }
 
@@ -146,12 +163,13 @@ mod tests {
                 .iter()
                 .map(|(key, it)| (key.clone(), example(it)))
                 .collect();
-            request(&spec.name, &input).unwrap();
+            request(&Caller::default(), &spec.name, &input).unwrap();
             let required = spec.input_schema["required"].as_array().unwrap();
             for field in properties.keys() {
                 let mut input = input.clone();
                 input.as_object_mut().unwrap().remove(field);
-                let is_refused = request(&spec.name, &input).is_err_and(|it| it.contains(field));
+                let is_refused = request(&Caller::default(), &spec.name, &input)
+                    .is_err_and(|it| it.contains(field));
                 assert_eq!(
                     is_refused,
                     required.contains(&json!(field)),
@@ -178,7 +196,7 @@ mod tests {
                 "length 2",
             ),
         ] {
-            let error = request(name, &input).unwrap_err();
+            let error = request(&Caller::default(), name, &input).unwrap_err();
             assert!(error.contains(expected), "{error}");
         }
     }

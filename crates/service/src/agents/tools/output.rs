@@ -1,5 +1,6 @@
 //! Turns the reply of a tool's run into text for the model.
 
+use common::caller::Caller;
 use serde::Deserialize;
 
 use super::{FILE_TOOLS, WRITE_SCRIPT, WriteInput, script};
@@ -65,7 +66,7 @@ fn describe(error: &ExecutionError) -> String {
 }
 
 /// Removes the middle of a long text. Returns the rest, and the run that saves the whole text at `path`.
-pub fn cut(text: &str, path: &str) -> Option<(String, ExecutionRequest)> {
+pub fn cut(caller: &Caller, text: &str, path: &str) -> Option<(String, ExecutionRequest)> {
     text.chars().nth(OUTPUT_CHARS_MAX)?;
     let (head_end, _) = text.char_indices().nth(OUTPUT_CHARS_MAX / 2)?;
     let (tail_start, _) = text.char_indices().nth_back(OUTPUT_CHARS_MAX / 2 - 1)?;
@@ -84,7 +85,7 @@ pub fn cut(text: &str, path: &str) -> Option<(String, ExecutionRequest)> {
         file_path: path.to_owned(),
         content: text.to_owned(),
     };
-    Some((rest, script(WRITE_SCRIPT, &file)))
+    Some((rest, script(caller, WRITE_SCRIPT, &file)))
 }
 
 #[cfg(test)]
@@ -95,10 +96,10 @@ mod tests {
 
     #[test]
     fn cuts_the_middle_at_character_boundaries() {
-        assert!(cut(&"é".repeat(OUTPUT_CHARS_MAX), "/tmp/a").is_none());
+        assert!(cut(&Caller::default(), &"é".repeat(OUTPUT_CHARS_MAX), "/tmp/a").is_none());
         let half = "é".repeat(OUTPUT_CHARS_MAX / 2);
         let text = format!("{half}x\ny{half}");
-        let (rest, save) = cut(&text, "/tmp/a").unwrap();
+        let (rest, save) = cut(&Caller::default(), &text, "/tmp/a").unwrap();
         let note =
             "[3 characters are omitted here, in lines 1 to 2. The whole output is in /tmp/a.]";
         assert_eq!(rest, format!("{half}\n{note}\n{half}"));

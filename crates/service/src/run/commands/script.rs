@@ -62,7 +62,7 @@ impl Inner {
         request: &ExecutionRequest,
     ) -> Result<Limits, Error> {
         // A replay starts no process.
-        if request.told.is_none() {
+        if request.replay_journal.is_none() {
             let commands = self.commands.get().ok_or(CommandsError::Off)?;
             commands.require_role(request)?;
         }
@@ -94,8 +94,8 @@ impl Inner {
         let mut config = self.config.clone();
         config.limits.timeout_ms.max = max_ms;
         let overrides = LimitOverrides {
-            timeout_ms: request.limits.timeout_ms.or(Some(default_ms)),
-            ..request.limits
+            timeout_ms: request.options.limits.timeout_ms.or(Some(default_ms)),
+            ..request.options.limits
         };
         Ok(Limits {
             script_timeout_ms_max: Some(max_ms),

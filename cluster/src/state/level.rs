@@ -56,6 +56,9 @@ pub const PROJECT_GUARDS: u32 = 10;
 /// First level at which an import pins its heaps and blobs.
 pub const IMPORT_PINS: u32 = 10;
 
+/// The level at which members apply the run options in an agent's settings.
+pub const AGENT_RUN_OPTIONS: u32 = 10;
+
 /// Returns the level that a command requires, or 0 for the base level. A command for an owner other than `admin` also
 /// requires [`OWNERS`], which this function does not check.
 pub(crate) fn level_of(kind: &Kind) -> u32 {

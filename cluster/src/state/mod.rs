@@ -32,11 +32,12 @@ pub use self::apply::{
 pub use self::apply::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
 pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
-pub use self::level::{AGENTS, TEMPLATES};
 pub use self::level::{
-    APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, IMPORT_PINS, LAPSED_CLAIMS_LEVEL,
-    LEVEL, OWNERS, PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, PROJECT_GUARDS, TOOLS,
+    AGENT_RUN_OPTIONS, APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, IMPORT_PINS,
+    LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS, PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, PROJECT_GUARDS,
+    TOOLS,
 };
+pub use self::level::{AGENTS, TEMPLATES};
 pub(crate) use self::level::{ARCHITECTURES, HEAP_RELEASE_LEVEL, level_of};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;

@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use service::agents::Budget;
 
+use crate::cli::run_options::RunOptionArgs;
 use crate::cli::server::Server;
 
 const EXIT_CODES: &str = "\
@@ -51,6 +52,8 @@ pub enum AgentCommand {
         budget: BudgetArgs,
         #[command(flatten)]
         start: StartArgs,
+        #[command(flatten)]
+        options: Box<RunOptionArgs>,
     },
     /// Send further instructions or an answer, show the progress, and print the diff
     #[command(after_long_help = EXIT_CODES)]

@@ -68,6 +68,7 @@ impl AgentClient {
                 title,
                 budget,
                 start,
+                options,
             } => {
                 let new = NewAgent {
                     prompt: text_or_stdin(prompt)?,
@@ -78,6 +79,7 @@ impl AgentClient {
                     title,
                     budget: budget.budget(),
                     idempotency_key: start.idempotency_key,
+                    ..options.to_options().into()
                 };
                 let agent = self.post("/api/agents", &new).await?;
                 self.watch(&agent, 0, start.detach).await

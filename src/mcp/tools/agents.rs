@@ -12,7 +12,7 @@ use super::definitions::{
     Definition, WAIT_MS_MAX, additive_annotations, cursor_schema, destructive_annotations, input,
     integer_schema, read_only_annotations, tool,
 };
-use super::{ToolError, reply};
+use super::{ToolError, reply, run_options};
 
 const LIST_DEFAULT: u64 = 20;
 const LIST_MAX: u64 = 100;
@@ -114,6 +114,7 @@ async fn start(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolE
         title: arguments.text("title")?,
         budget: arguments.collection::<Option<Budget>>("budget")?,
         idempotency_key: arguments.text("idempotency_key")?,
+        ..run_options::all(&mut arguments)?.into()
     };
     let wait = finish_with_wait(&mut arguments)?;
     let created = agents.create(&arguments.caller, new).await?;

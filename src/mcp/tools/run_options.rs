@@ -20,6 +20,12 @@ macro_rules! define {
 }
 common::run_options! { define! {} }
 
+/// Takes all options.
+pub(super) fn all(arguments: &mut Arguments) -> Result<RunOptions, ArgumentError> {
+    let limits = limits(arguments)?;
+    with_limits(arguments, limits)
+}
+
 /// Takes the limits.
 pub(super) fn limits(arguments: &mut Arguments) -> Result<LimitOverrides, ArgumentError> {
     let limits = PerLimit::BUILTIN.try_map(|name, _| arguments.number(name))?;

@@ -135,6 +135,7 @@ impl Agents {
         let model = self.0.models.resolve(new.model.as_deref())?;
         check_budget(new.budget, &model)?;
         self.check_caps(new.budget, &model)?;
+        let (allowlists, run_options) = self.split_run_options(caller, &new)?;
         let settings = AgentSettings {
             title: title(&new)?,
             model: model.name().to_owned(),
@@ -142,6 +143,7 @@ impl Agents {
             forked_from: None,
             template_heap: None,
             records_applies: self.state().member_below(PROJECT_GUARDS).is_none(),
+            run_options,
         };
         let key = RequestKey::new(new.idempotency_key.as_ref(), &new)?;
         if let Some(created) = self.created_before(caller, &key).await? {
@@ -159,9 +161,15 @@ impl Agents {
             let sessions = agents.0.parts.executions.sessions()?;
             let (name, template) = (workspace_name(&id), new.template.as_deref());
             match from {
-                Some(_) => Box::pin(sessions.create(&caller, name, from, None)).await?,
+                Some(_) => Box::pin(sessions.create(&caller, name, from, Some(allowlists))).await?,
                 None => {
-                    Box::pin(sessions.create_from_template(&caller, name, template, None)).await?
+                    Box::pin(sessions.create_from_template(
+                        &caller,
+                        name,
+                        template,
+                        Some(allowlists),
+                    ))
+                    .await?
                 }
             };
             let draft = Box::pin(agents.draft(&caller, &id, new, settings, &model)).await;

@@ -22,6 +22,7 @@ mod notify;
 mod prompt;
 mod record;
 mod report;
+mod run_options;
 mod tool_calls;
 mod tools;
 mod transcript;

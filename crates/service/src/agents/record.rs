@@ -3,6 +3,7 @@
 use cluster::names::Name;
 use cluster::proto::{AgentRecord, AgentState};
 use common::caller::Owner;
+use common::config::RunOptions;
 use common::util::clock::rfc3339;
 use models::Usage;
 use serde::de::DeserializeOwned;
@@ -30,6 +31,9 @@ pub(super) struct AgentSettings {
     /// Whether all nodes recorded their applies when the agent was created.
     #[serde(default)]
     pub records_applies: bool,
+    /// The options of the agent's code and commands, except the allowlists, which its workspace holds.
+    #[serde(default, skip_serializing_if = "RunOptions::is_default")]
+    pub run_options: RunOptions,
 }
 
 /// What a reader needs to know without loading the conversation. Every checkpoint replaces it.

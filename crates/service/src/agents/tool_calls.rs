@@ -13,7 +13,7 @@ use cluster::proto::{TaskRecord, TaskState};
 use common::error_code::{CallerError as _, ErrorCode};
 
 use super::host::{Checkpoint, LoopHost};
-use super::record::excerpt;
+use super::record::{AgentSettings, decode, excerpt};
 use super::tools::{self, ToolOutput};
 use super::{AgentWait, Error, WaitReason};
 use crate::run::{self, ExecutionRequest, StoredReply};
@@ -55,10 +55,13 @@ impl LoopHost {
         if transcript.tools.iter().all(|it| it.name != call.name) {
             return Ok(Ok(failed(format!("There is no tool {:?}.", call.name))));
         }
-        let request = match tools::request(&self.caller, &call.name, &call.input) {
+        let mut request = match tools::request(&self.caller, &call.name, &call.input) {
             Ok(request) => self.in_workspace(request),
             Err(text) => return Ok(Ok(failed(text))),
         };
+        if matches!(&call.name[..], "run_js" | "bash") {
+            decode::<AgentSettings>(&self.record.settings)?.apply_run_options(&mut request);
+        }
         let key = format!("{}:{turn}:{index}", self.record.id);
         let reply = match &call.name[..] {
             "run_js" => match Box::pin(self.run_as_task(request)).await {

@@ -1,38 +1,42 @@
 //! The public types of the agent service. HTTP, MCP and the CLI use their JSON form unchanged.
 
+use common::with_run_options;
 use models::Usage;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-/// A request to start an agent.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct NewAgent {
-    /// What the agent should do.
-    pub prompt: String,
-    /// The project of which the agent gets a copy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub project: Option<String>,
-    /// Instead of `project`: the session of which the agent gets a fork. With neither, the workspace starts empty.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session: Option<String>,
-    /// The template that the workspace starts from, before the project is copied. Cannot be combined with `session`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub template: Option<String>,
-    /// The model. Defaults to the server's default model.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub model: Option<String>,
-    /// A title for lists. Defaults to the first line of the prompt.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub title: Option<String>,
-    /// What the agent may spend on each message.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub budget: Option<Budget>,
-    /// Makes retries safe: a repeated request returns the same agent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub idempotency_key: Option<String>,
+with_run_options! {
+    json
+    /// A request to start an agent. The limits and allowlists apply to each of its `run_js` and `bash` calls.
+    #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema, ToSchema)]
+    #[serde(deny_unknown_fields)]
+    pub struct NewAgent {
+        /// What the agent should do.
+        pub prompt: String,
+        /// The project of which the agent gets a copy.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub project: Option<String>,
+        /// Instead of `project`: the session of which the agent gets a fork. With neither, the workspace starts empty.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub session: Option<String>,
+        /// The template that the workspace starts from, before the project is copied. Cannot be combined with `session`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub template: Option<String>,
+        /// The model. Defaults to the server's default model.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub model: Option<String>,
+        /// A title for lists. Defaults to the first line of the prompt.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub title: Option<String>,
+        /// What the agent may spend on each message.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub budget: Option<Budget>,
+        /// Makes retries safe: a repeated request returns the same agent.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub idempotency_key: Option<String>,
+    }
 }
 
 /// A message to an agent.

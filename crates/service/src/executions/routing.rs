@@ -80,8 +80,8 @@ impl Executions {
             return self.runs.run_from(template, request, None, wait).await;
         }
         let heap = step.or(template.map(|it| it.template.heap));
-        let turn = self.sessions()?.program_turn(heap).await?;
-        Box::pin(self.runs.run(request, Some(turn), wait)).await
+        let lock = self.sessions()?.program_lock(heap).await?;
+        Box::pin(self.runs.run(request, Some(lock), wait)).await
     }
 
     /// Runs a request in a session on this node. Other nodes also call this for sessions that they believe are here.
@@ -97,8 +97,8 @@ impl Executions {
         let target = request.target.as_ref().ok_or(sessions::Error::Record)?;
         let key = request.idempotency_key.as_deref().unwrap_or_default();
         let task = request.task.as_ref().map(|task| &task.id[..]);
-        let turn = sessions.enter(target, key, task).await?;
-        self.runs.run(request, Some(turn), wait).await
+        let lock = sessions.enter(target, key, task).await?;
+        self.runs.run(request, Some(lock), wait).await
     }
 
     /// Routes a run on behalf of a node that is isolated or has the wrong architecture.

@@ -41,8 +41,8 @@ impl Executions {
         if let Some(heap) = replayed {
             self.prepare_replay(&mut request, heap).await?;
         }
-        let turn = self.sessions()?.setup_turn().await?;
-        let execution = self.runs.run(request, Some(turn), None).await?;
+        let lock = self.sessions()?.setup_lock().await?;
+        let execution = self.runs.run(request, Some(lock), None).await?;
         if let Some(original) = replayed {
             self.copy_template_mark(original, &execution).await;
         }

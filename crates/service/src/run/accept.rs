@@ -21,7 +21,7 @@ use super::{
     TemplateStart, key,
 };
 use crate::quotas::MeteredRun;
-use crate::sessions::{StatefulRun, Target, Turn};
+use crate::sessions::{SessionLock, StatefulRun, Target};
 use crate::workspace::Workspace;
 
 /// What an execution waits for first.
@@ -29,7 +29,7 @@ enum FirstWait {
     /// A run slot.
     Slot(Admitted),
     /// The lock of its session or heap. The execution holds no run slot while it waits.
-    Turn(Turn),
+    SessionLock(SessionLock),
 }
 
 /// What an admitted execution holds.
@@ -40,7 +40,7 @@ struct Reservation {
 }
 
 impl Runs {
-    /// Starts an execution and returns its state after at most `wait`, or its final state if `wait` is `None`. `turn`
+    /// Starts an execution and returns its state after at most `wait`, or its final state if `wait` is `None`. `lock`
     /// is the queue position for the session lock, if the execution runs in a session or heap.
     ///
     /// With a `wait`, the execution continues even if the caller goes away. Without one, dropping the future cancels
@@ -52,25 +52,25 @@ impl Runs {
     pub async fn run(
         &self,
         request: ExecutionRequest,
-        turn: Option<Turn>,
+        lock: Option<SessionLock>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
-        self.run_from(None, request, turn, wait).await
+        self.run_from(None, request, lock, wait).await
     }
 
-    /// Like [`Self::run`]. Without a `turn`, the run starts from `template`.
+    /// Like [`Self::run`]. Without a `lock`, the run starts from `template`.
     pub(crate) async fn run_from(
         &self,
         template: Option<TemplateStart>,
         request: ExecutionRequest,
-        turn: Option<Turn>,
+        lock: Option<SessionLock>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
         let retention = match wait {
             None => Retention::Answered,
             Some(_) => Retention::Awaited,
         };
-        let (record, drive) = self.accept(template, request, turn, retention)?;
+        let (record, drive) = self.accept(template, request, lock, retention)?;
         let is_known = drive.is_none();
         match drive {
             // Poll inline, so that no other tokio task has to be woken before the reply is sent.
@@ -101,7 +101,7 @@ impl Runs {
         &self,
         template: Option<TemplateStart>,
         request: ExecutionRequest,
-        turn: Option<Turn>,
+        lock: Option<SessionLock>,
         retention: Retention,
     ) -> Result<(Arc<ExecutionRecord>, Option<ExecutionFuture>), Error> {
         let inner = &self.inner;
@@ -111,9 +111,13 @@ impl Runs {
             .workspace
             .project_access(&request.owner, request.role());
         let workspace = Workspace::new(inner.workspaces.clone(), request.files.clone(), projects);
-        let context = RunContext::new(inner, &request, turn.as_ref(), limits, &workspace)?;
+        let context = RunContext::new(inner, &request, lock.as_ref(), limits, &workspace)?;
         let key = match &request.idempotency_key {
-            Some(key) => Some(key::of(key, turn.as_ref().map(Turn::scope), &request)?),
+            Some(key) => Some(key::of(
+                key,
+                lock.as_ref().map(SessionLock::scope),
+                &request,
+            )?),
             None => None,
         };
         let keyed = key
@@ -130,7 +134,7 @@ impl Runs {
         {
             return Ok((record, None));
         }
-        let admit = || self.admit(&request, turn);
+        let admit = || self.admit(&request, lock);
         let inserted = inner.registry.insert(key, admit, |admitted, order, key| {
             let (summary, meter) = (RequestSummary::of(&request), Arc::clone(&admitted.meter));
             ExecutionRecord::new(id, summary, order, context, meter, retention, key)
@@ -150,7 +154,11 @@ impl Runs {
     }
 
     /// Reserves what a new execution needs: quota, memory for its request, and a place in a queue.
-    fn admit(&self, request: &ExecutionRequest, turn: Option<Turn>) -> Result<Reservation, Error> {
+    fn admit(
+        &self,
+        request: &ExecutionRequest,
+        lock: Option<SessionLock>,
+    ) -> Result<Reservation, Error> {
         let inner = &self.inner;
         if inner.draining() {
             return Err(Error::Draining);
@@ -161,8 +169,8 @@ impl Runs {
         Ok(Reservation {
             meter: Arc::new(inner.quotas.begin(&request.owner)?),
             request_bytes: inner.admission.hold(bytes)?,
-            first_wait: match turn {
-                Some(turn) => FirstWait::Turn(turn),
+            first_wait: match lock {
+                Some(lock) => FirstWait::SessionLock(lock),
                 None => FirstWait::Slot(
                     inner
                         .admission
@@ -210,7 +218,7 @@ impl Runs {
             FirstWait::Slot(admitted) => {
                 Box::pin(run_stateless(guard, admitted, template, run, limits).instrument(span))
             }
-            FirstWait::Turn(turn) => {
+            FirstWait::SessionLock(lock) => {
                 let run = StatefulRun {
                     request: run,
                     principal: request.principal,
@@ -220,7 +228,7 @@ impl Runs {
                     only_found: request.only_found,
                 };
                 Box::pin(
-                    run_stateful(guard, turn, run, given, limits, request.program).instrument(span),
+                    run_stateful(guard, lock, run, given, limits, request.program).instrument(span),
                 )
             }
         }

@@ -10,7 +10,7 @@ use super::limits::Limits;
 use super::runs::Inner;
 use super::{Error, ExecutionRequest, RunScope};
 use crate::quotas::MeteredRun;
-use crate::sessions::Turn;
+use crate::sessions::SessionLock;
 use crate::workspace::Workspace;
 
 /// The limits, network access and files of one execution.
@@ -37,17 +37,17 @@ pub(super) enum CallMode {
 }
 
 impl RunContext {
-    /// Builds the context of a request. `turn` is its place in the queue of a session or heap, if it has one.
+    /// Builds the context of a request. `lock` is its place in the queue of a session or heap, if it has one.
     pub fn new(
         node: &Inner,
         request: &ExecutionRequest,
-        turn: Option<&Turn>,
+        lock: Option<&SessionLock>,
         limits: Limits,
         workspace: &Arc<Workspace>,
     ) -> Result<Self, Error> {
         let scope = RunScope {
             request,
-            turn,
+            lock,
             workspace,
         };
         let policy = node.egress.policy(scope.host_lists())?;
@@ -62,7 +62,7 @@ impl RunContext {
                     principal: request.principal.clone(),
                     policy,
                     call_log: Arc::clone(&call_log),
-                    journal: turn.map(|_| node.egress.new_journal()),
+                    journal: lock.map(|_| node.egress.new_journal()),
                     before_calls: node.before_calls(request.task.as_ref()),
                     may_call: None,
                     operations: features.operations,

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use worker_protocol::Operation;
 
 use super::{Allowlists, Error, ExecutionRequest, Runs};
-use crate::sessions::Turn;
+use crate::sessions::SessionLock;
 use crate::workspace::Workspace;
 
 /// Adds an optional feature to the runs that may use it.
@@ -36,7 +36,7 @@ pub struct RunScope<'a> {
     /// The request, with its principal, owner, session, task and allowlists.
     pub request: &'a ExecutionRequest,
     /// The run's place in the queue of its session or heap, if it has one.
-    pub turn: Option<&'a Turn>,
+    pub lock: Option<&'a SessionLock>,
     /// The execution's files. Keep only a `Weak`, because an operation is retained with the finished execution.
     pub workspace: &'a Arc<Workspace>,
 }
@@ -48,12 +48,12 @@ impl RunScope<'_> {
         let inherited = request.program.as_ref().map(|it| it.allowlists());
         Allowlists::from(&request.options)
             .and(inherited.unwrap_or_default())
-            .and(self.turn.map(Turn::allowlists).unwrap_or_default())
+            .and(self.lock.map(SessionLock::allowlists).unwrap_or_default())
     }
 
     /// The `allow_net` lists of the session and the request. A host must be allowed by every list.
     pub fn host_lists(&self) -> impl Iterator<Item = &[String]> {
-        (self.turn.map_or(&[][..], Turn::allow_net).iter())
+        (self.lock.map_or(&[][..], SessionLock::allow_net).iter())
             .chain(self.request.program.iter().flat_map(|it| &it.allow_net))
             .chain(&self.request.options.allow_net)
             .map(Vec::as_slice)

@@ -10,7 +10,7 @@ use super::program::{self, ProgramStart};
 use super::record::ExecutionEnd;
 use super::{Error, RunInputs, StoredReply, outcome};
 use crate::sessions;
-use crate::sessions::{AttemptOutcome, EarlierRun, Reply, StatefulRun, Turn, TurnOutcome};
+use crate::sessions::{AttemptOutcome, EarlierRun, Reply, RunOutcome, SessionLock, StatefulRun};
 use supervisor::{RunHost as _, SchedulingClass};
 
 /// A commit that takes longer than this is waiting for a disk or for other nodes, and no longer uses the CPU.
@@ -19,7 +19,7 @@ const COMMIT_SLOT_HOLD_MAX: Duration = Duration::from_millis(5);
 /// Waits for the session lock and a run slot, then drives the execution until it finishes.
 pub(super) async fn run_stateful(
     guard: FinishGuard,
-    mut turn: Turn,
+    mut lock: SessionLock,
     run: StatefulRun,
     given: RunInputs,
     limits: Limits,
@@ -33,7 +33,7 @@ pub(super) async fn run_stateful(
     tokio::select! {
         biased;
         () = record.cancel.cancelled() => return inner.finish(record, outcome::cancelled()),
-        waited = turn.wait() => if let Err(error) = waited {
+        waited = lock.wait() => if let Err(error) = waited {
             return inner.finish(record, Error::from(error));
         },
     }
@@ -51,8 +51,8 @@ pub(super) async fn run_stateful(
     record.slot_holder.take(run_slot);
     record.slot_holder.yield_if_deprioritized().await;
     let end = match program {
-        None => Box::pin(run_and_commit(&guard, turn, run, given, &limits)).await,
-        Some(begins) => program::drive(&guard, turn, run, given, limits, *begins).await,
+        None => Box::pin(run_and_commit(&guard, lock, run, given, &limits)).await,
+        Some(begins) => program::drive(&guard, lock, run, given, limits, *begins).await,
     };
     inner.finish(
         record,
@@ -66,14 +66,14 @@ pub(super) async fn run_stateful(
 /// Runs the code, builds the reply, and commits the new state together with the reply.
 async fn run_and_commit(
     guard: &FinishGuard,
-    turn: Turn,
+    lock: SessionLock,
     mut run: StatefulRun,
     given: RunInputs,
     limits: &Limits,
 ) -> Result<ExecutionEnd, sessions::Error> {
     let (record, workspace) = (&guard.record, &guard.workspace);
     run.request.files = Some(workspace.terms(true).await);
-    let ran = turn.run(run, &**record, record.cancel.clone()).await;
+    let ran = lock.run(run, &**record, record.cancel.clone()).await;
     // The code has run, so free the run slot: the commit may block on the cluster indefinitely. However, a commit
     // costs more CPU than a small run, so an owner that must yield CPU to others holds the slot for up to
     // `COMMIT_SLOT_HOLD_MAX`.
@@ -93,7 +93,7 @@ async fn run_and_commit(
 
 async fn commit_run(
     guard: &FinishGuard,
-    ran: TurnOutcome,
+    ran: RunOutcome,
     given: RunInputs,
     limits: &Limits,
 ) -> Result<ExecutionEnd, sessions::Error> {
@@ -105,8 +105,8 @@ async fn commit_run(
     } = guard;
     record.slot_holder.yield_if_deprioritized().await;
     let attempt = match ran {
-        TurnOutcome::Ended(attempt) => attempt,
-        TurnOutcome::Refused { end, position } => {
+        RunOutcome::Ended(attempt) => attempt,
+        RunOutcome::Refused { end, position } => {
             let (ended, refused) = *end;
             record.record_cpu(ended.cpu);
             let reply = match refused.code() {
@@ -119,7 +119,7 @@ async fn commit_run(
                 ..outcome::with_commit_hint(reply, false).into()
             });
         }
-        TurnOutcome::Before(before) => return replayed_end(before),
+        RunOutcome::Before(before) => return replayed_end(before),
     };
     let cpu = attempt.ended().cpu;
     record.record_cpu(cpu);

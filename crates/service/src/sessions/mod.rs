@@ -1,7 +1,7 @@
 //! Sessions: JavaScript state that persists from run to run and can resume on any node.
 //!
 //! * `owner`: fenced claims that decide which node runs a session; `closed_ports`: lapsed claims of dead nodes.
-//! * `turn`: one run under the session lock, from the queue to its end; `attempt`: from there to the commit.
+//! * `lock`: one run under the session lock, from the queue to its end; `attempt`: from there to the commit.
 //! * `head_check`: detects a reset or deletion during a run.
 //! * `commit`: writes a run's changes to the history before its process becomes the session.
 //! * `restore`: rebuilds a process from the nearest image and later deltas, and creates images in the background.
@@ -22,13 +22,13 @@
 mod commit;
 mod error;
 mod history;
+mod lock;
 mod metrics;
 mod ownership;
 mod restore;
 mod template_heaps;
 mod template_pool;
 mod transfer;
-mod turn;
 mod types;
 mod usage;
 mod warm;
@@ -51,13 +51,13 @@ pub use self::history::forks::{ForkNode, ForkTree};
 pub use self::history::inspect::HeapInspection;
 pub use self::history::reflog::SessionReflogEntry;
 pub use self::history::{Commit, CommitPage, MalformedPoint, Point, SessionInfo, SessionPage};
+pub use self::lock::{EarlierRun, RunOutcome, Scope, SessionLock, StatefulRun};
 use self::metrics::SessionMetrics;
 use self::restore::heap_cache::HeapCache;
 use self::restore::memory_budget::RestoreBudget;
 pub use self::template_heaps::{DEFAULT_TEMPLATE, TemplateHeap};
 use self::template_pool::TemplatePool;
 pub use self::transfer::engine_in;
-pub use self::turn::{EarlierRun, Scope, StatefulRun, Turn, TurnOutcome};
 pub use self::types::{HeapId, MalformedHeap, Position, Reply, SessionOwner, Target, TaskFence};
 pub use self::warm::SessionId;
 use self::warm::WarmPool;

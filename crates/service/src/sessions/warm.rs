@@ -122,7 +122,7 @@ pub struct WarmPool {
 }
 
 /// A position in the queue for a session lock. Later runs of the session cannot start until it is dropped.
-pub struct SlotTurn {
+pub struct SlotLock {
     slot: Arc<Slot>,
     lock: Lock,
     waiting: Arc<AtomicUsize>,
@@ -203,7 +203,7 @@ impl WarmPool {
     }
 
     /// Joins a session's queue. Runs acquire the session lock in the order of these calls.
-    pub fn enter(&self, session: SessionId, is_task: bool) -> Result<SlotTurn, Error> {
+    pub fn enter(&self, session: SessionId, is_task: bool) -> Result<SlotLock, Error> {
         let slot = {
             let mut slots = self.slots();
             if slots.len() >= NAMES_MAX {
@@ -222,7 +222,7 @@ impl WarmPool {
             }
             slot
         };
-        Ok(SlotTurn {
+        Ok(SlotLock {
             lock: Lock::of(&slot),
             slot,
             waiting: Arc::clone(&self.waiting),
@@ -375,11 +375,11 @@ impl Slot {
     }
 }
 
-impl SlotTurn {
+impl SlotLock {
     /// Waits for the session lock and returns the state that it protects.
     pub async fn state(&mut self) -> &mut SlotState {
-        if let Lock::Waits(turn) = &mut self.lock {
-            self.lock = Lock::Here(turn.await);
+        if let Lock::Waits(waiting) = &mut self.lock {
+            self.lock = Lock::Here(waiting.await);
         }
         match &mut self.lock {
             Lock::Here(state) => state,
@@ -402,7 +402,7 @@ impl SlotTurn {
     }
 }
 
-impl Drop for SlotTurn {
+impl Drop for SlotLock {
     fn drop(&mut self) {
         // Release the lock before the slot can be considered idle.
         self.lock = Lock::Over;

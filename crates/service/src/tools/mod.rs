@@ -19,7 +19,7 @@ use self::access::ToolAccess;
 use self::call::ToolCalls;
 use self::indexes::Indexes;
 use crate::run::{Error, FeatureProvider, RunFeatures, RunScope, Runs};
-use crate::sessions::{Scope, Turn};
+use crate::sessions::{Scope, SessionLock};
 
 /// Default number of matches that a search returns.
 pub const SEARCH_LIMIT_DEFAULT: usize = 8;
@@ -83,7 +83,7 @@ impl Tools {
 
     /// Identifies the runs that share a server with `per = "session"`. A session's name could be reused; its id cannot.
     fn session_key(&self, run: &RunScope<'_>) -> String {
-        match (run.turn.map(Turn::scope), &run.request.task) {
+        match (run.lock.map(SessionLock::scope), &run.request.task) {
             (Some(Scope::Session(id)), _) => format!("session {}", common::util::hex::encode(&id)),
             (_, Some(task)) => format!("task {}", task.id),
             _ => format!("run {}", self.runs.fetch_add(1, Ordering::Relaxed)),

@@ -33,7 +33,7 @@ use self::wake::WakeCalls;
 use super::RunScope;
 use super::context::CallMode;
 use super::runs::Inner;
-use crate::sessions::{Scope, Turn};
+use crate::sessions::{Scope, SessionLock};
 use crate::workspace::Workspace;
 
 /// The commands of one execution. They outlive a slice of a durable program. Cheap to clone.
@@ -66,7 +66,7 @@ impl RunCommands {
                     node: Arc::clone(commands),
                     admission: Arc::clone(&node.admission),
                     owner: run.request.owner.clone(),
-                    session: match run.turn.map(Turn::scope) {
+                    session: match run.lock.map(SessionLock::scope) {
                         Some(Scope::Session(id)) => Some(id),
                         Some(Scope::Heap(_)) | None => None,
                     },

@@ -33,7 +33,7 @@ use crate::run::output::Output;
 use crate::run::record::ExecutionEnd;
 use crate::run::{RunInputs, Status, StoredReply, outcome};
 use crate::sessions::{
-    Attempt, AttemptOutcome, Error, HeapId, Reply, Sessions, StatefulRun, Turn, TurnOutcome,
+    Attempt, AttemptOutcome, Error, HeapId, Reply, RunOutcome, SessionLock, Sessions, StatefulRun,
 };
 use crate::workspace::Workspace;
 use supervisor::Outcome;
@@ -74,7 +74,7 @@ struct Program<'a> {
 /// executions are not durable programs.
 pub(in crate::run) fn drive(
     guard: &FinishGuard,
-    turn: Turn,
+    lock: SessionLock,
     run: StatefulRun,
     given: RunInputs,
     limits: Limits,
@@ -87,7 +87,7 @@ pub(in crate::run) fn drive(
         else {
             return Err(Error::Record);
         };
-        let (sessions, config) = (turn.sessions().clone(), inner.config.programs);
+        let (sessions, config) = (lock.sessions().clone(), inner.config.programs);
         let inbox = TaskInbox {
             cluster: cluster.clone(),
             blobs: sessions.blobs().clone(),
@@ -100,7 +100,7 @@ pub(in crate::run) fn drive(
                 config.park_ms
             },
             request_bytes_max: config.request_bytes_max as u32,
-            has_turn: turn.is_of_session() && begins.step.is_none(),
+            has_turn: lock.is_of_session() && begins.step.is_none(),
             is_end_kept: begins.is_end_kept,
             ..SliceSettings::default()
         };
@@ -143,10 +143,10 @@ pub(in crate::run) fn drive(
                 None => return Ok(outcome::cancelled().into()),
             }
         }
-        let mut turn = turn;
+        let mut lock = lock;
         loop {
-            match program.run_slice(turn).boxed().await? {
-                ControlFlow::Continue(next) => turn = next,
+            match program.run_slice(lock).boxed().await? {
+                ControlFlow::Continue(next) => lock = next,
                 ControlFlow::Break(end) => return Ok(end),
             }
         }
@@ -207,7 +207,10 @@ impl Program<'_> {
             CallFactory::new(self.guard.inner.egress.clone(), self.call_context.clone());
     }
 
-    async fn run_slice(&mut self, turn: Turn) -> Result<ControlFlow<ExecutionEnd, Turn>, Error> {
+    async fn run_slice(
+        &mut self,
+        lock: SessionLock,
+    ) -> Result<ControlFlow<ExecutionEnd, SessionLock>, Error> {
         let FinishGuard { inner, record, .. } = self.guard;
         if self.terms.resumes {
             let run_slot = match inner.admission.admit(&record.owner, true) {
@@ -239,15 +242,15 @@ impl Program<'_> {
             ..self.terms.clone()
         }));
         let ran = tokio::select! {
-            ran = turn.run(run, &slice, record.cancel.clone()).boxed() => ran,
+            ran = lock.run(run, &slice, record.cancel.clone()).boxed() => ran,
             error = self.watch().boxed() => Err(error),
         };
         record.slot_holder.leave();
         self.pending_calls.table().connect(None);
         let (ended, attempt) = match ran? {
-            TurnOutcome::Ended(attempt) => (attempt.ended().clone(), Ok(attempt)),
-            TurnOutcome::Refused { end, .. } => (end.0, Err(end.1)),
-            TurnOutcome::Before(_) => return Err(Error::Record),
+            RunOutcome::Ended(attempt) => (attempt.ended().clone(), Ok(attempt)),
+            RunOutcome::Refused { end, .. } => (end.0, Err(end.1)),
+            RunOutcome::Before(_) => return Err(Error::Record),
         };
         self.cpu += ended.cpu;
         record.record_cpu(self.cpu);
@@ -308,7 +311,7 @@ impl Program<'_> {
         mut reply: StoredReply,
         paused: Paused,
         workspace: &Arc<Workspace>,
-    ) -> Result<ControlFlow<ExecutionEnd, Turn>, Error> {
+    ) -> Result<ControlFlow<ExecutionEnd, SessionLock>, Error> {
         let FinishGuard { inner, record, .. } = self.guard;
         let (packs, _references) = workspace.store_packs().await?;
         let vacated = self.delivery.take_vacated(&self.pending_calls);
@@ -386,9 +389,9 @@ impl Program<'_> {
         let is_cut = !self.terms.is_end_kept
             && self.steps > 1
             && (self.steps - 1).is_multiple_of(steps_kept);
-        let turn = attempt.step(kept, is_cut).boxed().await?;
+        let lock = attempt.step(kept, is_cut).boxed().await?;
         if leaves {
-            turn.close();
+            lock.close();
             return Ok(ControlFlow::Break(suspended_end()));
         }
         // The commit may have taken so long that the task was reassigned to another node.
@@ -405,7 +408,7 @@ impl Program<'_> {
                 .and_then(|it| HeapId::from_bytes(&it.heap_id));
         }
         self.deliver_inbox(&task).await?;
-        Ok(ControlFlow::Continue(turn))
+        Ok(ControlFlow::Continue(lock))
     }
 
     /// Builds the final result of the whole program, and commits it together with the heap if that is retained.

@@ -15,11 +15,11 @@ use tracing::Instrument as _;
 use super::{HeapCommitOutcome, PendingCommit};
 use crate::sessions::ownership::head_check::ConfirmedHead;
 use crate::sessions::warm::{Chain, SlotState, WarmProcess};
-use crate::sessions::{EarlierRun, Error, HeapId, Position, Reply, StatefulRun, Turn};
+use crate::sessions::{EarlierRun, Error, HeapId, Position, Reply, SessionLock, StatefulRun};
 
 /// A run that has ended but is neither committed nor discarded yet. Dropping the attempt discards the run.
 pub struct Attempt {
-    pub(in crate::sessions) turn: Turn,
+    pub(in crate::sessions) lock: SessionLock,
     /// The state that the run started from.
     pub(in crate::sessions) state: SlotState,
     /// The process that holds the starting state.
@@ -48,7 +48,7 @@ impl Attempt {
     pub fn discard(mut self) {
         self.ran.attach(&mut self.live.session).abort();
         self.state.live = Some(self.live);
-        self.turn.leave(self.state);
+        self.lock.leave(self.state);
     }
 
     /// Commits the run together with the reply for its caller. If the outcome stays unknown for a long time, this
@@ -62,29 +62,29 @@ impl Attempt {
         reply: Reply,
         unknown: &mut (dyn FnMut() + Send),
     ) -> Result<AttemptOutcome, Error> {
-        let (kept, turn, state) = self.commit_run(reply, false, unknown).await?;
-        turn.leave(state);
+        let (kept, lock, state) = self.commit_run(reply, false, unknown).await?;
+        lock.leave(state);
         Ok(kept)
     }
 
-    /// Commits a paused durable program as the step in `reply`, and returns the turn for its next slice. On return,
+    /// Commits a paused durable program as the step in `reply`, and returns the lock for its next slice. On return,
     /// this node has applied the step. With `is_cut`, the step stores the full state and needs no earlier steps.
     ///
     /// # Errors
     /// Fails if the engine cannot be stored, the commit fails, or this node does not apply the commit in time.
-    pub async fn step(self, reply: Reply, is_cut: bool) -> Result<Turn, Error> {
-        let inner = Arc::clone(&self.turn.sessions.inner);
+    pub async fn step(self, reply: Reply, is_cut: bool) -> Result<SessionLock, Error> {
+        let inner = Arc::clone(&self.lock.sessions.inner);
         // Store the engine first, so that another node can resume the program if this one fails.
         let engine = self.live.session.engine().id();
         let kept = inner.engines.require_stored(engine).await;
         kept.map_err(|error| Error::engine(engine, error))?;
         let parent = self.state.heap;
-        let (_, turn, state) = self.commit_run(reply, is_cut, &mut || {}).await?;
-        let turn = turn.branch_off(state, parent);
+        let (_, lock, state) = self.commit_run(reply, is_cut, &mut || {}).await?;
+        let lock = lock.branch_off(state, parent);
         inner
             .applied(inner.committed.load(Ordering::Relaxed))
             .await?;
-        Ok(turn)
+        Ok(lock)
     }
 
     async fn commit_run(
@@ -92,9 +92,9 @@ impl Attempt {
         mut reply: Reply,
         is_cut: bool,
         unknown: &mut (dyn FnMut() + Send),
-    ) -> Result<(AttemptOutcome, Turn, SlotState), Error> {
+    ) -> Result<(AttemptOutcome, SessionLock, SlotState), Error> {
         let Self {
-            mut turn,
+            mut lock,
             mut state,
             mut live,
             run,
@@ -102,7 +102,7 @@ impl Attempt {
             stood,
             _under_way,
         } = self;
-        let inner = Arc::clone(&turn.sessions.inner);
+        let inner = Arc::clone(&lock.sessions.inner);
         let engine = live.session.engine().id();
         let attempt = ran.attach(&mut live.session);
         let (bytes, sha256) = attempt.encoded().expect("the run is committable");
@@ -117,7 +117,7 @@ impl Attempt {
             reply.packs.clone_from(&whole.packs);
         }
         let bytes = delta.1.len() as u64;
-        let (mut session, mut task) = (turn.session(&state), run.task.as_ref());
+        let (mut session, mut task) = (lock.session(&state), run.task.as_ref());
         if let Some(step) = &mut reply.step {
             // A step neither moves the session's head nor finishes the task.
             step.session_id = session.take().map_or_else(Vec::new, |(id, _)| id.to_vec());
@@ -163,13 +163,13 @@ impl Attempt {
                 if let Some(file) = heap_file {
                     Box::pin(inner.move_to_file(&mut live, file)).await;
                 }
-                turn.sessions.fold_if_due(heap, &live.chain);
+                lock.sessions.fold_if_due(heap, &live.chain);
                 let parent = state.heap.replace(heap);
-                AttemptOutcome::Now(turn.position(Some(heap), parent))
+                AttemptOutcome::Now(lock.position(Some(heap), parent))
             }
             Ok(HeapCommitOutcome::Before(heap)) => {
                 attempt.abort();
-                AttemptOutcome::Before(turn.earlier_run(heap).await?)
+                AttemptOutcome::Before(lock.earlier_run(heap).await?)
             }
             Err(error) => {
                 attempt.abort();
@@ -180,6 +180,6 @@ impl Attempt {
             }
         };
         state.live = Some(live);
-        Ok((kept, turn, state))
+        Ok((kept, lock, state))
     }
 }

@@ -13,7 +13,7 @@ use tracing::Instrument as _;
 
 use super::history::create::allowlists_of;
 use super::ownership::head_check::Start;
-use super::warm::{SessionId, SlotState, SlotTurn, WarmProcess};
+use super::warm::{SessionId, SlotLock, SlotState, WarmProcess};
 use super::{Attempt, Error, HeapId, Inner, Position, Sessions, Target, TaskFence};
 use crate::run::Allowlists;
 
@@ -34,8 +34,9 @@ pub struct StatefulRun {
     pub only_found: bool,
 }
 
-/// A position in a session's run queue, or a run in a heap, which never has to wait.
-pub struct Turn {
+/// A run's exclusive access to its state. In a session it starts as a position in the queue, and is held once
+/// [`Self::wait`] returns. A run in a heap never has to wait.
+pub struct SessionLock {
     pub(super) sessions: Sessions,
     kind: Kind,
 }
@@ -44,7 +45,7 @@ enum Kind {
     Session {
         id: SessionId,
         name: String,
-        slot: SlotTurn,
+        slot: SlotLock,
         allowlists: Allowlists,
     },
     Heap(HeapId),
@@ -61,8 +62,8 @@ pub enum Scope {
     Heap(HeapId),
 }
 
-/// The outcome of [`Turn::run`].
-pub enum TurnOutcome {
+/// The outcome of [`SessionLock::run`].
+pub enum RunOutcome {
     /// The code ran, and its changes are not committed yet.
     Ended(Box<Attempt>),
     /// The code ran, but its changes cannot be committed.
@@ -85,11 +86,11 @@ pub struct EarlierRun {
 }
 
 impl Sessions {
-    /// Returns a turn for a durable program with private state, starting at its last step or from an empty heap.
+    /// Returns a lock for a durable program with private state, starting at its last step or from an empty heap.
     ///
     /// # Errors
     /// Fails if this node first has to agree with the cluster on its engine, and cannot.
-    pub async fn program_turn(&self, heap: Option<HeapId>) -> Result<Turn, Error> {
+    pub async fn program_lock(&self, heap: Option<HeapId>) -> Result<SessionLock, Error> {
         let engine = match heap {
             None => self.current_engine().await?.0.to_vec(),
             Some(_) => Vec::new(),
@@ -99,14 +100,14 @@ impl Sessions {
             engine,
             ..SlotState::default()
         };
-        Ok(Turn {
+        Ok(SessionLock {
             sessions: self.clone(),
             kind: Kind::Own(Box::new(state)),
         })
     }
 
-    /// Returns a turn for the run that builds a template, from an empty heap in this node's engine.
-    pub(crate) async fn setup_turn(&self) -> Result<Turn, Error> {
+    /// Returns a lock for the run that builds a template, from an empty heap in this node's engine.
+    pub(crate) async fn setup_lock(&self) -> Result<SessionLock, Error> {
         let engines = &self.inner.engines;
         let engine = self.current_engine().await?;
         let accepted = engines.require_accepts_sessions(engine).await;
@@ -116,7 +117,7 @@ impl Sessions {
             is_template_setup: true,
             ..SlotState::default()
         };
-        Ok(Turn {
+        Ok(SessionLock {
             sessions: self.clone(),
             kind: Kind::Own(Box::new(state)),
         })
@@ -132,7 +133,7 @@ impl Sessions {
         target: &Target,
         idempotency_key: &str,
         task: Option<&str>,
-    ) -> Result<Turn, Error> {
+    ) -> Result<SessionLock, Error> {
         let kind = match target {
             Target::Heap(heap) => Kind::Heap(*heap),
             Target::Session(_) if self.is_isolated() => return Err(Error::Isolated),
@@ -163,14 +164,14 @@ impl Sessions {
                 }
             }
         };
-        Ok(Turn {
+        Ok(SessionLock {
             sessions: self.clone(),
             kind,
         })
     }
 }
 
-impl Turn {
+impl SessionLock {
     /// Returns the scope of this run's idempotency key.
     pub fn scope(&self) -> Scope {
         match &self.kind {
@@ -204,13 +205,13 @@ impl Turn {
         let Kind::Session { slot, .. } = &mut self.kind else {
             return Ok(());
         };
-        let turn = async {
+        let acquired = async {
             slot.state().await;
         };
         let inner = &self.sessions.inner;
         tokio::select! {
             biased;
-            waited = inner.unless_stalled(turn) => waited,
+            waited = inner.unless_stalled(acquired) => waited,
             () = inner.cluster.isolated() => Err(Error::Isolated),
         }
     }
@@ -225,7 +226,7 @@ impl Turn {
         mut run: StatefulRun,
         outside: &dyn RunHost,
         cancel: CancellationToken,
-    ) -> Result<TurnOutcome, Error> {
+    ) -> Result<RunOutcome, Error> {
         let inner = Arc::clone(&self.sessions.inner);
         // On a full disk the run could not be committed, and even starting its process may need a file.
         if inner.cluster.disk_level() == DiskLevel::Full {
@@ -238,7 +239,7 @@ impl Turn {
         if let Some(heap) = inner.find_by_idempotency_key(&self.scope(), &run).await? {
             let before = self.earlier_run(heap).await?;
             self.leave(state);
-            return Ok(TurnOutcome::Before(before));
+            return Ok(RunOutcome::Before(before));
         }
         if run.only_found {
             self.leave(state);
@@ -296,11 +297,11 @@ impl Turn {
                     _ => state.live = Some(live),
                 }
                 self.leave(state);
-                return Ok(TurnOutcome::Refused { end, position });
+                return Ok(RunOutcome::Refused { end, position });
             }
         };
-        Ok(TurnOutcome::Ended(Box::new(Attempt {
-            turn: self,
+        Ok(RunOutcome::Ended(Box::new(Attempt {
+            lock: self,
             state,
             live,
             run,
@@ -387,12 +388,12 @@ impl Turn {
         })
     }
 
-    /// Returns whether this is a session's turn, which blocks the session's other runs.
+    /// Returns whether this is a session's lock, which blocks the session's other runs.
     pub fn is_of_session(&self) -> bool {
         matches!(self.kind, Kind::Session { .. })
     }
 
-    /// Returns the session service that issued this turn.
+    /// Returns the session service that issued this lock.
     pub fn sessions(&self) -> &Sessions {
         &self.sessions
     }
@@ -423,7 +424,7 @@ impl Turn {
         }
     }
 
-    /// Ends the turn, leaving the state and its process for the next run.
+    /// Releases the lock, leaving the state and its process for the next run.
     pub(super) fn leave(self, state: SlotState) {
         let inner = &self.sessions.inner;
         match (self.kind, state) {

@@ -98,7 +98,7 @@ async fn landlock_alone() {
             );
         }
     } else {
-        println!("no Landlock here: {landlock:?}");
+        crate::support::skip("Landlock is unavailable");
     }
     workers.shutdown().await;
 }

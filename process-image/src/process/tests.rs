@@ -1,5 +1,8 @@
 //! Tests for scanning and reading the memory of real forks.
 
+#[path = "../../../tests/it/support/skip.rs"]
+mod skip;
+
 use super::*;
 use crate::testing::live::{Memory, PAGES, test_deadline, this_process};
 
@@ -314,8 +317,7 @@ fn a_guarded_page_is_unshared_and_can_not_be_read() {
     const MADV_GUARD_INSTALL: i32 = 102;
     let memory = Memory::new(18);
     if memory.advise(PAGES - 1, MADV_GUARD_INSTALL) != 0 {
-        println!("skipped: guard pages need Linux 6.13");
-        return;
+        return skip::skip("guard pages need Linux 6.13");
     }
     let child = memory.fork(|memory| {
         memory.advise(4, MADV_GUARD_INSTALL);

@@ -54,6 +54,9 @@ async fn run_agent(person: &Person, request: Value) -> (String, Value) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_readers_reach_a_project() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let models = StandIn::start(json!({})).await;
     let config = format!("{READERS}[commands]\nmounts = ['all', 'inner']");
     let (server, _files) = start_node(&models, &config).await;
@@ -94,6 +97,9 @@ async fn only_readers_reach_a_project() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn budgets_cannot_exceed_the_caps() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let step = json!({"calls": [{"name": "write", "input": {"file_path": "a", "content": "a"}}]});
     let models = StandIn::start(json!({"write": [step, step, step]})).await;
     let config = "[agents]\nowners = ['*']\nbudget-turns-max = 2\nbudget-tokens-max = 1000000";
@@ -115,6 +121,9 @@ async fn budgets_cannot_exceed_the_caps() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn audit_log_covers_agents_and_abandoned_requests() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let step = json!({"calls": [{"name": "bash", "input": {"command": "echo a >a"}}]});
     let models = StandIn::start(json!({"write": [step]})).await;
     let config = "[agents]\nowners = ['alice']\n[agents.projects]\nshop = ['alice']";

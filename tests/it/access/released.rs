@@ -23,7 +23,7 @@ pub fn release_fixtures_dir() -> Option<PathBuf> {
     if stored.exists() {
         return Some(stored);
     }
-    crate::support::skip(&format!("{} is missing", stored.display()));
+    crate::support::skip("the earlier releases in ../shared/formats are missing; see CONTRIBUTING.md");
     None
 }
 

@@ -88,6 +88,9 @@ impl Fixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn later_applies_and_undos_merge_with_a_persons_edits() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let shop = Fixture::start().await;
     let agent = shop.agent(None).await;
     shop.work(
@@ -134,6 +137,9 @@ async fn later_applies_and_undos_merge_with_a_persons_edits() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forks_and_templates_have_no_false_conflicts() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let shop = Fixture::start().await;
     let setup =
         "for (const name of ['a', 'helper', 'unused']) require('fs').writeFileSync(name, 't')";

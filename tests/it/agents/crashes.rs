@@ -20,6 +20,9 @@ async fn kill(fleet: &mut Fleet, name: &Value) -> (usize, Api) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_survives_the_loss_of_its_nodes() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let projects = tempfile::tempdir().unwrap();
     write_shop(projects.path());
     let mut held = fix();

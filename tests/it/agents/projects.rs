@@ -11,6 +11,9 @@ fn bash(command: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_fixes_a_project_from_inside_its_sandbox() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let projects = tempfile::tempdir().unwrap();
     write_shop(projects.path());
     let look = "cat node_modules/dep/index.js; touch node_modules/x 2>/dev/null || echo ' read-only'; ls -A";

@@ -64,6 +64,9 @@ fn random_change(random: &mut Random) -> (String, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_sides_see_the_same_files_after_random_changes() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let seed = std::env::var("SEED").map_or(1, |it| it.parse().expect("a number"));
     let rounds = std::env::var("CHECKOUT_ROUNDS").map_or(8, |it| it.parse().expect("a number"));
     println!("seed {seed}");
@@ -112,6 +115,9 @@ async fn both_sides_see_the_same_files_after_random_changes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkouts_are_only_a_cache() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let shell = ShellNode::start("[commands]\ncaches = ['target']").await;
     let build = "mkdir -p target node_modules/m; echo 'exports.n = 7' | tee target/out >node_modules/m/index.js";
     let has_cache = async || shell.output("s", "find . -name out").await == "./target/out\n";
@@ -168,6 +174,9 @@ async fn checkouts_are_only_a_cache() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hostile_files_and_exceeded_limits_lose_nothing() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let shell = ShellNode::start("workspace-mb = 8\n[commands]\noutput-mb = 1\ndisk-mb = 64").await;
     let config = shell.directory.path().join("config.toml");
     let hostile = format!(

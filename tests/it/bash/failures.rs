@@ -11,6 +11,9 @@ use crate::support::web_server::WebServer;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fix_survives_its_node_and_a_fork_predates_it() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let mut fleet = Fleet::three_nodes_unstarted();
     for member in &mut fleet.members {
         member.flags.push("--allow-commands".to_owned());
@@ -55,6 +58,9 @@ async fn a_fix_survives_its_node_and_a_fork_predates_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_task_is_repeated_unless_its_command_used_the_proxy() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let web = WebServer::start().await;
     let shell = ShellNode::start(&format!("[commands]\nallow-net = ['{}']", web.host())).await;
     let through_proxy = format!(

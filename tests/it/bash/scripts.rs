@@ -8,6 +8,9 @@ use crate::support::{Node, program, run, wait_until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scripts_keep_their_state_through_every_interface() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let shell = ShellNode::start("").await;
     let script = "mkdir src; cd src; export A=$'it\\'s\\né' B=1; C=2; unset TERM; echo out; echo err >&2; echo 1 >f; exit 3";
     let failed = shell.bash("s", script).await;
@@ -116,6 +119,9 @@ async fn scripts_keep_their_state_through_every_interface() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn migration_replays_commands_from_the_journal() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let shell = ShellNode::start("").await;
     let random = "head -c 100000 /dev/urandom >noise; export N=$RANDOM$RANDOM; echo $N; exit 1";
     shell.bash("old", random).await;
@@ -154,6 +160,9 @@ async fn migration_replays_commands_from_the_journal() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_are_off_by_default_and_limited_to_roles() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let node = Node::start(&[]).await;
     let (status, problem) = node.exec(bash("s", "true")).await;
     assert_eq!(

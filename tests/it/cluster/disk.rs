@@ -223,7 +223,7 @@ fn mount_tmpfs(directory: &Path) -> Option<Unmount> {
     if mounted.is_ok_and(|status| status.success()) {
         return Some(Unmount(directory.to_owned()));
     }
-    skip("a tmpfs cannot be mounted");
+    skip("mounting a tmpfs needs root");
     None
 }
 
@@ -246,7 +246,7 @@ fn mount_ext4_image(directory: &Path, bytes: u64) -> Option<Unmount> {
     {
         return Some(Unmount(directory.to_owned()));
     }
-    skip("an ext4 image cannot be created or mounted on a loop device");
+    skip("mounting an ext4 image needs root, mkfs.ext4 and a loop device");
     None
 }
 

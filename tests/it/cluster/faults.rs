@@ -355,7 +355,7 @@ async fn node_stops_on_unmonitored_full_disk_and_rejoins() {
         .arg(&directory)
         .status();
     if !mounted.is_ok_and(|status| status.success()) {
-        return skip("a tmpfs cannot be mounted");
+        return skip("mounting a tmpfs needs root");
     }
     let _unmount = Unmount(directory.clone());
     copy_sparse(&kept, &directory);

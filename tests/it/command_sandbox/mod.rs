@@ -23,6 +23,9 @@ async fn eventually(condition: impl Fn() -> bool) {
 
 #[tokio::test]
 async fn child_process_works_and_commands_end_with_the_node() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let (config, shared) = (
         directory.path().join("config.toml"),
@@ -67,6 +70,9 @@ async fn child_process_works_and_commands_end_with_the_node() {
 
 #[tokio::test]
 async fn the_node_refuses_to_start_without_confinement() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let config = directory.path().join("config.toml");
     let exposed = format!(
@@ -98,6 +104,9 @@ async fn the_node_refuses_to_start_without_confinement() {
 
 #[tokio::test]
 async fn the_sandbox_command_verifies_commands() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
     let output = run(program().args(["sandbox", "--allow-commands", "--json"])).await;
     assert_eq!(output.code, Some(0), "{output:?}");
     let report: Value = serde_json::from_str(&output.out).unwrap();

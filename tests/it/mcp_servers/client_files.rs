@@ -144,6 +144,10 @@ async fn environment_files_keep_their_values() {
     let mut judge = Command::new("node");
     judge.arg("--env-file").arg(setup.path("random.env"));
     let judged = run(judge.args(["-p", "JSON.stringify(process.env)"])).await;
+    // Node.js exits with 9 for an unknown option.
+    if judged.code == Some(9) {
+        return crate::support::skip("`node --env-file` needs Node.js 20.6 or later");
+    }
     let judged: Value = serde_json::from_str(&judged.out).expect("Node.js prints JSON");
 
     let forms = [

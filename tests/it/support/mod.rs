@@ -1,5 +1,6 @@
 //! Shared test helpers: a running node, mock servers, and polling for a condition.
 
+mod confinement;
 mod node;
 pub mod s3_server;
 mod skip;
@@ -8,6 +9,7 @@ pub mod web_server;
 
 use std::time::Duration;
 
+pub use confinement::can_run_commands;
 pub use node::{Node, ProcessOutput, program, run};
 pub use skip::skip;
 

@@ -1,4 +1,6 @@
 //! Skipping a test whose prerequisite is missing on a developer's machine.
+//!
+//! The tests of other crates include this file by path. `scripts/test` collects the `SKIPPED` lines for its summary.
 
 use std::io::Write as _;
 

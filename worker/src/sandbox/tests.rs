@@ -1,5 +1,8 @@
 //! Tests the order and names of the layers, and checks each layer against the running kernel in a child process.
 
+#[path = "../../../tests/it/support/skip.rs"]
+mod skip;
+
 use worker_protocol::ProbeKind;
 
 use super::*;
@@ -113,7 +116,7 @@ fn a_run_cannot_fork() {
 fn landlock_alone_refuses_files_and_programs() {
     let first = attempt(layer::LANDLOCK, ProbeKind::OpenFile);
     if first == ProbeOutcome::NoLayer {
-        return; // This kernel lacks Landlock, which a worker's sandbox report would show.
+        return skip::skip("Landlock is unavailable");
     }
     assert_eq!(first, ProbeOutcome::Refused(libc::EACCES));
     for (kind, errno) in [

@@ -21,12 +21,18 @@ fn mount(name: &str, directory: &Path, is_writable: bool) -> Mount {
 
 #[tokio::test]
 async fn every_forbidden_operation_is_stopped() {
+    if !super::can_run_commands() {
+        return;
+    }
     let report = verify_confinement(CommandsConfig::default()).await.unwrap();
     assert!(report.is_confined(), "{report:#?}");
 }
 
 #[tokio::test]
 async fn the_environment_has_nothing_of_the_node() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|_| {}).await;
     let names = fixture.stdout("echo $(compgen -e)").await;
     assert_eq!(names, "HOME LANG PATH PWD SHLVL TERM USER\n");
@@ -41,6 +47,9 @@ async fn the_environment_has_nothing_of_the_node() {
 
 #[tokio::test]
 async fn seccomp_denies_dangerous_system_calls() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|_| {}).await;
     let socket = |family: i32, protocol: i32| format!("{family}, {}, {protocol}", libc::SOCK_DGRAM);
     let calls = [
@@ -87,6 +96,9 @@ async fn seccomp_denies_dangerous_system_calls() {
 
 #[tokio::test]
 async fn shows_only_the_configured_directories() {
+    if !super::can_run_commands() {
+        return;
+    }
     let host = tempfile::tempdir().unwrap();
     fs::set_permissions(host.path(), Permissions::from_mode(0o755)).unwrap();
     let [tools, input, results, _hidden] = ["tools", "input", "results", "hidden"].map(|name| {
@@ -121,6 +133,9 @@ async fn shows_only_the_configured_directories() {
 
 #[tokio::test]
 async fn refuses_paths_that_expose_the_node() {
+    if !super::can_run_commands() {
+        return;
+    }
     let host = tempfile::tempdir().unwrap();
     let path = |name: &str| host.path().join(name);
     fs::create_dir_all(path("parent/data/inside")).unwrap();
@@ -156,6 +171,9 @@ async fn refuses_paths_that_expose_the_node() {
 
 #[tokio::test]
 async fn refuses_to_start_without_a_working_sandbox() {
+    if !super::can_run_commands() {
+        return;
+    }
     type Change = fn(&mut CommandsConfig);
     let cases: [(Change, &str); 4] = [
         (

@@ -9,6 +9,9 @@ const MIB: u64 = 1 << 20;
 
 #[tokio::test]
 async fn a_fork_bomb_affects_only_its_own_command() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|config| config.limits.processes = 12).await;
     let mut neighbor = fixture
         .spawn("for _ in {1..8}; do sleep 600 & done; echo; cat; /bin/echo alive")
@@ -23,6 +26,9 @@ async fn a_fork_bomb_affects_only_its_own_command() {
 
 #[tokio::test]
 async fn memory_is_the_sum_of_all_processes() {
+    if !super::can_run_commands() {
+        return;
+    }
     let max_bytes = 32 * MIB;
     let fixture = Fixture::new(|config| config.limits.memory_bytes = max_bytes).await;
     let allocate = "vec($text, 12e6, 8) = 1;";
@@ -46,6 +52,9 @@ async fn memory_is_the_sum_of_all_processes() {
 
 #[tokio::test]
 async fn the_disk_limit_counts_every_kind_of_file() {
+    if !super::can_run_commands() {
+        return;
+    }
     let max_bytes = MIB;
     for script in [
         "mkdir -p a/b; for it in 1 2 3; do head -c 500000 /dev/urandom >a/b/$it; done",
@@ -68,6 +77,9 @@ async fn the_disk_limit_counts_every_kind_of_file() {
 
 #[tokio::test]
 async fn the_temporary_directories_share_one_limit() {
+    if !super::can_run_commands() {
+        return;
+    }
     let max_bytes = MIB;
     let fixture = Fixture::new(|config| config.limits.tmp_bytes = max_bytes).await;
     for script in [
@@ -85,6 +97,9 @@ async fn the_temporary_directories_share_one_limit() {
 
 #[tokio::test]
 async fn measures_the_cpu_time_of_child_processes() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|_| {}).await;
     let command = fixture.spawn("(while :; do :; done) & wait").await;
     let enough = Duration::from_millis(60);

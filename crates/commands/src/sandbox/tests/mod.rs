@@ -3,7 +3,11 @@
 mod confinement;
 mod limits;
 mod network;
+#[path = "../../../../../tests/it/support/confinement.rs"]
+mod prerequisites;
 mod running;
+#[path = "../../../../../tests/it/support/skip.rs"]
+mod skip;
 
 use std::time::Duration;
 
@@ -13,6 +17,7 @@ use tempfile::TempDir;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe;
 
+use self::prerequisites::can_run_commands;
 use super::{CommandSpec, Exit, Finished, RunningCommand, Sandbox, StartError};
 
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -91,6 +91,9 @@ async fn assert_refused(
 
 #[tokio::test]
 async fn forwards_and_tunnels_after_recording_the_side_effect() {
+    if !super::can_run_commands() {
+        return;
+    }
     let server = Server::start("127.0.0.2").await;
     let address = &server.address;
     let secret = format!("[secrets.TOKEN]\nvalue = 'hunter2-hunter2'\nhosts = ['{address}']");
@@ -124,6 +127,9 @@ async fn forwards_and_tunnels_after_recording_the_side_effect() {
 
 #[tokio::test]
 async fn refused_connections_never_reach_the_server() {
+    if !super::can_run_commands() {
+        return;
+    }
     let (server, unlisted) = (
         Server::start("127.0.0.2").await,
         Server::start("127.0.0.1").await,
@@ -164,6 +170,9 @@ async fn refused_connections_never_reach_the_server() {
 
 #[tokio::test]
 async fn a_command_can_reach_its_own_server() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|_| {}).await;
     let script = "perl -MIO::Socket::INET -e '
         $server = IO::Socket::INET->new(LocalAddr => q(localhost:3000), Listen => 1) or die $!;

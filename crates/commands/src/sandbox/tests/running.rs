@@ -9,6 +9,9 @@ use crate::CommandSpec;
 
 #[tokio::test]
 async fn streams_input_and_output() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|_| {}).await;
     let mut command = fixture
         .spawn("printf '>'; cat; echo problem >/dev/stderr; exit 3")
@@ -33,6 +36,9 @@ async fn streams_input_and_output() {
 
 #[tokio::test]
 async fn uses_the_given_directory_and_environment() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|config| drop(config.env.insert("CI".into(), "1".into()))).await;
     fixture
         .stdout("mkdir sub; echo text >sub/file; : >/tmp/left; : >~/left")
@@ -52,6 +58,9 @@ async fn uses_the_given_directory_and_environment() {
 
 #[tokio::test]
 async fn reports_why_a_command_cannot_start() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|_| {}).await;
     type Change = fn(&mut CommandSpec);
     let cases: [(Change, &str); 9] = [
@@ -85,6 +94,9 @@ async fn reports_why_a_command_cannot_start() {
 
 #[tokio::test]
 async fn delivers_signals_to_the_first_process() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|_| {}).await;
     for (script, signal, expected) in [
         (
@@ -112,6 +124,9 @@ async fn delivers_signals_to_the_first_process() {
 
 #[tokio::test]
 async fn no_process_outlives_the_command() {
+    if !super::can_run_commands() {
+        return;
+    }
     let fixture = Fixture::new(|_| {}).await;
     // The daemon inherits the lock, and holds it for as long as it lives.
     fixture

@@ -1,5 +1,5 @@
 # `make verify` never modifies source files; `make fix` does.
-.PHONY: help build dist test lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents applies
+.PHONY: help build dist serve test quick advisories lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents applies
 
 help: ## List the targets
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
@@ -18,26 +18,35 @@ else
 	done
 endif
 
-test: ## Run all tests
-	cargo test --locked
+serve: ## Build a debug binary and serve on http://127.0.0.1:8080
+	scripts/serve
 
-lint: ## Lint and type-check JavaScript and Python; the first run installs the tools, which needs micromamba
+test: ## Run the Rust tests of the node and the worker
+	scripts/test
+
+quick: ## Run the single-node tests of the HTTP and MCP handlers
+	scripts/test --quick
+
+advisories: ## Check the dependencies for security advisories
+	scripts/advisories
+
+lint: ## Lint JavaScript, Python and the workflows; the first run installs the tools, which needs micromamba
 	.ci/lint/run
 
-verify: ## Run the checks that every change must pass, without modifying any file
+verify: ## Run the format check, the lints, the Rust tests and the documentation tests, without modifying any file
 	cargo fmt --all --check
 	$(MAKE) lint
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --workspace
 	python3 .ci/dependencies.py
-	cargo test --locked
+	scripts/test
 	tests/documentation.py "$${CARGO_TARGET_DIR:-target}/debug/mcp-v8"
 
 fix: ## Format the Rust code and apply clippy's fixes
 	cargo fmt --all
 	cargo clippy --locked --workspace --all-targets --fix --allow-dirty --allow-staged
 
-docs: ## Regenerate the settings, errors and routes pages in docs/
+docs: ## Regenerate the reference pages in docs/
 	WRITE_DOCS=1 cargo test --locked --lib -- documentation::
 
 agents: ## Give an agent ten small coding tasks; MODEL=… names the model (default: a scripted one), PROGRAM=… an existing binary

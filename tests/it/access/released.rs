@@ -23,7 +23,9 @@ pub fn release_fixtures_dir() -> Option<PathBuf> {
     if stored.exists() {
         return Some(stored);
     }
-    crate::support::skip("the earlier releases in ../shared/formats are missing; see CONTRIBUTING.md");
+    crate::support::skip(
+        "the earlier releases in ../shared/formats are missing; see CONTRIBUTING.md",
+    );
     None
 }
 

@@ -82,7 +82,8 @@ pub async fn list(
     caller: Caller,
     Path(name): Path<String>,
 ) -> Result<Json<PackagesBody>, Problem> {
-    let locked = packages::list(&state, &caller, &name).await?;
+    let limits = state.executions.runs().largest_limits();
+    let locked = packages::list(state.executions.sessions()?, limits, &caller, &name).await?;
     let packages = locked.into_iter().map(PackageBody::from).collect();
     Ok(Json(PackagesBody { packages }))
 }

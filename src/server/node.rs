@@ -89,7 +89,11 @@ impl Node {
             schedule: keep.map(|keep| Schedule::start(services.backups.clone(), keep)),
             announcer: Announcer::start(&services.approvals, &services.egress),
             project_recovery: ProjectRecovery::start(services.agents.clone()),
-            preloader: Preloader::start(&services),
+            preloader: Preloader::start(
+                services.templates.clone(),
+                services.ready.clone(),
+                services.config.sessions.templates.preload.clone(),
+            ),
             runner: Runner::start(&services.tasks, &services.agents),
             services,
         };

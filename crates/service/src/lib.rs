@@ -2,14 +2,17 @@
 
 pub mod access;
 pub mod agents;
+mod allowlists;
 pub mod archive;
 pub mod backup;
 pub mod blobs;
+mod capability;
 pub mod client_calls;
 mod cluster_code;
 pub mod engines;
 pub mod executions;
 pub mod files;
+mod forwarding;
 mod gzip;
 pub mod metrics;
 mod names;

@@ -20,13 +20,13 @@ use futures::{Stream, StreamExt as _};
 use self::location::ExecutionLocation;
 use self::peer_activity::PeerActivity;
 use self::remote::Remote;
-pub use self::remote::{CODE, EXACT_CODE, MESSAGE_BYTES_MAX};
 use super::client_calls::ClientCalls;
 use super::run::{
     Error, Event, Execution, ExecutionId, ExecutionList, ListPage, OutputPage, OutputQuery, Runs,
     Status,
 };
 use super::sessions::{self, HeapId, SessionId, Sessions};
+pub use crate::forwarding::{CODE, EXACT_CODE, MESSAGE_BYTES_MAX};
 
 /// The execution service, which covers local and remote executions. Cheap to clone.
 #[derive(Clone)]

@@ -20,17 +20,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::{Code, Request, Status as GrpcStatus};
 
+use crate::forwarding::{CODE, EXACT_CODE, MESSAGE_BYTES_MAX};
 use crate::run::{
     Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest, ForwardedRun, ListPage,
     OutputPage, OutputQuery, Status,
 };
 
-/// The gRPC metadata key for an error's public code, restricted to the codes that the first release knows.
-pub const CODE: &str = "mcp-v8-code";
-/// The gRPC metadata key for the exact error code, which may have been added in a later release.
-pub const EXACT_CODE: &str = "mcp-v8-exact-code";
-/// Maximum reply size, which covers the largest result and output that an operator can configure.
-pub const MESSAGE_BYTES_MAX: usize = 256 << 20;
 /// If a node does not answer a ping within this time, another node may take over its sessions.
 const PING_MAX: Duration = Duration::from_millis(500);
 /// Maximum number of such waits for a node that still answers probes.

@@ -249,7 +249,9 @@ impl Executions {
         let mut relieved = false;
         let mut is_first = true;
         loop {
-            sessions.create_if_from_template(request).await?;
+            sessions
+                .create_if_from_template(request.template_request())
+                .await?;
             let owner = sessions.owner(target, &request.principal, take_over);
             take_over = false;
             let answer = match owner.await {

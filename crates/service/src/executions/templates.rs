@@ -25,7 +25,7 @@ impl Executions {
             return Ok(None);
         }
         let sessions = self.sessions()?;
-        let template = sessions.template_of(request).await?;
+        let template = sessions.template_of(request.template_request()).await?;
         Ok(template.map(|template| TemplateStart {
             sessions: sessions.clone(),
             template,

@@ -7,8 +7,7 @@ use common::caller::Caller;
 use serde::Deserialize;
 use supervisor::RunLimits;
 
-use crate::Services;
-use crate::sessions::{Error, HeapInspection};
+use crate::sessions::{Error, HeapInspection, Sessions};
 
 /// The script that lists packages. An engine that lacks the module or the function has no packages.
 const LIST: &str =
@@ -36,7 +35,8 @@ pub struct LockedPackage {
 /// # Errors
 /// Fails if the session does not exist or cannot be inspected, or if its code has broken `node:module`.
 pub async fn list(
-    services: &Services,
+    sessions: &Sessions,
+    largest_limits: RunLimits,
     caller: &Caller,
     session: &str,
 ) -> Result<Vec<LockedPackage>, Error> {
@@ -46,10 +46,9 @@ pub async fn list(
         limits: RunLimits {
             timeout: Duration::from_secs(10),
             result_bytes_max: 16 << 20,
-            ..services.executions.runs().largest_limits()
+            ..largest_limits
         },
     };
-    let sessions = services.sessions.as_ref().ok_or(Error::Off)?;
     let seen = sessions.inspect(caller, session, look).await?;
     seen.and_then(|json| serde_json::from_str(&json).ok())
         .ok_or_else(|| Error::Unavailable {

@@ -5,7 +5,6 @@
 
 mod accept;
 mod admission;
-mod allowlists;
 mod commands;
 mod context;
 mod drive;
@@ -36,7 +35,7 @@ mod template;
 mod types;
 
 pub use self::commands::{Commands, CommandsError};
-pub use allowlists::{Allowlists, ToolListError};
+pub use crate::allowlists::{Allowlists, ToolListError};
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};
 pub use execution_error::{ExecutionError, NOT_REPEATED, task_failure};

@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 pub use worker_protocol::{ConsoleLevel, Language};
 
 use super::{Execution, ExecutionId};
-use crate::sessions::{HeapId, Target, TaskFence};
+use crate::sessions::{HeapId, Target, TaskFence, TemplateRequest};
 use crate::workspace::RunFileRequest;
 
 /// A request to run code. The serialized form is sent between nodes, and hashed for a task's idempotency key.
@@ -86,6 +86,16 @@ impl ExecutionRequest {
             owner: caller.owner.clone(),
             program: None,
             task: None,
+        }
+    }
+
+    pub(crate) fn template_request(&self) -> TemplateRequest<'_> {
+        TemplateRequest {
+            principal: &self.principal,
+            owner: &self.owner,
+            target: self.target.as_ref(),
+            name: self.template.as_deref(),
+            is_replay: self.replay_journal.is_some(),
         }
     }
 

@@ -15,7 +15,7 @@ use super::history::create::allowlists_of;
 use super::ownership::head_check::Start;
 use super::warm::{SessionId, SlotLock, SlotState, WarmProcess};
 use super::{Attempt, Error, HeapId, Inner, Position, Sessions, Target, TaskFence};
-use crate::run::Allowlists;
+use crate::allowlists::Allowlists;
 
 /// A request to run code in a session or heap.
 #[derive(Clone)]

@@ -55,6 +55,7 @@ pub use self::lock::{EarlierRun, RunOutcome, Scope, SessionLock, StatefulRun};
 use self::metrics::SessionMetrics;
 use self::restore::heap_cache::HeapCache;
 use self::restore::memory_budget::RestoreBudget;
+pub(crate) use self::template_heaps::TemplateRequest;
 pub use self::template_heaps::{DEFAULT_TEMPLATE, TemplateHeap};
 use self::template_pool::TemplatePool;
 pub use self::transfer::engine_in;

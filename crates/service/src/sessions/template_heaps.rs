@@ -7,15 +7,16 @@ use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{MarkTemplateHeap, TemplateRecord};
 use cluster::state::TEMPLATES;
-use common::caller::{Caller, Owner};
+use common::caller::{Caller, Owner, Principal};
 use supervisor::{EngineId, RunLimits};
+use worker_protocol::Language;
 
 use super::commit::language_of;
 use super::history::create::InitialState;
 use super::ownership::check_name;
 use super::warm::{Chain, WarmProcess};
 use super::{CLAIM_TIMEOUT, Error, HeapId, Inner, SessionInfo, Sessions, Target};
-use crate::run::{Allowlists, ExecutionRequest, Language};
+use crate::allowlists::Allowlists;
 
 /// The template of requests that name none.
 pub const DEFAULT_TEMPLATE: &str = "default";
@@ -29,6 +30,18 @@ pub struct TemplateHeap {
     pub engine: EngineId,
     /// The memory that does not count towards a run's limits.
     pub memory_bytes: u64,
+}
+
+/// The parts of a run's request that determine its template.
+#[derive(Clone, Copy)]
+pub(crate) struct TemplateRequest<'a> {
+    pub principal: &'a Principal,
+    pub owner: &'a Owner,
+    pub target: Option<&'a Target>,
+    /// The template that the request names.
+    pub name: Option<&'a str>,
+    /// Whether the run replays an earlier one.
+    pub is_replay: bool,
 }
 
 impl TemplateHeap {
@@ -89,15 +102,19 @@ impl Sessions {
     /// Returns the template that a request would start from. A heap or an existing session has none.
     pub(crate) async fn template_of(
         &self,
-        request: &ExecutionRequest,
+        request: TemplateRequest<'_>,
     ) -> Result<Option<TemplateHeap>, Error> {
-        let (owner, name) = (&request.owner, request.template.as_deref());
+        let TemplateRequest {
+            owner,
+            name,
+            is_replay,
+            ..
+        } = request;
         // A migration replays a whole history, including the runs of its template.
-        let is_replay = request.replay_journal.is_some();
         if name.is_none() && (is_replay || self.local_template(owner, None)?.is_none()) {
             return Ok(None);
         }
-        match &request.target {
+        match request.target {
             None => {}
             Some(Target::Heap(_)) => return Ok(None),
             Some(Target::Session(session)) => {
@@ -117,10 +134,10 @@ impl Sessions {
     /// Creates the request's session if it does not exist and should start from a template.
     pub(crate) async fn create_if_from_template(
         &self,
-        request: &ExecutionRequest,
+        request: TemplateRequest<'_>,
     ) -> Result<(), Error> {
         // An isolated node delegates the request, and the peer creates the session.
-        if let Some(Target::Session(name)) = &request.target
+        if let Some(Target::Session(name)) = request.target
             && !self.is_isolated()
             && let Some(template) = self.template_of(request).await?
         {

@@ -49,7 +49,6 @@ pub use self::metrics::TaskMetrics;
 pub use self::progress::{MalformedQuestionId, Progress, QuestionId};
 use self::rate_limiter::TaskRateLimiter;
 use self::record::LongRequest;
-pub(crate) use self::requirements::capability_of_tool_call;
 pub use self::runner::Runner;
 pub use self::signals::Signal;
 use self::step_index::StepIndex;

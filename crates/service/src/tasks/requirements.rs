@@ -9,25 +9,11 @@ use cluster::proto::{CreateTask, TaskRecord};
 use cluster::state::{APPROVALS, CAPABILITIES_MAX};
 
 use super::{Error, Inner};
+use crate::capability::{COMMANDS, SERVER_PREFIX};
 use crate::run::{ExecutionRequest, Language};
 
-/// The capability to run shell commands.
-const COMMANDS: &str = "commands";
-/// The prefix of the capability of an MCP server.
-const SERVER_PREFIX: &str = "mcp:";
 /// Maximum length of a server name that is recognized in source code.
 const SERVER_BYTES_MAX: usize = 64;
-
-/// The capability of the MCP server that a tool call addresses. `request` is the call's JSON.
-pub(crate) fn capability_of_tool_call(request: &str) -> Option<String> {
-    #[derive(serde::Deserialize)]
-    struct ToolCall {
-        name: String,
-    }
-    let call: ToolCall = serde_json::from_str(request).ok()?;
-    let (server, _) = call.name.split_once('.')?;
-    Some(format!("{SERVER_PREFIX}{server}"))
-}
 
 /// The servers that code names as `tools.SERVER.TOOL(`, `tools["SERVER"].TOOL(` or `tools.mcp__SERVER__TOOL`.
 fn servers_named_in(code: &str) -> BTreeSet<&str> {
@@ -107,7 +93,7 @@ impl Inner {
             .filter(|_| !task.requires.is_empty())
         {
             let sessions = self.executions.sessions()?;
-            Box::pin(sessions.create_if_from_template(request)).await?;
+            Box::pin(sessions.create_if_from_template(request.template_request())).await?;
             let owner = Box::pin(sessions.owner(target, &request.principal, true)).await?;
             if owner != crate::sessions::SessionOwner::Here {
                 let reason = "another node has just claimed the task's session".into();

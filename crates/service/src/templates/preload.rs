@@ -7,7 +7,7 @@ use serde_json::Value;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Error, TemplateOptions, TemplateSource, Templates};
-use crate::Services;
+use crate::Readiness;
 use crate::sessions::DEFAULT_TEMPLATE;
 
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -22,12 +22,10 @@ pub struct Preloader {
 
 impl Preloader {
     /// Starts the task if the node has packages to preload. Until it succeeds, runs import the packages themselves.
-    pub fn start(services: &Services) -> Option<Self> {
-        let packages = services.config.sessions.templates.preload.clone();
+    pub fn start(templates: Templates, ready: Readiness, packages: Vec<String>) -> Option<Self> {
         if packages.is_empty() {
             return None;
         }
-        let (templates, ready) = (services.templates.clone(), services.ready.clone());
         let task = tokio::spawn(async move {
             ready.ok().await;
             let mut delay = RETRY_DELAY_MIN;

@@ -6,7 +6,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{CreateSession, HostList, SessionRecord};
 use common::caller::Caller;
 
-use crate::run::Allowlists;
+use crate::allowlists::Allowlists;
 use crate::sessions::ownership::check_name;
 use crate::sessions::{Error, HeapId, Point, SessionInfo, Sessions};
 

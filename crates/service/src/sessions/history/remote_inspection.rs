@@ -11,7 +11,7 @@ use supervisor::{EngineId, Language, Outcome, RunRequest};
 use worker_protocol::{Done, Run};
 
 use super::inspect::{INSPECTIONS_MAX, PERMIT_TIMEOUT};
-use crate::executions::{CODE, MESSAGE_BYTES_MAX};
+use crate::forwarding::{CODE, MESSAGE_BYTES_MAX};
 use crate::sessions::{Error, HeapId, Inner, Sessions};
 
 /// Time that the other node gets for queueing and restoring, in addition to the script's own limit.

@@ -27,9 +27,9 @@ use super::commit::{HeapCommitOutcome, PendingCommit, language_of};
 use super::history::create::{InitialState, hosts};
 use super::ownership::check_name;
 use super::{Error, HeapId, Reply, SessionInfo, Sessions};
+use crate::allowlists::Allowlists;
 use crate::blobs::Pack;
 use crate::engines::Parts;
-use crate::run::Allowlists;
 
 /// Maximum number of concurrent imports. Further imports wait.
 pub(super) const IMPORTS_MAX: usize = 2;

@@ -24,7 +24,7 @@ use super::call_task::CallTask;
 use super::inbox::TaskInbox;
 use super::signal_request;
 use super::step::{OpenCall, Stage, failed_answer};
-use crate::tasks::capability_of_tool_call;
+use crate::capability::capability_of_tool_call;
 use crate::workspace::Base64;
 
 /// Maximum number of open signal waits, and of calls with side effects in flight. Each may have an inbox message in

@@ -71,12 +71,9 @@ pub async fn list(
     let after = query.after.map(|it| approval_id("after", &it));
     let (approvals, limit) = (&state.approvals, query.limit.unwrap_or(LIST_LIMIT));
     let page = approvals.list(&caller, after.transpose()?, limit).await?;
-    let body = |approval: &Approval| {
-        let allowed = approvals.authorize(&caller, &approval.author, DecisionChannel::Api);
-        ApprovalBody {
-            can_decide: Some(allowed.is_ok()),
-            ..approval.into()
-        }
+    let body = |approval: &Approval| ApprovalBody {
+        can_decide: Some(page.decidable.contains(&approval.id)),
+        ..approval.into()
     };
     Ok(Json(ApprovalListBody {
         approvals: page.approvals.iter().map(body).collect(),
@@ -86,8 +83,8 @@ pub async fn list(
 
 /// Approve or deny a call.
 ///
-/// An approval permits one sending of the call. The caller must be an approver and must not have started the task. A
-/// decision is final; repeating one's own decision changes nothing.
+/// An approval permits one sending of the call. The caller must be an approver and must not have contributed code or
+/// a message to the task. A decision is final; repeating one's own decision changes nothing.
 #[utoipa::path(
     post,
     path = "/api/tasks/{id}/approvals/{approval_id}",

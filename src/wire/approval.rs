@@ -107,7 +107,16 @@ pub struct DecisionBody {
     pub reason: Option<String>,
     /// With `approve: false`, for the kind `outcome`: the response that the code receives instead of an error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "parse_outcome")]
     pub outcome: Option<Value>,
+}
+
+/// Parses an outcome without rounding its integers.
+fn parse_outcome<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Value>, D::Error> {
+    let raw = Box::<serde_json::value::RawValue>::deserialize(deserializer)?;
+    json_text::parse(raw.get()).map_err(serde::de::Error::custom)
 }
 
 impl From<DecisionBody> for Decision {

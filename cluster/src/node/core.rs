@@ -176,13 +176,20 @@ impl Core {
         deadline: Instant,
         give_up: impl Future<Output = ()> + Send,
     ) -> Result<Committed, ProposeError> {
-        let level = level_for(&kind, writer);
+        let mut level = level_for(&kind, writer);
         // A member that does not support the command would stop when applying it.
         if let Some(node) = self.state.member_below(level) {
             return Err(ProposeError::OlderMember { node });
         }
+        let preferred = crate::state::preferred_level(&kind, writer.principal);
+        if preferred > level && self.state.all_members_support(preferred) {
+            level = preferred;
+        }
         let give_up = pin!(give_up);
-        (self.proposer.propose(kind, writer, deadline, None, give_up)).await
+        (self
+            .proposer
+            .propose(kind, level, writer, deadline, None, give_up))
+        .await
     }
 
     /// Writes a decision that this node made as `leader`. Gives up if the leader or the term changes.
@@ -193,8 +200,16 @@ impl Core {
         deadline: Instant,
     ) -> Result<Committed, ProposeError> {
         let never = pin!(pending());
+        let level = level_for(&kind, Writer::default());
         self.proposer
-            .propose(kind, Writer::default(), deadline, Some(leader), never)
+            .propose(
+                kind,
+                level,
+                Writer::default(),
+                deadline,
+                Some(leader),
+                never,
+            )
             .await
     }
 

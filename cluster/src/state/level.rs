@@ -59,10 +59,41 @@ pub const IMPORT_PINS: u32 = 10;
 /// The level at which members apply the run options in an agent's settings.
 pub const AGENT_RUN_OPTIONS: u32 = 10;
 
+/// First level at which heaps, tasks and agents record their contributors, who cannot decide approvals.
+pub const CONTRIBUTORS: u32 = 10;
+
+/// First level at which a task records that it was transferred to another owner.
+pub const TRANSFERRED_TASKS: u32 = 10;
+
+/// First level at which the events of the agents' webhook are replicated.
+pub const AGENT_NOTIFICATIONS: u32 = 10;
+
+/// Returns the level at which a command records more than it does at its required level, or 0. The command carries
+/// this level once all members support it.
+pub(crate) fn preferred_level(kind: &Kind, principal: &str) -> u32 {
+    match kind {
+        Kind::HandOver(proto::HandOver {
+            what: Some(proto::hand_over::What::TaskId(_)),
+            ..
+        }) => TRANSFERRED_TASKS,
+        _ if principal.is_empty() => 0,
+        Kind::CommitHeap(_) | Kind::TellTask(_) | Kind::CreateAgent(_) | Kind::MessageAgent(_) => {
+            CONTRIBUTORS
+        }
+        _ => 0,
+    }
+}
+
 /// Returns the level that a command requires, or 0 for the base level. A command for an owner other than `admin` also
 /// requires [`OWNERS`], which this function does not check.
 pub(crate) fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::AddContributors(_) => CONTRIBUTORS,
+        Kind::CommitHeap(command) if command.contributors.is_some() => CONTRIBUTORS,
+        Kind::CreateAgent(command) if command.contributors.is_some() => CONTRIBUTORS,
+        Kind::DecideApproval(command) if command.excludes_contributors => CONTRIBUTORS,
+        Kind::AcknowledgeNotifications(_) => AGENT_NOTIFICATIONS,
+        Kind::AdvanceAgent(command) if command.notifies => AGENT_NOTIFICATIONS,
         Kind::PutTemplate(_) | Kind::DeleteTemplate(_) | Kind::MarkTemplateHeap(_) => TEMPLATES,
         Kind::PutImage(image) if !image.base_heap.is_empty() => TEMPLATES,
         Kind::DecideApproval(_) => APPROVALS,

@@ -7,6 +7,7 @@
 
 mod apply;
 mod callers;
+mod contributors;
 mod hash;
 mod level;
 mod machine;
@@ -22,7 +23,7 @@ mod table;
 mod task_queue;
 mod templates;
 
-pub use self::apply::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX};
+pub use self::apply::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX, NOTIFICATIONS_MAX};
 pub use self::apply::{
     APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, CAPABILITIES_MAX, CODE_BYTES_MAX,
     DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX, PACKS_MAX, REPLY_BYTES_MAX,
@@ -32,13 +33,13 @@ pub use self::apply::{
 pub use self::apply::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
 pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
+pub use self::level::{AGENT_NOTIFICATIONS, AGENTS, CONTRIBUTORS, TEMPLATES, TRANSFERRED_TASKS};
 pub use self::level::{
     AGENT_RUN_OPTIONS, APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMANDS, EGRESS_LEVEL, IMPORT_PINS,
     LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS, PACKS, PREVIOUS_HEAPS_LEVEL, PROGRAMS, PROJECT_GUARDS,
     TOOLS,
 };
-pub use self::level::{AGENTS, TEMPLATES};
-pub(crate) use self::level::{ARCHITECTURES, HEAP_RELEASE_LEVEL, level_of};
+pub(crate) use self::level::{ARCHITECTURES, HEAP_RELEASE_LEVEL, level_of, preferred_level};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
 pub use self::reader::{LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, StateReader};

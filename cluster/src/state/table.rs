@@ -82,11 +82,13 @@ pub enum Table {
     NewestAgents = 34,
     /// Templates by name.
     Templates = 35,
+    /// The undelivered events of the agents' webhook, oldest first.
+    AgentNotifications = 36,
 }
 
 impl Table {
     /// All tables, in numeric order.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 36] = [
         Self::Meta,
         Self::Nodes,
         Self::NodeNames,
@@ -122,6 +124,7 @@ impl Table {
         Self::AgentEvents,
         Self::NewestAgents,
         Self::Templates,
+        Self::AgentNotifications,
     ];
 
     /// Returns the table that a key belongs to, or `None` if this version has no such table.
@@ -344,6 +347,11 @@ pub(super) fn newest_agent(owner: Option<&str>, created_ms: u64, id: &str) -> By
     [&newest_agents(owner)[..], &newest_first, id.as_bytes()]
         .concat()
         .into()
+}
+
+/// The key of an event of the agents' webhook.
+pub(super) fn agent_notification(number: u64) -> Bytes {
+    Table::AgentNotifications.key(&[&number.to_be_bytes()])
 }
 
 /// The row key of an API key.

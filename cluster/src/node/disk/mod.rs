@@ -258,6 +258,7 @@ fn is_allowed_on_low_disk(kind: &Kind) -> bool {
             | Kind::CancelTask(_)
             | Kind::FinishTask(_)
             | Kind::ExpireTasks(_)
+            | Kind::AcknowledgeNotifications(_)
             | Kind::ExpireIdempotencyKeys(_)
             | Kind::CollectGarbage(_)
             | Kind::PinImport(crate::proto::PinImport { release: true, .. })

@@ -81,6 +81,7 @@ fn requires_archiving(kind: &Kind) -> bool {
             | Kind::TaskStep(_)
             | Kind::TellTask(_)
             | Kind::DecideApproval(_)
+            | Kind::AddContributors(_)
             | Kind::CreateAgent(_)
             | Kind::MessageAgent(_)
             | Kind::AdvanceAgent(_)

@@ -133,6 +133,7 @@ impl Proposer {
     pub async fn propose(
         &self,
         kind: Kind,
+        level: u32,
         writer: Writer<'_>,
         deadline: Instant,
         only: Option<Leader>,
@@ -144,7 +145,7 @@ impl Proposer {
             principal: writer.principal.to_owned(),
             time_ms: now_ms(),
             origin: Some(ticket.origin()),
-            level: level_for(&kind, writer),
+            level,
             owner: writer.owner.to_owned(),
             quota: match writer.owner {
                 "" => None,

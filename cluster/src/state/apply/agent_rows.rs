@@ -128,6 +128,7 @@ pub(super) fn create_task<V: View>(
     tasks::create(rows, context, command)?;
     let mut task = tasks::require_task(rows, &id)?;
     task.agent.clone_from(&agent.id);
+    task.contributors.clone_from(&agent.contributors);
     rows.put(table::task(&id), &task)?;
     Ok(id)
 }

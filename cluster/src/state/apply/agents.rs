@@ -23,8 +23,8 @@ use bytes::Bytes;
 use super::agent_rows::{self, AGENT_DATA_BYTES_MAX, require_agent};
 use super::owners::Charge;
 use super::{
-    Abort, Context, Outcome, Transaction, View, blobs, done, garbage, idempotency, limits, owners,
-    programs, refuse, require, sessions,
+    Abort, Context, Outcome, Transaction, View, blobs, contributors, done, garbage, idempotency,
+    limits, notifications, owners, programs, refuse, require, sessions,
 };
 use crate::names::Name;
 use crate::proto::{self, AgentRecord, AgentState, Reason, SessionRecord, TaskRecord, TaskState};
@@ -88,6 +88,13 @@ pub(super) fn create<V: View>(
         created_ms: context.time_ms,
         ..AgentRecord::default()
     };
+    if let Some(senders) = &command.contributors {
+        agent
+            .contributors
+            .get_or_insert_default()
+            .include(Some(senders));
+    }
+    contributors::add_sender(&mut agent.contributors, context);
     let bytes = owners::blob_bytes(rows, &agent.history_blob)?;
     agent_rows::charge(rows, context, &mut agent, bytes)?;
     for key in list_keys(&agent) {
@@ -135,6 +142,7 @@ fn deliver<V: View>(
 ) -> Result<(), Abort> {
     agent_rows::append(rows, context, agent, message.event.unwrap_or_default())?;
     agent.last_message = agent.events;
+    contributors::add_sender(&mut agent.contributors, context);
     if agent.task.is_empty() {
         let task = message.task.unwrap_or_default();
         require(task.session.is_empty(), Reason::Invalid)?;
@@ -196,11 +204,17 @@ pub(super) fn advance<V: View>(
         }
         AgentState::Idle | AgentState::Failed => {
             agent_rows::stop(rows, context, &mut agent, state)?;
+            if command.notifies {
+                notifications::append(rows, &agent)?;
+            }
             return Ok(done());
         }
         _ => return refuse(Reason::Invalid),
     }
     agent_rows::write(rows, context, &mut agent)?;
+    if command.notifies {
+        notifications::append(rows, &agent)?;
+    }
     // Every change of a task wakes the scheduler and the runners, so most checkpoints leave it alone.
     if task != before {
         programs::write(rows, context, &before, task)?;

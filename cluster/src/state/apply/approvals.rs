@@ -6,6 +6,7 @@
 //! | | otherwise | adds it, undecided; the log index and the call identify it |
 //! | a step that omits an approval | | removes it, which is how an approval is used up |
 //! | DecideApproval | the task has finished | WRONG_STATE |
+//! | | with `excludes_contributors`, the principal is one | CONTRIBUTOR |
 //! | | the approval is open | records the decision and wakes the program |
 //! | | it is decided or does not exist | CONFLICT |
 
@@ -13,8 +14,12 @@ use bytes::Bytes;
 
 use super::task_rows::is_live;
 use super::tasks::require_task;
-use super::{Abort, Context, Outcome, StoreError, Transaction, View, programs, refuse, require};
-use crate::proto::{self, ApprovalDecision, Reason, TaskApproval, TaskProgram, TaskRecord};
+use super::{
+    Abort, Context, Outcome, StoreError, Transaction, View, contributors, programs, refuse, require,
+};
+use crate::proto::{
+    self, ApprovalDecision, Contributors, Reason, TaskApproval, TaskProgram, TaskRecord,
+};
 use crate::state::table;
 
 /// Maximum length of the reason for a decision, in bytes.
@@ -70,6 +75,10 @@ pub(super) fn decide<V: View>(
     require(fits, Reason::Invalid)?;
     let before = require_task(rows, &command.id)?;
     require(is_live(before.state()), Reason::WrongState)?;
+    if command.excludes_contributors {
+        let excluded = contributors::with_history(rows, Contributors::of_task(&before))?;
+        require(!excluded.contains(context.principal), Reason::Contributor)?;
+    }
     let mut task = before.clone();
     let mut approvals = task.program.iter_mut().flat_map(|it| &mut it.approvals);
     let Some(approval) = approvals

@@ -18,8 +18,8 @@
 //! | | otherwise | creates the record |
 
 use super::{
-    Abort, Context, Outcome, Transaction, View, blobs, done, garbage, idempotency, limits, owners,
-    programs, refuse, refuse_as, require, tasks, templates,
+    Abort, Context, Outcome, Transaction, View, blobs, contributors, done, garbage, idempotency,
+    limits, owners, programs, refuse, refuse_as, require, tasks, templates,
 };
 use crate::proto::{self, CommitRecord, ImageRecord, Reason, SessionRecord};
 use crate::state::table;
@@ -27,9 +27,10 @@ use crate::state::table;
 pub(super) fn commit<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,
-    command: proto::CommitHeap,
+    mut command: proto::CommitHeap,
 ) -> Result<Outcome, Abort> {
     require(is_valid(&command), Reason::Invalid)?;
+    command.contributors = contributors::of_commit(rows, context, &command)?;
     if command.session_id.is_empty() {
         return branch(rows, context, command);
     }
@@ -223,6 +224,7 @@ fn record<V: View>(
         owner: context.owner.to_owned(),
         stored_bytes,
         packs: command.packs,
+        contributors: command.contributors,
         template,
     };
     if references == 0 {

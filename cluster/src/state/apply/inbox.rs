@@ -14,8 +14,8 @@
 use super::task_rows::is_live;
 use super::tasks::require_task;
 use super::{
-    Abort, Context, Outcome, StoreError, Transaction, View, blobs, done, idempotency, limits,
-    programs, refuse, require,
+    Abort, Context, Outcome, StoreError, Transaction, View, blobs, contributors, done, idempotency,
+    limits, programs, refuse, require,
 };
 use crate::proto::{
     self, ClosedAsk, LetterKind, Reason, TaskAsk, TaskLetter, TaskProgram, TaskState,
@@ -88,6 +88,7 @@ fn signal<V: View>(
     idempotency::remember(rows, context, &request, &[])?;
     blobs::add_reference(rows, &letter.blob)?;
     let mut task = before.clone();
+    contributors::add_sender(&mut task.contributors, context);
     let is_in_time = |ask: &TaskAsk| ask.until_ms == 0 || context.time_ms < ask.until_ms;
     if letter.call == 0 {
         let is_asked = task.program.as_ref().is_some_and(|program| {

@@ -14,6 +14,7 @@ mod approvals;
 mod attempts;
 mod blobs;
 mod commits;
+mod contributors;
 mod engines;
 mod garbage;
 mod idempotency;
@@ -23,6 +24,7 @@ mod keys;
 mod left_heaps;
 mod limits;
 mod nodes;
+mod notifications;
 mod owners;
 mod packages;
 mod programs;
@@ -48,6 +50,7 @@ pub use self::limits::{
     TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, labels as are_labels,
     name as is_name,
 };
+pub use self::notifications::NOTIFICATIONS_MAX;
 pub use self::templates::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
 pub(super) use self::transaction::{Change, Transaction, View};
 use super::StoreError;
@@ -69,6 +72,8 @@ pub(super) struct ApplyResult {
 /// The fields common to all commands.
 struct Context<'a> {
     index: u64,
+    /// The command's feature level.
+    level: u32,
     time_ms: u64,
     principal: &'a str,
     /// The owner of the objects that the command creates. Empty means `admin`.
@@ -170,6 +175,7 @@ fn compute_reply<V: View>(
     }
     let context = Context {
         index,
+        level: command.level,
         time_ms: command.time_ms,
         principal: &command.principal,
         owner: &command.owner,
@@ -276,6 +282,8 @@ fn dispatch<V: View>(
         }
         Kind::PinImport(command) => import_pins::pin(rows, context, command),
         Kind::RecordApply(command) => agent_projects::record_apply(rows, context, command),
+        Kind::AddContributors(command) => contributors::add(rows, context, &command),
+        Kind::AcknowledgeNotifications(command) => notifications::acknowledge(rows, command),
         Kind::PutKey(command) => keys::put(rows, context, command),
         Kind::DeleteKey(command) => keys::delete(rows, &command),
         Kind::HandOver(command) => owners::hand_over(rows, context, command),

@@ -12,7 +12,7 @@ use crate::proto::{
     self, BlobRecord, OwnerQuota, OwnerRecord, Reason, Refused, SessionRecord, TagRecord,
     TaskRecord, TaskState,
 };
-use crate::state::table;
+use crate::state::{TRANSFERRED_TASKS, table};
 
 /// An amount of resources charged to an owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -267,6 +267,7 @@ fn task<V: View>(
     let record = TaskRecord {
         owner: to.to_owned(),
         session,
+        transferred: before.transferred || (context.level >= TRANSFERRED_TASKS && !to.is_empty()),
         ..before.clone()
     };
     super::task_rows::hand_over(rows, context, &before, &record)

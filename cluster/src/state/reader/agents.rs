@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 use super::{Page, StateReader};
-use crate::proto::{AgentEventRecord, AgentRecord};
+use crate::proto::{AgentEventRecord, AgentNotification, AgentRecord};
 use crate::state::store::StoreError;
 use crate::state::table::{self, Table};
 
@@ -45,6 +45,18 @@ impl StateReader {
         number: u64,
     ) -> Result<Option<AgentEventRecord>, StoreError> {
         self.record(table::agent_event(id, number)).await
+    }
+
+    /// Lists the oldest undelivered events of the agents' webhook.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    pub async fn agent_notifications(
+        &self,
+        limit: usize,
+    ) -> Result<Page<AgentNotification>, StoreError> {
+        self.page(Table::AgentNotifications.key(&[]), None, limit)
+            .await
     }
 
     /// Subscribes to the changes of one agent, including its deletion. Notifications may be spurious.

@@ -42,6 +42,7 @@ pub fn create_agent() -> Kind {
         summary: b"summary".to_vec(),
         history_blob: hash(0),
         history_events: 1,
+        contributors: None,
         message: Some(message()),
         idempotency_key: "key".to_owned(),
         request_digest: hash(0),
@@ -63,6 +64,7 @@ pub fn advance(checkpoint: u64, state: AgentState) -> proto::AdvanceAgent {
         wake_ms: u64::MAX,
         tool_task: None,
         losses_max: 16,
+        notifies: false,
     }
 }
 

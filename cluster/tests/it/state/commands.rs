@@ -62,6 +62,7 @@ pub fn commit(fence: u64, heap: u64, parent: u64) -> proto::CommitHeap {
         finish_task: None,
         packs: Vec::new(),
         step: None,
+        contributors: None,
     }
 }
 
@@ -210,6 +211,7 @@ pub fn decide(task: u64, index: u64, call: u32) -> proto::DecideApproval {
         approve: true,
         reason: "checked".to_owned(),
         outcome: String::new(),
+        excludes_contributors: false,
     }
 }
 

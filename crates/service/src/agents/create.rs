@@ -397,6 +397,7 @@ impl Agents {
             settings: encode(&draft.settings),
             summary: encode(&summary),
             history_blob: self.put_blob(caller, encode(&draft.history)).await?,
+            contributors: None,
             history_events: draft.history.len() as u64,
             message,
             idempotency_key: key.key,

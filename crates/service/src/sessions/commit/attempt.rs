@@ -133,6 +133,7 @@ impl Attempt {
             code: &run.request.code,
             language: run.request.language,
             principal: &run.principal,
+            contributors: None,
             owner: &run.owner,
             key: run.key.as_ref(),
             task,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cluster::node::{ProposeError, Writer};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{CommitHeap, CommitRecord, FinishTask, Reason};
+use cluster::proto::{CommitHeap, CommitRecord, Contributors, FinishTask, Reason};
 use cluster::state::{ATTEMPT_HISTORY_LEVEL, CODE_BYTES_MAX, DELTA_BYTES_MAX, REPLY_BYTES_MAX};
 use common::caller::Owner;
 use serde::{Deserialize, Serialize};
@@ -41,6 +41,8 @@ pub(super) struct PendingCommit<'a> {
     pub code: &'a str,
     pub language: Language,
     pub principal: &'a str,
+    /// The contributors that the cluster cannot derive from the principal, the parent and the task.
+    pub contributors: Option<Contributors>,
     /// The owner of the new heap.
     pub owner: &'a Owner,
     pub key: Option<&'a (String, [u8; 32])>,
@@ -221,6 +223,7 @@ impl Inner {
             finish_task,
             packs,
             step,
+            contributors: wanted.contributors,
         };
         Ok((Kind::CommitHeap(command), heap))
     }

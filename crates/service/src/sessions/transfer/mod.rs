@@ -12,8 +12,10 @@ use bytes::Bytes;
 use cluster::names::Name;
 use cluster::proto::session_file_record::Record;
 use cluster::proto::{
-    FinishTask, SessionFileCommit, SessionFileEngine, SessionFileHeader, SessionFileRestrictions,
+    Contributors, FinishTask, SessionFileCommit, SessionFileEngine, SessionFileHeader,
+    SessionFileRestrictions,
 };
+use cluster::state::CONTRIBUTORS;
 use common::caller::Caller;
 use common::config::HostEntry;
 use common::util::record_file::FileError;
@@ -188,6 +190,7 @@ impl Sessions {
         Ok(SessionFileCommit {
             heap_id: heap.0.to_vec(),
             packs: record.packs.clone(),
+            contributors: record.contributors.clone(),
             template_bytes: record.own_template_bytes(),
             delta: inner.delta(heap, record).await?.to_vec(),
             reply,
@@ -325,6 +328,11 @@ impl Sessions {
         commit: SessionFileCommit,
         pin: &mut ImportPin,
     ) -> Result<HeapId, Error> {
+        // The importer could have written the file, whichever principals it names.
+        let mut contributors = Contributors::of(&caller.principal);
+        contributors.include(commit.contributors.as_ref());
+        let is_recorded = !contributors.is_empty()
+            && self.inner.cluster.state().all_members_support(CONTRIBUTORS);
         let wanted = PendingCommit {
             engine,
             session: None,
@@ -343,6 +351,7 @@ impl Sessions {
             code: &commit.code,
             language: language_of(&commit.language).ok_or(FileError::Damaged)?,
             principal: &commit.principal,
+            contributors: is_recorded.then_some(contributors),
             owner: &caller.owner,
             key: None,
             task: None,

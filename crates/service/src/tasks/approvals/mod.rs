@@ -4,20 +4,23 @@
 //! approvals to a webhook.
 
 mod announcer;
+mod contributors;
 mod types;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ApprovalDecision, DecideApproval, Reason, TaskRecord};
 use cluster::state::{
-    APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, APPROVALS, PAGE_ROWS_MAX,
+    APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, APPROVALS, CONTRIBUTORS, PAGE_ROWS_MAX,
 };
 use common::caller::{Caller, Owner, Principal, Role};
 use common::config::Config;
 
 pub use self::announcer::Announcer;
+use self::contributors::ContributorLookup;
 pub use self::types::{
     Approval, ApprovalError, ApprovalId, ApprovalKind, Decision, MalformedApprovalId,
 };
@@ -32,6 +35,7 @@ const PAGE_BYTES_MAX: usize = 8 << 20;
 pub struct Approvals {
     tasks: Tasks,
     config: Arc<Config>,
+    contributors: Arc<ContributorLookup>,
 }
 
 /// A page of open approvals, oldest first.
@@ -39,6 +43,8 @@ pub struct Approvals {
 pub struct ApprovalPage {
     /// The approvals, with their arguments.
     pub approvals: Vec<Approval>,
+    /// The approvals that the caller may decide.
+    pub decidable: BTreeSet<ApprovalId>,
     /// The id after which the next page starts, or `None` on the last page.
     pub next: Option<ApprovalId>,
 }
@@ -55,7 +61,12 @@ pub enum DecisionChannel {
 impl Approvals {
     /// Creates the service.
     pub fn new(tasks: Tasks, config: Arc<Config>) -> Self {
-        Self { tasks, config }
+        let contributors = Arc::new(ContributorLookup::new(tasks.inner.cluster.state().clone()));
+        Self {
+            tasks,
+            config,
+            contributors,
+        }
     }
 
     /// Whether this node has approval rules, and its tasks can wait for approvals.
@@ -66,7 +77,8 @@ impl Approvals {
             && inner.cluster.state().all_members_support(APPROVALS)
     }
 
-    /// Checks that the caller may decide the approvals of a task that `author` started.
+    /// Checks that the caller may decide the approvals of a task that `author` started. On the channel
+    /// [`DecisionChannel::Api`], [`Self::decide`] also excludes the other contributors.
     ///
     /// # Errors
     /// Says why the caller may not.
@@ -110,7 +122,20 @@ impl Approvals {
         let cluster = &self.tasks.inner.cluster;
         cluster.linearizable(caller.deadline()).await?;
         let is_listed = |task: &TaskRecord| self.is_visible(caller, task);
-        self.read_page(after, limit, usize::MAX, is_listed).await
+        let mut page = self.read_page(after, limit, usize::MAX, is_listed).await?;
+        for approvals in page.approvals.chunk_by(have_same_task) {
+            let first = &approvals[0];
+            if self
+                .authorize(caller, &first.author, DecisionChannel::Api)
+                .is_ok()
+                && let Some(task) = cluster.state().task(first.task.as_str()).await?
+                && !self.contributors.includes(&task, &caller.principal).await?
+            {
+                page.decidable
+                    .extend(approvals.iter().map(|approval| approval.id));
+            }
+        }
+        Ok(page)
     }
 
     /// Reads a page from this node's state, with the arguments that are at most `arguments_bytes_max` long.
@@ -131,7 +156,11 @@ impl Approvals {
             for entry in page.rows {
                 if approvals.len() == limit || bytes >= PAGE_BYTES_MAX || scanned == SCANNED_MAX {
                     let next = after;
-                    return Ok(ApprovalPage { approvals, next });
+                    return Ok(ApprovalPage {
+                        approvals,
+                        next,
+                        ..ApprovalPage::default()
+                    });
                 }
                 let (index, call) = (entry.index, entry.call);
                 after = Some(ApprovalId { index, call });
@@ -154,7 +183,11 @@ impl Approvals {
             }
             if !page.more {
                 let next = None;
-                return Ok(ApprovalPage { approvals, next });
+                return Ok(ApprovalPage {
+                    approvals,
+                    next,
+                    ..ApprovalPage::default()
+                });
             }
         }
     }
@@ -193,7 +226,18 @@ impl Approvals {
         self.authorize(caller, &Principal::of_record(&task.principal), channel)?;
         let open = Approval::open_in(&task).find(|it| it.id == id);
         if let Some(approval) = open {
-            let command = Kind::DecideApproval(command(&approval, &decision)?);
+            // `approve-in-client` admits the author, so it admits the other contributors too.
+            let excludes_contributors =
+                channel == DecisionChannel::Api && !caller.principal.is_empty();
+            if excludes_contributors && self.contributors.includes(&task, &caller.principal).await?
+            {
+                return Err(ApprovalError::Contributor.into());
+            }
+            let command = Kind::DecideApproval(DecideApproval {
+                excludes_contributors: excludes_contributors
+                    && state.all_members_support(CONTRIBUTORS),
+                ..command(&approval, &decision)?
+            });
             let committed = cluster.propose(command, caller.writer(), deadline).await?;
             match committed.reply.outcome {
                 Some(Outcome::Done(_)) => {
@@ -206,6 +250,9 @@ impl Approvals {
                         reason: decision.reason,
                         outcome: String::new(),
                     });
+                }
+                Some(Outcome::Refused(refused)) if refused.reason() == Reason::Contributor => {
+                    return Err(ApprovalError::Contributor.into());
                 }
                 Some(Outcome::Refused(refused))
                     if !matches!(refused.reason(), Reason::Conflict | Reason::WrongState) =>
@@ -235,6 +282,10 @@ impl Approvals {
             None => Err(ApprovalError::NotOpen { id }.into()),
         }
     }
+}
+
+fn have_same_task(first: &Approval, second: &Approval) -> bool {
+    first.task.as_str() == second.task.as_str()
 }
 
 /// Validates a decision and builds its command.
@@ -268,5 +319,6 @@ fn command(approval: &Approval, decision: &Decision) -> Result<DecideApproval, E
         approve: decision.approve,
         reason: decision.reason.clone(),
         outcome,
+        excludes_contributors: false,
     })
 }

@@ -142,6 +142,12 @@ pub enum ApprovalError {
     /// The caller started the task.
     #[error("you started this task, so another approver must decide its approvals")]
     Author,
+    /// The caller has influenced the task without starting it.
+    #[error(
+        "you contributed code, a file or a message to this task, or to its session, template or agent, so another \
+         approver must decide its approvals"
+    )]
+    Contributor,
     /// The decision came from an MCP client, and the operator has not allowed that.
     #[error("an MCP client cannot decide approvals unless [tools] has `approve-in-client = true`")]
     InClient,
@@ -172,7 +178,9 @@ pub enum ApprovalError {
 impl CallerError for ApprovalError {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::NotApprover | Self::Author | Self::InClient => ErrorCode::Forbidden,
+            Self::NotApprover | Self::Author | Self::Contributor | Self::InClient => {
+                ErrorCode::Forbidden
+            }
             Self::Decided { .. } | Self::NotOpen { .. } => ErrorCode::TaskState,
         }
     }

@@ -191,7 +191,7 @@ pub enum AdminCommand {
     /// Free disk space on all nodes: delete data that no session, branch, tag or task references, without waiting for
     /// --heap-ttl-secs, and trim the log and the state
     Reclaim,
-    /// Count the cluster's sessions, heaps, tasks, tags and blobs
+    /// Count the cluster's sessions, heaps, tasks, agents, templates, tags and blobs
     Contents,
     /// Show the MCP servers that code may call: their state, tool count and last lines of standard error
     Servers {

@@ -18,6 +18,8 @@ struct Contents {
     images: u64,
     tags: u64,
     tasks: Tasks,
+    agents: Option<u64>,
+    templates: Option<u64>,
     engines: u64,
     blobs: u64,
     loose_blobs: u64,
@@ -30,6 +32,7 @@ struct Tasks {
     scheduled: u64,
     queued: u64,
     running: u64,
+    waiting: Option<u64>,
     ended: u64,
 }
 
@@ -81,8 +84,11 @@ impl Contents {
                 scheduled: all.tasks_scheduled,
                 queued: all.tasks_queued,
                 running: all.tasks_running,
+                waiting: all.tasks_waiting,
                 ended: all.tasks_ended,
             },
+            agents: all.agents,
+            templates: all.templates,
             engines: all.engines,
             blobs: all.blobs,
             loose_blobs: all.loose_blobs,
@@ -93,6 +99,10 @@ impl Contents {
 
     fn text(&self) -> String {
         let tasks = &self.tasks;
+        // An older node does not report every count.
+        let optional = |count: Option<u64>| {
+            count.map_or_else(|| "unknown".to_owned(), |count| count.to_string())
+        };
         let rows = [
             ("sessions", self.sessions.to_string()),
             (
@@ -104,10 +114,16 @@ impl Contents {
             (
                 "tasks",
                 format!(
-                    "{} scheduled, {} queued, {} running, {} ended",
-                    tasks.scheduled, tasks.queued, tasks.running, tasks.ended
+                    "{} scheduled, {} queued, {} running, {} waiting, {} ended",
+                    tasks.scheduled,
+                    tasks.queued,
+                    tasks.running,
+                    optional(tasks.waiting),
+                    tasks.ended
                 ),
             ),
+            ("agents", optional(self.agents)),
+            ("templates", optional(self.templates)),
             ("engines", self.engines.to_string()),
             (
                 "blobs",

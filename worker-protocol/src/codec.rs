@@ -72,6 +72,7 @@ mod tests {
                 language: Language::Auto as i32,
                 input_json: Some("null".into()),
                 shell_script: None,
+                accepts_output_chunks: false,
                 limits: Some(Limits {
                     heap_bytes: 64 << 20,
                     ..Limits::default()

@@ -7,7 +7,10 @@ use futures::FutureExt as _;
 use futures::future::FusedFuture as _;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
-use worker_protocol::{Fatal, FatalKind, Language, Limits, Run, ToWorker, from_worker, to_worker};
+use worker_protocol::{
+    ConsoleLine, Fatal, FatalKind, Language, Limits, LineJoiner, Run, ToWorker, from_worker,
+    to_worker,
+};
 
 use super::call_router::CallRouter;
 use super::{OomCause, Outcome, RunAction, RunHost, RunLimits, RunRequest, timeout_report};
@@ -21,6 +24,8 @@ pub const MEMORY_PERIOD: Duration = Duration::from_millis(10);
 const CHECKS_PER_CPU_REPORT: u32 = 10;
 /// Each semi-space of V8's young generation may use the run's memory limit divided by this.
 const YOUNG_SHARE: u64 = 32;
+/// See [`LineJoiner::new`]. This is the default of `--output-bytes-max`.
+const LINE_SPLIT_BYTES: usize = 16 << 20;
 
 /// How a run ended, as observed on its channel.
 #[expect(
@@ -46,6 +51,24 @@ pub struct Collection {
     pub has_begun: bool,
     /// Console lines already forwarded. If the run is retried without a collection, this many lines are skipped.
     pub lines_told: usize,
+}
+
+/// Passes a run's output to its host as whole lines. Dropping it passes the unfinished ones, however the run ended.
+struct LinePrinter<'a> {
+    host: &'a dyn RunHost,
+    joiner: LineJoiner,
+}
+
+impl LinePrinter<'_> {
+    fn print(&mut self, line: ConsoleLine) {
+        self.joiner.push(line, &mut |line| self.host.print(line));
+    }
+}
+
+impl Drop for LinePrinter<'_> {
+    fn drop(&mut self) {
+        self.joiner.finish(&mut |line| self.host.print(line));
+    }
 }
 
 /// Builds the frame for a request. It allows a session's process to collect garbage after the run.
@@ -86,6 +109,7 @@ pub fn frame(request: RunRequest) -> ToWorker {
             // A read-only request is never committed, so collecting garbage would be wasted.
             keep_garbage: request.ask != RunAction::Run,
             compile_eagerly: false,
+            accepts_output_chunks: true,
             secret_names: request.secret_names,
             features_json: request.features_json,
             files: request.files,
@@ -133,6 +157,10 @@ pub async fn drive(
     let mut watch = None;
     let mut looks = 0_u32;
     let mut printed = 0;
+    let mut printer = LinePrinter {
+        host: outside,
+        joiner: LineJoiner::new(LINE_SPLIT_BYTES),
+    };
     let mut period = period();
     loop {
         tokio::select! {
@@ -147,7 +175,7 @@ pub async fn drive(
                         printed += 1;
                         if printed > collection.lines_told {
                             collection.lines_told = printed;
-                            outside.print(line);
+                            printer.print(line);
                         }
                     }
                 }
@@ -231,7 +259,7 @@ mod tests {
     use std::process::Command;
 
     use rustix::process::Pid;
-    use worker_protocol::{Collecting, Console, ConsoleLine, Done, FromWorker, encode};
+    use worker_protocol::{Collecting, Console, Done, FromWorker, encode};
 
     use super::*;
     use crate::NullHost;

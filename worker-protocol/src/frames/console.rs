@@ -17,6 +17,21 @@ pub struct ConsoleLine {
     /// The formatted text, without a trailing newline.
     #[prost(string, tag = "2")]
     pub text: String,
+    /// The text is a chunk of standard output or, at the error level, of standard error. It contains its own line
+    /// breaks, and may end inside a line. Sent only with [`super::Run::accepts_output_chunks`].
+    #[prost(bool, tag = "3")]
+    pub is_chunk: bool,
+}
+
+impl ConsoleLine {
+    /// A complete line.
+    pub fn new(level: ConsoleLevel, text: String) -> Self {
+        Self {
+            level: level.into(),
+            text,
+            is_chunk: false,
+        }
+    }
 }
 
 /// The level of a console line.

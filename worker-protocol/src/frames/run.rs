@@ -71,6 +71,9 @@ pub struct Run {
     /// Compile all functions of the modules that the run loads, instead of each one at its first call.
     #[prost(bool, tag = "15")]
     pub compile_eagerly: bool,
+    /// The node joins output chunks into lines, so an unfinished line survives when it kills the worker.
+    #[prost(bool, tag = "16")]
+    pub accepts_output_chunks: bool,
 }
 
 impl Run {

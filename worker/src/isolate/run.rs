@@ -51,6 +51,10 @@ impl Isolate<'_, '_, '_> {
             young_generation::begin(bounds.young_bytes as usize, self.collected.objects_bytes);
         }
         fresh_pages::begin_run();
+        self.state
+            .console
+            .borrow_mut()
+            .begin_run(run.accepts_output_chunks);
         let hides_input = self.prelude.start_run(self.scope, run);
         self.prelude.set_secret_names(self.scope, &run.secret_names);
         self.prelude.set_features(self.scope, &run.features_json);
@@ -65,7 +69,7 @@ impl Isolate<'_, '_, '_> {
             evaluator.is_last_run = is_stateless || is_discarded;
             evaluator.evaluate_and_drain(run, run.language())
         });
-        self.state.console.borrow_mut().flush();
+        self.state.console.borrow_mut().end_run();
         done
     }
 

@@ -1,6 +1,6 @@
 //! Buffers console output and sends it to the node.
 
-use worker_protocol::{Console, ConsoleLine, from_worker};
+use worker_protocol::{Console, ConsoleLine, LineJoiner, from_worker};
 
 use crate::address_space::clock;
 use crate::channel;
@@ -11,6 +11,8 @@ const EAGER_BYTES: usize = 64 << 10;
 const BATCH_BYTES: usize = 16 << 10;
 /// Beyond [`EAGER_BYTES`], the buffer is also flushed when the last flush was this long ago.
 const BATCH_NS: i64 = 5_000_000;
+/// See [`LineJoiner::new`]. The unfinished lines count towards the run's memory.
+const LINE_SPLIT_BYTES: usize = 1 << 20;
 
 /// Batches console lines once a run has printed a lot.
 #[derive(Default)]
@@ -19,13 +21,31 @@ pub struct ConsoleBuffer {
     bytes: usize,
     sent_bytes: usize,
     flushed_ns: i64,
+    /// Set during a run whose node does not accept output chunks.
+    joiner: Option<LineJoiner>,
 }
 
 impl ConsoleBuffer {
-    /// Adds a line, and flushes the buffer if a threshold is reached.
-    pub fn push(&mut self, level: i32, text: String) {
-        self.bytes += text.len() + 1;
-        self.lines.push(ConsoleLine { level, text });
+    /// Prepares for a run on a node that may be too old to join output chunks.
+    pub fn begin_run(&mut self, accepts_chunks: bool) {
+        self.joiner = (!accepts_chunks).then(|| LineJoiner::new(LINE_SPLIT_BYTES));
+    }
+
+    /// Sends all remaining output.
+    pub fn end_run(&mut self) {
+        if let Some(mut joiner) = self.joiner.take() {
+            joiner.finish(&mut |line| self.lines.push(line));
+        }
+        self.flush();
+    }
+
+    /// Adds a line or a chunk, and flushes the buffer if a threshold is reached.
+    pub fn push(&mut self, line: ConsoleLine) {
+        self.bytes += line.text.len() + 1;
+        match &mut self.joiner {
+            Some(joiner) => joiner.push(line, &mut |line| self.lines.push(line)),
+            None => self.lines.push(line),
+        }
         let due = self.sent_bytes + self.bytes <= EAGER_BYTES
             || self.bytes >= BATCH_BYTES
             || clock::monotonic_ns() - self.flushed_ns >= BATCH_NS;

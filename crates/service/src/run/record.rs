@@ -293,6 +293,7 @@ impl ExecutionRecord {
                     state.output.push(&ConsoleLine {
                         level: ConsoleLevel::Log.into(),
                         text: text.strip_suffix('\n').unwrap_or(&text).to_owned(),
+                        is_chunk: false,
                     });
                 }
             }

@@ -1,5 +1,6 @@
 // process.stdout, process.stderr and process.stdin: streams upon the console and upon nothing.
 
+const commandActivity = require("internal:commands/activity");
 const { nextTick } = require("internal:ticks");
 const { Readable, Writable } = require("stream");
 const { StringDecoder } = require("string_decoder");
@@ -9,6 +10,11 @@ const flushes = [];
 internal.flushOutput = () => {
   for (const flush of flushes) flush();
 };
+
+const LOG_LEVEL = 0;
+const ERROR_LEVEL = 4;
+/** Keeps a large write below the size limit of a frame. */
+const CHUNK_CHARS_MAX = 2 ** 20;
 
 /** A stream whose lines come on the console. */
 const upon = (print, fd) => {
@@ -24,6 +30,16 @@ const upon = (print, fd) => {
     decodeStrings: false,
     write(chunk, encoding, callback) {
       const text = rest + (typeof chunk === "string" ? chunk : decoder.write(chunk));
+      // A command's output arrives in arbitrary chunks, so a pause between two writes must not end the line.
+      if (commandActivity.lastRun === host.shared[internal.RUN]) {
+        rest = "";
+        for (let start = 0, end = 0; start < text.length; start = end) {
+          end = start + CHUNK_CHARS_MAX;
+          if (text.codePointAt(end - 1) > 0xffff) end++;
+          host.print(fd === 1 ? LOG_LEVEL : ERROR_LEVEL, text.slice(start, end), true);
+        }
+        return void callback();
+      }
       const end = text.lastIndexOf("\n");
       const isWaiting = rest !== "";
       rest = "";

@@ -1,5 +1,7 @@
 //! Host functions for the console, clocks, microtasks and uncaught errors.
 
+use worker_protocol::ConsoleLine;
+
 use crate::address_space::clock;
 use crate::positions::{SCRIPT_NAME, error_position};
 use crate::run_state::State;
@@ -8,7 +10,7 @@ use crate::run_state::array_buffers::without_array_buffers;
 /// The resolution of reported times, in nanoseconds. A finer one would mainly be useful for timing attacks.
 const STEP_NS: i64 = 100_000;
 
-/// `print(level, text)`: writes to the run's console, unless it is muted.
+/// `print(level, text, isChunk)`: writes to the run's console, unless it is muted.
 pub fn print(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: v8::FunctionCallbackArguments<'_>,
@@ -20,7 +22,12 @@ pub fn print(
     }
     let level = arguments.get(0).int32_value(scope).unwrap_or(0);
     let text = arguments.get(1).to_rust_string_lossy(scope);
-    state.console.borrow_mut().push(level, text);
+    let is_chunk = arguments.get(2).is_true();
+    state.console.borrow_mut().push(ConsoleLine {
+        level,
+        text,
+        is_chunk,
+    });
 }
 
 /// `nowMs()`: monotonic time in milliseconds.

@@ -6,6 +6,7 @@ fn line(level: ConsoleLevel, text: &str) -> ConsoleLine {
     ConsoleLine {
         level: level as i32,
         text: text.to_owned(),
+        is_chunk: false,
     }
 }
 

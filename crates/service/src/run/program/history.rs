@@ -89,6 +89,7 @@ pub(super) async fn collect_output(
         output.push(&ConsoleLine {
             level: ConsoleLevel::Log.into(),
             text,
+            is_chunk: false,
         });
     }
     Ok((output, calls, next.is_some()))

@@ -2,6 +2,7 @@
 // `crates/service/src/commands/protocol.rs`.
 
 const { COMMAND, ask } = require("internal:ask");
+const activity = require("internal:commands/activity");
 const { apply } = require("internal:commands/apply");
 const { currentVersion, describe, isCurrent } = require("internal:commands/describe");
 const { cwd } = require("internal:cwd");
@@ -36,6 +37,7 @@ let lastId = 0;
 const call = (request, body) => {
   const answer = ask(COMMAND, request, body);
   if (answer.reply.error !== undefined) throw answer.reply.error;
+  activity.lastRun = host.shared[internal.RUN];
   return answer;
 };
 

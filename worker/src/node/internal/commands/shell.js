@@ -8,8 +8,6 @@ const { StringDecoder } = require("node:string_decoder");
 
 const { print } = host;
 const LOG_LEVEL = 0;
-/** An unfinished line is printed once it is this long. */
-const LINE_CHARS_MAX = 64 * 1024;
 const REPORT_BYTES_MAX = 2 ** 20;
 /** The shell maintains these variables itself, and `__mcpv8_` belongs to the wrapper. */
 const UNSAVED_NAME = /^(_|PWD|SHLVL|SHELLOPTS|BASHOPTS|__mcpv8_.*)$/;
@@ -89,51 +87,26 @@ const saveState = (reports) => {
   for (const [name, value] of last.exported) if (first.exported.get(name) !== value) variables.set(name, value);
 };
 
-/** Prints a byte stream as console lines. */
-class LinePrinter {
-  #decoder = new StringDecoder("utf8");
-  #rest = "";
-
-  /** @param {Uint8Array} bytes */
-  write(bytes) {
-    const text = this.#rest + this.#decoder.write(bytes);
-    const end = text.lastIndexOf("\n");
-    if (end !== -1) print(LOG_LEVEL, text.slice(0, end));
-    this.#rest = text.slice(end + 1);
-    if (this.#rest.length >= LINE_CHARS_MAX) this.#flush();
-  }
-
-  end() {
-    this.#rest += this.#decoder.end();
-    this.#flush();
-  }
-
-  #flush() {
-    if (this.#rest !== "") print(LOG_LEVEL, this.#rest);
-    this.#rest = "";
-  }
-}
-
 /**
  * Runs a script and prints its output.
  * @param {string} script
  * @returns {import("./remote").CommandEnd}
  */
 exports.runScript = (script) => {
-  const printer = new LinePrinter();
+  const decoder = new StringDecoder("utf8");
   let reported = "";
   const input = Buffer.concat([Buffer.from(`${restoreScript()}\0`, "latin1"), Buffer.from(script)]);
   /** @param {number} fd @param {Uint8Array} bytes */
   const onOutput = (fd, bytes) => {
-    if (fd === 1) printer.write(bytes);
+    if (fd === 1) print(LOG_LEVEL, decoder.write(bytes), true);
     else if (reported.length <= REPORT_BYTES_MAX) reported += Buffer.from(bytes).toString("latin1");
   };
   const { code, signal, error } = runCommandSync({ file: "bash", args: ["-c", WRAPPER], cwd: ROOT, input }, onOutput);
-  printer.end();
-  // Text before the first report comes from the sandbox or from the start of bash.
-  const [messages, ...fields] = reported.split("\0");
-  printer.write(Buffer.from(messages, "latin1"));
-  printer.end();
+  print(LOG_LEVEL, decoder.end(), true);
+  // Text before the first report comes from the sandbox or from the start of bash, and text after the last from the proxy.
+  const [before, ...fields] = reported.split("\0");
+  const messages = before + (fields.at(-2) === "=" ? fields.at(-1) : "");
+  if (messages !== "") print(LOG_LEVEL, Buffer.from(messages, "latin1").toString().trimEnd());
   if (reported.length > REPORT_BYTES_MAX) print(LOG_LEVEL, "bash: the exported variables are too large and were not saved");
   else if (error === undefined) saveState(parseReports(fields));
   return { code, signal, error };

@@ -1,0 +1,4 @@
+// Tells `process.stdout` whether the current run uses commands, without loading the modules that run them.
+
+/** The number of the last run that used a command. @type {number | undefined} */
+exports.lastRun = undefined;

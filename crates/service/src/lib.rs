@@ -18,6 +18,7 @@ pub mod metrics;
 mod names;
 pub mod packages;
 pub mod projects;
+mod proposal;
 pub mod quotas;
 mod readiness;
 pub mod run;

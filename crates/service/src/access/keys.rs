@@ -4,11 +4,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::node::{Cluster, ProposeError, Writer};
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteKey, KeyRecord, KeyRole, PutKey, Reason, Refused};
 use common::caller::{Caller, Identity, Owner, Principal, Role};
 
 use super::KeyHash;
+use crate::proposal::Proposal;
 
 /// Creates, lists and revokes API keys. Cheap to clone.
 #[derive(Clone)]
@@ -133,12 +133,10 @@ impl Keys {
             principal: &caller.principal,
             owner: "",
         };
-        let written = self.cluster.propose(kind, writer, caller.deadline());
-        match written.await?.reply.outcome {
-            Some(Outcome::Done(_)) => Ok(()),
-            Some(Outcome::Refused(refused)) => Err(error(&refused, name)),
-            _ => Err(KeyError::Refused { reason: 0 }),
-        }
+        Proposal::new(&self.cluster, kind, writer, caller.deadline())
+            .commit(|refused| error(refused, name))
+            .await?;
+        Ok(())
     }
 }
 

@@ -7,7 +7,6 @@ use std::sync::Weak;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
-use cluster::node::Writer;
 use cluster::proto::command::Kind;
 use cluster::proto::{BlobRecord, PutBlob};
 use cluster::state::PAGE_ROWS_MAX;
@@ -15,6 +14,7 @@ use storage::{BlobError, BlobId, BlobStore, StoredBlob};
 use tokio::time::MissedTickBehavior;
 
 use super::{Blobs, Error, Inner, MaintenanceRound, Voters, is_alive, remote};
+use crate::proposal::Proposal;
 
 /// Files younger than this are not removed, because a command may be about to reference them.
 pub const GRACE: Duration = Duration::from_secs(3600);
@@ -225,8 +225,8 @@ impl Blobs {
                 };
                 self.put_in_bucket(bucket, id, bytes, deadline).await?;
                 put.in_bucket = true;
-                cluster
-                    .propose(Kind::PutBlob(put), Writer::default(), deadline)
+                Proposal::internal(cluster, Kind::PutBlob(put), deadline)
+                    .send()
                     .await?;
                 upkeep.uploaded += 1;
             }
@@ -268,8 +268,8 @@ impl Blobs {
         }
         put.holders = holders.into_iter().collect();
         let deadline = Instant::now() + STEP_TIMEOUT;
-        cluster
-            .propose(Kind::PutBlob(put), Writer::default(), deadline)
+        Proposal::internal(cluster, Kind::PutBlob(put), deadline)
+            .send()
             .await?;
         Ok(true)
     }

@@ -18,10 +18,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::majority::is_majority;
-use cluster::node::{Cluster, DiskLevel, ProposeError, Writer};
+use cluster::node::{Cluster, DiskLevel, ProposeError};
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
-use cluster::proto::{PutBlob, Reason};
+use cluster::proto::{PutBlob, Reason, Refused};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use storage::{BlobError, BlobId, BlobStore as _, LocalBlobs};
@@ -39,6 +38,7 @@ use self::reference_guard::PendingReferences;
 pub use self::reference_guard::ReferenceGuard;
 pub use self::remote::chunks;
 pub use self::status::{BlobsStatus, MaintenanceRound};
+use crate::proposal::Proposal;
 
 /// Maximum size of a blob in bytes. A blob is held in memory while it is stored or read.
 pub const BLOB_BYTES_MAX: usize = 1 << 30;
@@ -135,24 +135,20 @@ impl Blobs {
             put.holders = self.put_on_majority(id, bytes, deadline).await?;
         }
         let kind = Kind::PutBlob(put);
-        let committed = self
-            .0
-            .cluster
-            .propose_unless_isolated(kind, Writer::default(), deadline)
-            .await?;
-        match committed.reply.outcome {
-            Some(Outcome::Done(_)) => Ok(id),
-            Some(Outcome::Refused(refused)) => match refused.reason() {
-                // The membership changed in the meantime.
-                Reason::NotDurable => Err(Error::NotDurable { id }),
-                // The cluster has not registered this incarnation of the node yet.
-                Reason::StaleIncarnation => Err(ProposeError::NotMember.into()),
-                reason => Err(Error::Refused {
-                    reason: reason.into(),
-                }),
+        let to_error = |refused: &Refused| match refused.reason() {
+            // The membership changed in the meantime.
+            Reason::NotDurable => Error::NotDurable { id },
+            // The cluster has not registered this incarnation of the node yet.
+            Reason::StaleIncarnation => ProposeError::NotMember.into(),
+            reason => Error::Refused {
+                reason: reason.into(),
             },
-            _ => Err(Error::Refused { reason: 0 }),
-        }
+        };
+        Proposal::internal(&self.0.cluster, kind, deadline)
+            .unless_isolated()
+            .commit(to_error)
+            .await?;
+        Ok(id)
     }
 
     async fn put_in_bucket(

@@ -11,7 +11,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::node::{DiskLevel, ProposeError, Writer};
+use cluster::node::{DiskLevel, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{
@@ -23,6 +23,7 @@ use tonic::Code;
 
 use super::reference_guard::ReferenceGuard;
 use super::{Blobs, Error, MaintenanceStats, remote};
+use crate::proposal::Proposal;
 
 /// Maximum assumed clock skew between two nodes.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3);
@@ -169,14 +170,12 @@ impl Blobs {
                 blobs_before_ms,
                 limit: LIMIT,
             });
-            let count = match self
-                .0
-                .cluster
-                .propose(kind, Writer::default(), deadline)
+            let count = match Proposal::internal(&self.0.cluster, kind, deadline)
+                .send()
                 .await
             {
-                Ok(committed) => match committed.reply.outcome {
-                    Some(Outcome::Expired(expired)) => u64::from(expired.count),
+                Ok(committed) => match committed.result {
+                    Ok(Outcome::Expired(expired)) => u64::from(expired.count),
                     _ => return Err(Error::Refused { reason: 0 }),
                 },
                 Err(ProposeError::DiskFull) if Instant::now() < deadline => {

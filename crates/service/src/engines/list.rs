@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use cluster::names::Name;
-use cluster::node::Writer;
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{EngineRecord, EngineState, SetEngineState};
 use cluster::state::PAGE_ROWS_MAX;
 use common::util::hex;
 
 use super::{Engines, Error, WRITE_TIMEOUT};
+use crate::proposal::Proposal;
 
 /// An engine, with the sessions and nodes that use it.
 #[derive(Clone, Debug, PartialEq)]
@@ -93,15 +92,9 @@ impl Engines {
             state: state.into(),
         };
         let kind = Kind::SetEngineState(set);
-        let committed = self
-            .0
-            .cluster
-            .propose(kind, Writer::default(), deadline)
+        Proposal::internal(&self.0.cluster, kind, deadline)
+            .commit(Error::refused)
             .await?;
-        match committed.reply.outcome {
-            Some(Outcome::Done(_)) => Ok(hex::encode(&record.id)),
-            Some(Outcome::Refused(refused)) => Err(Error::refused(&refused)),
-            _ => Err(Error::Refused { reason: 0 }),
-        }
+        Ok(hex::encode(&record.id))
     }
 }

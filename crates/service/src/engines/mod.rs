@@ -14,9 +14,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cluster::architecture::Architecture;
-use cluster::node::{Cluster, Writer};
+use cluster::node::Cluster;
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{EngineRecord, EngineState, PutEngine};
 use supervisor::{Engine, EngineId, EngineMetadata, Options, Workers};
 use tokio::sync::OnceCell;
@@ -29,6 +28,7 @@ pub use self::list::EngineInfo;
 use self::others::OtherEngines;
 pub use self::parts::Parts;
 use crate::blobs::Blobs;
+use crate::proposal::Proposal;
 
 /// An engine other than the node's own is stopped after being idle for this long.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -157,16 +157,10 @@ impl Engines {
 
     async fn write(&self, kind: Kind) -> Result<(), Error> {
         let deadline = Instant::now() + WRITE_TIMEOUT;
-        let committed = self
-            .0
-            .cluster
-            .propose(kind, Writer::default(), deadline)
+        Proposal::internal(&self.0.cluster, kind, deadline)
+            .commit(Error::refused)
             .await?;
-        match committed.reply.outcome {
-            Some(Outcome::Done(_)) => Ok(()),
-            Some(Outcome::Refused(refused)) => Err(Error::refused(&refused)),
-            _ => Err(Error::Refused { reason: 0 }),
-        }
+        Ok(())
     }
 
     /// Rejects an engine that an operator has retired, even if it still has warm processes. This is called before

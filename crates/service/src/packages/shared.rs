@@ -4,10 +4,9 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use cluster::node::{Cluster, Writer};
+use cluster::node::Cluster;
 use cluster::proto::PutPackage;
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::state::PACKS;
 use common::util::clock::now_ms;
 use common::util::error_chain::error_chain;
@@ -19,6 +18,7 @@ use super::graph::PACKAGES_MAX;
 use super::unpack::PackageFiles;
 use crate::blobs;
 use crate::blobs::{Blobs, Pack};
+use crate::proposal::Proposal;
 
 /// Time limit for making one package durable.
 const STORE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -129,9 +129,9 @@ impl Store {
             code_end: files.code_end as u64,
             all_bytes_max: self.all_bytes_max,
         });
-        let put = self.cluster.propose(put, Writer::default(), deadline);
+        let put = Proposal::internal(&self.cluster, put, deadline);
         // If the write is refused, other nodes simply fetch the package from the registry.
-        if let Some(Outcome::Done(_)) = put.await?.reply.outcome {
+        if put.send().await?.result.is_ok() {
             tracing::info!(bytes = files.bytes, "stored a package in the cluster");
         }
         Ok(())

@@ -1,16 +1,15 @@
 //! Records in the cluster that a task is about to make a call with side effects. If this node is then lost, the task
 //! is not restarted, so the call is never made twice.
 
-use cluster::node::Writer;
 use cluster::proto::TaskCallsOut;
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::state::EGRESS_LEVEL;
 use common::caller::Caller;
 use egress::{BeforeCalls, Failure, FailureCode};
 use futures::FutureExt as _;
 
 use super::runs::Inner;
+use crate::proposal::Proposal;
 use crate::sessions::TaskFence;
 
 impl Inner {
@@ -29,9 +28,9 @@ impl Inner {
                 return Ok(());
             }
             let caller = Caller::default();
-            let proposed = cluster.propose(command, Writer::default(), caller.deadline());
-            let why = match proposed.await.map(|committed| committed.reply.outcome) {
-                Ok(Some(Outcome::Refused(_))) => "the task has moved to another node".to_owned(),
+            let proposed = Proposal::internal(&cluster, command, caller.deadline()).send();
+            let why = match proposed.await.map(|committed| committed.result) {
+                Ok(Err(_)) => "the task has moved to another node".to_owned(),
                 Ok(_) => return Ok(()),
                 Err(error) => error.to_string(),
             };

@@ -2,9 +2,8 @@
 
 use std::time::Instant;
 
-use cluster::node::{ProposeError, Writer};
+use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{MarkTemplateHeap, TemplateRecord};
 use cluster::state::TEMPLATES;
 use common::caller::{Caller, Owner, Principal};
@@ -17,6 +16,7 @@ use super::ownership::check_name;
 use super::warm::{Chain, WarmProcess};
 use super::{CLAIM_TIMEOUT, Error, HeapId, Inner, SessionInfo, Sessions, Target};
 use crate::allowlists::Allowlists;
+use crate::proposal::Proposal;
 
 /// The template of requests that name none.
 pub const DEFAULT_TEMPLATE: &str = "default";
@@ -220,15 +220,11 @@ impl Sessions {
             memory_bytes: bytes.min(self.template_bytes_max()),
         });
         let deadline = Instant::now() + CLAIM_TIMEOUT;
-        let committed = self
-            .inner
-            .cluster
-            .propose(mark, Writer::default(), deadline)
+        let committed = Proposal::internal(&self.inner.cluster, mark, deadline)
+            .send()
             .await?;
-        match committed.reply.outcome {
-            Some(Outcome::Done(_)) => self.inner.applied(committed.index).await,
-            _ => Err(Error::HeapNotFound { heap }),
-        }
+        committed.result.map_err(|_| Error::HeapNotFound { heap })?;
+        self.inner.applied(committed.index).await
     }
 }
 

@@ -6,11 +6,11 @@ mod error;
 use std::sync::Arc;
 
 use cluster::names::Name;
-use cluster::node::{Cluster, Committed, ProposeError};
+use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{DeleteTag, HandOver, PutTag, Reason, TagRecord};
+use cluster::proto::{DeleteTag, HandOver, PutTag, Reason, Refused, TagRecord};
 use cluster::state::{PAGE_ROWS_MAX, TAG_VALUE_BYTES_MAX, is_name};
 use common::caller::{Caller, Owner};
 use serde_json::value::RawValue;
@@ -19,6 +19,7 @@ pub use self::error::Error;
 use super::OverQuota;
 use super::names::{NameRange, cursor};
 use super::sessions::{self, HeapId, Sessions};
+use crate::proposal::{Proposal, Verdict};
 
 /// The tags of the cluster. Cheap to clone.
 #[derive(Clone)]
@@ -125,7 +126,7 @@ impl Tags {
             heap_id: HeapId::to_record(heap),
         };
         let kind = Kind::PutTag(put);
-        let committed = self.write(caller, kind).await?;
+        let committed = Proposal::by(&self.cluster, kind, caller).send().await?;
         version(committed, || match heap {
             Some(heap) => Error::HeapNotFound { heap },
             None => Error::NotFound { name },
@@ -166,7 +167,7 @@ impl Tags {
             name: caller.name(&name).as_stored().to_owned(),
             if_version,
         });
-        let committed = self.write(caller, kind).await?;
+        let committed = Proposal::by(&self.cluster, kind, caller).send().await?;
         version(committed, || Error::NotFound { name })
     }
 
@@ -180,21 +181,19 @@ impl Tags {
             what: Some(What::Tag(caller.name(name).as_stored().to_owned())),
             owner: to.record().to_owned(),
         });
-        let committed = self.write(caller, hand_over).await?;
-        match committed.reply.outcome {
-            Some(Outcome::Done(_)) => {}
-            Some(Outcome::Refused(refused)) => {
-                let name = name.to_owned();
-                return Err(match refused.reason() {
-                    Reason::NotFound => Error::NotFound { name },
-                    Reason::Exists => Error::Exists { name },
-                    _ => Error::Refused {
-                        reason: refused.reason,
-                    },
-                });
+        let to_error = |refused: &Refused| {
+            let name = name.to_owned();
+            match refused.reason() {
+                Reason::NotFound => Error::NotFound { name },
+                Reason::Exists => Error::Exists { name },
+                _ => Error::Refused {
+                    reason: refused.reason,
+                },
             }
-            _ => return Err(Error::Refused { reason: 0 }),
-        }
+        };
+        Proposal::by(&self.cluster, hand_over, caller)
+            .commit(to_error)
+            .await?;
         let theirs = caller.clone().for_owner(to.clone());
         let read = self.get(&theirs, name, Freshness::Newest).await;
         // The write is committed: the read's own error would say that nothing was done.
@@ -259,13 +258,6 @@ impl Tags {
         })
     }
 
-    async fn write(&self, caller: &Caller, kind: Kind) -> Result<Committed, ProposeError> {
-        let written = self
-            .cluster
-            .propose(kind, caller.writer(), caller.deadline());
-        written.await
-    }
-
     async fn ensure_freshness(&self, caller: &Caller, freshness: Freshness) -> Result<(), Error> {
         if freshness == Freshness::Newest {
             self.cluster.linearizable(caller.deadline()).await?;
@@ -297,10 +289,10 @@ fn tag(record: TagRecord) -> Result<Tag, Error> {
 }
 
 /// Extracts the tag's version from the cluster's reply, or converts a refusal to an error.
-fn version(committed: Committed, missing: impl FnOnce() -> Error) -> Result<u64, Error> {
-    match committed.reply.outcome {
-        Some(Outcome::TagWritten(written)) => Ok(written.version),
-        Some(Outcome::Refused(refused)) => Err(match refused.reason() {
+fn version(committed: Verdict, missing: impl FnOnce() -> Error) -> Result<u64, Error> {
+    match committed.result {
+        Ok(Outcome::TagWritten(written)) => Ok(written.version),
+        Err(refused) => Err(match refused.reason() {
             Reason::VersionMismatch => Error::VersionMismatch {
                 actual: refused.actual,
             },

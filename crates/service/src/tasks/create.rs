@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{CreateTask, Reason};
+use cluster::proto::{CreateTask, Reason, Refused};
 use cluster::state::{are_labels, is_name};
 use common::caller::Caller;
 use sha2::{Digest as _, Sha256};
@@ -14,6 +14,7 @@ use super::{
     Error, NewTask, PAUSE_MS_MAX, RETRIES_MAX, Task, TaskId, Tasks, WAIT_MS_MAX, When, now_ms,
     record, requirements,
 };
+use crate::proposal::Proposal;
 use crate::run::program::LOSSES_MAX;
 use crate::sessions;
 use crate::sessions::{HeapId, Target};
@@ -93,23 +94,14 @@ impl Tasks {
         }
         let heap = HeapId::from_bytes(&command.parent_heap);
         let kind = Kind::CreateTask(command);
-        let committed = inner.cluster.propose(kind, caller.writer(), deadline);
-        let committed = committed.await?;
-        let made = match committed.reply.outcome {
-            Some(Outcome::TaskCreated(made)) => made,
-            Some(Outcome::Refused(refused)) => {
-                return Err(match (refused.reason(), heap) {
-                    (Reason::NotFound, Some(heap)) => sessions::Error::HeapNotFound { heap }.into(),
-                    _ => self.refused(&refused, &id),
-                });
-            }
-            _ => return Err(Error::Record),
+        let to_error = |refused: &Refused| match (refused.reason(), heap) {
+            (Reason::NotFound, Some(heap)) => Error::from(sessions::Error::HeapNotFound { heap }),
+            _ => self.refused(refused, &id),
         };
-        // Wait until this node has applied the commit, so that the read below finds the task.
-        let state = inner.cluster.state();
-        if !state.wait_applied(committed.index, deadline).await {
-            return Err(cluster::node::ProposeError::Unknown.into());
-        }
+        let proposal = Proposal::new(&inner.cluster, kind, caller.writer(), deadline);
+        let Outcome::TaskCreated(made) = proposal.applied_locally().commit(to_error).await? else {
+            return Err(Error::Record);
+        };
         let id = TaskId::of_record(&made.id);
         Ok(CreatedTask {
             task: self.load_local(&id).await.map_err(Error::after_commit)?,

@@ -33,7 +33,6 @@ use cluster::names::Name;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteTask, HandOver, Reason, Refused, TaskRecord};
 use cluster::state::PAGE_ROWS_MAX;
 use common::caller::{Caller, Owner, Role, Scope};
@@ -62,6 +61,7 @@ use super::blobs::Blobs;
 use super::executions::Executions;
 use super::run::{ExecutionId, StoredReply};
 use super::sessions::TaskFence;
+use crate::proposal::Proposal;
 
 /// Maximum number of retries of a task.
 pub const RETRIES_MAX: u32 = 100;
@@ -331,23 +331,14 @@ impl Tasks {
         if caller.role != Role::Admin {
             self.require_visible(caller, id).await?;
         }
-        let committed = cluster.propose(kind, caller.writer(), deadline).await?;
-        match committed.reply.outcome {
-            Some(Outcome::Done(_)) => {}
-            Some(Outcome::Refused(refused)) if refused.reason() == Reason::WrongState => {
-                return Err(Error::WrongState(conflict));
-            }
-            Some(Outcome::Refused(refused)) => return Err(self.refused(&refused, id)),
-            _ => return Err(Error::Record),
-        }
-        match cluster
-            .state()
-            .wait_applied(committed.index, deadline)
-            .await
-        {
-            true => Ok(()),
-            false => Err(cluster::node::ProposeError::Unknown.into()),
-        }
+        Proposal::new(cluster, kind, caller.writer(), deadline)
+            .applied_locally()
+            .commit(|refused| match refused.reason() {
+                Reason::WrongState => Error::WrongState(conflict),
+                _ => self.refused(refused, id),
+            })
+            .await?;
+        Ok(())
     }
 
     fn refused(&self, refused: &Refused, id: &TaskId) -> Error {

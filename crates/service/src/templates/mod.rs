@@ -10,7 +10,6 @@ use std::sync::Arc;
 use cluster::names::Name;
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteTemplate, PutTemplate, Reason, TemplateRecord};
 use cluster::state::{TEMPLATE_TEXT_BYTES_MAX, TemplateIndex};
 use common::caller::{Caller, Owner, Role, Scope};
@@ -23,6 +22,7 @@ pub use self::error::Error;
 pub use self::preload::Preloader;
 use crate::engines::Engines;
 use crate::executions::Executions;
+use crate::proposal::Proposal;
 use crate::run::ExecutionRequest;
 use crate::sessions::{self, HeapId};
 
@@ -233,12 +233,9 @@ impl Templates {
     }
 
     async fn write(&self, caller: &Caller, kind: Kind, missing: Error) -> Result<(), Error> {
-        let proposed = self
-            .cluster
-            .propose(kind, caller.writer(), caller.deadline())
-            .await;
+        let proposed = Proposal::by(&self.cluster, kind, caller).send().await;
         let committed = proposed.map_err(sessions::Error::from)?;
-        if let Some(Outcome::Refused(refused)) = committed.reply.outcome {
+        if let Err(refused) = committed.result {
             return Err(match refused.reason() {
                 Reason::NotFound => missing,
                 Reason::Full => Error::TooMany,

@@ -3,9 +3,8 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::node::{Cluster, Writer};
+use cluster::node::Cluster;
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{LetterKind, Reason, TaskLetter, TaskRecord, TaskState, TaskStep, TellTask};
 use cluster::state::REPLY_BYTES_MAX;
 use prost::Message as _;
@@ -15,6 +14,7 @@ use worker_protocol::Answer;
 use super::step::connection_lost;
 use crate::blobs;
 use crate::blobs::Blobs;
+use crate::proposal::Proposal;
 use crate::sessions::{Error, TaskFence};
 
 /// Timeout of one write attempt. `RETRY_DELAY` is the delay before the next attempt.
@@ -152,17 +152,15 @@ impl TaskInbox {
     async fn write(&self, kind: Kind) -> Result<(), Error> {
         loop {
             let deadline = Instant::now() + WRITE_TIMEOUT;
-            match Box::pin(
-                self.cluster
-                    .propose(kind.clone(), Writer::default(), deadline),
-            )
-            .await
+            match Proposal::internal(&self.cluster, kind.clone(), deadline)
+                .send()
+                .await
             {
-                Ok(committed) => match committed.reply.outcome {
-                    Some(Outcome::Refused(refused)) if refused.reason() == Reason::TaskFenced => {
+                Ok(committed) => match committed.result {
+                    Err(refused) if refused.reason() == Reason::TaskFenced => {
                         return Err(Error::TaskOver);
                     }
-                    Some(Outcome::Refused(refused)) => {
+                    Err(refused) => {
                         return Err(Error::Refused {
                             reason: refused.reason,
                         });

@@ -20,6 +20,7 @@ use supervisor::{EngineId, Language};
 
 use super::types::HeapIdInputs;
 use super::{Error, HeapId, Inner, Reply, Scope, StatefulRun, TaskFence};
+use crate::proposal::Proposal;
 
 /// Time limit for one commit attempt. A retry proposes the same commit, so at most one attempt takes effect.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -100,19 +101,14 @@ impl Inner {
         let mut exposed = false;
         loop {
             let deadline = Instant::now() + ATTEMPT_TIMEOUT;
-            let (cluster, kind) = (&self.cluster, kind.clone());
+            let mut proposal = Proposal::new(&self.cluster, kind.clone(), writer, deadline);
             let may_release = is_releasable && !exposed;
-            let proposed = match may_release {
-                true => {
-                    cluster
-                        .propose_unless_isolated(kind, writer, deadline)
-                        .await
-                }
-                false => cluster.propose(kind, writer, deadline).await,
-            };
-            match proposed {
-                Ok(committed) => match committed.reply.outcome {
-                    Some(Outcome::HeapCommitted(made)) => {
+            if may_release {
+                proposal = proposal.unless_isolated();
+            }
+            match proposal.send().await {
+                Ok(committed) => match committed.result {
+                    Ok(Outcome::HeapCommitted(made)) => {
                         let made = HeapId::from_record(&made.heap_id)?.ok_or(Error::Record)?;
                         if made == heap {
                             self.committed.fetch_max(committed.index, Ordering::Relaxed);
@@ -123,7 +119,7 @@ impl Inner {
                         applied.map_err(Error::after_commit)?;
                         return Ok(HeapCommitOutcome::Before(made));
                     }
-                    Some(Outcome::Refused(refused)) => {
+                    Err(refused) => {
                         // An earlier attempt may have been committed before the session moved on. A heap id hashes
                         // everything that the run did, so if this heap exists, this run created it.
                         if exposed {
@@ -146,7 +142,7 @@ impl Inner {
                     unknown();
                 }
                 Err(error @ ProposeError::TooLarge { .. }) => return Err(error.into()),
-                Err(_) if may_release && cluster.is_isolated() => return Err(Error::Isolated),
+                Err(_) if may_release && self.cluster.is_isolated() => return Err(Error::Isolated),
                 // Freeing disk space takes outside action, so retrying soon would not help.
                 Err(error @ ProposeError::DiskFull) if !exposed => return Err(error.into()),
                 Err(error) if !exposed && started.elapsed() > SUBMIT_TIMEOUT => {

@@ -14,7 +14,6 @@ use std::time::Instant;
 use cluster::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{
     CommitRecord, DeleteSession, HandOver, MoveSession, Reason, RenameSession, SessionRecord,
 };
@@ -26,6 +25,7 @@ use self::create::hosts;
 use super::ownership::check_name;
 use super::{Error, HeapId, Sessions};
 use crate::names::{NameRange, cursor};
+use crate::proposal::Proposal;
 
 /// The description of a session that callers receive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -394,23 +394,18 @@ impl Sessions {
         heap: Option<HeapId>,
         deadline: Instant,
     ) -> Result<u64, Error> {
-        let committed = self
-            .inner
-            .cluster
-            .propose(kind, caller.writer(), deadline)
+        let committed = Proposal::new(&self.inner.cluster, kind, caller.writer(), deadline)
+            .send()
             .await?;
-        match committed.reply.outcome {
-            Some(Outcome::SessionClaimed(_) | Outcome::Done(_)) => {
-                // Let the caller's next request to this node see the write. It is committed even if this node lags.
-                let _ = self.inner.applied(committed.index).await;
-                Ok(committed.index)
-            }
-            Some(Outcome::Refused(refused)) => Err(match (refused.reason(), heap) {
+        committed
+            .result
+            .map_err(|refused| match (refused.reason(), heap) {
                 (Reason::NotFound, Some(heap)) => Error::HeapNotFound { heap },
                 _ => Error::refused(&refused, name.plain()),
-            }),
-            _ => Err(Error::Record),
-        }
+            })?;
+        // Let the caller's next request to this node see the write. It is committed even if this node lags.
+        let _ = self.inner.applied(committed.index).await;
+        Ok(committed.index)
     }
 
     /// Looks up a session by name in the caller's namespace.

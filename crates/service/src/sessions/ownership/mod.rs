@@ -20,6 +20,7 @@ use supervisor::{EngineId, Workers};
 
 use super::{CLAIM_TIMEOUT, Error, Inner, SessionOwner, Sessions, Target};
 use crate::engines;
+use crate::proposal::Proposal;
 
 /// Time limit for another node to report whether one of its sessions is warm.
 const WARM_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -183,9 +184,9 @@ impl Inner {
             principal,
             owner: name.owner(),
         };
-        let committed =
-            self.cluster
-                .propose_unless_isolated(Kind::ClaimSession(claim), writer, deadline);
+        let committed = Proposal::new(&self.cluster, Kind::ClaimSession(claim), writer, deadline)
+            .unless_isolated()
+            .send();
         let committed = committed.await.map_err(|error| match error {
             // Whatever the outcome of the claim, no code has run.
             ProposeError::Unknown | ProposeError::NoLeader if self.cluster.is_isolated() => {
@@ -194,12 +195,12 @@ impl Inner {
             error => error.into(),
         })?;
         self.applied(committed.index).await?;
-        let owner = match committed.reply.outcome {
-            Some(Outcome::SessionClaimed(_)) => {
+        let owner = match committed.result {
+            Ok(Outcome::SessionClaimed(_)) => {
                 self.metrics.claimed();
                 SessionOwner::Here
             }
-            Some(Outcome::Refused(refused)) => match refused.reason() {
+            Err(refused) => match refused.reason() {
                 Reason::ClaimedRecently => SessionOwner::There(refused.actual),
                 Reason::StaleIncarnation if refused.actual == self.cluster.incarnation() => {
                     return Err(Error::LeaseExpired);

@@ -12,9 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use cluster::node::{DiskLevel, Writer};
+use cluster::node::DiskLevel;
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitRecord, PutImage};
 use common::util::error_chain::error_chain;
 use futures::future::OptionFuture;
@@ -29,6 +28,7 @@ use tokio::task::spawn_blocking;
 use self::memory_budget::HeapSizeLimit;
 use super::warm::{Chain, WarmProcess};
 use super::{Error, HeapId, Inner, Sessions};
+use crate::proposal::Proposal;
 
 /// Limits for decoding a committed delta. The committing node enforced its own, so these only contain corruption.
 const DELTA_LIMITS: DeltaLimits = DeltaLimits {
@@ -312,15 +312,10 @@ impl Inner {
             engine_id: engine_id.0.to_vec(),
             base_heap,
         };
-        let committed = self
-            .cluster
-            .propose(Kind::PutImage(put), Writer::default(), deadline)
+        Proposal::internal(&self.cluster, Kind::PutImage(put), deadline)
+            .commit(|refused| Error::refused(refused, ""))
             .await?;
-        match committed.reply.outcome {
-            Some(Outcome::Done(_)) => Ok(size),
-            Some(Outcome::Refused(refused)) => Err(Error::refused(&refused, "")),
-            _ => Err(Error::Record),
-        }
+        Ok(size)
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::node::{Cluster, Writer};
+use cluster::node::Cluster;
 use cluster::proto::PinImport;
 use cluster::proto::command::Kind;
-use cluster::proto::reply::Outcome;
 use cluster::state::IMPORT_PINS;
 
+use crate::proposal::Proposal;
 use crate::sessions::Error;
 
 /// A tenth of the pin's lease.
@@ -59,9 +59,8 @@ impl ImportPin {
         self.renewed = Some(Instant::now());
         let deadline = Instant::now() + WRITE_TIMEOUT;
         let kind = Kind::PinImport(self.command.clone());
-        let committed = self
-            .cluster
-            .propose(kind, Writer::default(), deadline)
+        let committed = Proposal::internal(&self.cluster, kind, deadline)
+            .send()
             .await?;
         // The import skips heaps that exist locally, so this node must know of every collection before the pin.
         let is_applied = self
@@ -69,7 +68,7 @@ impl ImportPin {
             .state()
             .wait_applied(committed.index, deadline)
             .await;
-        if !is_applied || matches!(committed.reply.outcome, Some(Outcome::Refused(_))) {
+        if !is_applied || committed.result.is_err() {
             return Err(Error::Unavailable {
                 reason: "the cluster is too busy for this import".into(),
             });
@@ -88,7 +87,7 @@ impl Drop for ImportPin {
         let kind = Kind::PinImport(self.command.clone());
         tokio::spawn(async move {
             let deadline = Instant::now() + WRITE_TIMEOUT;
-            if let Err(error) = cluster.propose(kind, Writer::default(), deadline).await {
+            if let Err(error) = Proposal::internal(&cluster, kind, deadline).send().await {
                 tracing::debug!(%error, "cannot release an import's pin; it will expire");
             }
         });

@@ -1,0 +1,110 @@
+//! Proposes a command to the cluster, and separates a refusal from the other outcomes.
+
+use std::time::Instant;
+
+use cluster::node::{Cluster, ProposeError, Writer};
+use cluster::proto::Refused;
+use cluster::proto::command::Kind;
+use cluster::proto::reply::Outcome;
+use common::caller::Caller;
+use futures::future::BoxFuture;
+
+/// A command that has not been sent yet.
+#[must_use]
+pub struct Proposal<'a> {
+    cluster: &'a Cluster,
+    // Boxed because a command is large, and would otherwise be embedded in the future of every caller.
+    command: Box<Kind>,
+    writer: Writer<'a>,
+    deadline: Instant,
+    stops_if_isolated: bool,
+    waits_until_applied: bool,
+}
+
+/// The state machine's response to a command. A refused command is in the log too, but has no effect.
+pub struct Verdict {
+    /// The command's log index.
+    pub index: u64,
+    /// The outcome, which is never [`Outcome::Refused`].
+    pub result: Result<Outcome, Refused>,
+}
+
+impl<'a> Proposal<'a> {
+    /// A command that the node issues on its own behalf.
+    pub fn internal(cluster: &'a Cluster, command: Kind, deadline: Instant) -> Self {
+        Self::new(cluster, command, Writer::default(), deadline)
+    }
+
+    /// A command with the identity and the timeout of `caller`.
+    pub fn by(cluster: &'a Cluster, command: Kind, caller: &'a Caller) -> Self {
+        Self::new(cluster, command, caller.writer(), caller.deadline())
+    }
+
+    /// A command that is recorded as written by `writer`.
+    pub fn new(cluster: &'a Cluster, command: Kind, writer: Writer<'a>, deadline: Instant) -> Self {
+        Self {
+            cluster,
+            command: Box::new(command),
+            writer,
+            deadline,
+            stops_if_isolated: false,
+            waits_until_applied: false,
+        }
+    }
+
+    /// Stops waiting for the commit as soon as this node is isolated.
+    pub fn unless_isolated(mut self) -> Self {
+        self.stops_if_isolated = true;
+        self
+    }
+
+    /// Also waits until this node has applied the command, so that local reads see it. If an accepted command is not
+    /// applied by the deadline, the error is [`ProposeError::Unknown`].
+    pub fn applied_locally(mut self) -> Self {
+        self.waits_until_applied = true;
+        self
+    }
+
+    /// Commits the command, and converts a refusal with `to_error`.
+    pub async fn commit<E: From<ProposeError>>(
+        self,
+        to_error: impl FnOnce(&Refused) -> E,
+    ) -> Result<Outcome, E> {
+        let verdict = self.send().await?;
+        verdict.result.map_err(|refused| to_error(&refused))
+    }
+
+    /// Commits the command, for a caller that needs the log index or can recover from a refusal.
+    pub fn send(self) -> BoxFuture<'a, Result<Verdict, ProposeError>> {
+        let Self {
+            cluster,
+            command,
+            writer,
+            deadline,
+            stops_if_isolated,
+            waits_until_applied,
+        } = self;
+        Box::pin(async move {
+            let committed = if stops_if_isolated {
+                cluster
+                    .propose_unless_isolated(*command, writer, deadline)
+                    .await?
+            } else {
+                cluster.propose(*command, writer, deadline).await?
+            };
+            let index = committed.index;
+            let result = match committed.reply.outcome {
+                Some(Outcome::Refused(refused)) => Err(refused),
+                Some(outcome) => Ok(outcome),
+                // An outcome that this version cannot decode must not count as success.
+                None => Err(Refused::default()),
+            };
+            let is_lagging =
+                waits_until_applied && !cluster.state().wait_applied(index, deadline).await;
+            if is_lagging && result.is_ok() {
+                return Err(ProposeError::Unknown);
+            }
+            Ok(Verdict { index, result })
+        })
+    }
+}

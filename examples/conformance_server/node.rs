@@ -38,7 +38,7 @@ pub async fn start(config: Arc<Config>, directory: &Path) -> anyhow::Result<(Ser
     let egress = Egress::new(&config.net)?;
     let mut services = Services::new(config, (directory, false), workers, egress, cluster, blobs)?;
     services.executions.runs().set_node(node);
-    let runner = Runner::start(&services.tasks, &services.agents);
+    let runner = Runner::start(&services.tasks, Arc::new(services.agents.clone()));
     // Simulate nodes with different limits: the node that accepts a task allows more than the node that runs it.
     let Services {
         config,

@@ -94,7 +94,7 @@ impl Node {
                 services.ready.clone(),
                 services.config.sessions.templates.preload.clone(),
             ),
-            runner: Runner::start(&services.tasks, &services.agents),
+            runner: Runner::start(&services.tasks, Arc::new(services.agents.clone())),
             services,
         };
         let cluster = &node.services.cluster;

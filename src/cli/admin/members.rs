@@ -371,7 +371,7 @@ async fn set_draining(
 
 async fn wait_idle(connection: &Connection, name: &str) -> Result<(), AdminError> {
     connection
-        .wait("the node is still running code", async |status| {
+        .wait("the node is still running code or agents", async |status| {
             if member(status, name).is_none_or(|member| !member.alive) {
                 // A dead node has no executions left.
                 return Some(());
@@ -380,7 +380,9 @@ async fn wait_idle(connection: &Connection, name: &str) -> Result<(), AdminError
                 if let Ok(of_node) = connection.status_of(channel, name).await {
                     // Until the node itself has seen the drain, it may accept another execution.
                     let knows = member(&of_node, name).is_some_and(|itself| itself.draining);
-                    let left = of_node.executions_running + of_node.executions_queued;
+                    let left = of_node.executions_running
+                        + of_node.executions_queued
+                        + of_node.agents_running;
                     return (knows && left == 0).then_some(());
                 }
             }

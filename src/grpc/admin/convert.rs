@@ -51,6 +51,7 @@ pub fn node_status(status: &NodeStatus) -> NodeStatusReply {
         joint: status.joint,
         executions_running: 0,
         executions_queued: 0,
+        agents_running: 0,
         executions_finished: 0,
         executions_duration_us: 0,
         proposals_open: 0,

@@ -75,6 +75,7 @@ impl Admin for AdminService {
         let stats = self.services.executions.runs().stats();
         reply.executions_running = stats.unfinished.saturating_sub(stats.queued) as u64;
         reply.executions_queued = stats.queued as u64;
+        reply.agents_running = self.services.agents.running_count() as u64;
         (reply.executions_finished, reply.executions_duration_us) = service::metrics::run_totals();
         reply
             .warnings

@@ -20,8 +20,7 @@ pub enum Operation {
     Tool = 4,
     /// A command that runs in a sandbox on the node.
     Command = 5,
-    /// A request by an agent's loop, such as a model call. The request names the action.
-    Agent = 6,
+    // Do not reuse 6: the engine of 0.3.0 has an operation with that number.
 }
 
 /// Starts a host call.

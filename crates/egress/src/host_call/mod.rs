@@ -64,7 +64,6 @@ fn built_in(operation: i32) -> &'static dyn HostCall {
         Operation::Command => {
             &NotConfigured("commands are disabled on this node; start it with --allow-commands")
         }
-        Operation::Agent => &NotConfigured("only an agent's own task may make this call"),
         Operation::Unknown => &other::Unsupported,
     }
 }
@@ -84,9 +83,7 @@ impl CallShape {
     /// The shape of an operation, given its number on the wire.
     pub fn of(operation: i32) -> Self {
         match Operation::try_from(operation).unwrap_or(Operation::Unknown) {
-            Operation::Fetch | Operation::Tool | Operation::Command | Operation::Agent => {
-                Self::Request
-            }
+            Operation::Fetch | Operation::Tool | Operation::Command => Self::Request,
             Operation::WebSocket => Self::Connection,
             Operation::Signal | Operation::Unknown => Self::Answer,
         }

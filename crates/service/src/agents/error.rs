@@ -68,6 +68,9 @@ pub enum Error {
     /// The agent has changed since the loop last read it.
     #[error("the agent has changed in the meantime")]
     Changed,
+    /// The node is draining, and this attempt has no command in progress.
+    #[error("the node is draining, so the agent continues on another node")]
+    Draining,
     /// The model cannot be used.
     #[error(transparent)]
     Model(#[from] ModelError),
@@ -157,6 +160,7 @@ impl CallerError for Error {
             Self::NoProject | Self::Running | Self::TaskOver | Self::Changed => {
                 ErrorCode::AgentState
             }
+            Self::Draining => ErrorCode::Draining,
             Self::TooManyTasks => ErrorCode::TooManyTasks,
             Self::KeyReused => ErrorCode::IdempotencyConflict,
             Self::Model(_) => ErrorCode::ModelUnavailable,

@@ -44,6 +44,9 @@ pub(super) enum StoredEvent {
         /// Set if the result consists of messages that answer a question.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         messages_read: Option<u64>,
+        /// Whether the call was rejected before it could start.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_skipped: bool,
     },
     Note {
         text: String,

@@ -7,73 +7,28 @@ use cluster::proto::{AdvanceAgent, AgentRecord, AgentState, CreateTask, TaskReco
 use common::caller::{Caller, Identity, Owner, Principal};
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::{now_ms, rfc3339};
-use models::{StopReason, ToolResult};
-use serde::{Deserialize, Serialize};
+use models::{ToolResult, Usage};
 
+use super::decision::{Action, LoopState, PendingCall};
 use super::events::StoredEvent;
 use super::model_calls::Failure;
 use super::record::{AgentSettings, Stop, Summary, decode, encode, excerpt};
 use super::tools::ToolOutput;
-use super::transcript::Transcript;
+use super::transcript::{Spending, Transcript};
 use super::{AgentWait, Agents, Error, LoopInput, WaitReason};
 use crate::run::program::LOSSES_MAX;
 
 /// Delay before another attempt to commit a checkpoint.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// A request of `loop.js`, which documents the reply.
-#[derive(Debug, Deserialize)]
-#[serde(tag = "action", rename_all = "snake_case")]
-pub(super) enum Action {
-    /// Only reports the state.
-    State,
-    /// Calls the model.
-    Turn,
-    /// Replaces the conversation with the model's summary of it.
-    Compact,
-    /// Runs the pending call, and adds `remark` to its result.
-    Tool { remark: Option<String> },
-    /// Resolves the pending call with the unread messages.
-    Answer,
-    /// Resolves the pending call with an error, without running it.
-    Reject { text: String },
-    /// Adds a remark for the model.
-    Note { text: String },
-    /// Makes the agent idle.
-    Finish,
-    /// Stops until the next message.
-    Wait { reason: WaitReason, text: String },
-    /// Suspends the agent because the provider is overloaded.
-    Sleep { ms: u64, text: String },
-    /// Stops with an error.
-    Fail { text: String },
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct LoopState {
-    pub is_over: bool,
-    call: Option<PendingCall>,
-    has_unread: bool,
-    stop: Option<StopReason>,
-    context_used: f64,
-    is_compactable: bool,
-    overloads: u32,
-    failure: Option<Failure>,
-}
-
-#[derive(Debug, Serialize)]
-struct PendingCall {
-    name: String,
-    question: Option<String>,
-    repeats: u32,
-    is_stale: bool,
-    is_skippable: bool,
-}
-
 /// What a checkpoint changes.
 pub(super) enum Checkpoint {
     Event(Box<StoredEvent>),
     ToolTask(Box<CreateTask>),
+    /// Records that the pending command has not started, before the agent leaves this node.
+    HandOver,
+    /// Changes only the summary.
+    Summary,
     /// Suspends the task until a time in Unix milliseconds, or until its tool task changes.
     Suspend(AgentWait, u64),
     /// Ends the task.
@@ -90,10 +45,12 @@ pub(super) struct LoopHost {
     pub transcript: Transcript,
     /// Whether an earlier attempt may have started the pending call.
     pub is_resumed: bool,
-    summary: Summary,
+    /// The totals that the next checkpoint stores.
+    pub summary: Summary,
     task_id: String,
     fence: u64,
-    is_over: bool,
+    /// Whether the agent has stopped or is suspended.
+    pub is_over: bool,
 }
 
 impl LoopHost {
@@ -128,8 +85,42 @@ impl LoopHost {
         &self.task_id
     }
 
-    pub async fn perform(&mut self, action: Action) -> Result<LoopState, Error> {
-        let mut failure = None;
+    /// Loads the conversation, and takes over from the previous attempt.
+    pub async fn resume(&mut self) -> Result<(), Error> {
+        self.catch_up().await?;
+        if self.summary.discarded_at_message == self.transcript.messages_total() {
+            self.transcript.spent.merge(self.summary.discarded);
+        }
+        // The mark must be gone before the command starts, or a crash would repeat the command.
+        if self.summary.is_command_unstarted {
+            self.commit(Checkpoint::Summary).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets the next node run a pending command, which it would otherwise have to report as interrupted.
+    pub async fn hand_over(&mut self) -> Result<(), Error> {
+        let call = self.transcript.pending.front();
+        if !self.is_resumed && call.is_some_and(|call| call.name == "bash") {
+            self.commit(Checkpoint::HandOver).await?;
+        }
+        Ok(())
+    }
+
+    /// Charges the budget for a reply that does not become an event.
+    pub fn count_discarded(&mut self, usage: Usage, cost_usd: Option<f64>) {
+        let messages = self.transcript.messages_total();
+        if self.summary.discarded_at_message != messages {
+            self.summary.discarded_at_message = messages;
+            self.summary.discarded = Spending::default();
+        }
+        let spending = Spending::of_call(usage, cost_usd);
+        self.summary.discarded.merge(spending);
+        self.transcript.spent.merge(spending);
+    }
+
+    /// Performs an action and commits its result. Returns the failure of a model call, for which nothing is committed.
+    pub async fn perform(&mut self, action: Action) -> Result<Option<Failure>, Error> {
         let wait = |reason, text: &str| AgentWait {
             reason,
             message: excerpt(text),
@@ -137,41 +128,45 @@ impl LoopHost {
             until: None,
         };
         let checkpoint = match action {
-            Action::State => None,
             Action::Turn | Action::Compact => {
                 let called = match action {
                     Action::Turn => Box::pin(self.take_turn()).await,
                     _ => Box::pin(self.compact()).await,
                 };
-                let called = called.map_err(|it| failure = Some(it));
-                called.ok().map(|it| Checkpoint::Event(Box::new(it)))
+                match called {
+                    Ok(event) => Checkpoint::Event(Box::new(event)),
+                    Err(failure) => return Ok(Some(failure)),
+                }
             }
-            Action::Tool { remark } => Some(match Box::pin(self.run_audited_tool()).await? {
+            Action::Tool { remark } => match Box::pin(self.run_audited_tool()).await? {
                 Ok(mut output) => {
-                    output.text.extend(remark.map(|it| format!("\n\n{it}")));
-                    self.tool_result(output, None)?
+                    output
+                        .text
+                        .extend(remark.map(|remark| format!("\n\n{remark}")));
+                    self.tool_result(output, None, false)?
                 }
                 Err(wait) => Checkpoint::Suspend(wait, u64::MAX),
-            }),
+            },
             Action::Answer => {
                 let output = ToolOutput {
                     text: Vec::from(self.transcript.unread.clone()).join("\n\n"),
                     is_error: false,
                 };
-                Some(self.tool_result(output, Some(self.transcript.messages_total()))?)
+                self.tool_result(output, Some(self.transcript.messages_total()), false)?
             }
-            Action::Reject { text } => {
-                let is_error = true;
-                Some(self.tool_result(ToolOutput { text, is_error }, None)?)
+            Action::Reject(text) => {
+                let output = ToolOutput {
+                    text: text.to_owned(),
+                    is_error: true,
+                };
+                let is_skipped = !self.is_resumed;
+                self.tool_result(output, None, is_skipped)?
             }
-            Action::Note { text } => Some(Checkpoint::Event(Box::new(StoredEvent::Note { text }))),
-            Action::Finish => {
-                let answer = excerpt(&self.transcript.last_text);
-                Some(Checkpoint::Stop(Stop::Answer(answer)))
-            }
-            Action::Wait { reason, text } => {
-                Some(Checkpoint::Stop(Stop::Wait(wait(reason, &text))))
-            }
+            Action::Note(text) => Checkpoint::Event(Box::new(StoredEvent::Note {
+                text: text.to_owned(),
+            })),
+            Action::Finish => Checkpoint::Stop(Stop::Answer(excerpt(&self.transcript.last_text))),
+            Action::Wait { reason, text } => Checkpoint::Stop(Stop::Wait(wait(reason, &text))),
             Action::Sleep { ms, text } => {
                 let wake_ms = now_ms().saturating_add(ms);
                 self.summary.overloads = self.summary.overloads.saturating_add(1);
@@ -179,21 +174,16 @@ impl LoopHost {
                     until: Some(rfc3339(wake_ms)),
                     ..wait(WaitReason::Overload, &text)
                 };
-                Some(Checkpoint::Suspend(wait, wake_ms))
+                Checkpoint::Suspend(wait, wake_ms)
             }
-            Action::Fail { text } => Some(Checkpoint::Stop(Stop::Error(excerpt(&text)))),
+            Action::Fail(text) => Checkpoint::Stop(Stop::Error(excerpt(&text))),
         };
-        match checkpoint {
-            Some(checkpoint) => match self.commit(checkpoint).await {
-                // A message has arrived or the tool task has moved on, so the loop must decide again.
-                Err(Error::Changed) => self.catch_up().await?,
-                committed => committed?,
-            },
-            // Unless the loop only asks, it must decide on the state in which its call failed.
-            None if failure.is_some() => {}
-            None => self.catch_up().await?,
+        match self.commit(checkpoint).await {
+            // A message has arrived or the tool task has moved on, so the loop must decide again.
+            Err(Error::Changed) => self.catch_up().await?,
+            committed => committed?,
         }
-        Ok(self.state(failure))
+        Ok(None)
     }
 
     /// Stops the agent because of an error that another attempt would not fix.
@@ -206,6 +196,7 @@ impl LoopHost {
         &self,
         output: ToolOutput,
         messages_read: Option<u64>,
+        is_skipped: bool,
     ) -> Result<Checkpoint, Error> {
         let call = self.transcript.pending.front().ok_or(Error::Record)?;
         Ok(Checkpoint::Event(Box::new(StoredEvent::ToolResult {
@@ -217,10 +208,11 @@ impl LoopHost {
                 is_error: output.is_error,
             },
             messages_read,
+            is_skipped,
         })))
     }
 
-    fn state(&self, failure: Option<Failure>) -> LoopState {
+    pub fn state(&self, failure: Option<Failure>) -> LoopState {
         let transcript = &self.transcript;
         let call = transcript.pending.front().map(|call| PendingCall {
             name: call.name.clone(),
@@ -233,7 +225,6 @@ impl LoopHost {
         });
         let window = self.model().map_or(u64::MAX, |it| it.context_tokens());
         LoopState {
-            is_over: self.is_over,
             call,
             has_unread: !transcript.unread.is_empty(),
             stop: transcript.stop,
@@ -263,6 +254,7 @@ impl LoopHost {
         let mut summary = Summary {
             budget: self.transcript.budget,
             stop: None,
+            is_command_unstarted: false,
             ..self.summary.clone()
         };
         let mut command = AdvanceAgent {
@@ -276,10 +268,12 @@ impl LoopHost {
         };
         match checkpoint {
             Checkpoint::Event(event) => {
-                summary.count(&event);
+                summary.advance(&event);
                 command.event = Some(self.agents.store_event(&self.caller, &event).await?);
             }
             Checkpoint::ToolTask(task) => command.tool_task = Some(*task),
+            Checkpoint::HandOver => summary.is_command_unstarted = true,
+            Checkpoint::Summary => {}
             Checkpoint::Suspend(wait, wake_ms) => {
                 command.set_state(AgentState::Suspended);
                 (command.wake_ms, summary.stop) = (wake_ms, Some(Stop::Wait(wait)));

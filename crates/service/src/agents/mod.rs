@@ -3,15 +3,16 @@
 //! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff and report;
 //!   `apply`: apply and undo; `notify`: the webhook.
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
-//! * `loop.js`: decides what an agent does next; `driver`: runs it; `host`: performs and commits its actions, with
+//! * `agent_loop`: runs an agent; `decision`: chooses its next action; `host`: performs and commits that, with
 //!   `model_calls` and `tool_calls`.
 //! * `guards`: caps on budgets and readers of projects; `audit`: entries of the audit log.
 //! * `tools`, `prompt`: what the model is offered and told.
 
+mod agent_loop;
 mod apply;
 mod audit;
 mod create;
-mod driver;
+mod decision;
 mod error;
 mod events;
 mod follow;
@@ -139,14 +140,6 @@ impl Agents {
     /// The model client, whose metrics the node registers.
     pub fn models(&self) -> &Models {
         &self.0.models
-    }
-
-    /// The providers that this node can call, in the form by which tasks are assigned.
-    pub(crate) fn capabilities(&self) -> Vec<String> {
-        let models = ["anthropic/any", "gemini/any", "openai/any", "chat/any"].into_iter();
-        let usable =
-            models.filter(|name| self.is_configured() && self.models().resolve(Some(name)).is_ok());
-        usable.map(model_capability).collect()
     }
 
     /// Returns an agent, after waiting up to `wait` for it to stop running.

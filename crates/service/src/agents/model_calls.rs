@@ -1,9 +1,8 @@
-//! The model calls of an agent: turns and compactions. The budget is checked here, outside the loop's process.
+//! The model calls of an agent: turns and compactions. Each checks the budget first.
 
 use std::sync::Arc;
 
 use models::{Delta, Message, Model, ModelError, Reply, Request, StopReason};
-use serde::Serialize;
 
 use super::events::StoredEvent;
 use super::host::LoopHost;
@@ -13,16 +12,16 @@ use super::{AgentDelta, DeltaKind, prompt};
 const HALVINGS_MAX: u32 = 6;
 
 /// Why a model call gave no result.
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub(super) struct Failure {
-    kind: FailureKind,
-    message: String,
-    retry_after_ms: u64,
+    pub kind: FailureKind,
+    pub message: String,
+    /// The delay that the provider asks for, or 0.
+    pub retry_after_ms: u64,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum FailureKind {
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum FailureKind {
     Budget,
     Overload,
     Context,
@@ -69,9 +68,10 @@ impl LoopHost {
         models.resolve(Some(&self.settings.model))
     }
 
-    pub async fn take_turn(&self) -> Result<StoredEvent, Failure> {
+    pub async fn take_turn(&mut self) -> Result<StoredEvent, Failure> {
+        let messages = self.transcript.request();
+        let (reply, cost_usd) = self.call(&messages, false).await?;
         let transcript = &self.transcript;
-        let (reply, cost_usd) = self.call(&transcript.request(), false).await?;
         Ok(StoredEvent::Turn {
             turn: transcript.turn + 1,
             messages_read: transcript.messages_total(),
@@ -82,7 +82,7 @@ impl LoopHost {
     }
 
     /// Asks for a summary. The whole conversation is tried first, because the provider has it in its cache.
-    pub async fn compact(&self) -> Result<StoredEvent, Failure> {
+    pub async fn compact(&mut self) -> Result<StoredEvent, Failure> {
         let user = |text| Arc::new(Message::User { text });
         let mut messages = self.transcript.messages.clone();
         let text = prompt::plain_text(&messages);
@@ -96,11 +96,14 @@ impl LoopHost {
                         cost_usd,
                     });
                 }
-                // Some servers call a tool regardless. They get one more try, without a conversation to continue.
-                Ok(_) if halvings == 1 => {
-                    messages = vec![user(prompt::summarize_excerpt(&text, text.len() / 2))]
+                Ok((reply, cost_usd)) => {
+                    self.count_discarded(reply.usage, cost_usd);
+                    if halvings > 1 {
+                        break;
+                    }
+                    // Some servers call a tool regardless. They get one more try, without a conversation to continue.
+                    messages = vec![user(prompt::summarize_excerpt(&text, text.len() / 2))];
                 }
-                Ok(_) => break,
                 Err(failure) if failure.kind == FailureKind::Context => {
                     let excerpt = prompt::summarize_excerpt(&text, text.len() >> halvings);
                     messages = vec![user(excerpt)];
@@ -114,7 +117,7 @@ impl LoopHost {
     }
 
     async fn call(
-        &self,
+        &mut self,
         messages: &[Arc<Message>],
         text_only: bool,
     ) -> Result<(Reply, Option<f64>), Failure> {
@@ -152,6 +155,8 @@ impl LoopHost {
         let call = inner.models.call(&model, request, &mut publish);
         let reply = Box::pin(call).await?;
         let cost_usd = model.cost_usd(&reply.usage);
+        // The reply is paid for even if it is unusable or a quota refuses its event.
+        self.summary.add_usage(reply.usage, cost_usd);
         Ok((reply, cost_usd))
     }
 }

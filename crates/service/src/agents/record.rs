@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::events::StoredEvent;
+use super::transcript::Spending;
 use super::{Agent, AgentStatus, AgentWait, Budget, Error, ForkOrigin};
 use crate::sessions::HeapId;
 
@@ -48,6 +49,11 @@ pub(super) struct Summary {
     pub overloads: u32,
     /// Why the loop has stopped, if it has.
     pub stop: Option<Stop>,
+    /// Whether the pending `bash` call is known not to have started.
+    pub is_command_unstarted: bool,
+    /// The replies that have no event but count towards the budget of message number `discarded_at_message`.
+    pub discarded: Spending,
+    pub discarded_at_message: u64,
 }
 
 /// Why an agent's loop has stopped.
@@ -62,6 +68,17 @@ pub(super) enum Stop {
 impl Summary {
     /// Adds an event to the totals.
     pub fn count(&mut self, event: &StoredEvent) {
+        self.advance(event);
+        if let Some((usage, cost_usd)) = event.spending() {
+            self.add_usage(usage, cost_usd);
+        }
+    }
+
+    /// Like [`Self::count`], for an event whose usage has been added already.
+    pub fn advance(&mut self, event: &StoredEvent) {
+        if event.spending().is_some() {
+            self.overloads = 0;
+        }
         match event {
             StoredEvent::Start { budget, .. }
             | StoredEvent::Message {
@@ -71,11 +88,12 @@ impl Summary {
             StoredEvent::Turn { turn, .. } => self.turns = *turn,
             _ => {}
         }
-        if let Some((usage, cost_usd)) = event.spending() {
-            self.usage += usage;
-            self.cost_usd = cost_usd.map(|usd| usd + self.cost_usd.unwrap_or_default());
-            self.overloads = 0;
-        }
+    }
+
+    /// Adds a model's reply to the totals.
+    pub fn add_usage(&mut self, usage: Usage, cost_usd: Option<f64>) {
+        self.usage += usage;
+        self.cost_usd = cost_usd.map(|usd| usd + self.cost_usd.unwrap_or_default());
     }
 }
 

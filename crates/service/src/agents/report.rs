@@ -75,9 +75,15 @@ impl Agents {
                     }
                     calls = reply.message.tool_calls.into_iter();
                 }
-                StoredEvent::ToolResult { turn, result, .. } => {
+                StoredEvent::ToolResult {
+                    turn,
+                    result,
+                    is_skipped,
+                    ..
+                } => {
                     report.tool_calls += 1;
                     if let Some(call) = calls.next().filter(|call| call.name == "bash")
+                        && !is_skipped
                         && let Some(command) = call.input["command"].as_str()
                     {
                         report.commands.push(ReportedCommand {

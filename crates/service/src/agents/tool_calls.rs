@@ -46,6 +46,15 @@ fn is_lost(code: ErrorCode) -> bool {
     )
 }
 
+/// Whether the model can work around a refusal, by correcting its call or by using another tool.
+fn is_tool_error(tool: &str, code: ErrorCode) -> bool {
+    match code {
+        // The other tools work in an engine or on a node without commands.
+        ErrorCode::EngineUnavailable | ErrorCode::CommandsOff => tool == "bash",
+        _ => matches!(code.http_status(), 400 | 403 | 413),
+    }
+}
+
 impl LoopHost {
     /// Runs the pending call. Returns its output, or what a person must do before it can finish.
     pub async fn run_tool(&mut self) -> Result<Result<ToolOutput, AgentWait>, Error> {
@@ -74,10 +83,7 @@ impl LoopHost {
         let mut output = match reply {
             Ok(Some(reply)) => tools::result(&call.name, &reply),
             Ok(None) => failed(INTERRUPTED),
-            // The model can correct a request that exceeds a limit or lacks a permission.
-            Err(error) if matches!(error.code().http_status(), 400 | 403 | 413) => {
-                failed(error.to_string())
-            }
+            Err(error) if is_tool_error(&call.name, error.code()) => failed(error.to_string()),
             Err(error) => return Err(error),
         };
         let path = format!("/tmp/output/turn-{turn}-call-{index}.txt");
@@ -128,6 +134,9 @@ impl LoopHost {
             let code = error.code();
             if request.only_found && code == ErrorCode::OutcomeUnknown {
                 return Ok(None);
+            }
+            if code == ErrorCode::Draining && !is_repeatable && !request.only_found {
+                return Err(Error::Draining);
             }
             // A session that moved may have done so in the middle of the run.
             request.only_found |=
@@ -184,7 +193,10 @@ impl LoopHost {
                 (TaskState::Queued | TaskState::Running | TaskState::Waiting, _) => {}
                 _ => break,
             }
-            changed.changed().await.map_err(|_| Error::TaskOver)?;
+            tokio::select! {
+                changed = changed.changed() => changed.map_err(|_| Error::TaskOver)?,
+                () = agents.drain_started() => return Err(Error::Draining),
+            }
         }
         let report = match parts.tasks.get(&self.caller, &id, Duration::ZERO).await {
             Err(error) if error.code() == ErrorCode::TaskNotFound => None,

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use models::{Message, StopReason, ToolCall, ToolSpec};
+use models::{Message, StopReason, ToolCall, ToolSpec, Usage};
+use serde::{Deserialize, Serialize};
 
 use super::Budget;
 use super::events::{LogEntry, StoredEvent};
@@ -39,24 +40,38 @@ pub(super) struct Transcript {
     /// Whether the model has taken a turn since the last compaction.
     pub is_compactable: bool,
     pub budget: Budget,
-    spent: Spending,
+    pub spent: Spending,
 }
 
 /// What has been used since the latest message.
-#[derive(Debug, Default)]
-struct Spending {
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Spending {
     turns: u64,
     tokens: u64,
     usd: f64,
+}
+
+impl Spending {
+    pub fn of_call(usage: Usage, cost_usd: Option<f64>) -> Self {
+        Self {
+            turns: 1,
+            tokens: usage.total_tokens(),
+            usd: cost_usd.unwrap_or_default(),
+        }
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        self.turns += other.turns;
+        self.tokens = self.tokens.saturating_add(other.tokens);
+        self.usd += other.usd;
+    }
 }
 
 impl Transcript {
     pub fn apply(&mut self, event: StoredEvent) {
         self.events += 1;
         if let Some((usage, cost_usd)) = event.spending() {
-            self.spent.turns += 1;
-            self.spent.tokens = self.spent.tokens.saturating_add(usage.total_tokens());
-            self.spent.usd += cost_usd.unwrap_or_default();
+            self.spent.merge(Spending::of_call(usage, cost_usd));
         }
         match event {
             StoredEvent::Start {

@@ -2,15 +2,27 @@
 
 use std::sync::Arc;
 
-use cluster::proto::{CreateTask, TaskRecord};
+use cluster::proto::{CreateTask, TaskFailure, TaskRecord};
 use common::caller::Caller;
 use common::util::clock::now_ms;
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use super::end::{lacks_capability, lost_attempt, stopped_failure};
 use super::{Error, Inner, NewTask, TaskId, Tasks, record};
-use crate::agents::Agents;
 use crate::run::program::LOSSES_MAX;
+
+/// Runs the loops of agents for the [`Runner`](super::Runner).
+pub trait AgentLoopHandler: Send + Sync {
+    /// The model providers that this node can call, in the form by which tasks are assigned.
+    fn capabilities(&self) -> Vec<String>;
+
+    /// Runs an agent until it stops or is suspended. Dropping the future stops the loop and its calls.
+    ///
+    /// # Errors
+    /// Returns why this attempt was abandoned. The task is then assigned again.
+    fn run<'a>(&'a self, task: &'a TaskRecord) -> BoxFuture<'a, Result<(), TaskFailure>>;
+}
 
 impl Tasks {
     /// Builds the command that creates a task with a given id, which is due now. The caller must hold a
@@ -43,7 +55,7 @@ impl Tasks {
 /// Runs one attempt of an agent's loop. A loop that ends normally has deleted or suspended its own task.
 pub(super) async fn run_loop(
     inner: Arc<Inner>,
-    agents: Agents,
+    agents: Arc<dyn AgentLoopHandler>,
     task: TaskRecord,
     stop: CancellationToken,
 ) {
@@ -52,10 +64,7 @@ pub(super) async fn run_loop(
     if let Some(missing) = task.requires.iter().find(|it| !present.contains(it)) {
         return super::runner::report_result(&inner, &task, lacks_capability(&task, missing)).await;
     }
-    let failure = match stop
-        .run_until_cancelled(Box::pin(agents.run_loop(&task)))
-        .await
-    {
+    let failure = match stop.run_until_cancelled(agents.run(&task)).await {
         Some(Ok(())) => return,
         Some(Err(failure)) => failure,
         // Nothing is lost but the current call, so this does not count as an attempt.

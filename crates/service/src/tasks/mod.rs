@@ -40,6 +40,7 @@ use common::config::TasksConfig;
 use common::util::clock::now_ms;
 use storage::BlobId;
 
+pub use self::agent::AgentLoopHandler;
 pub use self::create::CreatedTask;
 pub use self::error::{Error, StateConflict};
 pub use self::follow::TaskWatcher;

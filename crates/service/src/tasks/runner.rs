@@ -21,8 +21,7 @@ use super::end::{
     stopped_failure,
 };
 use super::metrics::AttemptResult;
-use super::{Error, Inner, Tasks, record};
-use crate::agents::Agents;
+use super::{AgentLoopHandler, Error, Inner, Tasks, record};
 use crate::run::program::ProgramStart;
 use crate::run::{Execution, ExecutionId, ExecutionRequest, Status, task_failure};
 
@@ -53,14 +52,14 @@ type Assignment = (Arc<str>, u64);
 
 impl Runner {
     /// Spawns the loop.
-    pub fn start(tasks: &Tasks, agents: &Agents) -> Self {
+    pub fn start(tasks: &Tasks, agents: Arc<dyn AgentLoopHandler>) -> Self {
         let runner = Self {
             stop: CancellationToken::new(),
             tracker: TaskTracker::new(),
         };
         let run = run_loop(
             Arc::clone(&tasks.inner),
-            agents.clone(),
+            agents,
             runner.stop.clone(),
             runner.tracker.clone(),
         );
@@ -78,7 +77,7 @@ impl Runner {
 
 async fn run_loop(
     inner: Arc<Inner>,
-    agents: Agents,
+    agents: Arc<dyn AgentLoopHandler>,
     stop: CancellationToken,
     tracker: TaskTracker,
 ) {
@@ -125,8 +124,12 @@ async fn run_loop(
             let (principal, owner) = (Principal::of_record(principal), Owner::of_record(owner));
             let caller = Caller::on_behalf_of(principal, owner, &task.id);
             if task.is_agent_loop() {
-                let run =
-                    super::agent::run_loop(Arc::clone(&inner), agents.clone(), task, stop.clone());
+                let run = super::agent::run_loop(
+                    Arc::clone(&inner),
+                    Arc::clone(&agents),
+                    task,
+                    stop.clone(),
+                );
                 tracker.spawn(caller.run_in_trace(span, run));
             } else {
                 let run = run_one(Arc::clone(&inner), caller.clone(), task, stop.clone());

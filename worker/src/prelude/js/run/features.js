@@ -5,12 +5,11 @@ const {
   ReflectGetOwnPropertyDescriptor, globalThis,
 } = internal.primordials;
 
-/** @type {{ name: string, feature: "tools" | "agent", module: string }[]} */
+/** @type {{ name: string, feature: "tools", module: string }[]} */
 const GLOBALS = [
   { name: "tools", feature: "tools", module: "internal:tools/globals" },
   { name: "searchTools", feature: "tools", module: "internal:tools/globals" },
   { name: "ALL_TOOLS", feature: "tools", module: "internal:tools/globals" },
-  { name: "agentCall", feature: "agent", module: "internal:agent_call" },
 ];
 
 /** @type {Prelude.Features} */

@@ -53,6 +53,10 @@ pub const TEMPLATES: u32 = 9;
 /// First level at which nodes lock a project while they change it, and enforce its owners and the caps on budgets.
 pub const PROJECT_GUARDS: u32 = 10;
 
+/// First level at which agents reserve their workspaces and mark their tool calls, and at which the tasks of those
+/// calls share their agent's quota and lifetime.
+pub const AGENT_RESOURCES: u32 = 10;
+
 /// First level at which an import pins its heaps and blobs.
 pub const IMPORT_PINS: u32 = 10;
 
@@ -108,6 +112,9 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         }
         Kind::CreateSession(command) if !command.allow_tools.is_empty() => TOOLS,
         Kind::TaskStep(_) | Kind::TellTask(_) => PROGRAMS,
+        Kind::ReserveWorkspace(_) | Kind::DiscardWorkspace(_) => AGENT_RESOURCES,
+        Kind::AdvanceAgent(command) if command.shares_task_quota => AGENT_RESOURCES,
+        Kind::DeleteAgent(command) if command.deletes_tasks => AGENT_RESOURCES,
         Kind::CreateAgent(_)
         | Kind::MessageAgent(_)
         | Kind::AdvanceAgent(_)

@@ -328,6 +328,11 @@ pub(super) fn agent(id: &str) -> Bytes {
     Table::Agents.key(&[id.as_bytes()])
 }
 
+/// The key of the reservation of a workspace, by the session's stored name.
+pub(super) fn workspace_reservation(name: &str) -> Bytes {
+    Table::Meta.key(&[b"workspace/", name.as_bytes()])
+}
+
 /// The key of an agent's event.
 pub(super) fn agent_event(id: &str, number: u64) -> Bytes {
     Table::AgentEvents.key(&[id.as_bytes(), &[0], &number.to_be_bytes()])

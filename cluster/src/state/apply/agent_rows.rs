@@ -133,6 +133,58 @@ pub(super) fn create_task<V: View>(
     Ok(id)
 }
 
+/// Like [`create_task`], but only the task's bytes count towards the owner's quota.
+pub(super) fn create_uncounted_task<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    agent: &AgentRecord,
+    command: proto::CreateTask,
+) -> Result<String, Abort> {
+    let quota = context.quota.map(|quota| proto::Quota {
+        tasks: None,
+        ..*quota
+    });
+    let context = Context {
+        quota: quota.as_ref(),
+        ..*context
+    };
+    let id = create_task(rows, &context, agent, command)?;
+    let mut task = tasks::require_task(rows, &id)?;
+    task.shares_task_quota = true;
+    rows.put(table::task(&id), &task)?;
+    let charge = Charge {
+        tasks: 1,
+        ..Charge::default()
+    };
+    owners::refund(rows, &agent.owner, charge)?;
+    Ok(id)
+}
+
+/// Deletes at most `limit` of a stopped agent's tool tasks, and returns their number.
+pub(super) fn remove_tool_tasks<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    agent: &AgentRecord,
+    limit: u32,
+) -> Result<u32, Abort> {
+    // Their ids are `AGENT.CHECKPOINT`, and `/` is the character after `.`.
+    let from = table::task(&format!("{}.", agent.id));
+    let to = table::task(&format!("{}/", agent.id));
+    let mut count = 0;
+    for key in rows.keys_before(&from, &to, limit as usize)? {
+        if let Some(mut task) = rows.record::<TaskRecord>(&key)?
+            && task.agent == agent.id
+        {
+            if is_live(task.state()) {
+                task = cancel_task(rows, context, &task)?;
+            }
+            task_rows::remove(rows, context, &task)?;
+            count += 1;
+        }
+    }
+    Ok(count)
+}
+
 /// Gives the agent a state in which it has no task. Deletes the loop's task and cancels an unfinished tool task.
 pub(super) fn stop<V: View>(
     rows: &mut Transaction<V>,

@@ -14,7 +14,7 @@
 //! | | SUSPENDED | the task waits until `wake_ms`, or until the tool task is woken or ends |
 //! | | IDLE, FAILED | deletes the task and unlocks the workspace |
 //! | CancelAgent | the agent has a task / has none | deletes it, and cancels the tool task / no change |
-//! | DeleteAgent | | cancels the agent, and deletes its workspace and at most 256 events; with the last, the agent |
+//! | DeleteAgent | | cancels the agent, and deletes its workspace and a batch of tasks and events; at last, the agent |
 //!
 //! If the agent's task ends in any other way, the agent is failed or cancelled with it.
 
@@ -32,7 +32,7 @@ use crate::state::table;
 
 /// The scope of the idempotency keys of new agents.
 const SCOPE: &[u8] = b"agent";
-/// Maximum number of events that one command deletes.
+/// Maximum number of events, and of tasks, that one command deletes.
 const DELETED_MAX: u32 = 256;
 
 pub(super) fn create<V: View>(
@@ -66,6 +66,7 @@ pub(super) fn create<V: View>(
     let is_own = Name::from_stored(&session.name).owner() == context.owner;
     require(is_own, Reason::Invalid)?;
     require(session.agent.is_empty(), Reason::HeldByAgent)?;
+    rows.delete(&table::workspace_reservation(&session.name))?;
     session.agent.clone_from(&command.id);
     rows.put(session_key, &session)?;
     idempotency::remember(rows, context, &request, command.id.as_bytes())?;
@@ -183,7 +184,11 @@ pub(super) fn advance<V: View>(
     if let Some(task) = command.tool_task {
         let fits = task.session == agent.session && task.id.starts_with(&agent.id);
         require(fits, Reason::Invalid)?;
-        agent.tool_task = agent_rows::create_task(rows, context, &agent, task)?;
+        agent.tool_task = if command.shares_task_quota {
+            agent_rows::create_uncounted_task(rows, context, &agent, task)?
+        } else {
+            agent_rows::create_task(rows, context, &agent, task)?
+        };
     }
     let mut task = TaskRecord {
         attempts_max: before.attempts.saturating_add(command.losses_max),
@@ -250,6 +255,13 @@ pub(super) fn delete<V: View>(
             ..proto::DeleteSession::default()
         };
         sessions::delete(rows, context, &delete)?;
+    }
+    if command.deletes_tasks {
+        let count = agent_rows::remove_tool_tasks(rows, context, &agent, DELETED_MAX)?;
+        if count == DELETED_MAX {
+            agent_rows::write(rows, context, &mut agent)?;
+            return Ok(Outcome::Expired(proto::Expired { count }));
+        }
     }
     let mut count = 0;
     while agent.events > agent.history_events {

@@ -9,6 +9,7 @@
 
 mod agent_projects;
 mod agent_rows;
+mod agent_workspaces;
 mod agents;
 mod approvals;
 mod attempts;
@@ -239,7 +240,11 @@ fn dispatch<V: View>(
     context: &Context<'_>,
     kind: Kind,
 ) -> Result<Outcome, Abort> {
-    match kind {
+    let may_end_incarnation = matches!(
+        kind,
+        Kind::NodeUp(_) | Kind::NodeDown(_) | Kind::RemoveNode(_)
+    );
+    let outcome = match kind {
         Kind::RegisterNode(command) => nodes::register(rows, context, command),
         Kind::NodeUp(command) => nodes::up(rows, context, command),
         Kind::NodeDown(command) => nodes::down(rows, context, &command),
@@ -275,6 +280,8 @@ fn dispatch<V: View>(
         Kind::AdvanceAgent(command) => agents::advance(rows, context, command),
         Kind::CancelAgent(command) => agents::cancel(rows, context, &command),
         Kind::DeleteAgent(command) => agents::delete(rows, context, &command),
+        Kind::ReserveWorkspace(command) => agent_workspaces::reserve(rows, context, &command),
+        Kind::DiscardWorkspace(command) => agent_workspaces::discard(rows, context, &command),
         Kind::PutTemplate(command) => templates::put(rows, context, command),
         Kind::DeleteTemplate(command) => templates::delete(rows, context, &command),
         Kind::MarkTemplateHeap(command) => {
@@ -290,7 +297,11 @@ fn dispatch<V: View>(
         Kind::ExpireTasks(command) => schedules::expire(rows, context, &command),
         Kind::ExpireIdempotencyKeys(command) => idempotency::expire(rows, &command),
         Kind::CollectGarbage(command) => garbage::collect(rows, context, &command),
+    }?;
+    if may_end_incarnation {
+        agent_workspaces::discard_abandoned(rows, context)?;
     }
+    Ok(outcome)
 }
 
 /// Applies a membership entry.

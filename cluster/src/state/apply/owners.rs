@@ -155,7 +155,7 @@ pub(super) fn tag_charge(record: &TagRecord) -> Charge {
 pub(super) fn task_charge(record: &TaskRecord) -> Charge {
     Charge {
         sessions: 0,
-        tasks: u64::from(super::task_rows::is_live(record.state())),
+        tasks: u64::from(super::task_rows::is_live(record.state()) && !record.shares_task_quota),
         stored_bytes: record.stored_bytes,
     }
 }

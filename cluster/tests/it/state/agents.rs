@@ -6,7 +6,7 @@ use cluster::proto::{self, AgentRecord, AgentState, TaskState};
 use cluster::state::Table;
 use cluster::types::{Entry, EntryPayload};
 
-use super::commands::{assign, cancel, claim, commit, create, hash, id};
+use super::commands::{assign, cancel, claim, commit, create, create_session, hash, id, up};
 use super::generator::{AGENT_ASSIGNED, LogGenerator, log_id};
 use super::harness::StateHarness;
 
@@ -64,6 +64,7 @@ pub fn advance(checkpoint: u64, state: AgentState) -> proto::AdvanceAgent {
         wake_ms: u64::MAX,
         tool_task: None,
         losses_max: 16,
+        shares_task_quota: false,
         notifies: false,
     }
 }
@@ -75,7 +76,10 @@ pub fn cancel_agent() -> Kind {
 }
 
 pub fn delete_agent(id: &str) -> Kind {
-    Kind::DeleteAgent(proto::DeleteAgent { id: id.to_owned() })
+    Kind::DeleteAgent(proto::DeleteAgent {
+        id: id.to_owned(),
+        deletes_tasks: false,
+    })
 }
 
 /// A state whose agent has two events, and whose loop has just been assigned.
@@ -258,4 +262,73 @@ async fn deletion_releases_everything_in_batches() {
         let rows = reader.counts().get(&table.number()).copied();
         assert_eq!(rows.unwrap_or(0), 0, "{table:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletion_removes_the_tool_tasks_in_batches() {
+    let mut state = Fixture::new().await;
+    for checkpoint in 1..=300 {
+        let tool_task = Some(proto::CreateTask {
+            id: format!("agent.{checkpoint}"),
+            session: "session-9".to_owned(),
+            live_max: 0,
+            ..task(0)
+        });
+        let starts = proto::AdvanceAgent {
+            event: None,
+            tool_task,
+            shares_task_quota: true,
+            ..advance(checkpoint, AgentState::Running)
+        };
+        assert_eq!(state.advance(starts).await.checkpoints, checkpoint);
+    }
+    let delete = Kind::DeleteAgent(proto::DeleteAgent {
+        id: AGENT.to_owned(),
+        deletes_tasks: true,
+    });
+    state.apply(delete.clone()).await;
+    assert_eq!(state.agent().await.state(), AgentState::Deleting);
+    state.apply(delete).await;
+    assert_eq!(state.0.reader.agent(AGENT).await.unwrap(), None);
+    let tasks = state.0.reader.tasks(None, 1000).await.unwrap().rows;
+    assert!(tasks.iter().all(|task| task.agent.is_empty()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reserved_workspace_ends_with_its_node_unless_it_has_an_agent() {
+    let mut state = Fixture::new().await;
+    let reader = state.0.reader.clone();
+    let exists = async |number| reader.session(&id(number)).await.unwrap().is_some();
+    let reserve = |number: u64| {
+        Kind::ReserveWorkspace(proto::ReserveWorkspace {
+            name: format!("session-{number}"),
+            node: 2,
+            incarnation: 1,
+        })
+    };
+    let discard = |number: u64| {
+        Kind::DiscardWorkspace(proto::DiscardWorkspace {
+            name: format!("session-{number}"),
+        })
+    };
+    let mut bytes = Vec::new();
+    reserve(1).encode(&mut bytes);
+    discard(1).encode(&mut bytes);
+    assert_eq!(
+        bytes,
+        b"\xca\x06\x0f\x0a\x09session-1\x10\x02\x18\x01\xd2\x06\x0b\x0a\x09session-1"
+    );
+
+    for number in [20, 21] {
+        state.apply(reserve(number)).await;
+        state
+            .apply(Kind::CreateSession(create_session(number, 1)))
+            .await;
+    }
+    for command in [discard(20), discard(NUMBER), up(1, 9)] {
+        state.apply(command).await;
+    }
+    assert!(!exists(20).await && exists(21).await);
+    state.apply(up(2, 2)).await;
+    assert!(!exists(21).await && exists(NUMBER).await);
 }

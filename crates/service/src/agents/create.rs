@@ -15,12 +15,14 @@ use sha2::{Digest as _, Sha256};
 
 use super::events::{LogEntry, StoredEvent};
 use super::record::{AgentSettings, Summary, decode, encode, session_name};
+use super::reservation::workspace_name;
 use super::{
     Agent, AgentFork, AgentMessage, Agents, Budget, CreatedAgent, Error, ForkOrigin, LoopInput,
     NewAgent, audit, prompt, tools, transcript,
 };
+use crate::allowlists::Allowlists;
 use crate::run::{ExecutionRequest, Language};
-use crate::sessions::{HeapId, Point, Target};
+use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, Target};
 use crate::tasks::{NewTask, TaskId};
 use crate::workspace::{EntryKind, FilePath};
 
@@ -38,6 +40,7 @@ git add -Af && git commit -q --allow-empty -m 'Starting state'";
 
 /// An agent whose workspace exists and whose record does not.
 struct Draft {
+    session_id: Vec<u8>,
     settings: AgentSettings,
     base_heap: Vec<u8>,
     history: Vec<LogEntry>,
@@ -109,10 +112,6 @@ fn title(new: &NewAgent) -> Result<String, Error> {
     }
 }
 
-fn workspace_name(id: &str) -> String {
-    format!("agent-{id}")
-}
-
 impl Agents {
     /// Creates an agent and starts it. On success, it is committed on a majority of the nodes.
     ///
@@ -157,32 +156,72 @@ impl Agents {
         let id = TaskId::random().to_string();
         audit::note_id(&id);
         detached(async move {
-            let from = new.session.as_deref().map(|name| (name, Point::Head));
-            let sessions = agents.0.parts.executions.sessions()?;
-            let (name, template) = (workspace_name(&id), new.template.as_deref());
-            match from {
-                Some(_) => Box::pin(sessions.create(&caller, name, from, Some(allowlists))).await?,
-                None => {
-                    Box::pin(sessions.create_from_template(
-                        &caller,
-                        name,
-                        template,
-                        Some(allowlists),
-                    ))
-                    .await?
-                }
-            };
-            let draft = Box::pin(agents.draft(&caller, &id, new, settings, &model)).await;
+            let draft =
+                Box::pin(agents.draft(&caller, &id, new, settings, allowlists, &model)).await;
             Box::pin(agents.register(&caller, &id, draft, key)).await
         })
         .await
     }
 
-    /// Fills a new workspace and writes the first event.
+    /// Creates and fills a workspace.
     async fn draft(
         &self,
         caller: &Caller,
         id: &str,
+        new: NewAgent,
+        settings: AgentSettings,
+        allowlists: Allowlists,
+        model: &Model,
+    ) -> Result<Draft, Error> {
+        self.reserve_workspace(caller, id).await?;
+        let sessions = self.0.parts.executions.sessions()?;
+        let name = workspace_name(id);
+        match new.session.as_deref() {
+            Some(source) => {
+                Box::pin(sessions.create(
+                    caller,
+                    name,
+                    Some((source, Point::Head)),
+                    Some(allowlists),
+                ))
+                .await?
+            }
+            None => {
+                Box::pin(sessions.create_from_template(
+                    caller,
+                    name,
+                    new.template.as_deref(),
+                    Some(allowlists),
+                ))
+                .await?
+            }
+        };
+        let session_id = self.workspace_id(caller, id).await?;
+        let draft = Box::pin(self.fill(caller, id, &session_id, new, settings, model)).await;
+        self.require_workspace(&session_id).await?;
+        draft
+    }
+
+    async fn copy_project(
+        &self,
+        caller: &Caller,
+        project: &str,
+        session: &str,
+    ) -> Result<(), Error> {
+        self.settle_project(project).await?;
+        Box::pin(self.0.projects.copy_into(caller, project, session)).await?;
+        if self.may_run_commands(caller) {
+            Box::pin(self.create_repository(caller, session)).await?;
+        }
+        Ok(())
+    }
+
+    /// Fills a new workspace and writes the first event.
+    async fn fill(
+        &self,
+        caller: &Caller,
+        id: &str,
+        session_id: &[u8],
         new: NewAgent,
         mut settings: AgentSettings,
         model: &Model,
@@ -191,10 +230,16 @@ impl Agents {
         if let Some(project) = &new.project {
             let sessions = parts.executions.sessions()?;
             settings.template_heap = sessions.info(caller, &session).await?.heap;
-            self.settle_project(project).await?;
-            Box::pin(self.0.projects.copy_into(caller, project, &session)).await?;
-            if self.may_run_commands(caller) {
-                Box::pin(self.create_repository(caller, &session)).await?;
+            match self.copy_project(caller, project, &session).await {
+                // The original error advises migrating a session that is about to be deleted.
+                Err(error)
+                    if error.code() == ErrorCode::EngineUnavailable
+                        && settings.template_heap.is_some() =>
+                {
+                    let name = new.template.unwrap_or_else(|| DEFAULT_TEMPLATE.to_owned());
+                    return Err(Error::OldTemplate { name });
+                }
+                copied => copied?,
             }
         }
         let heap = parts
@@ -219,6 +264,7 @@ impl Agents {
         };
         let time_ms = now_ms();
         Ok(Draft {
+            session_id: session_id.to_vec(),
             settings,
             base_heap: HeapId::to_record(heap),
             history: vec![LogEntry {
@@ -313,15 +359,20 @@ impl Agents {
         detached(async move {
             let (id, original) = (TaskId::random().to_string(), session_name(&record));
             let from = (&original[..], heap.map_or(Point::Number(0), Point::Heap));
-            let sessions = agents.0.parts.executions.sessions()?;
-            Box::pin(sessions.create(&caller, workspace_name(&id), Some(from), None)).await?;
-            let draft = Draft {
+            let workspace = async {
+                agents.reserve_workspace(&caller, &id).await?;
+                let sessions = agents.0.parts.executions.sessions()?;
+                Box::pin(sessions.create(&caller, workspace_name(&id), Some(from), None)).await?;
+                agents.workspace_id(&caller, &id).await
+            };
+            let draft = workspace.await.map(|session_id| Draft {
+                session_id,
                 settings,
                 base_heap: record.base_heap,
                 history,
                 message: fork.text,
-            };
-            Box::pin(agents.register(&caller, &id, Ok(draft), key)).await
+            });
+            Box::pin(agents.register(&caller, &id, draft, key)).await
         })
         .await
     }
@@ -358,11 +409,7 @@ impl Agents {
         let made = async { self.propose_draft(caller, id, draft?, key).await };
         let made = made.await;
         if !made.as_ref().is_ok_and(|made| made == id) {
-            // If the outcome is unknown and the agent does exist, the cluster refuses this.
-            let sessions = self.0.parts.executions.sessions()?;
-            if let Err(error) = sessions.delete(caller, &workspace_name(id)).await {
-                tracing::warn!(agent_id = id, %error, "cannot delete an unused workspace");
-            }
+            Box::pin(self.discard_workspace(caller, id)).await;
         }
         let made = made?;
         Ok(CreatedAgent {
@@ -379,8 +426,6 @@ impl Agents {
         key: RequestKey,
     ) -> Result<String, Error> {
         let _references = self.0.parts.blobs.reference_guard();
-        let name = caller.name(&workspace_name(id));
-        let session = self.state().session_by_name(&name).await?;
         let mut summary = Summary::default();
         (draft.history.iter()).for_each(|entry| summary.count(&entry.event));
         let message = match draft.message {
@@ -392,7 +437,7 @@ impl Agents {
         };
         let command = CreateAgent {
             id: id.to_owned(),
-            session_id: session.ok_or(Error::Changed)?.id,
+            session_id: draft.session_id,
             base_heap: draft.base_heap,
             settings: encode(&draft.settings),
             summary: encode(&summary),
@@ -403,9 +448,11 @@ impl Agents {
             idempotency_key: key.key,
             request_digest: key.digest,
         };
-        match self.propose(caller, id, Kind::CreateAgent(command)).await? {
-            Outcome::TaskCreated(made) => Ok(made.id),
-            _ => Err(Error::Record),
+        match self.propose(caller, id, Kind::CreateAgent(command)).await {
+            Ok(Outcome::TaskCreated(made)) => Ok(made.id),
+            Ok(_) => Err(Error::Record),
+            Err(Error::NotFound { .. }) => Err(Error::WorkspaceLost),
+            Err(error) => Err(error),
         }
     }
 

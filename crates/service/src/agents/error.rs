@@ -71,6 +71,20 @@ pub enum Error {
     /// The node is draining, and this attempt has no command in progress.
     #[error("the node is draining, so the agent continues on another node")]
     Draining,
+    /// The new workspace was deleted, for example because this node was considered dead.
+    #[error(
+        "the agent was not created, because its workspace was deleted while it was being filled"
+    )]
+    WorkspaceLost,
+    /// The template's engine cannot hold or commit a project.
+    #[error(
+        "the template {name:?} is in an older engine that cannot work on a project: run `mcp-v8 template rebuild \
+         {name}`, or start the agent with an empty `template`"
+    )]
+    OldTemplate {
+        /// The template's name.
+        name: String,
+    },
     /// The model cannot be used.
     #[error(transparent)]
     Model(#[from] ModelError),
@@ -161,6 +175,8 @@ impl CallerError for Error {
                 ErrorCode::AgentState
             }
             Self::Draining => ErrorCode::Draining,
+            Self::WorkspaceLost => ErrorCode::Unavailable,
+            Self::OldTemplate { .. } => ErrorCode::EngineUnavailable,
             Self::TooManyTasks => ErrorCode::TooManyTasks,
             Self::KeyReused => ErrorCode::IdempotencyConflict,
             Self::Model(_) => ErrorCode::ModelUnavailable,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cluster::proto::command::Kind;
 use cluster::proto::{AdvanceAgent, AgentRecord, AgentState, CreateTask, TaskRecord};
+use cluster::state::AGENT_RESOURCES;
 use common::caller::{Caller, Identity, Owner, Principal};
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::{now_ms, rfc3339};
@@ -271,7 +272,11 @@ impl LoopHost {
                 summary.advance(&event);
                 command.event = Some(self.agents.store_event(&self.caller, &event).await?);
             }
-            Checkpoint::ToolTask(task) => command.tool_task = Some(*task),
+            Checkpoint::ToolTask(task) => {
+                command.tool_task = Some(*task);
+                command.shares_task_quota =
+                    self.agents.state().all_members_support(AGENT_RESOURCES);
+            }
             Checkpoint::HandOver => summary.is_command_unstarted = true,
             Checkpoint::Summary => {}
             Checkpoint::Suspend(wait, wake_ms) => {

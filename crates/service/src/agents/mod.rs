@@ -2,6 +2,7 @@
 //!
 //! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff and report;
 //!   `apply`: apply and undo; `notify`: the webhook.
+//! * `reservation`: deletes a workspace whose agent is never created.
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
 //! * `agent_loop`: runs an agent; `decision`: chooses its next action; `host`: performs and commits that, with
 //!   `model_calls` and `tool_calls`.
@@ -23,6 +24,7 @@ mod notify;
 mod prompt;
 mod record;
 mod report;
+mod reservation;
 mod run_options;
 mod tool_calls;
 mod tools;
@@ -38,7 +40,7 @@ use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{AgentRecord, AgentState, CancelAgent, DeleteAgent};
-use cluster::state::{PAGE_ROWS_MAX, StateReader};
+use cluster::state::{AGENT_RESOURCES, PAGE_ROWS_MAX, StateReader};
 use common::audit::Audit;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::Config;
@@ -240,13 +242,16 @@ impl Agents {
         self.local(id).await.map_err(Error::after_commit)
     }
 
-    /// Stops an agent, and deletes its conversation and its workspace. Its forks are unaffected.
+    /// Stops an agent, and deletes its conversation, workspace and tasks. Its forks are unaffected.
     ///
     /// # Errors
     /// Fails like [`Self::cancel`]. The agent may then be partly deleted.
     pub async fn delete(&self, caller: &Caller, id: &str) -> Result<(), Error> {
         self.visible_record(caller, id).await?;
-        let delete = Kind::DeleteAgent(DeleteAgent { id: id.to_owned() });
+        let delete = Kind::DeleteAgent(DeleteAgent {
+            id: id.to_owned(),
+            deletes_tasks: self.state().all_members_support(AGENT_RESOURCES),
+        });
         while let Outcome::Expired(_) = self.propose(caller, id, delete.clone()).await? {}
         Ok(())
     }

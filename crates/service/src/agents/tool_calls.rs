@@ -116,6 +116,7 @@ impl LoopHost {
         is_repeatable: bool,
     ) -> Result<Option<StoredReply>, Error> {
         request.idempotency_key = Some(key.to_owned());
+        request.is_agent_call = true;
         request.only_found = self.is_resumed && !is_repeatable;
         let mut first_failure = None;
         loop {

@@ -90,11 +90,17 @@ impl Executions {
     /// Fails if the request is not admitted, or if the session is unavailable or has moved to another node.
     pub async fn run_here(
         &self,
-        request: ExecutionRequest,
+        mut request: ExecutionRequest,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
         let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
         let target = request.target.as_ref().ok_or(sessions::Error::Record)?;
+        if let Some(key) = &mut request.idempotency_key
+            && !request.is_agent_call
+            && crate::run::is_idempotency_key(key)
+        {
+            sessions.escape_reserved_key(target, key).await?;
+        }
         let key = request.idempotency_key.as_deref().unwrap_or_default();
         let task = request.task.as_ref().map(|task| &task.id[..]);
         let lock = sessions.enter(target, key, task).await?;
@@ -249,10 +255,13 @@ impl Executions {
         let mut relieved = false;
         let mut is_first = true;
         loop {
-            sessions
-                .create_if_from_template(request.template_request())
-                .await?;
-            let owner = sessions.owner(target, &request.principal, take_over);
+            let may_create = !request.is_agent_call;
+            if may_create {
+                sessions
+                    .create_if_from_template(request.template_request())
+                    .await?;
+            }
+            let owner = sessions.owner(target, &request.principal, take_over, may_create);
             take_over = false;
             let answer = match owner.await {
                 Ok(SessionOwner::Here) => self.run_here(request.clone(), wait).await,

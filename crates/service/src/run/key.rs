@@ -26,13 +26,18 @@ pub(super) struct Key {
 /// The SHA-256 of a request with an idempotency key. Equal digests mean equal requests.
 pub(super) type Digest = [u8; 32];
 
+/// Whether a run accepts this key.
+pub(crate) fn is_idempotency_key(key: &str) -> bool {
+    (1..=KEY_BYTES_MAX).contains(&key.len()) && !key.contains(char::is_control)
+}
+
 /// Validates and scopes a key, and computes the digest of everything that the run depends on.
 pub(super) fn of(
     key: &str,
     scope: Option<Scope>,
     request: &ExecutionRequest,
 ) -> Result<(Key, Digest), Error> {
-    if key.is_empty() || key.len() > KEY_BYTES_MAX || key.chars().any(char::is_control) {
+    if !is_idempotency_key(key) {
         return Err(Error::IdempotencyKeyLength {
             bytes: key.len(),
             bytes_max: KEY_BYTES_MAX,

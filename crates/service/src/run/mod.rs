@@ -41,6 +41,7 @@ pub use execution::{Execution, RequestSummary};
 pub use execution_error::{ExecutionError, NOT_REPEATED, task_failure};
 pub use features::{FeatureProvider, RunFeatures, RunScope};
 pub use id::{ExecutionId, MalformedId};
+pub(crate) use key::is_idempotency_key;
 pub use limits::default_limits;
 pub use outcome::is_permanent_error;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};

@@ -50,6 +50,9 @@ pub struct ExecutionRequest {
     /// external calls.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_found: bool,
+    /// Marks an agent's tool call, which may change the locked workspace but never creates it. No front end sets this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_agent_call: bool,
     /// The identity of the caller.
     pub principal: Principal,
     /// The caller's role, if it is known. Read it with [`Self::role`].
@@ -81,6 +84,7 @@ impl ExecutionRequest {
             files: None,
             idempotency_key: None,
             only_found: false,
+            is_agent_call: false,
             principal: caller.principal.clone(),
             role: Some(caller.role),
             owner: caller.owner.clone(),

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cluster::node::{DiskLevel, ProposeError};
+use cluster::state::AGENT_RESOURCES;
 use common::caller::{Owner, Principal};
+use sha2::{Digest as _, Sha256};
 use supervisor::session::{CommitRefusal, SessionError};
 use supervisor::{FinishedRun, Outcome, RunHost, RunRequest};
 use tokio_util::sync::CancellationToken;
@@ -121,6 +123,30 @@ impl Sessions {
             sessions: self.clone(),
             kind: Kind::Own(Box::new(state)),
         })
+    }
+
+    /// Replaces a caller's idempotency key by its hash if it starts with the id of the session's agent. The state
+    /// machine reserves such keys for that agent's tool calls.
+    pub(crate) async fn escape_reserved_key(
+        &self,
+        target: &Target,
+        key: &mut String,
+    ) -> Result<(), Error> {
+        // The tool calls that an older member forwards have no mark but their key.
+        if let Target::Session(name) = target
+            && self
+                .inner
+                .cluster
+                .state()
+                .all_members_support(AGENT_RESOURCES)
+            && let Some(record) = self.inner.find(name).await?
+            && !record.agent.is_empty()
+            && key.starts_with(&record.agent)
+        {
+            let hash = Sha256::digest(key.as_bytes()).to_vec();
+            *key = format!("escaped:{}", common::util::hex::encode(&hash));
+        }
+        Ok(())
     }
 
     /// Joins the target's run queue. Runs execute in the order of these calls. Task runs bypass the queue limit,

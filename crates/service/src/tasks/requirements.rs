@@ -93,8 +93,12 @@ impl Inner {
             .filter(|_| !task.requires.is_empty())
         {
             let sessions = self.executions.sessions()?;
-            Box::pin(sessions.create_if_from_template(request.template_request())).await?;
-            let owner = Box::pin(sessions.owner(target, &request.principal, true)).await?;
+            let may_create = !request.is_agent_call;
+            if may_create {
+                Box::pin(sessions.create_if_from_template(request.template_request())).await?;
+            }
+            let owner =
+                Box::pin(sessions.owner(target, &request.principal, true, may_create)).await?;
             if owner != crate::sessions::SessionOwner::Here {
                 let reason = "another node has just claimed the task's session".into();
                 return Err(crate::sessions::Error::Unavailable { reason }.into());

@@ -28,8 +28,8 @@ const WARM_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl Sessions {
-    /// Returns the node that runs `target`. An unclaimed session is claimed for this node, and created if it does not
-    /// exist. With `take_over`, the session is also claimed from a node that is not responding.
+    /// Returns the node that runs `target`. An unclaimed session is claimed for this node, and with `may_create` a
+    /// missing one is created. With `take_over`, the session is also claimed from a node that is not responding.
     ///
     /// # Errors
     /// Fails if the name is invalid, this node is isolated, or the claim is rejected or cannot be written.
@@ -38,6 +38,7 @@ impl Sessions {
         target: &Target,
         principal: &str,
         take_over: bool,
+        may_create: bool,
     ) -> Result<SessionOwner, Error> {
         let inner = &self.inner;
         let name = match target {
@@ -78,11 +79,14 @@ impl Sessions {
         if let Some(required) = required.filter(|it| *it != inner.engines.architecture()) {
             return Ok(SessionOwner::AnyOf(required));
         }
-        let (owner, index) = inner.claim(name, principal, None).await?;
+        let (owner, index) = inner.claim(name, principal, None, may_create).await?;
         if owner != SessionOwner::Here
             && let Some(fence) = inner.lapsed_fence(name, index).await?
         {
-            return Ok(inner.claim(name, principal, Some(fence)).await?.0);
+            return Ok(inner
+                .claim(name, principal, Some(fence), may_create)
+                .await?
+                .0);
         }
         Ok(owner)
     }
@@ -167,6 +171,7 @@ impl Inner {
         name: &Name,
         principal: &str,
         lapsed_fence: Option<u64>,
+        may_create: bool,
     ) -> Result<(SessionOwner, u64), Error> {
         self.register_engine().await?;
         let mut session_id = [0; 16];
@@ -176,7 +181,12 @@ impl Inner {
             node: self.cluster.node().ok_or(ProposeError::NotMember)?,
             incarnation: self.cluster.incarnation(),
             engine_id: self.engines.own().id().0.to_vec(),
-            session_id: session_id.to_vec(),
+            // Without an id, the state machine refuses to create the session.
+            session_id: if may_create {
+                session_id.to_vec()
+            } else {
+                Vec::new()
+            },
             lapsed_fence: lapsed_fence.unwrap_or_default(),
         };
         let deadline = Instant::now() + CLAIM_TIMEOUT;
@@ -201,6 +211,7 @@ impl Inner {
                 SessionOwner::Here
             }
             Err(refused) => match refused.reason() {
+                Reason::Invalid if !may_create => return Err(Error::Deleted),
                 Reason::ClaimedRecently => SessionOwner::There(refused.actual),
                 Reason::StaleIncarnation if refused.actual == self.cluster.incarnation() => {
                     return Err(Error::LeaseExpired);

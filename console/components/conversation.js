@@ -44,7 +44,10 @@ export function conversation() {
   /** @param {AgentEvent} event */
   function eventView(event) {
     const attributes = { class: `event ${event.type}`, "data-seq": event.seq, tabindex: -1 };
-    if (event.type === "message") return h("div", attributes, h("p", "label", "Message"), clipped(event.text, "plain", (text) => text));
+    if (event.type === "message") {
+      const label = event.sender ? `Message from ${event.sender}` : "Message";
+      return h("div", attributes, h("p", "label", label), clipped(event.text, "plain", (text) => text));
+    }
     if (event.type !== "turn") {
       const title = event.type === "compaction" ? "Earlier turns were summarized" : "Note to the model";
       return h("div", attributes, disclosure(title, () => markdown(event.text)));

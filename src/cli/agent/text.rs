@@ -132,7 +132,10 @@ impl<W: Write> Transcript<W> {
             return writeln!(self.out, "{}", serde_json::to_string(event)?);
         }
         match &event.kind {
-            AgentEventKind::Message { text } => self.line(BOLD, &format!("> {}", text.trim_end())),
+            AgentEventKind::Message { text, sender } => {
+                let sender = sender.as_deref().unwrap_or_default();
+                self.line(BOLD, &format!("{sender}> {}", text.trim_end()))
+            }
             AgentEventKind::Turn {
                 turn,
                 text,

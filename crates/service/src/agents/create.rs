@@ -4,7 +4,7 @@ use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateAgent, CreateTask, MessageAgent};
-use cluster::state::{AGENTS, PROJECT_GUARDS, is_name};
+use cluster::state::{AGENTS, CONTRIBUTORS, PROJECT_GUARDS, is_name};
 use common::caller::{Caller, Owner};
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
@@ -13,7 +13,7 @@ use models::Model;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
-use super::events::{LogEntry, StoredEvent};
+use super::events::{LogEntry, StoredEvent, senders};
 use super::record::{AgentSettings, Summary, decode, encode, session_name};
 use super::reservation::workspace_name;
 use super::{
@@ -431,7 +431,7 @@ impl Agents {
         let message = match draft.message {
             None => None,
             Some(text) => {
-                let event = StoredEvent::Message { text, budget: None };
+                let event = StoredEvent::message(caller, text, None);
                 Some(self.message(caller, id, &draft.settings, &event).await?)
             }
         };
@@ -442,7 +442,8 @@ impl Agents {
             settings: encode(&draft.settings),
             summary: encode(&summary),
             history_blob: self.put_blob(caller, encode(&draft.history)).await?,
-            contributors: None,
+            contributors: senders(&draft.history)
+                .filter(|_| self.state().all_members_support(CONTRIBUTORS)),
             history_events: draft.history.len() as u64,
             message,
             idempotency_key: key.key,
@@ -476,10 +477,7 @@ impl Agents {
         let key = RequestKey::new(message.idempotency_key.as_ref(), &message)?;
         let caller = caller.clone().for_owner(Owner::of_record(&record.owner));
         let _references = self.0.parts.blobs.reference_guard();
-        let event = StoredEvent::Message {
-            text: message.text,
-            budget: message.budget,
-        };
+        let event = StoredEvent::message(&caller, message.text, message.budget);
         let command = MessageAgent {
             idempotency_key: key.key,
             request_digest: key.digest,

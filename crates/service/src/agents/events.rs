@@ -27,6 +27,9 @@ pub(super) enum StoredEvent {
         text: String,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         budget: Option<Budget>,
+        /// Missing without authentication, and in the messages of 0.3.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sender: Option<String>,
     },
     Turn {
         turn: u64,
@@ -59,6 +62,16 @@ pub(super) enum StoredEvent {
 }
 
 impl StoredEvent {
+    /// A message from `caller`.
+    pub fn message(caller: &Caller, text: String, budget: Option<Budget>) -> Self {
+        let sender = (!caller.principal.is_empty()).then(|| caller.principal.to_string());
+        Self::Message {
+            text,
+            budget,
+            sender,
+        }
+    }
+
     /// The tokens and cost, if the event is the result of a model call.
     pub fn spending(&self) -> Option<(Usage, Option<f64>)> {
         match self {
@@ -86,7 +99,7 @@ impl LogEntry {
     pub fn render(self, seq: u64) -> Option<AgentEvent> {
         let kind = match self.event {
             StoredEvent::Start { .. } => return None,
-            StoredEvent::Message { text, .. } => AgentEventKind::Message { text },
+            StoredEvent::Message { text, sender, .. } => AgentEventKind::Message { text, sender },
             StoredEvent::Note { text } => AgentEventKind::Note { text },
             StoredEvent::Compaction { text, .. } => AgentEventKind::Compaction { text },
             StoredEvent::Turn { turn, reply, .. } => {
@@ -120,6 +133,21 @@ impl LogEntry {
             kind,
         })
     }
+}
+
+/// The senders of a conversation's messages, if any are known.
+pub(super) fn senders(history: &[LogEntry]) -> Option<proto::Contributors> {
+    let mut senders = proto::Contributors::default();
+    for entry in history {
+        if let StoredEvent::Message {
+            sender: Some(sender),
+            ..
+        } = &entry.event
+        {
+            senders.add(sender);
+        }
+    }
+    (!senders.is_empty()).then_some(senders)
 }
 
 impl Agents {

@@ -92,6 +92,11 @@ impl Agents {
         if config.agents.has_budget_caps() {
             ignored.push("the caps on agents' budgets");
         }
+        let has_approvals =
+            !config.tools.approve.is_empty() || config.net.rules.iter().any(|rule| rule.approve);
+        if has_approvals && config.access.is_on() {
+            ignored.push("the exclusion of contributors from approvals");
+        }
         let name = self.0.parts.cluster.peers().name_of(node);
         (!ignored.is_empty()).then(|| {
             format!(

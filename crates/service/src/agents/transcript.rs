@@ -79,7 +79,7 @@ impl Transcript {
                 tools,
                 budget,
             } => (self.system, self.tools, self.budget) = (system, tools, budget),
-            StoredEvent::Message { text, budget } => {
+            StoredEvent::Message { text, budget, .. } => {
                 self.budget = budget.unwrap_or_default().or(self.budget);
                 self.spent = Spending::default();
                 self.last_call = None;

@@ -253,6 +253,9 @@ pub enum AgentEventKind {
     Message {
         /// The text.
         text: String,
+        /// Who sent it; omitted without authentication.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sender: Option<String>,
     },
     /// One response of the model.
     Turn {

@@ -5,6 +5,7 @@ mod applies;
 mod conversation;
 mod crashes;
 mod projects;
+mod run_options;
 
 use std::path::Path;
 

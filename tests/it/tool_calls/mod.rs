@@ -2,6 +2,7 @@
 
 mod programs;
 mod rights;
+mod run_options;
 mod runs;
 
 use std::path::PathBuf;

@@ -99,10 +99,24 @@ mod tests {
     use std::collections::HashSet;
 
     use common::caller::Caller;
+    use common::util::hex;
     use serde_json::value::RawValue;
 
     use super::*;
-    use crate::run::Language;
+    use crate::run::{Language, golden_requests};
+
+    #[test]
+    fn digests_are_stable() {
+        let digests =
+            golden_requests::all().map(|request| hex::encode(&of("k", None, &request).unwrap().1));
+        assert_eq!(
+            digests,
+            [
+                "4872077e3fc8a6befd08389a9d26a0f84602512517543897359c71341fa7d655",
+                "7d9970d6368590fb20d7ebdad0cdfe36e256f982b8aeb9f2f8db84957ec5481e"
+            ]
+        );
+    }
 
     #[test]
     fn requests_that_differ_have_digests_that_differ() {

@@ -14,6 +14,8 @@ mod execution;
 mod execution_error;
 mod features;
 #[cfg(test)]
+pub(crate) mod golden_requests;
+#[cfg(test)]
 mod golden_test;
 mod id;
 mod key;

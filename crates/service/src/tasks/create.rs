@@ -180,3 +180,27 @@ fn digest(new: &NewTask) -> [u8; 32] {
     }
     Sha256::digest(json).into()
 }
+
+#[cfg(test)]
+mod tests {
+    use common::util::hex;
+
+    use super::*;
+    use crate::run::golden_requests;
+
+    #[test]
+    fn digests_are_stable() {
+        let tasks = golden_requests::all().map(|request| NewTask {
+            backoff_ms: 1000,
+            backoff_ms_max: 60_000,
+            ..NewTask::once(request)
+        });
+        assert_eq!(
+            tasks.map(|task| hex::encode(&digest(&task))),
+            [
+                "154610c69dd82dc7f7c9596baa486783fc2dba823223d43aa60deaa32a65be4e",
+                "039621658b50643b147f58170f2da3559e3f223eef746e2139da47bf57a961e1"
+            ]
+        );
+    }
+}

@@ -296,7 +296,7 @@ mod tests {
     use common::caller::Caller;
 
     use super::*;
-    use crate::run::LimitOverrides;
+    use crate::run::{LimitOverrides, golden_requests};
     use crate::tasks::When;
 
     fn new(code: String, input: Option<&str>, target: Option<Target>) -> NewTask {
@@ -336,6 +336,20 @@ mod tests {
             options: command.options,
             fence: 9,
             ..TaskRecord::default()
+        }
+    }
+
+    #[test]
+    fn stored_options_are_stable() {
+        let stored = [
+            r#"{"language":0,"limits":{},"role":"admin"}"#,
+            r#"{"language":1,"limits":{"timeout_ms":5000,"heap_mb":64},"allow_net":["a.example"],"allow_tools":["shop"],"role":"admin","template":""}"#,
+        ];
+        for (original, json) in golden_requests::all().into_iter().zip(stored) {
+            let (command, _) = command(&TaskId::random(), NewTask::once(original.clone()));
+            assert_eq!(String::from_utf8_lossy(&command.options), json);
+            let loaded = request(&stored_record(command), None).unwrap();
+            assert_eq!(loaded.options, original.options);
         }
     }
 

@@ -3,7 +3,6 @@
 //! The prelude stores keys as bytes, so they are part of a session like any other value. The only stateful parts are
 //! the incremental hashes and ciphers (`incremental_bindings`) for Node's `crypto` module.
 
-mod aes;
 mod cipher;
 mod curve25519;
 mod curve448;

@@ -2,7 +2,7 @@
 
 use subtle::ConstantTimeEq;
 
-use super::aes::{self, Mode};
+use super::cipher::web_crypto::{self, Mode};
 use super::cipher::{self, Parameters, wrap};
 use super::pair::{KeyKind, KeyPair};
 use super::rsa::SignaturePadding;
@@ -144,8 +144,8 @@ pub fn run(operation: &str, given: &Arguments) -> Option<Outputs> {
             Some(one(derived))
         }
 
-        "aesEncrypt" => aes::encrypt(&given.mode(), given.bytes(1), given.bytes(2)).map(one),
-        "aesDecrypt" => aes::decrypt(&given.mode(), given.bytes(1), given.bytes(2)).map(one),
+        "aesEncrypt" => web_crypto::encrypt(&given.mode(), given.bytes(1), given.bytes(2)).map(one),
+        "aesDecrypt" => web_crypto::decrypt(&given.mode(), given.bytes(1), given.bytes(2)).map(one),
         "seal" => cipher::seal(&given.cipher(), given.bytes(5), given.bytes(6)).map(one),
         "open" => cipher::open(&given.cipher(), given.bytes(5), given.bytes(6)).map(one),
         "wrap" => wrap::wrap(&given.cipher(), given.bytes(5)).map(one),

@@ -10,6 +10,7 @@ mod ocb;
 mod stream_aead;
 #[cfg(test)]
 mod tests;
+pub mod web_crypto;
 pub mod wrap;
 
 use subtle::ConstantTimeEq;

@@ -1,6 +1,6 @@
 //! Properties that hold for every mode. tests/node/cases/crypto_algorithms.js compares the output with Node's.
 
-use super::super::aes::{self, Mode};
+use super::web_crypto::Mode;
 use super::*;
 
 /// The algorithm, mode, key length and IV length of each incremental cipher, and the unit of its chunks.
@@ -85,8 +85,29 @@ fn gcm_matches_web_crypto() {
         };
         assert_eq!(
             seal(&parameters, b"header", &message(70)),
-            aes::encrypt(&mode, parameters.key, &message(70))
+            web_crypto::encrypt(&mode, parameters.key, &message(70))
         );
+    }
+}
+
+#[test]
+fn web_crypto_cbc_accepts_only_valid_padding() {
+    let parameters = parameters("aes", "cbc", 16, 16);
+    let mode = Mode {
+        name: "AES-CBC",
+        iv: parameters.iv,
+        additional: &[],
+        bits: 0,
+    };
+    let decrypt = |sealed: &[u8]| web_crypto::decrypt(&mode, parameters.key, sealed);
+    for length in [0, 1, 15, 16, 17, 10_000] {
+        let sealed = web_crypto::encrypt(&mode, parameters.key, &message(length)).expect("valid parameters");
+        assert_eq!(decrypt(&sealed), Some(message(length)));
+        assert_eq!(decrypt(&sealed[1..]), None);
+    }
+    for padded in [vec![], vec![0; 16], vec![17; 32], vec![255; 16], [1, 2].repeat(8)] {
+        let (sealed, _) = apply_in_chunks(&parameters, Direction::Encrypt, 16, &padded);
+        assert_eq!(decrypt(&sealed), None, "{padded:?}");
     }
 }
 

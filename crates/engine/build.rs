@@ -3,6 +3,8 @@
 //! worker. Every worker of the node starts from that image. If this machine cannot run the worker, as in a cross
 //! build, the node captures the image when it first starts.
 
+#[path = "../../worker/build/v8_archive.rs"]
+mod v8_archive;
 #[path = "../../worker/build/wraps.rs"]
 mod wraps;
 
@@ -11,7 +13,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
+use process_image::hooks::{self, Purpose};
 use process_image::{base, machine, program};
+
+/// The wrappers that only tune garbage collection. The worker is correct without them.
+const TUNING_WRAPS: [&str; 2] = ["grow", "collect"];
+
+const TUNING_CONSEQUENCE: &str = "Runs may be slower or use more memory";
 
 fn main() {
     let package = PathBuf::from(env::var("CARGO_MANIFEST_DIR").expect("set by cargo"));
@@ -67,6 +75,11 @@ fn main() {
     }
     cargo.env_remove("RUSTDOCFLAGS");
     let status = cargo.status().expect("cargo starts");
+    if !status.success()
+        && let Err(message) = v8_archive::check(root)
+    {
+        println!("cargo::error={message}");
+    }
     assert!(status.success(), "failed to build the worker");
 
     let built = target_dir.join(&target).join("worker").join("worker");
@@ -82,20 +95,34 @@ fn main() {
         true => format!("Some({})", make_base_image(&worker, program_sha256, &out)),
         false => "None".to_owned(),
     };
+    let packed = write_packed(&worker);
     let expression = format!(
-        "BuiltEngine {{ program: include_bytes!({worker:?}), program_sha256: {program_sha256:?}, base: {base} }}"
+        "BuiltEngine {{ program: include_bytes!({worker:?}), packed_program: include_bytes!({packed:?}), \
+         program_sha256: {program_sha256:?}, base: {base} }}"
     );
     fs::write(out.join("built_engine.rs"), expression).expect("a writable OUT_DIR");
 }
 
-/// Fails the build if a wrapper is not in effect. Such a worker would start, and then misbehave.
+/// Compresses a file into the form in which nodes store it, and returns the new file's path.
+fn write_packed(path: &Path) -> PathBuf {
+    let packed = base::pack(&fs::read(path).expect("just written")).expect("enough memory");
+    let path = path.with_extension("zst");
+    fs::write(&path, packed).expect("a writable OUT_DIR");
+    path
+}
+
+/// Fails the build if a required wrapper is not in effect. Such a worker would start, and then misbehave.
 fn check_linking(worker: &[u8]) {
     let architecture = env::var("CARGO_CFG_TARGET_ARCH").expect("set by cargo");
     for (name, symbol) in wraps::of(&architecture) {
-        assert!(
-            program::section(worker, &format!(".wrap.{name}")).is_some(),
-            "--wrap={symbol} is not in effect: either the linker is not lld, or this build of V8 inlines the function"
+        if program::section(worker, &format!(".wrap.{name}")).is_some() {
+            continue;
+        }
+        let message = format!(
+            "--wrap={symbol} is not in effect: either the linker is not lld, or this build of V8 inlines or lacks the function"
         );
+        assert!(TUNING_WRAPS.contains(&name), "{message}");
+        println!("cargo::warning={message}. {TUNING_CONSEQUENCE}");
     }
     // Another linker may have redirected only some of the calls.
     let tools = program::section(worker, ".comment").unwrap_or_default();
@@ -125,11 +152,23 @@ fn make_base_image(worker: &Path, program_sha256: [u8; 32], out: &Path) -> Strin
         .unwrap_or_else(|error| panic!("failed to create the base image: {error:?}"));
     let bytes = |path: &Path| fs::read(path).expect("just written");
     let id = base::engine_id_from_hash(program_sha256, &bytes(&image), &ready.v8_flags);
+    let failed_hooks = |purpose| {
+        hooks::check(worker, &bytes(&image), purpose, empty(&scratch))
+            .expect("the base image loads")
+    };
+    for failure in failed_hooks(Purpose::Correctness) {
+        println!("cargo::error={failure}. See \"V8 hooks\" in worker/DESIGN.md");
+    }
+    for failure in failed_hooks(Purpose::Tuning) {
+        println!("cargo::warning={failure}. {TUNING_CONSEQUENCE}");
+    }
+    let packed = write_packed(&image);
     let touched = process_image::touched::pages(worker, &bytes(&image), empty(&scratch));
     let touched: Vec<u64> = touched.expect("the base image runs code").pages().collect();
     fs::remove_file(scratch).expect("a writable OUT_DIR");
     format!(
         "process_image::base::BuiltBase {{ base_image: include_bytes!({image:?}), \
+         packed_base_image: include_bytes!({packed:?}), \
          v8_version: {:?}, v8_flags: {:?}, cpu_baseline: {:?}, constants_used: &{:?}, \
          pages_touched: &{touched:?}, id: process_image::EngineId({:?}) }}",
         ready.v8_version, ready.v8_flags, ready.cpu_baseline, ready.constants_used, id.0

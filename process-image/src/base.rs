@@ -31,6 +31,8 @@ pub const BASE_STATE: StateId = StateId([0; 32]);
 pub struct BuiltEngine {
     /// The worker executable.
     pub program: &'static [u8],
+    /// The executable after [`pack`], so that no node has to compress it.
+    pub packed_program: &'static [u8],
     /// The SHA-256 hash of the executable.
     pub program_sha256: [u8; 32],
     /// The base image, or `None` if the build could not run the worker.
@@ -44,6 +46,8 @@ pub struct BuiltBase {
     pub id: EngineId,
     /// The base image.
     pub base_image: &'static [u8],
+    /// The base image after [`pack`].
+    pub packed_base_image: &'static [u8],
     /// The version of V8.
     pub v8_version: &'static str,
     /// V8's flags.
@@ -214,6 +218,15 @@ fn without_pointers_to<W: Write + Seek>(
         writer.write(page)?;
     }
     Ok(writer.finish()?.1)
+}
+
+/// Compresses an executable or a base image for storage.
+///
+/// # Errors
+/// The compressor is out of memory.
+pub fn pack(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    const COMPRESSION_LEVEL: i32 = 3;
+    zstd::encode_all(bytes, COMPRESSION_LEVEL)
 }
 
 /// Computes an engine's id: a SHA-256 over the worker executable, its base image and its V8 flags.

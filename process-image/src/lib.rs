@@ -17,6 +17,7 @@
 //! | [`StateRestorer`](fold::StateRestorer) | applies encoded deltas directly to a file, in parallel |
 //! | [`base`] | builds the image that all processes of an engine start from |
 //! | [`machine`] | checks that this machine can run workers |
+//! | [`hooks`] | checks that the worker's hooks into V8 work |
 //! | [`touched`] | finds the pages of the base image that every run needs |
 //! | [`entry_plan`] | computes the steps a process follows to load an image |
 //! | [`inspect`] | describes an image and compares two images |
@@ -33,6 +34,7 @@ mod delta;
 pub mod entry_plan;
 mod extents;
 pub mod fold;
+pub mod hooks;
 mod ids;
 mod image;
 pub mod inspect;

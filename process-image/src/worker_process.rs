@@ -9,6 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use rustix::net::{
     AddressFamily, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
@@ -124,6 +125,11 @@ impl WorkerProcess {
     /// Fails if the process has exited or the frame is invalid.
     pub fn receive(&mut self) -> io::Result<from_worker::Frame> {
         receive_frame(&mut self.channel)
+    }
+
+    /// Limits how long [`Self::receive`] waits.
+    pub(crate) fn set_receive_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.channel.set_read_timeout(Some(timeout))
     }
 
     /// Forks a process for one run.

@@ -64,11 +64,14 @@ pub fn check(root: &Path) -> Result<(), String> {
 }
 
 fn pinned_version(root: &Path) -> String {
-    let manifest = fs::read_to_string(root.join("worker/Cargo.toml")).expect("the worker's manifest");
+    let manifest =
+        fs::read_to_string(root.join("worker/Cargo.toml")).expect("the worker's manifest");
     let version = manifest
         .lines()
         .find_map(|line| line.strip_prefix("v8 = \"=")?.strip_suffix('"'));
-    version.expect("worker/Cargo.toml has a line `v8 = \"=VERSION\"`").to_owned()
+    version
+        .expect("worker/Cargo.toml has a line `v8 = \"=VERSION\"`")
+        .to_owned()
 }
 
 /// Whether the user has put the library into the crate's cache in cargo's home directory.
@@ -99,14 +102,17 @@ fn check_source(source: &str) -> Result<(), String> {
         // The crate would resolve it in its own directory.
         Err("the path is not absolute".to_owned())
     } else {
-        fs::File::open(source).map(drop).map_err(|error| error.to_string())
+        fs::File::open(source)
+            .map(drop)
+            .map_err(|error| error.to_string())
     }
 }
 
 /// Starts a download with the programs that the crate uses, so that the same proxy and certificate settings apply.
 fn check_url(url: &str) -> Result<(), String> {
     let mut python = Command::new(env::var_os("PYTHON").unwrap_or_else(|| "python3".into()));
-    let script = "import sys, urllib.request; urllib.request.urlopen(sys.argv[2], timeout=int(sys.argv[1]))";
+    let script =
+        "import sys, urllib.request; urllib.request.urlopen(sys.argv[2], timeout=int(sys.argv[1]))";
     python.args(["-c", script, TIMEOUT_SECS, url]);
     let mut curl = Command::new("curl");
     curl.args(["-fsSL", "--range", "0-0", "--output", "/dev/null"]);
@@ -120,7 +126,11 @@ fn check_url(url: &str) -> Result<(), String> {
             return Ok(());
         }
         let stderr = String::from_utf8_lossy(&output.stderr);
-        cause = stderr.lines().last().unwrap_or("the download failed").to_owned();
+        cause = stderr
+            .lines()
+            .last()
+            .unwrap_or("the download failed")
+            .to_owned();
     }
     Err(cause)
 }

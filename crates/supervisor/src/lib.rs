@@ -31,7 +31,7 @@ mod timeout_report;
 mod types;
 mod zygote;
 
-pub use engine::file::{pack, unpack};
+pub use engine::file::unpack;
 pub use engine::{Engine, EngineError, EngineMetadata};
 pub use error::{Error, StartError};
 pub use handle::Workers;

@@ -28,14 +28,30 @@ unsafe extern "C" {
         checks_effect: bool,
     );
 
-    /// `Heap::AllocationLimitOvershotByFixedMargin`
-    #[link_name = "_ZNK2v88internal4Heap36AllocationLimitOvershotByFixedMarginEm"]
-    fn is_over_bound(heap: *const c_void, by_bytes: usize) -> bool;
-
-    /// `Heap::OldGenerationSizeOfObjects`
-    #[link_name = "_ZNK2v88internal4Heap26OldGenerationSizeOfObjectsEv"]
-    fn old_bytes(heap: *const c_void) -> usize;
+    safe static WORKER_HEAP_QUERIES: HeapQueries;
 }
+
+/// V8's functions that report on the heap. One that this V8 library lacks is `None`.
+#[repr(C)]
+struct HeapQueries {
+    /// `Heap::AllocationLimitOvershotByFixedMargin`
+    is_over_bound: Option<unsafe extern "C" fn(heap: *const c_void, by_bytes: usize) -> bool>,
+    /// `Heap::OldGenerationSizeOfObjects`
+    old_bytes: Option<unsafe extern "C" fn(heap: *const c_void) -> usize>,
+}
+
+// This hook only tunes V8, so a missing function must not fail the link. Stable Rust has no weak references.
+core::arch::global_asm!(
+    ".pushsection .data.rel.ro.heap_queries, \"aw\"",
+    ".balign 8",
+    ".globl WORKER_HEAP_QUERIES",
+    "WORKER_HEAP_QUERIES:",
+    ".weak _ZNK2v88internal4Heap36AllocationLimitOvershotByFixedMarginEm",
+    ".quad _ZNK2v88internal4Heap36AllocationLimitOvershotByFixedMarginEm",
+    ".weak _ZNK2v88internal4Heap26OldGenerationSizeOfObjectsEv",
+    ".quad _ZNK2v88internal4Heap26OldGenerationSizeOfObjectsEv",
+    ".popsection",
+);
 
 /// Wraps `Heap::CollectGarbage`, and upgrades a young-generation collection to a full one when that is due.
 #[unsafe(export_name = "__wrap__ZN2v88internal4Heap14CollectGarbageENS0_15AllocationSpaceENS0_23GarbageCollectionReasonENS_15GCCallbackFlagsENS_4base11StrongAliasINS0_24PerformHeapLimitCheckTagEbEENS6_INS0_37PerformIneffectiveMarkCompactCheckTagEbEE")]
@@ -50,9 +66,14 @@ unsafe extern "C" fn collect(
 ) {
     // SAFETY: only `space` differs from the caller's arguments, and V8 itself makes the same substitution when needed.
     unsafe {
+        let bytes_min = UNCOLLECTED_SEMI_SPACES * young_generation::bytes_max();
+        let HeapQueries {
+            is_over_bound,
+            old_bytes,
+        } = WORKER_HEAP_QUERIES;
         let is_due = space == NEW_SPACE
-            && is_over_bound(heap, 0)
-            && old_bytes(heap) >= UNCOLLECTED_SEMI_SPACES * young_generation::bytes_max();
+            && is_over_bound.is_some_and(|query| query(heap, 0))
+            && old_bytes.is_some_and(|query| query(heap) >= bytes_min);
         let space = if is_due { OLD_SPACE } else { space };
         real_collect(heap, space, reason, flags, checks_limit, checks_effect);
     }

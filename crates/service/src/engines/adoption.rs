@@ -70,7 +70,7 @@ impl Engines {
         if self.latest_published().await?.is_none() {
             self.require_stored(local).await?;
         }
-        // Storing takes a second, in which another node may have published.
+        // Another node may have published while this one was storing.
         match self.latest_published().await? {
             Some(id) if id == local => return Ok(()),
             Some(id) => match self.adopt(id).await {

@@ -1,11 +1,12 @@
 //! The serialized form of an engine, used for storage and transfer.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::proto::{EngineRecord, EngineState};
 use storage::BlobId;
-use supervisor::{Engine, EngineError, EngineId, EngineMetadata, pack, unpack};
+use supervisor::{Engine, EngineError, EngineId, EngineMetadata, unpack};
 use tokio::task::spawn_blocking;
 
 use super::{Engines, Error, WRITE_TIMEOUT};
@@ -25,15 +26,18 @@ pub struct Parts {
 }
 
 impl Parts {
-    /// Compresses a loaded engine. This blocks the thread.
+    /// Returns the components of a loaded engine.
     ///
     /// # Errors
     /// Fails if memory for the components cannot be allocated.
-    pub(super) fn of(engine: &Engine) -> Result<Self, EngineError> {
+    pub(super) async fn of(engine: Arc<Engine>) -> Result<Self, EngineError> {
+        let facts = engine.facts().clone();
+        let packed = spawn_blocking(move || engine.packed_parts()).await;
+        let [program, base_image] = packed.expect("packing does not panic")?;
         Ok(Self {
-            facts: engine.facts().clone(),
-            program: pack(&engine.program_bytes()?)?.into(),
-            base_image: pack(engine.base_bytes())?.into(),
+            facts,
+            program,
+            base_image,
         })
     }
 
@@ -66,9 +70,7 @@ impl Engines {
     /// Fails if the engine is unknown or not stored, or if its blobs cannot be read.
     pub async fn parts(&self, id: EngineId) -> Result<Parts, Error> {
         if id == self.own().id() {
-            let engine = self.own().clone();
-            let packed = spawn_blocking(move || Parts::of(&engine)).await;
-            return Ok(packed.expect("packing does not panic")?);
+            return Ok(Parts::of(Arc::clone(self.own())).await?);
         }
         let record = self.0.cluster.state().engine(&id.0).await?;
         self.fetch(record).await
@@ -143,8 +145,8 @@ impl Engines {
         let deadline = Instant::now() + STORE_TIMEOUT;
         let blobs = &self.0.blobs;
         let _references = blobs.reference_guard();
-        let program = blobs.put(parts.program.to_vec(), deadline).await?;
-        let base_image = blobs.put(parts.base_image.to_vec(), deadline).await?;
+        let program = blobs.put(parts.program, deadline).await?;
+        let base_image = blobs.put(parts.base_image, deadline).await?;
         let (program, base_image) = (program.0.to_vec(), base_image.0.to_vec());
         self.put(id, &parts.facts, program, base_image).await
     }

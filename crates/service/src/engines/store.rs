@@ -1,12 +1,10 @@
 //! Stores this node's engine as blobs, so that it remains available after the node is upgraded.
 
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
 use cluster::proto::EngineState;
-use supervisor::{Engine, EngineError, EngineId};
-use tokio::sync::oneshot;
+use supervisor::EngineId;
 
 use super::parts::Parts;
 use super::{Engines, Error};
@@ -15,9 +13,6 @@ use super::{Engines, Error};
 const DELAY: Duration = Duration::from_secs(5);
 /// Delay before retrying after a failure.
 const RETRY: Duration = Duration::from_secs(60);
-
-/// The nice value for background compression, which gets about a tenth of a normal thread's CPU share.
-const PRIORITY: i32 = 10;
 
 impl Engines {
     /// Waits until the cluster has stored an engine that runs here. Any engine other than this node's own was fetched
@@ -29,19 +24,16 @@ impl Engines {
         if id != self.local().id() || self.0.kept.initialized() {
             return Ok(());
         }
-        Box::pin(self.store_own(None)).await
+        Box::pin(self.store_own()).await
     }
 
-    /// Stores the local engine unless the cluster has it. Without `parts`, compresses it at normal priority.
-    async fn store_own(&self, parts: Option<Parts>) -> Result<(), Error> {
+    /// Stores the local engine unless the cluster has it.
+    async fn store_own(&self) -> Result<(), Error> {
         let engine = self.local();
         let kept = self.0.kept.get_or_try_init(|| async {
             let record = self.0.cluster.state().engine(&engine.id().0).await?;
             if record.is_none_or(|it| it.worker_blob.is_empty()) {
-                let parts = match parts {
-                    Some(parts) => parts,
-                    None => compress(Arc::clone(engine), 0).await?,
-                };
+                let parts = Parts::of(Arc::clone(engine)).await?;
                 self.store(engine.id(), parts).await?;
                 tracing::info!(engine = %engine.id(), "stored the engine in the cluster");
             }
@@ -117,15 +109,9 @@ async fn store_if_missing(engines: &Engines) -> Result<(), Error> {
         .into_iter()
         .find(|node| node.alive && !node.draining && node.engine_id == engine.id().0);
     if first.is_some_and(|node| Some(node.id) != engines.0.cluster.node()) {
-        tokio::time::sleep(RETRY).await;
-        if is_stored(engines).await? {
-            return Ok(());
-        }
+        tokio::time::sleep(DELAY).await;
     }
-    // Compress before taking the lock in `store_own`. On a busy node this thread starves, and a program's first step
-    // must not wait for it.
-    let parts = compress(Arc::clone(engine), PRIORITY).await?;
-    engines.store_own(Some(parts)).await
+    engines.store_own().await
 }
 
 async fn is_stored(engines: &Engines) -> Result<bool, Error> {
@@ -136,19 +122,4 @@ async fn is_stored(engines: &Engines) -> Result<bool, Error> {
         .engine(&engines.local().id().0)
         .await?;
     Ok(record.is_some_and(|it| !it.worker_blob.is_empty()))
-}
-
-/// Compresses an engine at the given nice value, which takes most of a second. This uses a dedicated thread, because
-/// a runtime thread would keep the lowered priority forever.
-async fn compress(engine: Arc<Engine>, priority: i32) -> Result<Parts, Error> {
-    let (done, parts) = oneshot::channel();
-    thread::Builder::new()
-        .name("engine-pack".to_owned())
-        .spawn(move || {
-            // This affects only the current thread. If it is not permitted, runs are briefly a little slower.
-            let _ = rustix::process::setpriority_process(None, priority);
-            drop(done.send(Parts::of(&engine)));
-        })
-        .map_err(EngineError::Memory)?;
-    Ok(parts.await.expect("packing does not panic")?)
 }

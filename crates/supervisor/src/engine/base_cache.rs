@@ -12,6 +12,7 @@ use std::{env, io};
 
 use common::util::hex;
 use process_image::base::{self, BaseError};
+use process_image::hooks::{self, Purpose};
 use serde::{Deserialize, Serialize};
 
 use super::program::Program;
@@ -51,6 +52,16 @@ pub fn load_or_capture(program: &Program, sha256: [u8; 32]) -> Result<CapturedBa
 fn capture(program: &Program, sha256: [u8; 32]) -> Result<CapturedBase, EngineError> {
     let (ready, image) = base::make(&program.path(), "", io::Cursor::new(Vec::new()))?;
     let image = image.into_inner();
+    // The build could not check the hooks. Refusing to start would take away more than a broken hook does.
+    let failures = hooks::check(
+        &program.path(),
+        &image,
+        Purpose::Correctness,
+        Engine::heap_file()?,
+    );
+    for failure in failures.map_err(BaseError::Worker)? {
+        tracing::warn!("{failure}");
+    }
     let touched = process_image::touched::pages(&program.path(), &image, Engine::heap_file()?);
     Ok(CapturedBase {
         engine_id: base::engine_id_from_hash(sha256, &image, &ready.v8_flags).0,

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use bytes::Bytes;
 use process_image::EngineId;
 use process_image::base::BuiltEngine;
 
@@ -34,12 +35,14 @@ impl Engine {
 
 fn load(built: BuiltEngine) -> Result<Engine, EngineError> {
     let program = Program::load(built.program)?;
+    let packed_program = Some(Bytes::from_static(built.packed_program));
     let Some(base) = built.base else {
         let base = base_cache::load_or_capture(&program, built.program_sha256)?;
         let id = EngineId(base.engine_id);
         return Ok(Engine {
             pages_touched: base.pages_touched,
             captured_from: Some(built.program_sha256),
+            packed_program,
             ..Engine::assemble(id, base.facts, built.program, program, base.image.into())?
         });
     };
@@ -51,6 +54,8 @@ fn load(built: BuiltEngine) -> Result<Engine, EngineError> {
     };
     Ok(Engine {
         pages_touched: base.pages_touched.to_vec(),
+        packed_program,
+        packed_base_image: Some(Bytes::from_static(base.packed_base_image)),
         ..Engine::assemble(
             base.id,
             facts,

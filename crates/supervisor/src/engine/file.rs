@@ -12,15 +12,33 @@
 use std::io::{self, Read as _};
 use std::sync::Arc;
 
+use bytes::Bytes;
+use process_image::base::{engine_id, pack};
+
 use crate::{Engine, EngineError, EngineMetadata};
 
 const MAGIC: [u8; 8] = *b"mcpv8eng";
 const VERSION: u32 = 1;
-const COMPRESSION_LEVEL: i32 = 3;
 /// Maximum decompressed size of an executable or a base image.
 const PART_BYTES_MAX: u64 = 256 << 20;
 
 impl Engine {
+    /// Returns the compressed executable and base image. Blocks to compress a part that was not loaded in that form.
+    ///
+    /// # Errors
+    /// Reading the executable or compressing a part failed for lack of memory.
+    pub fn packed_parts(&self) -> io::Result<[Bytes; 2]> {
+        let program = match &self.packed_program {
+            Some(packed) => packed.clone(),
+            None => pack(&self.program_bytes()?)?.into(),
+        };
+        let base_image = match &self.packed_base_image {
+            Some(packed) => packed.clone(),
+            None => pack(self.base_bytes())?.into(),
+        };
+        Ok([program, base_image])
+    }
+
     /// Serializes the engine in the format that [`Engine::from_file_bytes`] reads.
     ///
     /// # Errors
@@ -33,7 +51,7 @@ impl Engine {
         let length = u32::try_from(facts.len()).expect("the engine metadata is small");
         bytes.extend_from_slice(&length.to_le_bytes());
         bytes.extend_from_slice(&facts);
-        for part in [pack(&self.program_bytes()?)?, pack(self.base_bytes())?] {
+        for part in self.packed_parts()? {
             bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
             bytes.extend_from_slice(&part);
         }
@@ -72,20 +90,18 @@ impl Engine {
             let length = take(&mut rest, 8).ok_or_else(malformed)?;
             let length = length.try_into().map_err(|_| malformed())?;
             let packed = take(&mut rest, u64::from_le_bytes(length)).ok_or_else(malformed)?;
-            unpack(&packed).map_err(|_| EngineError::Malformed { part: name })
+            let bytes = unpack(&packed).map_err(|_| EngineError::Malformed { part: name })?;
+            Ok::<_, EngineError>((bytes, Bytes::from(packed)))
         };
-        let program = part("program")?;
-        let base_image = part("base image")?;
-        Self::load(facts, &program, base_image)
+        let (program, packed_program) = part("program")?;
+        let (base_image, packed_base_image) = part("base image")?;
+        let id = engine_id(&program, &base_image, &facts.v8_flags);
+        Ok(Arc::new(Self {
+            packed_program: Some(packed_program),
+            packed_base_image: Some(packed_base_image),
+            ..Self::load_with_id(id, facts, &program, base_image)?
+        }))
     }
-}
-
-/// Compresses an executable or a base image for storage.
-///
-/// # Errors
-/// The compressor is out of memory.
-pub fn pack(bytes: &[u8]) -> io::Result<Vec<u8>> {
-    zstd::encode_all(bytes, COMPRESSION_LEVEL)
 }
 
 /// Decompresses the output of [`pack`]. Output beyond 256 MiB is truncated.
@@ -102,6 +118,14 @@ pub fn unpack(packed: &[u8]) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn embedded_executable_is_not_compressed_again() {
+        let built = embedded_engine::built();
+        let engine = Engine::embedded(built).expect("load the embedded engine");
+        let [program, _] = engine.packed_parts().expect("enough memory");
+        assert_eq!(program.as_ptr(), built.packed_program.as_ptr());
+    }
 
     #[test]
     fn engine_file_round_trips_and_detects_damage() {

@@ -14,6 +14,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use process_image::base;
 use process_image::entry_plan::{InitialMemory, plan, plan_with_own};
 use process_image::fold::FoldedState;
@@ -70,6 +71,10 @@ pub struct Engine {
     /// The pages of the base image that every run needs. They are known only for the embedded engine.
     pages_touched: Vec<u64>,
     captured_from: Option<[u8; 32]>,
+    /// The compressed executable, if the build or an engine file provided it.
+    packed_program: Option<Bytes>,
+    /// The compressed base image, if the build or an engine file provided it.
+    packed_base_image: Option<Bytes>,
 }
 
 /// Why an engine could not be loaded on this node.
@@ -124,6 +129,16 @@ impl Engine {
         base_image: Vec<u8>,
     ) -> Result<Arc<Self>, EngineError> {
         let id = base::engine_id(program, &base_image, &facts.v8_flags);
+        Self::load_with_id(id, facts, program, base_image).map(Arc::new)
+    }
+
+    /// Loads an engine whose id the caller has computed from these bytes.
+    fn load_with_id(
+        id: EngineId,
+        facts: EngineMetadata,
+        program: &[u8],
+        base_image: Vec<u8>,
+    ) -> Result<Self, EngineError> {
         if let Some(architecture) =
             process_image::program::architecture(program).filter(|it| *it != ARCH)
         {
@@ -134,8 +149,7 @@ impl Engine {
             return Err(EngineError::Cpu { id, missing });
         }
         let file = Program::load(&cpu_patch::toggle_patch(id, program.into()))?;
-        let engine = Self::assemble(id, facts, program, file, base_image.into())?;
-        Ok(Arc::new(engine))
+        Self::assemble(id, facts, program, file, base_image.into())
     }
 
     /// Like [`Engine::load`], but first verifies the engine id.
@@ -152,7 +166,7 @@ impl Engine {
         if found != expected {
             return Err(EngineError::Different { found, expected });
         }
-        Self::load(facts, program, base_image)
+        Self::load_with_id(found, facts, program, base_image).map(Arc::new)
     }
 
     /// Creates an engine from a worker executable and additional V8 flags, by generating its base image.
@@ -193,6 +207,8 @@ impl Engine {
             program,
             pages_touched: Vec::new(),
             captured_from: None,
+            packed_program: None,
+            packed_base_image: None,
         })
     }
 

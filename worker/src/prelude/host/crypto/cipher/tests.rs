@@ -101,11 +101,18 @@ fn web_crypto_cbc_accepts_only_valid_padding() {
     };
     let decrypt = |sealed: &[u8]| web_crypto::decrypt(&mode, parameters.key, sealed);
     for length in [0, 1, 15, 16, 17, 10_000] {
-        let sealed = web_crypto::encrypt(&mode, parameters.key, &message(length)).expect("valid parameters");
+        let sealed =
+            web_crypto::encrypt(&mode, parameters.key, &message(length)).expect("valid parameters");
         assert_eq!(decrypt(&sealed), Some(message(length)));
         assert_eq!(decrypt(&sealed[1..]), None);
     }
-    for padded in [vec![], vec![0; 16], vec![17; 32], vec![255; 16], [1, 2].repeat(8)] {
+    for padded in [
+        vec![],
+        vec![0; 16],
+        vec![17; 32],
+        vec![255; 16],
+        [1, 2].repeat(8),
+    ] {
         let (sealed, _) = apply_in_chunks(&parameters, Direction::Encrypt, 16, &padded);
         assert_eq!(decrypt(&sealed), None, "{padded:?}");
     }

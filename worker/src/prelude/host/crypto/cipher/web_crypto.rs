@@ -24,7 +24,11 @@ impl<'a> Mode<'a> {
             algorithm: "aes",
             mode,
             key,
-            iv: if mode == "wrap" { &wrap::DEFAULT_IV } else { self.iv },
+            iv: if mode == "wrap" {
+                &wrap::DEFAULT_IV
+            } else {
+                self.iv
+            },
             tag_bytes: self.bits as usize / 8,
         }
     }

@@ -22,6 +22,7 @@ mod sandbox;
 mod sandbox_commands;
 mod server;
 mod session;
+mod session_args;
 mod short_help;
 mod source;
 mod stdin_probe;

@@ -12,12 +12,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Exit;
-use super::args::{PointArgs, SessionArgs, SessionCommand};
 use super::copy::copy;
 use super::exec::report_refusal;
 use super::http_client::{self, Reply};
 use super::migrate::migrate;
 use super::server::Server;
+use super::session_args::{PointArgs, SessionArgs, SessionCommand};
 use crate::wire::{
     CommitListBody, CreateSessionBody, HandOverBody, LEFT_HEAP, LeftHeapBody, ReflogBody,
     RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody, SessionListBody, runs,

@@ -10,6 +10,7 @@ mod execution;
 mod file;
 mod hand_over;
 mod list;
+mod new_task;
 mod output;
 mod program;
 mod reflog;
@@ -29,6 +30,7 @@ pub use execution::{ErrorBody, ExecutionBody, GapBody, LineBody, LineLevel};
 pub use file::{DirectoryBody, EntryBody, EntryKindName, FILE_KIND};
 pub use hand_over::HandOverBody;
 pub use list::{CancelBody, ExecutionListBody, ExecutionSummary};
+pub use new_task::NewTaskBody;
 pub use output::OutputBody;
 pub use program::{AskBody, ForkedFrom, Overlap, StepBody, StepListBody, WaitingBody};
 pub use reflog::{LEFT_HEAP, LeftByName, LeftHeapBody, ReflogBody};
@@ -40,7 +42,5 @@ pub use session::{
     SessionBody, SessionListBody, runs,
 };
 pub use tag::{PutTagBody, TagBody, TagListBody, TagVersionBody};
-pub use task::{
-    FailedAttemptBody, NewTaskBody, ReportBody, ScheduledRunBody, TaskBody, TaskListBody,
-};
+pub use task::{FailedAttemptBody, ReportBody, ScheduledRunBody, TaskBody, TaskListBody};
 pub use template::{PutTemplateBody, TemplateListBody};

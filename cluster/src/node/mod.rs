@@ -13,6 +13,7 @@ mod options;
 mod phase;
 mod read;
 mod registration;
+mod startup;
 mod status;
 mod task_loop;
 mod writes;

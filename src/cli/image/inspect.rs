@@ -12,9 +12,9 @@ use process_image::{ImageHeader, Mapping};
 use serde::Serialize;
 use supervisor::Engine;
 
+use super::args::ImageInspectArgs;
 use super::file::ImageFile;
 use crate::cli::Exit;
-use crate::cli::args::ImageInspectArgs;
 
 /// The information printed about an image.
 #[derive(Debug, Serialize)]

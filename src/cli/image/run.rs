@@ -15,9 +15,9 @@ use supervisor::{
 };
 use tokio_util::sync::CancellationToken;
 
+use super::args::ImageRunArgs;
 use super::file::ImageFile;
 use crate::cli::Exit;
-use crate::cli::args::ImageRunArgs;
 
 /// The host interface for the run. It prints console output and provides nothing else.
 struct Terminal;

@@ -1,0 +1,340 @@
+//! Starts a node: opens its data, serves its ports, and forms or joins a cluster.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use openraft::errors::{InitializeError, RaftError};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::service::Routes;
+
+use super::cluster::{Cluster, ClusterInner};
+use super::core::{Core, MemberParts};
+use super::disk::{Disk, full_below, release_reserve_if_full};
+use super::error::StartError;
+use super::health::connectivity::Connectivity;
+use super::health::old_copy::{extent, old_copy_loop};
+use super::health::own_log::require_log;
+use super::leadership::leader::LeaderWatch;
+use super::member_loops;
+use super::options::Options;
+use super::phase::{Failure, Phase};
+use super::read::ReadGate;
+use super::writes::policy::WritePolicy;
+use super::writes::propose::{Proposer, now_ms};
+use crate::ids::NodeName;
+use crate::leader::{Liveness, Load};
+use crate::log::{LogOptions, LogStore};
+use crate::membership::{
+    Bootstrap, BootstrapOutcome, Directory, MembershipState, PeerService, SharedDirectory,
+    marker_failure,
+};
+use crate::peers::{Identity, Listeners, LocalSocket, LogWatermarks, Peers, listen, serve};
+use crate::proto::peer_server::PeerServer;
+use crate::raft::{
+    DivergenceDetector, FollowerReadSignal, Followers, LeaderContact, NetworkFactory, RaftService,
+    RaftSlot, Vacancy,
+};
+use crate::state::{StateMachine, StateOptions};
+use crate::types::{Member, Raft};
+
+/// Time that calls in flight get to finish during shutdown.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+
+impl Cluster {
+    /// Opens the data directory, binds the listeners, and starts forming or joining a cluster.
+    ///
+    /// # Errors
+    /// The options are inconsistent, the directory, log or state cannot be opened, or an address cannot be bound.
+    /// Later failures are reported through [`Cluster::phase`].
+    pub async fn start(options: Options) -> Result<Self, StartError> {
+        check(&options)?;
+        let raft_config = options.timings.config()?;
+        let (directory, name) = (options.directory.clone(), options.name.clone());
+        let segment_bytes = options.log_segment_bytes;
+        let free_min = options.disk_free_min;
+        let snapshots_leave = full_below(free_min, segment_bytes);
+        let on_thread_start = options.on_log_thread_start;
+        let opened = tokio::task::spawn_blocking(move || {
+            let mut directory = Directory::open(&directory, name.as_ref())?;
+            release_reserve_if_full(directory.path(), free_min, segment_bytes);
+            let incarnation = directory.begin_incarnation(now_ms())?;
+            let path = directory.path().to_owned();
+            let log = LogStore::open(LogOptions {
+                segment_bytes,
+                on_thread_start,
+                ..LogOptions::new(path.join("raft"))
+            })?;
+            let state = StateMachine::open(StateOptions {
+                disk_free_min: snapshots_leave,
+                ..StateOptions::new(&path)
+            })?;
+            Ok::<_, StartError>((directory, incarnation, log, state))
+        });
+        let (directory, incarnation, log, (machine, state)) = opened
+            .await
+            .expect("opening the data directory does not panic")?;
+        let name = directory.marker().name.clone();
+        if !options.peers.is_empty() && options.peers.iter().all(|peer| peer.name != name) {
+            return Err(StartError::NotAmongPeers { name });
+        }
+        let cluster = match options.listen {
+            Some(address) => Some(listen(address, &options.credentials).await?),
+            None => None,
+        };
+        let local_address = cluster
+            .as_ref()
+            .and_then(|listener| listener.local_addr().ok());
+        let local = LocalSocket::bind(&directory.path().join("admin.sock"))?;
+        let address = address(&options, &name, local_address);
+
+        let tasks = TaskTracker::new();
+        let stop = CancellationToken::new();
+        let seen = LogWatermarks::open(directory.path(), directory.marker().cluster_id());
+        seen.compare_with(extent(log.clone(), state.clone()));
+        let peers = Peers::with_watermarks(options.credentials.clone(), Identity::new(name), seen);
+        let snapshots = directory.path().join("snapshots");
+        let disk = Disk::new(
+            directory.path().to_owned(),
+            options.disk_free_min,
+            segment_bytes,
+        );
+        let write_policy = WritePolicy::new(disk.clone(), options.outside.clone());
+        let core = Arc::new(Core {
+            proposer: Proposer::new(
+                peers.clone(),
+                write_policy.clone(),
+                tasks.clone(),
+                stop.clone(),
+            ),
+            disk,
+            write_policy,
+            liveness: Liveness::new(options.lease),
+            incarnation,
+            address,
+            home: SharedDirectory::new(directory),
+            peers,
+            log,
+            state,
+            raft: RaftSlot::empty(),
+            last_contact: LeaderContact::default(),
+            vacancy: Vacancy::default(),
+            connectivity: Connectivity::new(options.timings),
+            member: OnceLock::new(),
+            load: watch::Sender::new(Load::default()),
+            adopted_engine: OnceLock::new(),
+            sessions_in_use: OnceLock::new(),
+            confirmed: watch::Sender::new(None),
+            phase: watch::Sender::new(Phase::Starting),
+            tasks,
+            stop,
+            options,
+        });
+        core.spawn("old copy", old_copy_loop(Arc::clone(&core)));
+        spawn_bootstrap(&core, raft_config, machine);
+        Ok(Self(Arc::new(ClusterInner {
+            core,
+            listeners: Mutex::new(Some(Listeners {
+                cluster,
+                local: Some(local),
+            })),
+            local_address,
+            snapshots,
+        })))
+    }
+
+    /// Starts serving other nodes and operators with the Raft and peer services, plus `services`.
+    ///
+    /// # Panics
+    /// If called twice.
+    pub fn serve(&self, services: Routes) {
+        let listeners = self
+            .0
+            .listeners
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        let listeners = listeners.expect("serve is called only once");
+        let core = &self.0.core;
+        let raft = RaftService::new(core.raft.clone(), self.0.snapshots.clone());
+        let failing = Arc::clone(core);
+        let witness = DivergenceDetector::new(core.log.clone(), move |lost| {
+            let (name, index) = (failing.home.marker().name, lost.index);
+            failing.fail(Failure::Contradicted { name, index });
+        });
+        let mut raft = raft.with_disk(core.disk.clone()).with_leader_checks(
+            core.last_contact.clone(),
+            core.vacancy.clone(),
+            witness,
+        );
+        if let MembershipState::Member { .. } = core.home.marker().standing {
+            raft = raft.votes_after(core.options.timings.read_lease());
+        }
+        let routes = services
+            .add_service(raft.into_server())
+            .add_service(PeerServer::new(PeerService::new(Arc::clone(core))));
+        let core = Arc::clone(core);
+        core.tasks.clone().spawn(async move {
+            let credentials = core.peers.credentials();
+            let gate = core.peers.gate();
+            let served = serve(
+                listeners,
+                routes,
+                gate,
+                credentials,
+                core.stop.clone(),
+                SHUTDOWN_GRACE,
+            );
+            if let Err(error) = served.await {
+                core.fail(Failure::Serve {
+                    reason: error.to_string(),
+                });
+            }
+        });
+    }
+}
+
+fn check(options: &Options) -> Result<(), StartError> {
+    let needs_others = !options.peers.is_empty() || !options.join.is_empty() || options.standby;
+    if needs_others && options.listen.is_none() {
+        return Err(StartError::NoAddress);
+    }
+    if let Some(name) = &options.name
+        && !options.peers.is_empty()
+        && options.peers.iter().all(|peer| peer.name != *name)
+    {
+        return Err(StartError::NotAmongPeers { name: name.clone() });
+    }
+    if let Some(address) = options.listen {
+        // Check this before anything is created on disk.
+        let allowed = options.credentials.allowed_bind(address);
+        allowed.map_err(crate::peers::ListenError::from)?;
+        let reachable = !address.ip().is_unspecified() || options.advertise.is_some();
+        let named = options
+            .peers
+            .iter()
+            .any(|peer| Some(&peer.name) == options.name.as_ref());
+        if !reachable && !named {
+            return Err(StartError::NoAdvertise { address });
+        }
+    }
+    Ok(())
+}
+
+/// The address at which other nodes reach this node.
+fn address(options: &Options, name: &NodeName, local: Option<SocketAddr>) -> String {
+    let named = || options.peers.iter().find(|peer| peer.name == *name);
+    options
+        .advertise
+        .clone()
+        .or_else(|| named().map(|peer| peer.address.clone()))
+        .or_else(|| local.map(|address| address.to_string()))
+        .unwrap_or_default()
+}
+
+/// Spawns `run_bootstrap`. This is separate from `start` because everything that an async function calls is compiled in the
+/// crate that awaits it, which here would include all of Raft.
+fn spawn_bootstrap(core: &Arc<Core>, config: Arc<openraft::Config>, machine: StateMachine) {
+    core.spawn("arrival", run_bootstrap(Arc::clone(core), config, machine));
+}
+
+/// Forms or joins a cluster, then starts Raft and the member's background loops.
+async fn run_bootstrap(core: Arc<Core>, config: Arc<openraft::Config>, machine: StateMachine) {
+    let arrival = Bootstrap {
+        home: &core.home,
+        options: &core.options,
+        address: &core.address,
+        peers: &core.peers,
+        tell: &|phase| core.set_phase(phase),
+    };
+    match arrival.complete().await {
+        Ok(arrived) => {
+            if let Err(failure) = start_member(&core, config, machine, arrived).await {
+                core.fail(failure);
+            }
+        }
+        Err(failure) => core.fail(failure),
+    }
+}
+
+async fn start_member(
+    core: &Arc<Core>,
+    config: Arc<openraft::Config>,
+    machine: StateMachine,
+    arrived: BootstrapOutcome,
+) -> Result<(), Failure> {
+    let BootstrapOutcome {
+        cluster_id,
+        node,
+        founder,
+    } = arrived;
+    core.peers.identity().set(cluster_id, node);
+    let readers = FollowerReadSignal::default();
+    let followers = Followers::default();
+    let network = NetworkFactory::new(core.peers.clone(), readers.clone(), followers.clone());
+    require_log(core).await?;
+    let fatal = |reason: String| Failure::Fatal { reason };
+    let ends = core
+        .log
+        .bounds()
+        .map_err(|error| fatal(error.to_string()))?;
+    machine.reconcile_with_log(ends);
+    let raft = Raft::new(node, config, network, core.log.clone(), machine)
+        .await
+        .map_err(|error| fatal(error.to_string()))?;
+    if let Some(plan) = founder {
+        let members: std::collections::BTreeMap<u64, Member> = plan
+            .members
+            .into_iter()
+            .map(|member| {
+                let entry = Member {
+                    name: member.name.to_string(),
+                    address: member.address,
+                };
+                (member.node, entry)
+            })
+            .collect();
+        match raft.initialize(members).await {
+            // `NotAllowed` means that an earlier incarnation already initialized Raft.
+            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
+            Err(error) => return Err(fatal(error.to_string())),
+        }
+        let member = MembershipState::Member {
+            cluster_id,
+            node,
+            log_begun: true,
+        };
+        let step = core.home.transition(move |_| Ok::<_, ()>(Some(member)));
+        step.await
+            .map_err(marker_failure)?
+            .expect("this transition is unconditional");
+    }
+    let leader = LeaderWatch::new(raft.server_metrics());
+    core.proposer
+        .begin(raft.clone(), leader.clone(), node, core.incarnation);
+    let reads = ReadGate::new(
+        raft.clone(),
+        node,
+        leader.clone(),
+        core.peers.clone(),
+        readers,
+        followers,
+        core.options.timings.read_lease(),
+    );
+    core.raft.set(raft.clone());
+    let set = core.member.set(MemberParts {
+        raft,
+        node,
+        leader,
+        reads,
+    });
+    assert!(
+        set.is_ok(),
+        "a node becomes a member only once per incarnation"
+    );
+    core.set_phase(Phase::Member { cluster_id, node });
+    member_loops::spawn_all(core);
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! Resets, renames, transfers and deletes sessions.
+
+use std::time::Instant;
+
+use cluster::names::Name;
+use cluster::proto::command::Kind;
+use cluster::proto::hand_over::What;
+use cluster::proto::{DeleteSession, HandOver, MoveSession, Reason, RenameSession};
+use common::caller::{Caller, Owner};
+
+use crate::proposal::Proposal;
+use crate::sessions::ownership::check_name;
+use crate::sessions::{Error, HeapId, Point, SessionInfo, Sessions};
+
+impl Sessions {
+    /// Moves a session to a point in its history or to any other heap, and switches it to that heap's engine. A run
+    /// in progress is discarded.
+    ///
+    /// # Errors
+    /// Fails if the session or point does not exist, the head is not `if_heap`, or the write fails.
+    pub async fn reset(
+        &self,
+        caller: &Caller,
+        name: &str,
+        point: Point,
+        if_heap: Option<HeapId>,
+    ) -> Result<SessionInfo, Error> {
+        let (name, deadline) = (caller.name(name), caller.deadline());
+        let record = self.record_of_name(&name, deadline).await?;
+        let heap = self.heap_at(caller, &record, point).await?;
+        let mut engine_id = match heap {
+            Some(heap) => self.commit_at(heap).await?.engine_id,
+            None => Vec::new(),
+        };
+        // Older nodes do not support moves between engines, so set the engine only if it changes.
+        if engine_id == record.engine_id {
+            engine_id.clear();
+        }
+        let reset = Kind::MoveSession(MoveSession {
+            session_id: record.id,
+            heap_id: HeapId::to_record(heap),
+            if_heap: if_heap.map(|heap| heap.0.to_vec()),
+            engine_id,
+            keeps_left: self.supports_reflog(),
+        });
+        let index = self.write(caller, reset, &name, heap, deadline).await?;
+        self.info_after_write(&name, Some(index), deadline).await
+    }
+
+    /// Renames a session.
+    ///
+    /// # Errors
+    /// Fails if the session does not exist, the write fails, or the new name is invalid. A name that is taken is an
+    /// error unless `replace` is set.
+    pub async fn rename(
+        &self,
+        caller: &Caller,
+        name: &str,
+        to: String,
+        replace: bool,
+    ) -> Result<SessionInfo, Error> {
+        let deadline = caller.deadline();
+        check_name(&to)?;
+        let record = self.record(caller, name).await?;
+        let to = caller.name(&to);
+        let rename = Kind::RenameSession(RenameSession {
+            session_id: record.id,
+            name: to.as_stored().to_owned(),
+            replace,
+            keeps_left: self.supports_reflog(),
+        });
+        let index = self.write(caller, rename, &to, None, deadline).await?;
+        self.info_after_write(&to, Some(index), deadline).await
+    }
+
+    /// Transfers a session to another owner under the same name. The new owner also gains access to its heaps.
+    ///
+    /// # Errors
+    /// Fails if the session does not exist, the new owner already has a session of that name, or the write fails.
+    pub async fn hand_over(
+        &self,
+        caller: &Caller,
+        name: &str,
+        to: &Owner,
+    ) -> Result<SessionInfo, Error> {
+        let (name, deadline) = (caller.name(name), caller.deadline());
+        let record = self.record_of_name(&name, deadline).await?;
+        let hand_over = Kind::HandOver(HandOver {
+            what: Some(What::SessionId(record.id)),
+            owner: to.record().to_owned(),
+        });
+        self.write(caller, hand_over, &name, None, deadline).await?;
+        let after = Name::new(to.record(), name.plain());
+        self.info_after_write(&after, None, deadline).await
+    }
+
+    /// Deletes a session and returns its last head. Its heaps remain while something else references them, and then
+    /// for the retention period of unreferenced heaps.
+    ///
+    /// # Errors
+    /// Fails if the session does not exist or the write fails.
+    pub async fn delete(&self, caller: &Caller, name: &str) -> Result<Option<HeapId>, Error> {
+        let (name, deadline) = (caller.name(name), caller.deadline());
+        let record = self.record_of_name(&name, deadline).await?;
+        let delete = Kind::DeleteSession(DeleteSession {
+            session_id: record.id,
+            if_heap: None,
+            keeps_left: self.supports_reflog(),
+        });
+        let index = self.write(caller, delete, &name, None, deadline).await?;
+        let left = self.previous_head(&name, index).await;
+        left.map_err(Error::after_commit)
+    }
+
+    /// Reads a session after a committed write, and the heap that it left through the log entry `left_at`.
+    pub(in crate::sessions) async fn info_after_write(
+        &self,
+        name: &Name,
+        left_at: Option<u64>,
+        deadline: Instant,
+    ) -> Result<SessionInfo, Error> {
+        let read = async {
+            let mut info = self.describe(name, deadline).await?;
+            if let Some(index) = left_at {
+                info.left = self.previous_head(name, index).await?;
+            }
+            Ok(info)
+        };
+        read.await.map_err(Error::after_commit)
+    }
+
+    pub(in crate::sessions) async fn write(
+        &self,
+        caller: &Caller,
+        kind: Kind,
+        name: &Name,
+        heap: Option<HeapId>,
+        deadline: Instant,
+    ) -> Result<u64, Error> {
+        let committed = Proposal::new(&self.inner.cluster, kind, caller.writer(), deadline)
+            .send()
+            .await?;
+        committed
+            .result
+            .map_err(|refused| match (refused.reason(), heap) {
+                (Reason::NotFound, Some(heap)) => Error::HeapNotFound { heap },
+                _ => Error::refused(&refused, name.plain()),
+            })?;
+        // Let the caller's next request to this node see the write. It is committed even if this node lags.
+        let _ = self.inner.applied(committed.index).await;
+        Ok(committed.index)
+    }
+}

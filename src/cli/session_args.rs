@@ -1,0 +1,161 @@
+//! The arguments of `mcp-v8 session`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::server::Server;
+
+/// Arguments of `session`.
+#[derive(Debug, Args)]
+pub struct SessionArgs {
+    #[command(flatten)]
+    pub server: Server,
+    #[command(subcommand)]
+    pub command: SessionCommand,
+}
+
+/// The `session` subcommands.
+#[derive(Debug, Subcommand)]
+pub enum SessionCommand {
+    /// List sessions, sorted by name
+    List {
+        /// List only sessions whose names start with this prefix
+        #[arg(value_name = "PREFIX", default_value = "")]
+        prefix: String,
+    },
+    /// Show a session's current status
+    Show {
+        #[arg(value_name = "SESSION")]
+        session: String,
+    },
+    /// Show a session's latest runs, with their code, results and console output
+    Log {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        /// Start at this point: head, a heap, or a run number [default: head]
+        #[arg(long, value_name = "POINT")]
+        from: Option<String>,
+        /// Maximum number of runs to show
+        #[arg(long, value_name = "N", default_value_t = 20)]
+        limit: usize,
+    },
+    /// List the heaps a session was at before it was reset, deleted or replaced; `reset --heap` and `fork --heap`
+    /// restore them
+    Reflog {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        /// Maximum number of entries to show
+        #[arg(long, value_name = "N", default_value_t = 20)]
+        limit: usize,
+    },
+    /// Show which variables and files differ between two states of a session
+    Diff {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        /// Compare from this point: head, a heap, a run number, or another session [default: the parent of --to, or
+        /// head if --to is a session]
+        #[arg(long, value_name = "POINT")]
+        from: Option<String>,
+        /// Compare to this point
+        #[arg(long, value_name = "POINT", default_value = "head")]
+        to: String,
+        /// Also print a unified diff of each text file
+        #[arg(long, short)]
+        patch: bool,
+    },
+    /// Create a session from the current or an earlier state of another session
+    Fork {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        /// The new session's name
+        #[arg(value_name = "NEW")]
+        name: String,
+        #[command(flatten)]
+        point: PointArgs,
+    },
+    /// Resume the paused durable program in a session created by `task fork`, and print the id of its task
+    Resume {
+        #[arg(value_name = "SESSION")]
+        session: String,
+    },
+    /// Reset a session to an earlier state
+    Reset {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        #[command(flatten)]
+        point: PointArgs,
+    },
+    /// Rename a session
+    Rename {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        #[arg(value_name = "NEW")]
+        name: String,
+        /// Delete any existing session that has the new name
+        #[arg(long)]
+        replace: bool,
+    },
+    /// Transfer a session to another owner (admins only): a person, team:NAME, or admin
+    Chown {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        #[arg(value_name = "OWNER")]
+        owner: String,
+    },
+    /// Delete a session
+    Delete {
+        #[arg(value_name = "SESSION")]
+        session: String,
+    },
+    /// Copy files or whole directories into or out of a session's workspace
+    ///
+    /// One of FROM and TO must be SESSION:PATH. The other is a local path, or - for standard input or output.
+    Cp {
+        #[arg(value_name = "FROM")]
+        from: String,
+        #[arg(value_name = "TO")]
+        to: String,
+    },
+    /// Migrate a session to the server's current engine by replaying all of its runs
+    ///
+    /// If a replayed run gives a different result or output, for example because it reads the clock or uses random
+    /// numbers, the session is left unchanged and the exit code is 1. Runs that arrive during the migration are
+    /// replayed too.
+    Migrate {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        /// Migrate even if results differ or the session already uses the current engine
+        #[arg(long)]
+        force: bool,
+    },
+    /// Export a session and its history to a new file
+    Export {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        /// Include the session's engine, for import into a cluster that runs another version
+        #[arg(long)]
+        engine: bool,
+    },
+    /// Import a session from a file
+    Import {
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        /// The name for the imported session
+        #[arg(value_name = "SESSION")]
+        session: String,
+    },
+}
+
+/// A point in a session's history.
+#[derive(Debug, Args)]
+pub struct PointArgs {
+    /// Use the state after run N; 0 is the state before the first run
+    #[arg(long, value_name = "N", conflicts_with = "heap")]
+    pub commit: Option<u64>,
+    /// Use this heap
+    #[arg(long, value_name = "HEAP")]
+    pub heap: Option<String>,
+}

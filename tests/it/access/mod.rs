@@ -2,6 +2,7 @@
 //!
 //! `routes`, `tools` and `calls` hold the access tables, which list every operation and who may perform it.
 
+mod agent_quotas;
 mod agents;
 mod approvals;
 mod audit;

@@ -31,7 +31,7 @@ async fn exec(person: &Person, body: Value) -> Response {
 }
 
 /// Returns the usage and the limit of a quota, as `/api/me` reports them.
-async fn used(person: &Person, quota: &str) -> (u64, Option<u64>) {
+pub(super) async fn used(person: &Person, quota: &str) -> (u64, Option<u64>) {
     let me = person.get("/api/me").await;
     let mut quotas = me["quotas"].as_array().expect("a list").iter();
     let found = quotas.find(|it| it["quota"] == quota);

@@ -1,7 +1,9 @@
 //! The course of a conversation: messages, questions, budgets, faults of the provider, forks and event streams.
 
 use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
 
+use futures::FutureExt as _;
 use reqwest::{Client, Response};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -19,6 +21,14 @@ fn write(path: &str, content: &str) -> Value {
     call("write", json!({"file_path": path, "content": content}))
 }
 
+/// Pairs the futures of some calls with the names of their functions.
+macro_rules! named {
+    ($($name:ident($($argument:expr),*),)*) => {
+        [$((stringify!($name), $name($($argument),*).boxed_local())),*]
+    };
+}
+
+/// The scenarios share one node. Each runs even if an earlier one has failed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conversations_take_their_course() {
     let model = StandIn::start(json!({})).await;
@@ -32,20 +42,33 @@ async fn conversations_take_their_course() {
     );
     std::fs::write(&config, text).unwrap();
     let (_node, api) = start_node(&model, &["--config", config.path().to_str().unwrap()]).await;
-    every_protocol_runs_parallel_calls(&api, &model).await;
-    a_running_agent_holds_its_workspace_and_takes_messages(&api, &model).await;
-    the_budget_stops_repeated_calls(&api, &model).await;
-    provider_faults_suspend_compact_or_fail(&api, &model).await;
-    a_fork_goes_back_and_outlives_its_original(&api, &model).await;
-    bad_requests_leave_nothing_behind(&api).await;
-    // These take steps, which wait until the node has stored its engine in the background.
-    a_question_waits_for_its_answer(&api, &model).await;
-    cancelling_stops_the_tool_call(&api, &model).await;
     let pay = js(&format!(
         "(await fetch('http://{bank}/', {{method: 'POST', body: '5'}})).status"
     ));
     model.control("/scripts", json!({"pay": [pay]})).await;
-    an_approval_suspends_the_agent(&api, &mut notifications).await;
+    let scenarios = named![
+        every_protocol_runs_parallel_calls(&api, &model),
+        a_running_agent_holds_its_workspace_and_takes_messages(&api, &model),
+        the_budget_stops_repeated_calls(&api, &model),
+        provider_faults_suspend_compact_or_fail(&api, &model),
+        a_fork_goes_back_and_outlives_its_original(&api, &model),
+        bad_requests_leave_nothing_behind(&api),
+        // These take steps, which wait until the node has stored its engine in the background.
+        a_question_waits_for_its_answer(&api, &model),
+        cancelling_stops_the_tool_call(&api, &model),
+        unusable_summaries_are_counted(&api, &model),
+        the_report_omits_skipped_commands(&api, &model),
+        an_approval_suspends_the_agent(&api, &mut notifications),
+    ];
+    let mut failed = Vec::new();
+    for (name, scenario) in scenarios {
+        println!("scenario {name}");
+        if AssertUnwindSafe(scenario).catch_unwind().await.is_err() {
+            failed.push(name);
+            model.control("/release", json!({})).await;
+        }
+    }
+    assert!(failed.is_empty(), "failed scenarios: {failed:?}");
     assert_eq!((payments.recv().await, payments.len()), (Some(json!(5)), 0));
 }
 
@@ -369,4 +392,53 @@ async fn bad_requests_leave_nothing_behind(api: &Api) {
         );
     }
     assert_eq!(count().await, before);
+}
+
+async fn unusable_summaries_are_counted(api: &Api, model: &StandIn) {
+    const TOKENS: u64 = 100_000_000;
+    let mut full = write("a", "1");
+    full["input_tokens"] = json!(TOKENS);
+    let cut = json!({"text": "The gi", "stop": "length", "input_tokens": TOKENS});
+    model
+        .control(
+            "/scripts",
+            json!({"rambling": [full], "Write that summary now": [cut]}),
+        )
+        .await;
+    for (turns, status, calls) in [(9, "failed", 3), (2, "waiting", 2)] {
+        let budget = json!({"turns": turns, "tokens": 9 * TOKENS});
+        let agent = api
+            .start(json!({"prompt": "rambling", "budget": budget}))
+            .await;
+        let usage = api.stopped(&agent, status).await["usage"].take();
+        let counts = usage.as_object().expect("the usage").values();
+        assert_eq!(
+            counts.filter_map(Value::as_u64).sum::<u64>() / TOKENS,
+            calls,
+            "{usage}"
+        );
+    }
+}
+
+async fn the_report_omits_skipped_commands(api: &Api, model: &StandIn) {
+    let calls = json!([
+        {"name": "glob", "input": {"pattern": "*"}},
+        {"name": "bash", "input": {"command": "true"}},
+    ]);
+    model
+        .control(
+            "/scripts",
+            json!({"hasty": [super::held(json!({"calls": calls}))]}),
+        )
+        .await;
+    let agent = api.start(json!({"prompt": "hasty"})).await;
+    model.control("/held?wait=1", json!({})).await;
+    api.send(&agent, "stop").await;
+    model.control("/release", json!({})).await;
+    api.stopped(&agent, "idle").await;
+    let report = api.get(&format!("{agent}/report")).await;
+    assert!(
+        report["tool_calls"] == 2 && report["commands"] == json!([]),
+        "{report}"
+    );
 }

@@ -1,11 +1,13 @@
 //! Agents against the scripted model server: their conversations (`conversation`), their work on projects
-//! (`projects`), and node failures (`crashes`).
+//! (`projects`), their workspaces (`workspaces`), node failures (`crashes`), and drains and upgrades (`maintenance`).
 
 mod applies;
 mod conversation;
 mod crashes;
+mod maintenance;
 mod projects;
 mod run_options;
+mod workspaces;
 
 use std::path::Path;
 
@@ -16,10 +18,17 @@ use crate::support::stand_in::StandIn;
 use crate::support::{Node, PATIENCE, program, wait_until};
 
 const MODEL: &str = "anthropic/scripted";
+const VERIFY_STATES: &str = "--verify-states=true";
 
 /// A step of a script that makes one tool call.
 fn call(name: &str, input: Value) -> Value {
     json!({"calls": [{"name": name, "input": input}]})
+}
+
+/// Makes the first request for a step wait until the model is released.
+fn held(mut step: Value) -> Value {
+    step["faults"] = json!(["hold"]);
+    step
 }
 
 /// Writes the project `shop`, whose test fails.
@@ -51,8 +60,11 @@ const FIX: &str = "diff --git a/total.sh b/total.sh\n--- a/total.sh\n+++ b/total
 /// Starts a node that calls `model`.
 async fn start_node(model: &StandIn, flags: &[&str]) -> (Node, Api) {
     let mut command = program();
-    // State verification is off because it would dominate the time of these tests.
-    command.args(["--http-port", "0", "--verify-states=false"]);
+    command.args(["--http-port", "0"]);
+    // State verification would dominate the time of these tests, so only one of them asks for it.
+    if !flags.contains(&VERIFY_STATES) {
+        command.arg("--verify-states=false");
+    }
     command.args(flags);
     command.envs(model.env());
     command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));

@@ -1,10 +1,11 @@
-//! Generates the reference sections of `docs/`: settings, errors and routes.
+//! Generates the reference sections of `docs/`: settings, configuration tables, errors and routes.
 //!
 //! For each section, a test compares the page with the generated text. `make docs` regenerates the pages.
 
 mod api;
 mod errors;
 mod settings;
+mod tables;
 
 use std::path::Path;
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{Error, Settings};
@@ -11,7 +12,7 @@ use crate::caller::{Caller, Owner, Role};
 pub(super) const ALL_OWNERS: &str = "*";
 
 /// The settings of coding agents, as written in the `[agents]` table.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct AgentsConfig {
     /// The owners that may start agents, in addition to admins.

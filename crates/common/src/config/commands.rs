@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, PathBuf};
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{HostEntry, HostError, Mount, SecretConfig, SecretSource, Settings, WorkspaceConfig};
@@ -15,26 +16,45 @@ const DAY_SECS: u64 = 86_400;
 const TEBIBYTE_MB: u64 = 1 << 20;
 
 /// The `[commands]` table of the configuration file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct CommandsTable {
+    /// The roles that may run commands. Default: `["user", "admin"]`.
+    #[schemars(with = "Option<Vec<String>>")]
     roles: Option<Vec<Role>>,
+    /// Host paths that commands can read at the same location, in addition to the system's programs.
     read_only_paths: Vec<PathBuf>,
+    /// Environment variables of every command. All users of commands can read them.
     env: BTreeMap<String, String>,
+    /// The names of the `--mount` directories that commands see under `/mnt`.
     mounts: Vec<String>,
+    /// Names of directories that stay in the checkout and are never committed. Default: `["__pycache__"]`.
     caches: Option<Vec<String>>,
+    /// Maximum total size of the node's idle checkouts, in MiB. Default: 4096.
     checkout_cache_mb: Option<u64>,
+    /// The hosts that commands can reach, in the syntax of `--allow-net`.
     allow_net: Vec<String>,
+    /// The time limit of a `bash` run whose request sets none. Default: 120.
     timeout_secs: Option<u64>,
+    /// Maximum time limit that a request may set. Default: 3600.
     timeout_secs_max: Option<u64>,
+    /// Maximum memory of a command's processes, in MiB. Default: 2048.
     memory_mb: Option<u64>,
+    /// Maximum processes and threads of a command. Default: 512.
     processes: Option<u64>,
+    /// Maximum size of `/workspace` including caches, in MiB. Default: twice `--workspace-mb`.
     disk_mb: Option<u64>,
+    /// Maximum total size of `/tmp`, `/dev/shm` and the home directory, in MiB. Default: 1024.
     tmp_mb: Option<u64>,
+    /// Maximum total size of standard output and standard error, in MiB. Default: 16.
     output_mb: Option<u64>,
+    /// The host user of commands if the node runs as root. Default: 65534.
     user_id: Option<u32>,
+    /// The host group of commands if the node runs as root. Default: 65534.
     group_id: Option<u32>,
+    /// A delegated cgroup v2 directory. Default: detected.
     cgroup: Option<PathBuf>,
+    /// The bubblewrap executable. Default: `bwrap` in `PATH`.
     bubblewrap: Option<PathBuf>,
 }
 

@@ -5,24 +5,25 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::Settings;
 
 /// The language models that agents use. `None` selects the default.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ModelsConfig {
     /// The model for requests that name none, from `--default-model`.
     #[serde(skip)]
     pub default_model: Option<String>,
-    /// Maximum time for which a provider may send nothing.
+    /// Maximum time for which a provider may send nothing. Default: 300.
     #[serde(alias = "silence-secs")]
     pub silence_secs: Option<NonZeroU32>,
-    /// Maximum duration of a call, including its retries.
+    /// Maximum duration of a call, including its retries. Default: 3600.
     #[serde(alias = "call-secs")]
     pub call_secs: Option<NonZeroU32>,
-    /// Maximum retries of a call after transient failures.
+    /// Maximum retries of a call after transient failures. Default: 6.
     pub retries: Option<u8>,
     /// The provider behind the prefix `anthropic/`.
     pub anthropic: ProviderConfig,
@@ -37,7 +38,7 @@ pub struct ModelsConfig {
 }
 
 /// A `[models.PROVIDER]` table.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ProviderConfig {
     /// The API's address. It overrides the provider's environment variable.
@@ -52,16 +53,16 @@ pub struct ProviderConfig {
 }
 
 /// The settings of one model.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ModelOptions {
-    /// The size of the context window.
+    /// The size of the context window. Default: 200000; for `chat/`, 32768.
     #[serde(alias = "context-tokens")]
     pub context_tokens: Option<NonZeroU32>,
-    /// Maximum output of one call.
+    /// Maximum output of one call. Default: a quarter of the window, at most 32000.
     #[serde(alias = "output-tokens")]
     pub output_tokens: Option<NonZeroU32>,
-    /// Whether requests ask for thinking.
+    /// Whether requests ask for thinking. Default: true, except for older models that reject it.
     pub thinking: Option<bool>,
     /// The reasoning effort, in the provider's terms.
     pub effort: Option<String>,
@@ -70,18 +71,22 @@ pub struct ModelOptions {
 }
 
 /// A model's prices.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Prices {
-    /// The price of uncached input.
+    /// US dollars per million tokens of uncached input. Required.
+    #[schemars(with = "f64")]
     pub input: Price,
-    /// The price of output, including thinking.
+    /// US dollars per million tokens of output, including thinking. Required.
+    #[schemars(with = "f64")]
     pub output: Price,
-    /// The price of input that is read from the cache. The default is the price of input.
+    /// The price of input that is read from the cache. Default: `input`.
     #[serde(alias = "cache-read")]
+    #[schemars(with = "Option<f64>")]
     pub cache_read: Option<Price>,
-    /// The price of input that is written to the cache. The default is the price of input.
+    /// The price of input that is written to the cache. Default: `input`.
     #[serde(alias = "cache-write")]
+    #[schemars(with = "Option<f64>")]
     pub cache_write: Option<Price>,
 }
 

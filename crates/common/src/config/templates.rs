@@ -1,17 +1,21 @@
 //! The `[templates]` table and `--preload`.
 
 use cluster::state::TEMPLATE_TEXT_BYTES_MAX;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::load::names;
 use super::{Error, Settings, is_package_name};
 
 /// The `[templates]` table as it is written.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct TemplatesTable {
+    /// Maximum size of one template, in MiB. Default: 1024.
     size_mb: Option<u64>,
+    /// Maximum memory of all template processes on a node, in MiB. Default: an eighth of the node's memory.
     warm_mb: Option<u64>,
+    /// Maximum number of templates that have a process on a node. Default: 16.
     warm_max: Option<u64>,
 }
 

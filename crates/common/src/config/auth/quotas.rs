@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::caller::{MalformedOwner, Owner};
@@ -10,7 +11,7 @@ use crate::config::{Error, Settings};
 
 /// The quotas of one owner; `None` means unlimited. The `--quota-*` flags set them for all owners, and a
 /// `[quotas.OWNER]` table overrides individual values for one owner.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct OwnerQuota {
     /// Maximum concurrent runs.

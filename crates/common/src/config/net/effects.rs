@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::http::HeaderName;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::util::duration;
@@ -28,10 +29,12 @@ pub struct Idempotency {
     pub lasts: Duration,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct IdempotencyTable {
+pub(super) struct IdempotencyTable {
+    /// The header that carries the key. Default: `Idempotency-Key`.
     header: Option<String>,
+    /// How long the host remembers a key, such as `24h`. Required.
     #[serde(rename = "for")]
     lasts: String,
 }

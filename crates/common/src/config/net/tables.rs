@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::error::NetError;
@@ -15,33 +16,53 @@ use crate::config::{
 const NAME_BYTES_MAX: usize = 64;
 
 /// A `[net.NAME]` table, which defines a network rule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NetTable {
+    /// The allowed hosts, in the syntax of `--allow-net`. Required.
     hosts: Vec<String>,
+    /// The ports for the entries of `hosts` that specify none. Default: all.
     ports: Vec<u16>,
+    /// The allowed HTTP methods. `WEBSOCKET` allows opening a WebSocket. Default: all.
     methods: Vec<String>,
+    /// The allowed path prefixes, matched by whole segments. Default: all.
     paths: Vec<String>,
+    /// Whether the names in `hosts` may resolve to addresses that are not public.
     private: bool,
+    /// Whether the requests have no side effects, so that a task may repeat them.
     safe: bool,
+    /// The host's support for idempotency keys.
+    #[schemars(with = "Option<super::effects::IdempotencyTable>")]
     idempotency: Option<Idempotency>,
+    /// How to handle a lost response: `ask`, `again` or `reject`. Default: `again` for PUT and DELETE, otherwise `ask`.
+    #[schemars(with = "Option<String>")]
     unknown: Option<OnUnknown>,
+    /// Whether each request waits for approval.
     approve: bool,
 }
 
 /// A `[secrets.NAME]` table, which defines a secret.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct SecretTable {
+    /// The environment variable that holds the value.
     #[serde(alias = "from-env")]
     from_env: Option<String>,
+    /// The file that holds the value.
     #[serde(alias = "from-file")]
     from_file: Option<PathBuf>,
+    /// The value itself. Set exactly one of `from-env`, `from-file` and `value`.
     value: Option<SecretText>,
+    /// The hosts that may receive the value. A network rule must also allow them.
     hosts: Vec<String>,
+    /// Where the value may appear in addition to headers: `query`, `path` or `body`.
     #[serde(rename = "in")]
+    #[schemars(with = "Vec<String>")]
     places: Vec<SecretLocation>,
+    /// With `aws4`, the secret signs requests instead of being sent.
+    #[schemars(with = "Option<String>")]
     sign: Option<Signature>,
+    /// With `sign`, the name of the secret that holds the access key id.
     #[serde(alias = "key-id")]
     key_id: Option<String>,
     /// Whether an MCP server's settings refer to the secret, which then needs no `hosts`.

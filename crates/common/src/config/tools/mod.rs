@@ -7,7 +7,7 @@ pub(super) mod error;
 pub(super) mod pattern;
 pub(super) mod server;
 mod server_list;
-mod server_table;
+pub(super) mod server_table;
 #[cfg(test)]
 mod tests;
 pub(super) mod variables;
@@ -16,6 +16,7 @@ mod working_directory;
 use std::sync::Arc;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;
 
@@ -89,24 +90,36 @@ pub struct ToolLimits {
 }
 
 /// The `[tools]` table of the configuration file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ToolsTable {
+    /// Patterns of the tools that have no side effects, or `"hints"` to trust each tool's `readOnlyHint`.
     safe: Option<SafeValue>,
+    /// Patterns of the tools whose calls wait for approval.
     approve: Vec<String>,
+    /// The approvers: a key's name, a token's subject, `owner:NAME` or `role:NAME`. Default: `["role:admin"]`.
     approvers: Option<Vec<String>>,
+    /// Whether MCP clients may decide approvals.
     approve_in_client: bool,
+    /// The URL that is notified of new approvals.
     webhook: Option<String>,
+    /// Maximum tool calls of one run. Default: 10000.
     run_calls_max: Option<u64>,
+    /// Maximum duration of a call. Default: 60.
     timeout_secs: Option<u64>,
+    /// Maximum time for a server to start and list its tools. Default: 60.
     start_timeout_secs: Option<u64>,
+    /// Maximum size of a call's arguments, in MiB. Default: 4.
     arguments_mb: Option<u64>,
+    /// Maximum size of a message from a server, in MiB. Default: 8.
     result_mb: Option<u64>,
+    /// Maximum server processes and connections on a node. Default: 64.
     connections_max: Option<u64>,
+    /// The time after which an unused process or connection is stopped. Default: 600.
     idle_secs: Option<u64>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected \"hints\" or a list of patterns")]
 enum SafeValue {
     Keyword(String),

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hyper::header::{HeaderName, HeaderValue};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::error::ServerProblem;
@@ -22,40 +23,56 @@ const NAME_BYTES_MAX: usize = 64;
 const REMOTE_LAUNCHERS: [&str; 4] = ["ssh", "docker", "podman", "kubectl"];
 
 /// A server's settings before validation.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub(super) struct ServerTable {
+pub(in crate::config) struct ServerTable {
+    /// `stdio` or `http`. Default: follows from `command` or `url`.
     #[serde(rename = "type", alias = "transport")]
     transport: Option<String>,
+    /// Whether the entry is used. Default: true.
     enabled: Option<bool>,
+    /// The opposite of `enabled`.
     disabled: bool,
 
+    /// The program of a stdio server.
     command: Option<String>,
+    /// The program's arguments.
     args: Vec<SecretText>,
+    /// The program's environment variables.
     env: BTreeMap<String, SecretText>,
+    /// Names of the node's variables that the program inherits.
     #[serde(alias = "env_vars")]
     env_vars: Vec<String>,
+    /// A file with further environment variables.
     #[serde(alias = "envFile")]
     env_file: Option<String>,
+    /// The program's working directory.
     cwd: Option<String>,
 
+    /// The endpoint of a streamable HTTP server.
     #[serde(alias = "httpUrl", alias = "serverUrl")]
     url: Option<SecretText>,
+    /// Headers for every request.
     #[serde(alias = "http_headers")]
     headers: BTreeMap<String, SecretText>,
+    /// Further headers, each with the name of the node's variable that holds its value.
     #[serde(alias = "env_http_headers")]
     env_http_headers: BTreeMap<String, String>,
+    /// The node's variable that holds a bearer token.
     #[serde(alias = "bearer_token_env_var")]
     bearer_token_env_var: Option<String>,
+    /// A bearer token.
     #[serde(alias = "bearer_token")]
     bearer_token: Option<SecretText>,
 
+    /// The tools to offer. `*` matches any text. Default: all.
     #[serde(
         alias = "includeTools",
         alias = "include_tools",
         alias = "enabled_tools"
     )]
     include_tools: Option<Vec<String>>,
+    /// The tools never to offer.
     #[serde(
         alias = "excludeTools",
         alias = "exclude_tools",
@@ -63,18 +80,27 @@ pub(super) struct ServerTable {
         alias = "disabledTools"
     )]
     exclude_tools: Vec<String>,
+    /// Maximum time to start and list the tools. Default: as in `[tools]`.
     #[serde(alias = "startup_timeout_sec")]
     start_timeout_secs: Option<f64>,
+    /// The time limit for starting, in milliseconds.
     #[serde(alias = "startup_timeout_ms")]
     startup_timeout_ms: Option<f64>,
+    /// Maximum duration of a call. Default: as in `[tools]`.
     #[serde(alias = "tool_timeout_sec")]
     timeout_secs: Option<f64>,
     /// The time limit for a call, in milliseconds.
     timeout: Option<f64>,
 
+    /// Whether all callers on a node share one process or connection.
     shared: bool,
+    /// Whether each `owner` or each `session` has its own process or connection. Default: `owner`.
+    #[schemars(with = "Option<String>")]
     per: Option<Per>,
+    /// Restricts the server to callers with at least one of these roles.
+    #[schemars(with = "Option<Vec<String>>")]
     roles: Option<Vec<Role>>,
+    /// Restricts the server to these owners.
     owners: Option<Vec<String>>,
 }
 

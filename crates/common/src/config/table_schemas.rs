@@ -1,0 +1,32 @@
+//! Describes the tables of the configuration file, from which `docs/configuration.md` is generated.
+//!
+//! The doc comment of a key is its description there. It may end in `Default: VALUE.`
+
+use std::collections::BTreeMap;
+
+use schemars::generate::SchemaSettings;
+use serde_json::{Value, json};
+
+use super::commands::CommandsTable;
+use super::net::tables::{NetTable, SecretTable};
+use super::tools::ToolsTable;
+use super::tools::server_table::ServerTable;
+use super::{AgentsConfig, ModelsConfig, OwnerQuota, TemplatesTable};
+
+/// Returns an object that maps the name of each table to its JSON Schema, without references.
+pub fn table_schemas() -> Value {
+    let mut settings = SchemaSettings::default();
+    settings.inline_subschemas = true;
+    let mut generator = settings.into_generator();
+    json!({
+        "agents": generator.subschema_for::<AgentsConfig>(),
+        "commands": generator.subschema_for::<CommandsTable>(),
+        "mcp_servers": generator.subschema_for::<BTreeMap<String, ServerTable>>(),
+        "models": generator.subschema_for::<ModelsConfig>(),
+        "net": generator.subschema_for::<BTreeMap<String, NetTable>>(),
+        "quotas": generator.subschema_for::<BTreeMap<String, OwnerQuota>>(),
+        "secrets": generator.subschema_for::<BTreeMap<String, SecretTable>>(),
+        "templates": generator.subschema_for::<TemplatesTable>(),
+        "tools": generator.subschema_for::<ToolsTable>(),
+    })
+}

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 
 use super::server::TestServer;
 
-/// 3,000 forks of one zygote each get a distinct value from every source of randomness.
+/// The forks of one zygote each get a distinct value from every source of randomness.
 #[tokio::test(flavor = "multi_thread")]
 async fn forks_get_distinct_random_numbers() {
-    const RUNS: usize = 3_000;
+    let runs = crate::support::repetitions(300, 3_000);
     let server = TestServer::start(&["--runs-max", "16", "--runs-ready", "8"]);
-    let drawn: Vec<Value> = stream::iter(0..RUNS)
+    let drawn: Vec<Value> = stream::iter(0..runs)
         .map(async |_| {
             let code = "[Math.random(), crypto.randomUUID(), crypto.getRandomValues(new Uint32Array(2)).join()]";
             server.run(code).await["result"].take()
@@ -26,7 +26,7 @@ async fn forks_get_distinct_random_numbers() {
             .map(|values| values[source].to_string())
             .collect();
         assert!(!different.contains("null"));
-        assert_eq!(different.len(), RUNS, "source {source}");
+        assert_eq!(different.len(), runs, "source {source}");
     }
     assert_eq!(server.execution_stats().await["zygote_starts"], 1);
 }

@@ -206,16 +206,17 @@ pub async fn problem(response: Response) -> (u16, Value) {
     (status, body)
 }
 
-/// Polls `condition` every 5 ms until it is true. Panics after `deadline`.
+/// Polls `condition` until it is true. Panics after `deadline`.
+///
+/// The pause grows to a tenth of the time waited so far. Many conditions start a process or query a node, so polling at
+/// a fixed short interval would occupy a core for the whole wait.
 pub async fn wait_until(what: &str, deadline: Duration, mut condition: impl AsyncFnMut() -> bool) {
+    const PAUSE_MIN: Duration = Duration::from_millis(5);
+    const PAUSE_MAX: Duration = Duration::from_millis(250);
     let start = Instant::now();
-    let mut tick = tokio::time::interval(Duration::from_millis(5));
-    loop {
-        tick.tick().await;
-        if condition().await {
-            return;
-        }
+    while !condition().await {
         assert!(start.elapsed() < deadline, "timed out waiting for {what}");
+        tokio::time::sleep((start.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }
 

@@ -5,11 +5,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::time::Instant;
 
 use super::LOOP;
 use crate::server::{TestServer, wait_until};
-use crate::support::PATIENCE;
 
 async fn cancel(server: &TestServer, id: &str) -> Value {
     let path = format!("/api/executions/{id}/cancel");
@@ -18,28 +16,20 @@ async fn cancel(server: &TestServer, id: &str) -> Value {
     reply.json().await.expect("JSON")
 }
 
-/// A running loop is cancelled within 100 ms, and the response contains its final status.
+/// The response contains the final status. `bench/all cancel` measures how long it takes.
 #[tokio::test]
 async fn cancels_running_loop() {
     let server = TestServer::start(&[]);
-    let mut id = String::new();
-    // Retry, because a busy machine can delay some attempts but not all of them.
-    wait_until("a cancellation within 100 ms", PATIENCE, async || {
-        id = server
-            .exec_async(&format!("console.log('on'); {LOOP}"))
-            .await;
-        server.until_status(&id, "running").await;
-        let asked = Instant::now();
-        let reply = cancel(&server, &id).await;
-        let took = asked.elapsed();
-        assert_eq!(
-            (&reply["ok"], &reply["status"]),
-            (&json!(true), &json!("cancelled"))
-        );
-        assert_eq!(server.execution(&id).await["error"]["code"], "cancelled");
-        took < Duration::from_millis(100)
-    })
-    .await;
+    let id = server
+        .exec_async(&format!("console.log('on'); {LOOP}"))
+        .await;
+    server.until_status(&id, "running").await;
+    let reply = cancel(&server, &id).await;
+    assert_eq!(
+        (&reply["ok"], &reply["status"]),
+        (&json!(true), &json!("cancelled"))
+    );
+    assert_eq!(server.execution(&id).await["error"]["code"], "cancelled");
     // Cancelling twice, or after completion, has no effect.
     assert_eq!(cancel(&server, &id).await["status"], "cancelled");
     let done = server.exec(json!({"code": "1"})).await;

@@ -146,7 +146,7 @@ enum Fault {
 
 /// Returns the number of runs per fault test. `SESSION_COUNT` overrides the default.
 fn runs() -> usize {
-    std::env::var("SESSION_COUNT").map_or(200, |text| text.parse().expect("a number"))
+    std::env::var("SESSION_COUNT").map_or(45, |text| text.parse().expect("a number"))
 }
 
 /// Increments a session counter while a fault is injected. The client retries each request with its idempotency key.

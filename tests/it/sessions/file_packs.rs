@@ -30,7 +30,7 @@ fn packed_bytes(directory: &Path) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn packed_files_match_buffer_model() {
     let node = Node::start(&[]).await;
-    for seed in 1..=25 {
+    for seed in 1..=crate::support::repetitions(10, 25) {
         let code = include_str!("file_packs.js");
         let (_, reply) = node
             .exec(json!({"code": code, "session": "s", "input": seed}))

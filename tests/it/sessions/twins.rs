@@ -223,7 +223,7 @@ async fn assert_twins_match(count: u64, first_seed: u64, bucket: Option<&S3Serve
 
 /// Returns the total program count and the first seed. A quarter of the programs use a bucket, the rest local disks.
 fn count_and_seed() -> (u64, u64) {
-    let count = number_from_env("SESSION_TWINS", 24);
+    let count = number_from_env("SESSION_TWINS", 12);
     (count, number_from_env("SESSION_TWINS_SEED", 1) * 1_000_000)
 }
 

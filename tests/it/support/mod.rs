@@ -16,6 +16,15 @@ pub use skip::skip;
 /// Timeout for any event that a test expects to happen.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
+/// Returns how often a test repeats its work: `soak` if `SOAK` is set, as in `make soak`, and otherwise `usual`.
+pub fn repetitions(usual: usize, soak: usize) -> usize {
+    if std::env::var_os("SOAK").is_some() {
+        soak
+    } else {
+        usual
+    }
+}
+
 /// Polls until the condition holds; panics after [`PATIENCE`].
 pub async fn wait_until(what: &str, holds: impl AsyncFnMut() -> bool) {
     crate::server::wait_until(what, PATIENCE, holds).await;

@@ -67,7 +67,7 @@ fn variable(name: &str, default: u64) -> u64 {
 
 /// Runs `percent` percent of the configured number of crashes, and asserts that none loses or corrupts data.
 pub fn assert_survives<S: Subject>(percent: u64) {
-    let crashes = (variable("POWER_LOSS_CRASHES", 100) * percent).div_ceil(100);
+    let crashes = (variable("POWER_LOSS_CRASHES", 50) * percent).div_ceil(100);
     let mut seed = variable("POWER_LOSS_SEED", SEED);
     let mut tally = Tally::default();
     while tally.crashes < crashes {

@@ -1,6 +1,7 @@
 //! Generates test logs: a fixed prelude that puts rows in every table, followed by seeded random commands.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use cluster::command::Command;
 use cluster::proto::command::Kind;
@@ -55,10 +56,10 @@ impl LogGenerator {
     }
 
     fn command(self, index: u64) -> Option<proto::Command> {
-        let prelude = prelude();
+        static PRELUDE: LazyLock<Vec<Kind>> = LazyLock::new(prelude);
         let place = usize::try_from(index - 1).expect("the index fits in a usize");
         let mut draws = SeededRng::new(self.seed ^ index.wrapping_mul(0x9e37_79b9));
-        let kind = match prelude.into_iter().nth(place) {
+        let kind = match PRELUDE.get(place).cloned() {
             Some(kind) => kind,
             None if draws.once_in(40) => return None,
             None => random_command(&mut draws),

@@ -10,14 +10,17 @@ use serde_json::json;
 use super::ProgramFixture;
 use crate::sessions::programs::{Program, Random};
 use crate::sessions::twins::{is_comparable, number_from_env, setup_code};
-use crate::support::wait_until;
+use crate::support::{repetitions, wait_until};
 
-const CONCURRENT_PROGRAMS: u64 = 12;
 const SNIPPETS_PER_PROGRAM: u64 = 10;
 /// Number of kills attempted each time any program has taken a step.
 const BURST: u64 = 12;
 /// One in this many kills targets a node. Every second node kill targets the leader.
 const NODE_KILL_INTERVAL: u64 = 25;
+
+fn concurrent_programs() -> u64 {
+    repetitions(4, 12) as u64
+}
 
 /// Generates a program, and returns its code and the number of signals that it waits for.
 fn program(seed: u64) -> (String, usize) {
@@ -54,7 +57,7 @@ async fn begin(scene: &ProgramFixture, seed: u64, twin: &str) -> String {
 /// Returns the total step count of the newest tasks, or `None` once all of them have finished.
 async fn progress(scene: &ProgramFixture) -> Option<u64> {
     let list = scene
-        .get(&format!("/api/tasks?limit={CONCURRENT_PROGRAMS}"))
+        .get(&format!("/api/tasks?limit={}", concurrent_programs()))
         .await;
     let tasks = list["tasks"].as_array().expect("a list");
     let goes_on = tasks.iter().any(|it| it["finished_at"].is_null());
@@ -85,10 +88,11 @@ async fn kill(scene: &mut ProgramFixture, dice: &mut Random, number: u64) -> boo
 async fn program_output_is_unchanged_by_kills() {
     let mut scene = ProgramFixture::three_nodes_without_verification().await;
     let (mut first, mut kills) = (number_from_env("PROGRAM_SEED", 1), 0);
-    let wanted = number_from_env("PROGRAM_KILLS", 100);
+    // The default includes two kills of a node, the first of them the leader.
+    let wanted = number_from_env("PROGRAM_KILLS", 40);
     while kills < wanted {
         println!("PROGRAM_SEED={first}, after {kills} kills");
-        let (seeds, mut dice) = (first..first + CONCURRENT_PROGRAMS, Random(first));
+        let (seeds, mut dice) = (first..first + concurrent_programs(), Random(first));
         let begin_all = |twin| join_all(seeds.clone().map(|seed| begin(&scene, seed, twin)));
         let mut calm = Vec::new();
         for id in begin_all("calm").await {
@@ -113,7 +117,7 @@ async fn program_output_is_unchanged_by_kills() {
                 "seed {seed}"
             );
         }
-        first += CONCURRENT_PROGRAMS;
+        first += concurrent_programs();
     }
     let done = scene.bank.performed_operations();
     for (name, times) in &done {

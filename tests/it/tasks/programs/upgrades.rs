@@ -7,12 +7,14 @@ use super::{CountingHost, ProgramFixture};
 use crate::access::released::binary;
 use crate::cluster::fleet::Fleet;
 use crate::sessions::engines::other_engine;
-use crate::support::wait_until;
+use crate::support::{repetitions, wait_until};
 
-const WAITING: usize = 100;
+fn task_count() -> usize {
+    repetitions(20, 100)
+}
 
 async fn create_many_tasks(scene: &ProgramFixture, body: impl Fn(usize) -> Value) -> Vec<String> {
-    futures::stream::iter(0..WAITING)
+    futures::stream::iter(0..task_count())
         .map(|at| scene.create(body(at)))
         .buffered(8)
         .collect()
@@ -33,7 +35,7 @@ async fn first_release_tasks_finish_and_checkpoints_start_after_upgrade() {
         fleet,
         bank: CountingHost::open().await,
     };
-    let timer = |at| json!({"code": format!("await new Promise(done => setTimeout(done, 1100, {at}))"), "delay_ms": at * 100});
+    let timer = |at| json!({"code": format!("await new Promise(done => setTimeout(done, 1100, {at}))"), "delay_ms": at * 10_000 / task_count()});
     let mut ids = create_many_tasks(&scene, timer).await;
     for index in 0..3 {
         scene.fleet.stop(index).await;
@@ -76,7 +78,7 @@ async fn programs_resume_in_their_engine_and_block_its_retirement() {
         engine["kept"] == true
     })
     .await;
-    assert_eq!(engine["programs"], WAITING, "{engine}");
+    assert_eq!(engine["programs"], task_count(), "{engine}");
     let flag = format!("--engine-file={}", other_engine().await.display());
     for index in 0..3 {
         scene.fleet.stop(index).await;
@@ -86,7 +88,7 @@ async fn programs_resume_in_their_engine_and_block_its_retirement() {
     let retire = ["engines", "retire", engine["id"].as_str().expect("an id")];
     let refused = scene.fleet.admin(&retire).await;
     assert!(
-        refused.code == Some(1) && refused.err.contains("100"),
+        refused.code == Some(1) && refused.err.contains(&format!("{} tasks", task_count())),
         "{refused:?}"
     );
     for id in &ids {

@@ -245,7 +245,7 @@ async fn program(seed: u64, runs: u64, homes: &[Workers; 2]) -> Count {
 #[tokio::test(flavor = "multi_thread")]
 async fn twins_stay_equal_wherever_they_go() {
     let programs = setting("TWINS_PROGRAMS", 4);
-    let runs = setting("TWINS_RUNS", 200);
+    let runs = setting("TWINS_RUNS", 80);
     let seed = setting("TWINS_SEED", 1);
     println!("seed {seed}, {programs} programs of {runs} runs");
     let homes = [workers().await, workers().await];

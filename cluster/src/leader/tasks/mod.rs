@@ -19,6 +19,8 @@ use crate::state::{
 
 /// Maximum number of tasks of each kind (such as with or without a session) assigned before the state is read again.
 const ASSIGN_BATCH_MAX: usize = 256;
+/// How long a due program waits for a slot on the node that runs its MCP servers. It may delay other programs meanwhile.
+const SERVER_NODE_WAIT_MS: u64 = 10_000;
 
 /// The result of one scheduling pass.
 #[derive(Debug, Default)]
@@ -67,7 +69,7 @@ enum Placement {
     Anywhere,
     /// On any node with enough disk space to store the task's state.
     Kept,
-    /// Only on the node that runs the task's session. The task waits while that node has no free slot.
+    /// Only on the node that runs the task's session or servers. The task waits while that node has no free slot.
     There(NodeIncarnation),
 }
 
@@ -235,13 +237,14 @@ impl Assignments {
                 self.note_next_due(waiting.run_at_ms);
                 break;
             }
-            // If all nodes are configured alike, the record does not affect placement, so skip reading it.
+            // If all nodes are alike and have no MCP servers, the record does not affect placement, so skip reading it.
             let are_alike = takers.windows(2).all(|it| {
                 it[0].architecture == it[1].architecture
                     && it[0].secrets == it[1].secrets
                     && it[0].capabilities == it[1].capabilities
             });
-            let record = match are_alike {
+            let has_servers = takers.iter().any(|taker| names_server(&taker.capabilities));
+            let record = match are_alike && !has_servers {
                 true => None,
                 false => state.task(&waiting.id).await?,
             };
@@ -250,7 +253,12 @@ impl Assignments {
                 ..TaskRecord::default()
             });
             let architecture = state.task_architecture(&task).await?;
-            self.assign(&task, architecture, Placement::Kept, takers);
+            let give_up_ms = waiting.run_at_ms.saturating_add(SERVER_NODE_WAIT_MS);
+            let placement = resume_placement(&task, architecture, takers, now_ms < give_up_ms);
+            if placement != Placement::Kept && now_ms < give_up_ms {
+                self.note_next_due(give_up_ms);
+            }
+            self.assign(&task, architecture, placement, takers);
         }
         Ok(())
     }
@@ -313,6 +321,31 @@ impl Assignments {
             forgets_heap: !task.heap_id.is_empty() && self.forgets_heaps,
             tells_loss: task.state() == TaskState::Running && self.tells_attempts,
         }));
+    }
+}
+
+fn names_server(capabilities: &[String]) -> bool {
+    capabilities.iter().any(|name| name.starts_with("mcp:"))
+}
+
+/// A program returns to its previous node if the MCP servers there may hold its state or that of its session.
+fn resume_placement(
+    task: &TaskRecord,
+    architecture: Option<Architecture>,
+    takers: &[CandidateNode],
+    may_wait: bool,
+) -> Placement {
+    let uses_servers =
+        names_server(&task.requires) || (!task.session.is_empty() && names_server(&task.prefers));
+    let previous = (task.owner_node, task.owner_incarnation);
+    let able = takers
+        .iter()
+        .filter(|taker| uses_servers && taker.is_able());
+    match able.min_by_key(|taker| (taker.shortfall(task, architecture), taker.life != previous)) {
+        Some(best) if best.life == previous && (may_wait || best.has_free_slot()) => {
+            Placement::There(previous)
+        }
+        _ => Placement::Kept,
     }
 }
 

@@ -146,3 +146,31 @@ fn only_last_missed_time_creates_task() {
     assert_eq!(fired(&task, late), (10, 16, String::new()));
     assert_eq!(fired(&task, late - 20_000).2, "s.900000");
 }
+
+#[test]
+fn program_returns_to_the_node_with_its_servers() {
+    let mut task = TaskRecord {
+        owner_node: 2,
+        owner_incarnation: 20,
+        ..TaskRecord::default()
+    };
+    let mut takers = [candidate(1, 9, 0, 0), candidate(2, 1, 0, 5)];
+    assert_eq!(
+        resume_placement(&task, None, &takers, true),
+        Placement::Kept
+    );
+    task.requires = vec!["mcp:cart".to_owned()];
+    let there = Placement::There((2, 20));
+    assert_eq!(resume_placement(&task, None, &takers, false), there);
+    takers[1].tasks = 1;
+    assert_eq!(resume_placement(&task, None, &takers, true), there);
+    assert_eq!(
+        resume_placement(&task, None, &takers, false),
+        Placement::Kept
+    );
+    takers[0].capabilities = task.requires.clone().into();
+    assert_eq!(
+        resume_placement(&task, None, &takers, true),
+        Placement::Kept
+    );
+}

@@ -192,6 +192,10 @@ pub(super) fn as_program(
             allow_net: allowlists.net,
             allow_tools: allowlists.tools,
             stays,
+            session_id: record
+                .program
+                .as_ref()
+                .and_then(|program| program.session_id[..].try_into().ok()),
         }));
     } else if may_begin && request.language != Language::Bash {
         let begins = request.program.get_or_insert_default();

@@ -208,6 +208,7 @@ impl Tasks {
                 step: Some(taken.heap),
                 is_end_kept: true,
                 stays: false,
+                session_id: None,
                 allow_net: allowlists.net,
                 allow_tools: allowlists.tools,
             })),

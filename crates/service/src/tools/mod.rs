@@ -83,8 +83,16 @@ impl Tools {
 
     /// Identifies the runs that share a server with `per = "session"`. A session's name could be reused; its id cannot.
     fn session_key(&self, run: &RunScope<'_>) -> String {
-        match (run.lock.map(SessionLock::scope), &run.request.task) {
-            (Some(Scope::Session(id)), _) => format!("session {}", common::util::hex::encode(&id)),
+        let session_id = match run.lock.map(SessionLock::scope) {
+            Some(Scope::Session(id)) => Some(id),
+            _ => run
+                .request
+                .program
+                .as_ref()
+                .and_then(|program| program.session_id),
+        };
+        match (session_id, &run.request.task) {
+            (Some(id), _) => format!("session {}", common::util::hex::encode(&id)),
             (_, Some(task)) => format!("task {}", task.id),
             _ => format!("run {}", self.runs.fetch_add(1, Ordering::Relaxed)),
         }
@@ -102,6 +110,7 @@ impl FeatureProvider for Tools {
         let approve = self.servers.config().approve.iter();
         let settings = json!({
             "servers": access.server_names().collect::<Vec<_>>(),
+            "exact_numbers": true,
             "approve": approve.map(ToString::to_string).collect::<Vec<_>>(),
         });
         features.announce("tools", settings);

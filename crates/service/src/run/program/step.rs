@@ -29,6 +29,9 @@ pub struct ProgramStart {
     pub allow_tools: Vec<Vec<String>>,
     /// Whether the program waits for timers in its process, because an earlier step was too large to commit.
     pub stays: bool,
+    /// The id of the session in which a resumed program started. The program keeps that session's MCP servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_id: Option<[u8; 16]>,
 }
 
 impl ProgramStart {

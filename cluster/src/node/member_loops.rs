@@ -78,11 +78,13 @@ async fn report_loop(core: Arc<Core>) {
             more = load.wait_for(|load| load.task_slots > last_reported) => drop(more),
         }
         last_reported = core.load.borrow().task_slots;
+        // The lease counts from the request: a node that is frozen meanwhile must not renew it with an old reply.
+        let requested = Instant::now();
         let status = report(&core, member).await;
-        save_watermarks(&core).await;
         if status == Some(Standing::Alive) {
-            core.confirmed.send_replace(Some(Instant::now()));
+            core.confirmed.send_replace(Some(requested));
         }
+        save_watermarks(&core).await;
         match status {
             Some(Standing::Down) => register_incarnation(Arc::clone(&core)).await,
             Some(Standing::Alive) if is_engine_outdated(&core, member.node) => {

@@ -189,6 +189,13 @@ impl TaskQueue {
             .collect()
     }
 
+    /// Returns a task's fence, if the task is running.
+    pub fn fence(&self, id: &str) -> Option<u64> {
+        self.lock()
+            .assignment(id)
+            .map(|assignment| assignment.fence)
+    }
+
     /// Returns the tasks assigned to a node incarnation, with their fences.
     pub fn assigned_to(&self, incarnation: NodeIncarnation) -> Vec<(Arc<str>, u64)> {
         let tasks = self.lock();

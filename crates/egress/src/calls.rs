@@ -264,6 +264,7 @@ mod tests {
                 .expect("there is no host list to reject"),
             call_log: Arc::default(),
             before_calls: None,
+            lease: crate::TaskLease::default(),
             may_call: None,
             journal: None,
             operations: crate::Operations::default(),

@@ -10,6 +10,7 @@
 //! * `single`: individually controlled calls, for a task that commits a checkpoint before it calls.
 //! * `journal`: the journal of a run's replies, which is stored with the run and used to replay it.
 //! * `call_log`: the call log in a run's result; `metrics`: metrics; `call_guard`: the guard that reports a finished call.
+//! * `lease`: holds back a task's requests while another node may have the task.
 //! * `failure`: the errors that scripts see.
 //! * [`policy`]: the network rules, and the classification of non-public addresses.
 //! * [`secrets`]: credentials that scripts can use but not read.
@@ -23,6 +24,7 @@ mod exchange;
 mod failure;
 mod host_call;
 mod journal;
+mod lease;
 mod metrics;
 pub mod net;
 pub mod policy;
@@ -44,6 +46,7 @@ pub use host_call::{
     Verdict, is_fetch_outcome,
 };
 pub use journal::{CallJournal, CorruptJournal, StoredJournal};
+pub use lease::{LeasedStream, TaskLease};
 pub use metrics::EgressMetrics;
 pub use single::{CallFactory, SingleCall};
 
@@ -64,6 +67,8 @@ pub struct CallContext {
     pub call_log: Arc<CallLog>,
     /// Work that must complete before the run sends a call that is unsafe to repeat.
     pub before_calls: Option<BeforeCalls>,
+    /// Checked directly before a request that is unsafe to repeat is written.
+    pub lease: TaskLease,
     /// Checked before each call.
     pub may_call: Option<MayCall>,
     /// The journal of replies, if the run may be committed.
@@ -84,7 +89,8 @@ impl CallContext {
         self.before_side_effect(step).await
     }
 
-    /// Must be called before a call that is unsafe to repeat is sent. Awaits `before_calls` and marks the side effect.
+    /// Must be called before a call that is unsafe to repeat is sent. Awaits `before_calls` and the lease, and marks the
+    /// side effect. An operation that awaits anything else before it writes must await the lease again.
     ///
     /// # Errors
     /// `before_calls` failed, so the call must not be sent.
@@ -92,6 +98,7 @@ impl CallContext {
         if let Some(before) = &self.before_calls {
             before.clone().await?;
         }
+        self.lease.held().await;
         step.mark_side_effect();
         Ok(())
     }

@@ -189,6 +189,11 @@ impl StateReader {
         self.0.waiting.assigned_to((node, incarnation))
     }
 
+    /// Returns a task's fence, if the task is running. Does not read the disk.
+    pub fn running_fence(&self, id: &str) -> Option<u64> {
+        self.0.waiting.fence(id)
+    }
+
     /// Returns the number of tasks in each state.
     ///
     /// # Errors

@@ -17,7 +17,7 @@ use super::upload::{Upload, UploadFeed};
 use super::{Net, at_host, fault};
 use crate::policy::Permit;
 use crate::secrets::Redactor;
-use crate::{CallContext, CallInput, CallLogEntry, Exchange, Failure, FailureCode};
+use crate::{CallContext, CallInput, CallLogEntry, Exchange, Failure, FailureCode, TaskLease};
 
 /// A response head, in the JSON form that the worker parses.
 #[derive(Serialize)]
@@ -115,7 +115,14 @@ impl Net {
                     .before_send(outgoing.method.as_str(), step)
                     .await?;
             }
-            let sent = self.send(&key, connection, is_old, request, &target);
+            let sent = self.send(
+                &key,
+                connection,
+                is_old,
+                request,
+                &target,
+                &call_context.lease,
+            );
             let (answer, mut connection) = sent.await?;
             step.answered(answer.status().as_u16());
             let is_head = outgoing.method == Method::HEAD;
@@ -182,6 +189,7 @@ impl Net {
         is_old: bool,
         request: Request<Upload>,
         target: &Target,
+        lease: &TaskLease,
     ) -> Result<(Response<Incoming>, Connection), Failure> {
         let failed = |error| fault::of_http(&error, self.0.connector.header_bytes_max);
         let spare = is_old.then(|| clone_for_retry(&request)).flatten();
@@ -196,6 +204,7 @@ impl Net {
             return Err(failed(error.into_error()));
         };
         let mut connection = self.connect(key).await?;
+        lease.held().await;
         match connection.send(request, target).await {
             Ok(answer) => Ok((answer, connection)),
             Err(error) => Err(failed(error.into_error())),

@@ -18,7 +18,7 @@ use super::request::OutgoingRequest;
 use super::upload::Upload;
 use super::{Net, fault};
 use crate::policy::Policy;
-use crate::{Failure, FailureCode};
+use crate::{Failure, FailureCode, TaskLease};
 
 /// A download needs a permit to grow beyond this size.
 const LARGE_BYTES: u64 = 64 << 20;
@@ -73,7 +73,7 @@ impl Refusal {
 }
 
 /// Parses `Retry-After`, which is a number of seconds or a date.
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?;
     text.parse().map(Duration::from_secs).ok().or_else(|| {
         let date = httpdate::parse_http_date(text).ok()?;
@@ -112,7 +112,8 @@ impl Net {
             Some(connection) => (connection, true),
             None => (self.connect(&key).await?, false),
         };
-        let sent = self.send(&key, connection, is_old, request, &target);
+        let lease = TaskLease::default();
+        let sent = self.send(&key, connection, is_old, request, &target, &lease);
         let (answer, mut connection) = sent.await?;
         let (head, body) = answer.into_parts();
         let mut bytes = Vec::new();

@@ -35,7 +35,7 @@ use common::config::NetConfig;
 pub use common::net::authorities::CaFileError as NetError;
 pub use common::net::proxy::Proxies;
 use connect::Connector;
-pub use get::{Download, GetOutcome, Refusal};
+pub use get::{Download, GetOutcome, Refusal, retry_after};
 use pool::Pool;
 pub(super) use request::OutgoingRequest;
 use sockets::{Sockets, SystemSockets};

@@ -11,7 +11,7 @@ use super::pool::Key;
 use super::request::OutgoingRequest;
 use super::upload::Upload;
 use crate::policy::Policy;
-use crate::{Failure, FailureCode};
+use crate::{Failure, FailureCode, TaskLease};
 
 impl Net {
     /// Sends a `POST` for the node itself and returns the response's status. It uses the same proxies and root
@@ -44,7 +44,16 @@ impl Net {
         *request.method_mut() = Method::POST;
         *request.headers_mut() = outgoing.headers;
         let connection = self.connect(&key).await?;
-        let (response, _) = self.send(&key, connection, false, request, &target).await?;
+        let (response, _) = self
+            .send(
+                &key,
+                connection,
+                false,
+                request,
+                &target,
+                &TaskLease::default(),
+            )
+            .await?;
         Ok(response.status())
     }
 }

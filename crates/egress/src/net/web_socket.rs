@@ -145,7 +145,7 @@ impl Net {
             extensions: "",
         };
         let socket = Socket {
-            wire,
+            wire: Box::new(call_context.lease.guard(wire)),
             fill,
             put_back,
             host: outgoing.host,

@@ -64,6 +64,7 @@ impl RunContext {
                     call_log: Arc::clone(&call_log),
                     journal: lock.map(|_| node.egress.new_journal()),
                     before_calls: node.before_calls(request.task.as_ref()),
+                    lease: node.task_lease(request.task.as_ref()),
                     may_call: None,
                     operations: features.operations,
                 },

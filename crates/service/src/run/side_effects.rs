@@ -5,7 +5,7 @@ use cluster::proto::TaskCallsOut;
 use cluster::proto::command::Kind;
 use cluster::state::EGRESS_LEVEL;
 use common::caller::Caller;
-use egress::{BeforeCalls, Failure, FailureCode};
+use egress::{BeforeCalls, Failure, FailureCode, TaskLease};
 use futures::FutureExt as _;
 
 use super::runs::Inner;
@@ -13,6 +13,18 @@ use crate::proposal::Proposal;
 use crate::sessions::TaskFence;
 
 impl Inner {
+    /// The lease under which a task's run writes requests. A node that has rejoined holds its own lease again, so the
+    /// task's fence is checked too.
+    pub(super) fn task_lease(&self, task: Option<&TaskFence>) -> TaskLease {
+        let (Some(task), Some(cluster)) = (task.cloned(), &self.cluster) else {
+            return TaskLease::default();
+        };
+        let cluster = cluster.clone();
+        TaskLease::new(move || {
+            cluster.state().running_fence(&task.id) == Some(task.fence) && cluster.holds_lease()
+        })
+    }
+
     /// The work to complete before a task's first call with side effects. Returns `None` for a run outside a task,
     /// which is never restarted.
     pub(super) fn before_calls(&self, task: Option<&TaskFence>) -> Option<BeforeCalls> {

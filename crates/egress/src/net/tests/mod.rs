@@ -119,6 +119,7 @@ impl Caller {
                 policy: Arc::new(allowing(&["127.0.0.1", "public"])),
                 call_log: Arc::default(),
                 before_calls: None,
+                lease: crate::TaskLease::default(),
                 may_call: None,
                 journal: None,
                 operations: crate::Operations::default(),

@@ -108,6 +108,9 @@ pub struct Failure {
     /// The target host, with the port unless that is the scheme's default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
+    /// The details that a tool's server gave, as JSON.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data: Option<Box<str>>,
 }
 
 impl Failure {
@@ -117,6 +120,7 @@ impl Failure {
             code,
             message: message.into(),
             host: None,
+            data: None,
         }
     }
 

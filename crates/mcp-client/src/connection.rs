@@ -6,35 +6,46 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common::config::ServerTransport;
+use egress::TaskLease;
 use rmcp::model::{
-    CallToolRequestParams, CallToolResponse, ClientCapabilities, ClientConfig, ErrorData,
-    Implementation, PaginatedRequestParams, ProtocolVersion, SubscriptionFilter,
+    CallToolRequest, CallToolRequestParams, CancelledNotificationParam, ClientCapabilities,
+    ClientConfig, ClientRequest, ErrorData, Implementation, PaginatedRequestParams,
+    ProtocolVersion, RequestId, ServerResult, SubscriptionFilter,
 };
 use rmcp::service::{
-    ClientCacheConfig, ClientInitializeError, ClientLifecycleMode, RunningService,
-    serve_client_with_lifecycle_and_ct,
+    ClientCacheConfig, ClientInitializeError, ClientLifecycleMode, PeerRequestOptions,
+    RunningService, serve_client_with_lifecycle_and_ct,
 };
 use rmcp::transport::{DynamicTransportError, Transport};
 use rmcp::{Peer, RoleClient, ServiceError};
-use serde_json::{Map, Value};
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::events::{Events, ObservedTransport};
-use crate::http::{self, HttpFailure, OVERSIZED_EVENT, TransportError};
+use crate::http::{self, HttpFailure, TransportError};
+use crate::incoming::OVERSIZED_REPLY;
+use crate::outgoing::OutgoingCall;
 use crate::process::{self, ExitWatch};
 use crate::server::Server;
-use crate::{Catalog, ErrorKind, Tool};
+use crate::{Arguments, Catalog, ErrorKind, Tool};
 
 /// Limits on a server's tool list.
 const PAGES_MAX: usize = 200;
 const TOOLS_MAX: usize = 10_000;
 const LIST_BYTES_MAX: usize = 32 << 20;
-/// How long a call waits for its reply after the server has printed something else.
+/// How long a call waits for its reply after the server has printed a malformed one.
 const GARBAGE_GRACE: Duration = Duration::from_secs(5);
 /// How long a process's exit and the end of its output may be apart.
 const EXIT_DELAY_MAX: Duration = Duration::from_secs(2);
+/// Maximum number of requests for one call, if the server keeps asking to be called again with its state.
+const ROUNDS_MAX: u32 = 20;
+/// The pause between those requests grows by this much each time.
+const ROUND_DELAY: Duration = Duration::from_millis(50);
+/// Longer `data` of an error appears only in the message, shortened.
+const ERROR_DATA_BYTES_MAX: usize = 64 << 10;
 /// The JSON-RPC code with which a server asks the user to open a URL.
 const URL_ELICITATION_REQUIRED: i32 = -32_042;
 
@@ -177,10 +188,10 @@ impl Connection {
     pub async fn call(
         &self,
         tool: &str,
-        arguments: Map<String, Value>,
+        arguments: Arguments,
+        lease: &TaskLease,
     ) -> Result<Bytes, ErrorKind> {
         let mut call = OpenCall::new(self);
-        let request = CallToolRequestParams::new(tool.to_owned()).with_arguments(arguments);
         let limit = self.server.call_timeout();
         let garbage = async {
             self.event_of_only_call(&self.events.garbage).await;
@@ -194,26 +205,79 @@ impl Connection {
                 let reason = "it printed something other than MCP on standard output, and no reply followed";
                 return Err(ErrorKind::Disconnected { reason: reason.to_owned() });
             }
-            reply = Box::pin(self.peer.call_tool_once(request)) => reply,
+            reply = Box::pin(self.exchange(tool, &arguments, lease)) => reply,
             reason = self.exit_with_open_output() => return Err(ErrorKind::Disconnected { reason }),
             () = sleep(limit) => return Err(ErrorKind::Timeout { timeout: limit }),
         };
         call.has_reply = !matches!(reply, Err(ServiceError::TransportSend(_)));
-        let invalid = |reason: String| ErrorKind::InvalidReply { reason };
         match reply {
-            Ok(CallToolResponse::Complete(result)) => {
-                let json = serde_json::to_vec(&result).map_err(|it| invalid(it.to_string()))?;
-                Ok(self.server.redact(json).into())
-            }
-            Ok(CallToolResponse::InputRequired(_)) => Err(ErrorKind::InputRequired),
-            Ok(_) => Err(invalid(
-                "it started a task, which this client did not offer".to_owned(),
-            )),
+            Ok(result) => Ok(self.server.redact(call_result(result)?.into_bytes()).into()),
             Err(error) => {
                 // The server may have removed or changed the tool without a notification.
                 self.events.is_list_stale.store(true, Ordering::Relaxed);
                 Err(self.classify(error).await)
             }
+        }
+    }
+
+    /// Sends a call, and continues it while the server returns a state without asking anything.
+    async fn exchange(
+        &self,
+        tool: &str,
+        arguments: &Arguments,
+        lease: &TaskLease,
+    ) -> Result<ServerResult, ServiceError> {
+        let abandoned = CancellationToken::new();
+        let _abandon = abandoned.clone().drop_guard();
+        let call = OutgoingCall {
+            arguments: Arc::clone(&arguments.json),
+            lease: lease.clone(),
+            abandoned,
+        };
+        let mut state = None;
+        let mut round = 1;
+        loop {
+            let mut params = CallToolRequestParams::new(tool.to_owned());
+            params.arguments = arguments.approximation.as_object().cloned();
+            params.request_state = state;
+            let mut request = CallToolRequest::new(params);
+            request.extensions.insert(call.clone());
+            let request = ClientRequest::CallToolRequest(request);
+            let handle = self
+                .peer
+                .send_cancellable_request(request, PeerRequestOptions::no_options())
+                .await?;
+            let mut pending = PendingRequest {
+                connection: self,
+                id: Some(handle.id.clone()),
+            };
+            let reply = handle.await_response().await;
+            pending.id.take();
+            let result = reply?;
+            state = continuation(&result).map(str::to_owned);
+            if state.is_none() || round == ROUNDS_MAX {
+                return Ok(result);
+            }
+            sleep(ROUND_DELAY * round).await;
+            round += 1;
+        }
+    }
+
+    fn rejection(&self, error: &ErrorData) -> ErrorKind {
+        let data = error.data.as_ref().and_then(Value::as_str);
+        let message = match data {
+            Some(data) => format!("{}: {data}", error.message),
+            None => error.message.to_string(),
+        };
+        let data = data
+            .filter(|data| data.len() <= ERROR_DATA_BYTES_MAX)
+            .and_then(|data| String::from_utf8(self.server.redact(data.as_bytes().to_vec())).ok())
+            // The placeholder of a numeric secret is not JSON.
+            .filter(|data| serde_json::from_str::<IgnoredAny>(data).is_ok());
+        ErrorKind::Rejected {
+            code: error.code.0,
+            message: self.server.excerpt(message.as_bytes()),
+            data: data.map(String::into_boxed_str),
         }
     }
 
@@ -241,14 +305,10 @@ impl Connection {
     async fn classify(&self, error: ServiceError) -> ErrorKind {
         let bytes_max = self.server.host.limits.result_bytes_max;
         match error {
-            ServiceError::ResponseTooLarge { .. } => ErrorKind::TooLarge { bytes_max },
             ServiceError::McpError(error) => match error.code {
-                code if code == OVERSIZED_EVENT => ErrorKind::TooLarge { bytes_max },
+                code if code == OVERSIZED_REPLY => ErrorKind::TooLarge { bytes_max },
                 code if code.0 == URL_ELICITATION_REQUIRED => ErrorKind::InputRequired,
-                code => ErrorKind::Rejected {
-                    code: code.0,
-                    message: self.server.excerpt(error.message.as_bytes()),
-                },
+                _ => self.rejection(&error),
             },
             ServiceError::UnexpectedResponse | ServiceError::ResponseDecode { .. } => {
                 let reason = self.server.excerpt(error.to_string().as_bytes());
@@ -265,6 +325,79 @@ impl Connection {
                 reason: end_reason(self.exit.as_ref()).await,
             },
         }
+    }
+}
+
+/// The state with which a server asks to be called again, unless it also asks a question.
+fn continuation(result: &ServerResult) -> Option<&str> {
+    let ServerResult::InputRequiredResult(result) = result else {
+        return None;
+    };
+    let has_questions = result
+        .input_requests
+        .as_ref()
+        .is_some_and(|requests| !requests.is_empty());
+    result.request_state.as_deref().filter(|_| !has_questions)
+}
+
+/// Extracts the JSON of a `CallToolResult`, which [`crate::incoming`] has wrapped unless it is empty.
+fn call_result(result: ServerResult) -> Result<String, ErrorKind> {
+    let invalid = |reason: &str| ErrorKind::InvalidReply {
+        reason: reason.to_owned(),
+    };
+    if continuation(&result).is_some() {
+        return Err(invalid(&format!(
+            "the call is unfinished after {ROUNDS_MAX} requests"
+        )));
+    }
+    match result {
+        ServerResult::CallToolResult(result) => match result.structured_content {
+            Some(Value::String(json)) => Ok(json),
+            _ => Err(invalid(
+                "`content` is not an array, or `isError` is not a boolean",
+            )),
+        },
+        ServerResult::InputRequiredResult(_) => Err(ErrorKind::InputRequired),
+        ServerResult::CreateTaskResult(_) => Err(invalid(
+            "it started a task, which this client did not offer",
+        )),
+        other => {
+            let mut result = json!(other);
+            let is_empty = result.as_object().is_some_and(|members| {
+                members.iter().all(|(key, value)| {
+                    key == "_meta" || (key == "resultType" && value == "complete")
+                })
+            });
+            if !is_empty {
+                return Err(invalid("it is not a tool result"));
+            }
+            result["content"] = json!([]);
+            Ok(result.to_string())
+        }
+    }
+}
+
+/// Cancels a request on drop, unless its id has been taken.
+struct PendingRequest<'a> {
+    connection: &'a Connection,
+    id: Option<RequestId>,
+}
+
+impl Drop for PendingRequest<'_> {
+    fn drop(&mut self) {
+        let Some(id) = self.id.take() else {
+            return;
+        };
+        let peer = self.connection.peer.clone();
+        let notifying = Box::pin(async move {
+            // This fails only if the connection has ended, and the request with it.
+            let _ = peer
+                .notify_cancelled(CancelledNotificationParam::new(Some(id), None))
+                .await;
+        });
+        let host = &self.connection.server.host;
+        host.tasks
+            .spawn(host.stop.clone().run_until_cancelled_owned(notifying));
     }
 }
 
@@ -322,9 +455,10 @@ async fn explain_handshake(
         }
         ClientInitializeError::TransportError { error, .. } if exit.is_none() => {
             match http_failure(error) {
-                Some(failure @ HttpFailure::Status(status)) => {
-                    (failure.to_string(), matches!(status.as_u16(), 400 | 404))
-                }
+                Some(failure @ HttpFailure::Status(refusal)) => (
+                    failure.to_string(),
+                    matches!(refusal.status.as_u16(), 400 | 404),
+                ),
                 Some(failure) => (failure.to_string(), false),
                 None => (error.error.to_string(), false),
             }

@@ -77,6 +77,8 @@ pub enum ErrorKind {
         code: i32,
         /// The server's message.
         message: String,
+        /// The error's `data`, as JSON.
+        data: Option<Box<str>>,
     },
     /// The server asked for input from a user or a model.
     #[error(

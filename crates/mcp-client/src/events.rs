@@ -4,7 +4,7 @@
 //! Observing the transport preserves the order, so the call after a list change always sees the new list.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rmcp::RoleClient;
 use rmcp::model::{ClientJsonRpcMessage, ServerJsonRpcMessage, ServerNotification, ServerRequest};
@@ -16,11 +16,9 @@ use tokio::sync::Notify;
 pub(crate) struct Events {
     /// The tool list must be fetched again.
     pub is_list_stale: AtomicBool,
-    /// The number of valid messages received.
-    pub messages: AtomicU64,
     /// The server asked for input from a user or a model.
     pub question: Notify,
-    /// The process printed a line that is not a valid message.
+    /// The process printed a line that looks like a reply but cannot be parsed.
     pub garbage: Notify,
 }
 
@@ -42,7 +40,6 @@ impl<T: Transport<RoleClient>> Transport<RoleClient> for ObservedTransport<T> {
 
     async fn receive(&mut self) -> Option<ServerJsonRpcMessage> {
         let message = self.inner.receive().await?;
-        self.events.messages.fetch_add(1, Ordering::Relaxed);
         match &message {
             ServerJsonRpcMessage::Notification(it) if is_list_change(&it.notification) => {
                 self.events.is_list_stale.store(true, Ordering::Relaxed);

@@ -2,28 +2,34 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use common::config::HttpServer;
 use common::net::http_client::{HttpError, PersistentClient, read_body};
 use futures::stream::BoxStream;
-use futures::{StreamExt as _, TryStreamExt as _, future};
+use futures::{FutureExt as _, StreamExt as _, future};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
-use rmcp::model::{ClientJsonRpcMessage, ErrorCode, ErrorData, RequestId, ServerJsonRpcMessage};
+use rmcp::model::{ClientJsonRpcMessage, RequestId, ServerJsonRpcMessage};
 use rmcp::transport::StreamableHttpClientTransport;
 use rmcp::transport::common::client_side_sse::ExponentialBackoff;
 use rmcp::transport::streamable_http_client::{
     SseError, StreamableHttpClient, StreamableHttpClientTransportConfig, StreamableHttpError,
     StreamableHttpPostResponse,
 };
-use sse_stream::{Sse, SseStream};
+use serde_json::json;
+use sse_stream::Sse;
 use url::Url;
 
-use crate::ErrorKind;
+use crate::event_stream::EventParser;
+use crate::outgoing::{self, OutgoingCall};
+use crate::refusal::Refusal;
 use crate::server::Server;
+use crate::{ErrorKind, incoming};
 
 const SESSION_ID: HeaderName = HeaderName::from_static("mcp-session-id");
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
@@ -31,8 +37,11 @@ const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 const REQUESTS_MAX: usize = 1024;
 /// Maximum attempts to resume an interrupted event stream.
 const RESUMES_MAX: usize = 2;
-/// The code of the error that takes the place of an oversized event. It is outside JSON-RPC's reserved range.
-pub(crate) const OVERSIZED_EVENT: ErrorCode = ErrorCode(-38_413);
+/// Limits on sending a request again after a 429. The total wait is below a run's default time limit.
+const RETRIES_MAX: u32 = 3;
+const RETRY_WAIT_MAX: Duration = Duration::from_secs(15);
+/// Shorter parts of the URL and the headers are not treated as credentials.
+const CREDENTIAL_BYTES_MIN: usize = 6;
 
 pub(crate) type TransportError = StreamableHttpError<HttpFailure>;
 type Headers = HashMap<HeaderName, HeaderValue>;
@@ -45,24 +54,10 @@ pub(crate) enum HttpFailure {
     Http(#[from] HttpError),
     #[error("a secret's value is not valid in the URL or a header")]
     Secret,
-    #[error("it responded with HTTP {0}{remedy}", remedy = status_remedy(*.0))]
-    Status(StatusCode),
+    #[error("{0}")]
+    Status(Box<Refusal>),
     #[error("the response is neither a JSON-RPC message nor an event stream; check `url`")]
     NotMcp,
-}
-
-fn status_remedy(status: StatusCode) -> &'static str {
-    match status.as_u16() {
-        401 | 403 => {
-            "; check the credentials in `headers` (signing in with OAuth is not supported)"
-        }
-        300..=399 => "; set `url` to the address that it redirects to",
-        404 | 405 => {
-            "; `url` must be a streamable HTTP endpoint, usually /mcp (the older SSE transport needs a stdio bridge \
-             such as `npx mcp-remote URL`)"
-        }
-        _ => "",
-    }
 }
 
 impl HttpFailure {
@@ -74,7 +69,9 @@ impl HttpFailure {
                 bytes_max: *bytes_max,
             },
             Self::Http(HttpError::Connect(_)) | Self::Secret => ErrorKind::Unavailable { reason },
-            Self::Status(status) if !status.is_server_error() => ErrorKind::Unavailable { reason },
+            Self::Status(refusal) if !refusal.status.is_server_error() => {
+                ErrorKind::Unavailable { reason }
+            }
             Self::Http(HttpError::Exchange(_)) | Self::Status(_) | Self::NotMcp => {
                 ErrorKind::Disconnected { reason }
             }
@@ -94,6 +91,8 @@ pub(crate) struct Endpoint {
     server: Arc<Server>,
     settings: Arc<HttpServer>,
     client: PersistentClient,
+    /// Numbers the pings that test a session.
+    probes: Arc<AtomicU64>,
 }
 
 /// Creates the transport. Nothing is sent before the handshake.
@@ -107,6 +106,7 @@ pub(crate) async fn transport(
         server: Arc::clone(server),
         settings: Arc::new(settings.clone()),
         client: client.map_err(HttpError::from)?,
+        probes: Arc::default(),
     };
     let mut resumes = ExponentialBackoff::default();
     resumes.max_times = Some(RESUMES_MAX);
@@ -133,6 +133,7 @@ impl Endpoint {
         session_id: Option<&str>,
         protocol_headers: Headers,
         body: Bytes,
+        call: Option<&OutgoingCall>,
     ) -> Result<Response<Incoming>, TransportError> {
         let headers = self.headers(session_id, protocol_headers)?;
         let send_to = |uri: Uri| {
@@ -140,17 +141,166 @@ impl Endpoint {
             *request.method_mut() = method.clone();
             *request.uri_mut() = uri;
             *request.headers_mut() = headers.clone();
-            self.client.send(request)
+            match call {
+                Some(call) => self
+                    .client
+                    .send_when(request, call.clone().writable().boxed())
+                    .boxed(),
+                None => self.client.send(request).boxed(),
+            }
         };
         let url = url_of(&self.server, &self.settings)?;
         let mut response = send_to(uri_of(&url)?).await.map_err(HttpFailure::Http)?;
         if let Some(target) = same_origin_redirect(&url, &response) {
             response = send_to(uri_of(&target)?).await.map_err(HttpFailure::Http)?;
         }
-        match response.status() {
-            StatusCode::NOT_FOUND if session_id.is_some() => Err(TransportError::SessionExpired),
-            _ => Ok(response),
+        Ok(response)
+    }
+
+    /// Reads an error response to the request `id`. Also returns the body if that is a JSON-RPC message.
+    async fn refusal(
+        &self,
+        response: Response<Incoming>,
+        id: Option<&RequestId>,
+    ) -> (Box<Refusal>, Option<ServerJsonRpcMessage>) {
+        let status = response.status();
+        let headers = response.headers().clone();
+        let body = read_body(response, self.bytes_max()).await.ok();
+        let message = body
+            .as_ref()
+            .and_then(|body| incoming::parse(&self.server, body));
+        let is_reply = match &message {
+            Some(ServerJsonRpcMessage::Error(reply)) => {
+                reply.id.is_some() && reply.id.as_ref() == id
+            }
+            Some(_) => true,
+            // A body that could not be read proves nothing.
+            None => body.is_none(),
+        };
+        let body = body.unwrap_or_default();
+        let refusal = Refusal::new(status, &headers, &body, is_reply, &|text| {
+            self.excerpt(text)
+        });
+        (Box::new(refusal), message)
+    }
+
+    /// An error page may quote the request, whose URL and headers can hold credentials that are not secrets.
+    fn excerpt(&self, text: &[u8]) -> String {
+        let mut text = String::from_utf8_lossy(&self.server.redact(text.to_vec())).into_owned();
+        let mut hide = |part: &str| {
+            if part.len() >= CREDENTIAL_BYTES_MIN {
+                text = text.replace(part, "…");
+            }
+        };
+        if let Ok(url) = url_of(&self.server, &self.settings) {
+            url[url::Position::BeforePath..]
+                .split(['/', '?', '&', '='])
+                .for_each(&mut hide);
+            url.query_pairs().for_each(|(_, value)| hide(&value));
         }
+        for (_, value) in &self.settings.headers {
+            hide(
+                self.server
+                    .render(value)
+                    .reveal()
+                    .rsplit(' ')
+                    .next()
+                    .unwrap_or_default(),
+            );
+        }
+        self.server.excerpt(text.as_bytes())
+    }
+
+    /// Whether a request was refused because the server does not know its session, and so did not run.
+    async fn has_expired(&self, session_id: &str, headers: &Headers, refusal: &Refusal) -> bool {
+        if refusal.proves_expired_session() {
+            return true;
+        }
+        if !refusal.suggests_expired_session() {
+            return false;
+        }
+        let id = format!("probe-{}", self.probes.fetch_add(1, Ordering::Relaxed));
+        let ping = json!({"jsonrpc": "2.0", "id": id, "method": "ping"}).to_string();
+        match self
+            .send(
+                Method::POST,
+                Some(session_id),
+                headers.clone(),
+                ping.into(),
+                None,
+            )
+            .await
+        {
+            Ok(response) if response.status() == refusal.status => self
+                .refusal(response, None)
+                .await
+                .0
+                .suggests_expired_session(),
+            _ => false,
+        }
+    }
+
+    /// Reads a successful response. `id` is absent for a message that needs no reply.
+    async fn reply(
+        &self,
+        response: Response<Incoming>,
+        id: Option<RequestId>,
+    ) -> Result<StreamableHttpPostResponse, TransportError> {
+        if id.is_none() {
+            return Ok(StreamableHttpPostResponse::Accepted);
+        }
+        let session_id = response.headers().get(SESSION_ID);
+        let session_id = session_id.and_then(|id| Some(id.to_str().ok()?.to_owned()));
+        if is_event_stream(&response) {
+            return Ok(StreamableHttpPostResponse::Sse(
+                self.events(response, id),
+                session_id,
+            ));
+        }
+        let body = read_body(response, self.bytes_max())
+            .await
+            .map_err(HttpFailure::Http)?;
+        let reply = match incoming::parse(&self.server, &body) {
+            Some(ServerJsonRpcMessage::Error(reply)) => {
+                ServerJsonRpcMessage::error(reply.error, id)
+            }
+            Some(reply @ ServerJsonRpcMessage::Response(_)) => reply,
+            _ => return Err(HttpFailure::NotMcp.into()),
+        };
+        Ok(StreamableHttpPostResponse::Json(reply, session_id))
+    }
+
+    /// Parses an event stream. An oversized event ends the stream, and becomes the error reply to `request`.
+    fn events(&self, response: Response<Incoming>, request: Option<RequestId>) -> EventStream {
+        let server = Arc::clone(&self.server);
+        let bytes_max = self.bytes_max();
+        let mut parser = EventParser::default();
+        let chunks = response.into_body().into_data_stream();
+        let batches = chunks.scan(false, move |has_failed, chunk| {
+            let parsed = match chunk {
+                _ if *has_failed => return future::ready(None),
+                Ok(chunk) => parser.feed(&chunk, bytes_max),
+                Err(error) => {
+                    *has_failed = true;
+                    return future::ready(Some(vec![Err(SseError::Body(Box::new(error)))]));
+                }
+            };
+            *has_failed = parsed.iter().any(Result::is_err);
+            let events =
+                parsed.into_iter().map(|event| match (event, &request) {
+                    (Ok(mut event), _) => {
+                        event.data = event
+                            .data
+                            .and_then(|data| incoming::rewrite(&server, data.as_bytes()));
+                        Ok(event)
+                    }
+                    (Err(_), Some(id)) => Ok(Sse::default()
+                        .data(json!(incoming::oversized_reply(id.clone())).to_string())),
+                    (Err(error), None) => Err(SseError::Body(Box::new(error))),
+                });
+            future::ready(Some(events.collect::<Vec<_>>()))
+        });
+        batches.flat_map(futures::stream::iter).boxed()
     }
 
     fn headers(&self, session_id: Option<&str>, extra: Headers) -> Result<HeaderMap, HttpFailure> {
@@ -208,34 +358,54 @@ impl StreamableHttpClient for Endpoint {
         _auth_header: Option<String>,
         headers: Headers,
     ) -> Result<StreamableHttpPostResponse, TransportError> {
-        let body = Bytes::from(serde_json::to_vec(&message)?);
-        let sending = self.send(Method::POST, session_id.as_deref(), headers, body);
-        let response = sending.await?;
-        let status = response.status();
-        let ClientJsonRpcMessage::Request(request) = message else {
-            return match status.is_success() {
-                true => Ok(StreamableHttpPostResponse::Accepted),
-                false => Err(HttpFailure::Status(status).into()),
-            };
+        let id = match &message {
+            ClientJsonRpcMessage::Request(request) => Some(request.id.clone()),
+            _ => None,
         };
-        let session_id = response.headers().get(SESSION_ID);
-        let session_id = session_id.and_then(|id| Some(id.to_str().ok()?.to_owned()));
-        if status.is_success() && is_event_stream(&response) {
-            let events = events(response, self.bytes_max(), Some(request.id));
-            return Ok(StreamableHttpPostResponse::Sse(events, session_id));
-        }
-        let body = read_body(response, self.bytes_max()).await;
-        let reply = serde_json::from_slice(&body.map_err(HttpFailure::Http)?);
-        let reply = match reply {
-            // The error belongs to this request, even if the server could not read the id.
-            Ok(ServerJsonRpcMessage::Error(reply)) if !matches!(status.as_u16(), 401 | 403) => {
-                ServerJsonRpcMessage::error(reply.error, Some(request.id))
+        let (body, call) = outgoing::encode(message)?;
+        let body = Bytes::from(body);
+        let mut retries = 0;
+        let mut patience = RETRY_WAIT_MAX.min(self.server.call_timeout() / 2);
+        let (refusal, reply) = loop {
+            let sending = self.send(
+                Method::POST,
+                session_id.as_deref(),
+                headers.clone(),
+                body.clone(),
+                call.as_ref(),
+            );
+            let response = sending.await?;
+            if response.status().is_success() {
+                return self.reply(response, id).await;
             }
-            _ if !status.is_success() => return Err(HttpFailure::Status(status).into()),
-            Ok(reply @ ServerJsonRpcMessage::Response(_)) => reply,
-            _ => return Err(HttpFailure::NotMcp.into()),
+            let (refusal, reply) = self.refusal(response, id.as_ref()).await;
+            let Some(delay) = refusal
+                .retry_delay()
+                .filter(|delay| *delay <= patience && retries < RETRIES_MAX)
+            else {
+                break (refusal, reply);
+            };
+            retries += 1;
+            patience -= delay;
+            tokio::time::sleep(delay).await;
         };
-        Ok(StreamableHttpPostResponse::Json(reply, session_id))
+        if let Some(session_id) = &session_id
+            && Box::pin(self.has_expired(session_id, &headers, &refusal)).await
+        {
+            return Err(TransportError::SessionExpired);
+        }
+        match reply {
+            // The error belongs to this request, even if the server could not read the id.
+            Some(ServerJsonRpcMessage::Error(reply))
+                if id.is_some() && !matches!(refusal.status.as_u16(), 401 | 403 | 429) =>
+            {
+                Ok(StreamableHttpPostResponse::Json(
+                    ServerJsonRpcMessage::error(reply.error, id),
+                    None,
+                ))
+            }
+            _ => Err(HttpFailure::Status(refusal).into()),
+        }
     }
 
     async fn delete_session(
@@ -246,7 +416,13 @@ impl StreamableHttpClient for Endpoint {
         headers: Headers,
     ) -> Result<(), TransportError> {
         // Servers need not support this, so the status is irrelevant.
-        let sending = self.send(Method::DELETE, Some(&session_id), headers, Bytes::new());
+        let sending = self.send(
+            Method::DELETE,
+            Some(&session_id),
+            headers,
+            Bytes::new(),
+            None,
+        );
         sending.await.map(drop)
     }
 
@@ -261,98 +437,23 @@ impl StreamableHttpClient for Endpoint {
         if let Some(id) = last_event_id.and_then(|id| id.parse().ok()) {
             headers.insert(LAST_EVENT_ID, id);
         }
-        let sending = self.send(Method::GET, session_id.as_deref(), headers, Bytes::new());
+        let sending = self.send(
+            Method::GET,
+            session_id.as_deref(),
+            headers,
+            Bytes::new(),
+            None,
+        );
         let response = sending.await?;
         match response.status() {
-            status if status.is_server_error() => Err(HttpFailure::Status(status).into()),
+            StatusCode::NOT_FOUND if session_id.is_some() => Err(TransportError::SessionExpired),
+            status if status.is_server_error() => {
+                Err(HttpFailure::Status(self.refusal(response, None).await.0).into())
+            }
             status if status.is_success() && is_event_stream(&response) => {
-                Ok(events(response, self.bytes_max(), None))
+                Ok(self.events(response, None))
             }
             _ => Err(TransportError::ServerDoesNotSupportSse),
-        }
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("an event exceeds the size limit")]
-struct OversizedEvent;
-
-/// Parses an event stream. An oversized event ends the stream, and becomes the error reply to `request`.
-fn events(
-    response: Response<Incoming>,
-    bytes_max: usize,
-    request: Option<RequestId>,
-) -> EventStream {
-    type BoxError = Box<dyn std::error::Error + Send + Sync>;
-    let mut meter = EventMeter::default();
-    let chunks = response.into_body().into_data_stream();
-    let chunks = chunks.map_err(BoxError::from).and_then(move |chunk| {
-        future::ready(match meter.largest_event(&chunk) > bytes_max {
-            true => Err(BoxError::from(OversizedEvent)),
-            false => Ok(chunk),
-        })
-    });
-    let chunks = chunks.map_err(std::io::Error::other);
-    let events = SseStream::from_bytes_stream(chunks).scan(false, move |has_failed, event| {
-        if std::mem::replace(has_failed, event.is_err()) {
-            return future::ready(None);
-        }
-        future::ready(Some(match (event, &request) {
-            (Err(error), Some(id)) if is_oversized(&error) => {
-                let error = ErrorData::new(OVERSIZED_EVENT, OversizedEvent.to_string(), None);
-                let reply = ServerJsonRpcMessage::error(error, Some(id.clone()));
-                let reply = serde_json::to_string(&reply).expect("a message is valid JSON");
-                Ok(Sse::default().data(reply))
-            }
-            (event, _) => event,
-        }))
-    });
-    events.boxed()
-}
-
-fn is_oversized(error: &SseError) -> bool {
-    let SseError::Body(error) = error else {
-        return false;
-    };
-    let cause = error.downcast_ref::<std::io::Error>();
-    let cause = cause.and_then(std::io::Error::get_ref);
-    cause.is_some_and(|cause| cause.is::<OversizedEvent>())
-}
-
-/// Measures events, which end with a blank line, before the parser buffers them.
-#[derive(Default)]
-struct EventMeter {
-    event_bytes: usize,
-    line_has_text: bool,
-}
-
-impl EventMeter {
-    /// The size so far of the largest event that `chunk` is part of.
-    fn largest_event(&mut self, chunk: &[u8]) -> usize {
-        let mut largest = 0;
-        for part in chunk.split_inclusive(|byte| *byte == b'\n') {
-            self.event_bytes += part.len();
-            largest = largest.max(self.event_bytes);
-            self.line_has_text |= part.iter().any(|byte| !b"\r\n".contains(byte));
-            if part.ends_with(b"\n") && !std::mem::take(&mut self.line_has_text) {
-                self.event_bytes = 0;
-            }
-        }
-        largest
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn measures_events_however_they_are_chunked() {
-        let stream = b"data: a\r\n\r\ndata: bb\ndata: cc\n\ndata: d\n\n";
-        for size in 1..=stream.len() {
-            let mut meter = EventMeter::default();
-            let sizes = stream.chunks(size).map(|it| meter.largest_event(it));
-            assert_eq!(sizes.max(), Some(19), "chunks of {size}");
         }
     }
 }

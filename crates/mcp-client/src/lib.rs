@@ -3,24 +3,32 @@
 //! * `servers`: [`McpServers`], the entry point; `catalog`: tools and callers; `error`: failures.
 //! * `pool`: one slot for each server and owner, with limits, backoff and idle timeouts.
 //! * `connection`: the handshake, tool lists and calls of one connection; `events`: what its server does unasked.
-//! * `process` and `http`: the two transports.
+//! * `stdio` with `process`, and `http` with `event_stream` and `refusal`: the two transports.
+//! * `incoming` and `outgoing`, built on `json`: carry arguments and results through rmcp unchanged.
 //! * `server`: the state that a server's connections share; `status` and `metrics`: reports for operators.
 
 mod catalog;
 mod connection;
 mod error;
+mod event_stream;
 mod events;
 mod http;
+mod incoming;
 pub mod index;
+mod json;
 mod metrics;
+mod outgoing;
 mod pool;
 mod process;
+mod refusal;
 mod server;
 mod servers;
 mod status;
+mod stdio;
 
 pub use catalog::{Catalog, Tool, ToolCaller};
 pub use error::{Error, ErrorKind};
 pub use metrics::McpMetrics;
+pub use outgoing::Arguments;
 pub use servers::McpServers;
 pub use status::{ServerState, ServerStatus};

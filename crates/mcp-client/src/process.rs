@@ -1,19 +1,14 @@
-//! The stdio transport: starts a server's process, collects its standard error and stops it.
+//! Starts a stdio server's process, collects its standard error and stops it.
 
 use std::io;
-use std::pin::Pin;
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use common::config::StdioServer;
-use rmcp::RoleClient;
-use rmcp::transport::async_rw::AsyncRwTransport;
 use supervisor::TetheredProcess;
-use tokio::io::{AsyncRead, AsyncReadExt as _, ReadBuf};
-use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::io::AsyncReadExt as _;
+use tokio::process::{ChildStderr, Command};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -21,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::events::Events;
 use crate::server::Server;
+use crate::stdio::StdioTransport;
 
 /// The only variables that a server inherits from the node.
 const INHERITED_VARIABLES: [&str; 8] = [
@@ -29,9 +25,7 @@ const INHERITED_VARIABLES: [&str; 8] = [
 /// How long a process has to exit after its input is closed, and again after `SIGTERM`.
 const EXIT_GRACE: Duration = Duration::from_secs(1);
 /// How much of a line is examined. It exceeds the excerpt plus the longest secret, so no cut secret is ever shown.
-const LINE_BYTES_MAX: usize = 16 << 10;
-
-pub(crate) type StdioTransport = AsyncRwTransport<RoleClient, CheckedStdout, ChildStdin>;
+pub(crate) const LINE_BYTES_MAX: usize = 16 << 10;
 
 /// Reports how a server's process ended.
 #[derive(Clone)]
@@ -63,19 +57,14 @@ pub(crate) fn spawn(
     let piped = "all three streams are piped";
     let stdin = process.child.stdin.take().expect(piped);
     let stderr = process.child.stderr.take().expect(piped);
-    let stdout = CheckedStdout {
-        stdout: process.child.stdout.take().expect(piped),
-        server: Arc::clone(server),
-        events: Arc::clone(events),
-        splitter: LineSplitter::default(),
-        lines: 0,
-    };
+    let stdout = process.child.stdout.take().expect(piped);
     let (exited, exit) = watch::channel(None);
     let supervision = supervise(Arc::clone(server), process, stderr, stop, exited);
     server.host.tasks.spawn(supervision);
-    let transport = AsyncRwTransport::new(stdout, stdin);
-    let bytes_max = server.host.limits.result_bytes_max;
-    Ok((transport.with_max_line_length(bytes_max), ExitWatch(exit)))
+    Ok((
+        StdioTransport::new(server, events, stdin, stdout),
+        ExitWatch(exit),
+    ))
 }
 
 fn command(server: &Server, settings: &StdioServer) -> Command {
@@ -172,39 +161,5 @@ impl LineSplitter {
                 self.0.clear();
             }
         }
-    }
-}
-
-/// Standard output, checked for lines that are not messages. rmcp skips those lines without reporting them.
-pub(crate) struct CheckedStdout {
-    stdout: ChildStdout,
-    server: Arc<Server>,
-    events: Arc<Events>,
-    splitter: LineSplitter,
-    /// The number of lines read, less those already reported as invalid.
-    lines: u64,
-}
-
-impl AsyncRead for CheckedStdout {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let this = self.get_mut();
-        // rmcp reads again only after it has parsed every complete line, so the counts differ only by invalid lines.
-        let messages = this.events.messages.load(Ordering::Relaxed);
-        if std::mem::replace(&mut this.lines, messages) > messages {
-            this.events.garbage.notify_waiters();
-        }
-        let start = buffer.filled().len();
-        ready!(Pin::new(&mut this.stdout).poll_read(context, buffer))?;
-        this.splitter.feed(&buffer.filled()[start..], |line| {
-            this.lines += 1;
-            if !line.starts_with(b"{") {
-                this.server.record_output(&[b"(stdout) ", line].concat());
-            }
-        });
-        Poll::Ready(Ok(()))
     }
 }

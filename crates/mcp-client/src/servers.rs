@@ -9,14 +9,13 @@ use common::config::{Config, ServerConfig, ToolsConfig};
 use common::net::authorities::{CaFileError, read_ca_file};
 use common::net::http_client::HttpClient;
 use common::net::proxy::Proxies;
-use egress::Egress;
-use serde_json::{Map, Value};
+use egress::{Egress, TaskLease};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::pool::Pool;
 use crate::server::{Host, Server};
-use crate::{Catalog, Error, ErrorKind, McpMetrics, ServerStatus, ToolCaller};
+use crate::{Arguments, Catalog, Error, ErrorKind, McpMetrics, ServerStatus, ToolCaller};
 
 /// How often idle connections are looked for.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -91,7 +90,7 @@ impl McpServers {
     }
 
     /// Calls a tool once, and returns its `CallToolResult` as JSON with the server's secrets redacted. Dropping the
-    /// future cancels the call on the server.
+    /// future cancels the call on the server. The request is written only while `task_lease` is held.
     ///
     /// # Errors
     /// There is no result. A tool's own failure is a result with `isError`.
@@ -100,7 +99,8 @@ impl McpServers {
         caller: &ToolCaller,
         server: &str,
         tool: &str,
-        arguments: Map<String, Value>,
+        arguments: Arguments,
+        task_lease: &TaskLease,
     ) -> Result<Bytes, Error> {
         let server = self.find(caller, server)?;
         let mut meter = CallMeter {
@@ -114,7 +114,7 @@ impl McpServers {
                 let tool = tool.to_owned();
                 return Err(ErrorKind::UnknownTool { tool });
             }
-            let result = ready.connection.call(tool, arguments).await?;
+            let result = ready.connection.call(tool, arguments, task_lease).await?;
             lease.record_success();
             Ok(result)
         });

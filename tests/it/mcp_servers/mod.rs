@@ -11,8 +11,8 @@ use std::path::PathBuf;
 
 use common::caller::Role;
 use common::config::{Config, Machine, Settings};
-use egress::Egress;
-use mcp_client::{Error, McpServers, ServerStatus, ToolCaller};
+use egress::{Egress, TaskLease};
+use mcp_client::{Arguments, Error, McpServers, ServerStatus, ToolCaller};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -52,6 +52,7 @@ impl Setup {
         let egress = Egress::new(&config.net).expect("valid secrets");
         Client {
             servers: McpServers::new(&config, &egress).expect("no CA file"),
+            lease: TaskLease::default(),
             caller: ToolCaller {
                 owner: "ada".parse().expect("an owner"),
                 role: Role::User,
@@ -78,6 +79,7 @@ impl Setup {
 struct Client {
     servers: McpServers,
     caller: ToolCaller,
+    lease: TaskLease,
 }
 
 impl Client {
@@ -91,8 +93,10 @@ impl Client {
     /// Calls `SERVER.TOOL`, and returns its structured content.
     async fn call(&self, name: &str, arguments: Value) -> Result<Value, Error> {
         let (server, tool) = name.split_once('.').expect("SERVER.TOOL");
-        let arguments = serde_json::from_value(arguments).expect("an object");
-        let result = self.servers.call(&self.caller, server, tool, arguments);
+        let arguments = Arguments::parse(&arguments.to_string()).expect("an object");
+        let result = self
+            .servers
+            .call(&self.caller, server, tool, arguments, &self.lease);
         let mut result: Value = serde_json::from_slice(&result.await?).expect("JSON");
         Ok(result["structuredContent"].take())
     }

@@ -159,6 +159,24 @@ impl PersistentClient {
         let response = self.0.request(request.map(Body::from)).await;
         response.map_err(request_error)
     }
+
+    /// Like [`Self::send`], but awaits `gate` after connecting, directly before the body is written.
+    ///
+    /// # Errors
+    /// There is no connection or no response, or `gate` fails.
+    pub async fn send_when(
+        &self,
+        request: Request<Bytes>,
+        gate: BoxFuture<'static, io::Result<()>>,
+    ) -> Result<Response<Incoming>, HttpError> {
+        let (mut head, bytes) = request.into_parts();
+        head.headers.insert(CONTENT_LENGTH, bytes.len().into());
+        let body = Body::from_stream(gate.map(move |opened| opened.map(|()| bytes)).into_stream());
+        self.0
+            .request(Request::from_parts(head, body))
+            .await
+            .map_err(request_error)
+    }
 }
 
 /// Opens connections, with the TLS settings and proxy of an `https://` origin.

@@ -114,7 +114,7 @@ fn is_long_integer(literal: &str) -> bool {
 }
 
 /// The position after the closing quote of the string that contains `position`.
-fn string_end(bytes: &[u8], mut position: usize) -> Option<usize> {
+pub fn string_end(bytes: &[u8], mut position: usize) -> Option<usize> {
     loop {
         position += memchr::memchr2(b'"', b'\\', bytes.get(position..)?)?;
         if bytes[position] == b'"' {

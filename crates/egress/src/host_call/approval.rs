@@ -49,7 +49,10 @@ pub(super) fn of_fetch(policy: &Policy, request: &str, body: &[u8]) -> Option<Ap
         Err(_) => arguments["body_base64"] = STANDARD.encode(body).into(),
     }
     let tool = FETCH_TOOL.to_owned();
-    Some(ApprovalSubject { tool, arguments })
+    Some(ApprovalSubject {
+        tool,
+        arguments: arguments.to_string(),
+    })
 }
 
 pub(super) fn of_web_socket(policy: &Policy, request: &str) -> Option<ApprovalSubject> {
@@ -62,7 +65,7 @@ pub(super) fn of_web_socket(policy: &Policy, request: &str) -> Option<ApprovalSu
     let outgoing = OutgoingRequest::to(Method::GET, &script.url, headers.collect()).ok()?;
     Some(ApprovalSubject {
         tool: "WebSocket".to_owned(),
-        arguments: describe(policy, &outgoing, WEB_SOCKET, request)?,
+        arguments: describe(policy, &outgoing, WEB_SOCKET, request)?.to_string(),
     })
 }
 

@@ -95,8 +95,8 @@ impl CallShape {
 pub struct ApprovalSubject {
     /// What is called, such as `github.delete_repository`.
     pub tool: String,
-    /// The arguments of the call.
-    pub arguments: Value,
+    /// The arguments of the call, as JSON.
+    pub arguments: String,
 }
 
 /// A call that has passed the limits and may be sent.

@@ -1,8 +1,9 @@
 //! Validates the arguments of a call, and names the nearest valid field for a wrong one.
 
-use boon::{Compiler, SchemaIndex, Schemas, SchemeUrlLoader};
+use boon::{Compiler, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader};
 use serde_json::{Map, Value, json};
 
+use super::integers::SAFE_INTEGER_MAX;
 use super::simplify::simplify;
 use super::{names, truncated};
 
@@ -30,7 +31,7 @@ struct UnknownField<'a> {
     is_top_level: bool,
 }
 
-fn compile(schema: Value) -> Option<(Schemas, SchemaIndex)> {
+pub(super) fn compile(schema: Value) -> Option<(Schemas, SchemaIndex)> {
     let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
     // This loader supports no URL scheme, so a schema cannot make the node read a file.
     compiler.use_loader(Box::new(SchemeUrlLoader::new()));
@@ -94,8 +95,32 @@ impl ArgumentValidator {
             return Vec::new();
         };
         let mut reasons = Vec::new();
-        collect_reasons(&error, &mut reasons);
+        if !(depends_on_last_digits(&error) && has_large_number(arguments)) {
+            collect_reasons(&error, &mut reasons);
+        }
         reasons
+    }
+}
+
+/// The validator compares doubles, so it may report these violations for a valid large integer. The server decides.
+fn depends_on_last_digits(error: &boon::ValidationError<'_, '_>) -> bool {
+    matches!(
+        error.kind,
+        ErrorKind::ExclusiveMinimum { .. }
+            | ErrorKind::ExclusiveMaximum { .. }
+            | ErrorKind::MultipleOf { .. }
+            | ErrorKind::UniqueItems { .. }
+            | ErrorKind::Not
+    ) || error.causes.iter().any(depends_on_last_digits)
+}
+
+fn has_large_number(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_large_number),
+        Value::Object(fields) => fields.values().any(has_large_number),
+        _ => value
+            .as_f64()
+            .is_some_and(|number| number.abs() > SAFE_INTEGER_MAX as f64),
     }
 }
 

@@ -3,6 +3,7 @@
 //! Everything here comes from a server that the node does not trust, so each result is bounded in size and time.
 
 mod arguments;
+mod integers;
 pub mod names;
 mod search;
 mod signature;
@@ -17,7 +18,8 @@ use serde_json::Value;
 use self::arguments::ArgumentValidator;
 use self::search::Terms;
 pub use self::search::search;
-use crate::{Catalog, Tool};
+use crate::json::Document;
+use crate::{Arguments, Catalog, Tool};
 
 /// The tools of one server. Validators and search terms are built when they are first needed.
 pub struct ToolIndex {
@@ -55,7 +57,8 @@ impl ToolIndex {
 
     /// Finds a tool by its name within the server, or else by another spelling of that name.
     pub fn get(&self, name: &str) -> Option<&Arc<IndexedTool>> {
-        let exact = self.tools.iter().find(|it| it.name() == name);
+        let exact = self.tools.binary_search_by(|tool| tool.name().cmp(name));
+        let exact = exact.ok().map(|index| &self.tools[index]);
         exact.or_else(|| self.tools.iter().find(|it| names::is_same(it.name(), name)))
     }
 }
@@ -87,10 +90,27 @@ impl IndexedTool {
         self.tool.is_read_only
     }
 
-    /// Whether validating `bytes` of arguments is quick enough for an async task. The first validation is not, because
+    /// Whether validating these arguments is quick enough for an async task. The first validation is not, because
     /// it compiles the schema.
-    pub fn validates_quickly(&self, bytes: usize) -> bool {
-        self.validator.get().is_some_and(|it| it.is_quick(bytes))
+    pub fn validates_quickly(&self, json: &str) -> bool {
+        self.validator
+            .get()
+            .is_some_and(|validator| validator.is_quick(json.len()))
+            && !integers::may_apply(json)
+    }
+
+    /// Parses and validates arguments. A string that spells a large integer becomes one where the schema demands it.
+    ///
+    /// # Errors
+    /// The text is not JSON, or [`Self::validate`] fails.
+    pub fn arguments(&self, json: &str) -> Result<Arguments, String> {
+        let document = Document::parse(json).map_err(|error| error.to_string())?;
+        let arguments = match integers::unquote(&self.tool.input_schema, &document) {
+            Some(converted) => Arguments::parse(&converted)?,
+            None => Arguments::of(&document)?,
+        };
+        self.validate(&arguments.approximation)?;
+        Ok(arguments)
     }
 
     /// Validates arguments against the tool's schema.

@@ -16,6 +16,27 @@ const NAME_WEIGHT: f64 = 4.0;
 /// Maximum number of words that are read from one text.
 const WORDS_MAX: usize = 400;
 const QUERY_WORDS_MAX: usize = 32;
+/// A query word of this many bytes, which is one Chinese character, also matches inside longer words.
+const FRAGMENT_BYTES_MIN: usize = 3;
+/// Each Latin letter, with its accented forms.
+const ACCENTS: [&str; 16] = [
+    "aàáâãäåāăą",
+    "cçćč",
+    "dďđ",
+    "eèéêëēėęě",
+    "gğ",
+    "iìíîïīįı",
+    "lłľ",
+    "nñńň",
+    "oòóôõöøōő",
+    "rř",
+    "sśşšș",
+    "tťţț",
+    "uùúûüūůűų",
+    "yýÿ",
+    "zźżž",
+    "kķ",
+];
 
 /// The weighted words of one tool.
 pub(super) struct Terms {
@@ -44,17 +65,68 @@ impl Terms {
         let length = weights.values().sum();
         Self { weights, length }
     }
+
+    /// The weight of the best word that contains `fragment`, such as a compound or an inflected form.
+    fn fragment_weight(&self, fragment: &str) -> Option<&f64> {
+        let containing = self
+            .weights
+            .iter()
+            .filter(|(word, _)| word.contains(fragment));
+        containing
+            .map(|(_, weight)| weight)
+            .max_by(|a, b| a.total_cmp(b))
+    }
 }
 
-/// Splits prose, `snake_case` and `camelCase` into stemmed lower-case words.
+/// Splits prose, `snake_case` and `camelCase` into stemmed lower-case words. In a script without spaces between words,
+/// each pair of adjacent characters counts as a word.
 fn words(text: &str) -> impl Iterator<Item = String> {
-    let parts = text.split(|it: char| !it.is_alphanumeric());
+    let parts = text.split(|character: char| !character.is_alphanumeric());
     parts.flat_map(|part| {
-        let characters: Vec<char> = part.chars().take(64).collect();
-        let humps = characters.chunk_by(|a, b| !(a.is_lowercase() && b.is_uppercase()));
-        let stems = humps.map(|hump| stem(&hump.iter().collect::<String>().to_lowercase()));
-        stems.collect::<Vec<_>>()
+        let characters: Vec<char> = part.chars().take(WORDS_MAX).collect();
+        let is_same_word = |a: &char, b: &char| {
+            is_unspaced(*a) == is_unspaced(*b) && !(a.is_lowercase() && b.is_uppercase())
+        };
+        let mut words: Vec<String> = Vec::new();
+        for run in characters.chunk_by(is_same_word) {
+            if is_unspaced(run[0]) {
+                words.extend(
+                    run.windows(run.len().min(2))
+                        .map(|pair| pair.iter().collect::<String>()),
+                );
+            } else {
+                let letters = run.iter().take(64).flat_map(|letter| letter.to_lowercase());
+                words.push(stem(&letters.map(without_accent).collect::<String>()));
+            }
+        }
+        words
     })
+}
+
+/// Thai, Lao, Burmese, Khmer, Japanese and Chinese; also Korean, which attaches particles to its words.
+fn is_unspaced(character: char) -> bool {
+    matches!(
+        u32::from(character),
+        0x0E00..=0x0EFF | 0x1000..=0x109F | 0x1780..=0x17FF | 0x3005..=0x9FFF | 0xAC00..=0xD7AF | 0xF900..=0xFAFF | 0xFF66..=0xFF9F | 0x2_0000..=0x3_FFFF
+    )
+}
+
+fn without_accent(letter: char) -> char {
+    if letter.is_ascii() {
+        return letter;
+    }
+    let forms = ACCENTS.iter().find(|forms| forms.contains(letter));
+    forms
+        .and_then(|forms| forms.chars().next())
+        .unwrap_or(letter)
+}
+
+/// Removes the last letter of a long word outside ASCII, which is often its inflection.
+fn fragment(word: &str) -> &str {
+    match word.char_indices().skip(4).last() {
+        Some((last, _)) if !word.is_ascii() => &word[..last],
+        _ => word,
+    }
 }
 
 /// Removes common English endings, so that "creating issues" finds `create_issue`.
@@ -78,11 +150,23 @@ pub fn search<'a>(tools: &'a [Arc<IndexedTool>], query: &str) -> Vec<&'a Indexed
     let count = tools.len() as f64;
     let mean_length = tools.iter().map(|it| it.terms().length).sum::<f64>() / count;
     let mut scores = vec![0.0_f64; tools.len()];
+    // Parts of words are weak evidence, so they count only if no whole word matches.
+    let matches_fragments = !query_words.iter().any(|word| {
+        tools
+            .iter()
+            .any(|tool| tool.terms().weights.contains_key(word))
+    });
     for word in &query_words {
-        let weights: Vec<_> = tools
+        let mut weights: Vec<_> = tools
             .iter()
             .map(|it| it.terms().weights.get(word))
             .collect();
+        if matches_fragments && word.len() >= FRAGMENT_BYTES_MIN {
+            weights = tools
+                .iter()
+                .map(|tool| tool.terms().fragment_weight(fragment(word)))
+                .collect();
+        }
         let containing = weights.iter().flatten().count() as f64;
         let rarity = ((count - containing + 0.5) / (containing + 0.5)).ln_1p();
         for ((score, weight), tool) in scores.iter_mut().zip(weights).zip(tools) {

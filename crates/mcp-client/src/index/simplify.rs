@@ -10,8 +10,8 @@ use serde_json::{Map, Value, json};
 const NODES_MAX: usize = 4000;
 const DEPTH_MAX: usize = 24;
 /// Maximum number of patterns, each of which is compiled.
-const PATTERNS_MAX: usize = 64;
-const PATTERN_BYTES_MAX: usize = 1024;
+pub(super) const PATTERNS_MAX: usize = 64;
+pub(super) const PATTERN_BYTES_MAX: usize = 1024;
 /// Maximum total size of the text in the result. A reference would otherwise multiply a large definition.
 const TEXT_BYTES_MAX: usize = 512 << 10;
 const TYPES: [&str; 7] = [

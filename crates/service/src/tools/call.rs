@@ -8,10 +8,11 @@ use bytes::Bytes;
 use egress::policy::Policy;
 use egress::{ApprovalSubject, CallLogEntry, Effect, Failure, FailureCode, HostCall, StartedCall};
 use futures::future::BoxFuture;
+use mcp_client::Arguments;
 use mcp_client::index::IndexedTool;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::access::{ToolAccess, ToolName};
 use super::{SEARCH_LIMIT_DEFAULT, outcome};
@@ -139,7 +140,14 @@ impl ToolCalls {
             call.context.before_side_effect(call.entry).await?;
         }
         let servers = self.access.servers();
-        let result = Box::pin(servers.call(&self.access.caller, server, name, arguments)).await;
+        let result = Box::pin(servers.call(
+            &self.access.caller,
+            server,
+            name,
+            arguments,
+            &call.context.lease,
+        ))
+        .await;
         let result = result.map_err(outcome::failure)?;
         if outcome::is_error(&result) {
             call.entry.failed(FailureCode::ToolError);
@@ -157,11 +165,7 @@ impl ToolCalls {
         Err(Failure::new(FailureCode::CallsLimit, message))
     }
 
-    async fn validate(
-        &self,
-        tool: &Arc<IndexedTool>,
-        json: &str,
-    ) -> Result<Map<String, Value>, Failure> {
+    async fn validate(&self, tool: &Arc<IndexedTool>, json: &str) -> Result<Arguments, Failure> {
         let bytes_max = self.access.config().limits.arguments_bytes_max;
         if json.len() > bytes_max {
             let message = format!(
@@ -170,7 +174,7 @@ impl ToolCalls {
             );
             return Err(Failure::new(FailureCode::BytesSentLimit, message));
         }
-        if tool.validates_quickly(json.len()) {
+        if tool.validates_quickly(json) {
             return parse_arguments(tool, json);
         }
         let (tool, json) = (Arc::clone(tool), json.to_owned());
@@ -184,24 +188,19 @@ fn hint_key(server: &str, tool: &str) -> String {
     format!("{server}.{}", tool.replace('-', "_"))
 }
 
-fn parse_arguments(tool: &IndexedTool, json: &str) -> Result<Map<String, Value>, Failure> {
-    let arguments: Value = serde_json::from_str(json).map_err(invalid)?;
-    match (tool.validate(&arguments), arguments) {
-        (Ok(()), Value::Object(fields)) => Ok(fields),
-        (result, _) => {
-            let reason = result.err().unwrap_or_default();
-            let mut message = format!(
-                "{}: invalid arguments, so nothing was sent: {reason}",
-                tool.full_name()
-            );
-            let signature = tool.signature();
-            if signature.len() <= SIGNATURE_BYTES_MAX {
-                message.push('\n');
-                message.push_str(&signature);
-            }
-            Err(Failure::new(FailureCode::InvalidArguments, message))
+fn parse_arguments(tool: &IndexedTool, json: &str) -> Result<Arguments, Failure> {
+    tool.arguments(json).map_err(|reason| {
+        let mut message = format!(
+            "{}: invalid arguments, so nothing was sent: {reason}",
+            tool.full_name()
+        );
+        let signature = tool.signature();
+        if signature.len() <= SIGNATURE_BYTES_MAX {
+            message.push('\n');
+            message.push_str(&signature);
         }
-    }
+        Failure::new(FailureCode::InvalidArguments, message)
+    })
 }
 
 impl HostCall for ToolCalls {
@@ -243,8 +242,7 @@ impl HostCall for ToolCalls {
             .needs_approval(server, tool)
             .then(|| ApprovalSubject {
                 tool: format!("{server}.{tool}"),
-                // Arguments that do not parse are never sent.
-                arguments: serde_json::from_str(request.arguments_json()).unwrap_or_default(),
+                arguments: request.arguments_json().to_owned(),
             })
     }
 

@@ -16,7 +16,11 @@ pub(super) fn failure(error: Error) -> Failure {
         ErrorKind::TooLarge { .. } => FailureCode::BytesReceivedLimit,
         _ => FailureCode::ToolServerFailed,
     };
-    Failure::new(code, error.to_string())
+    let mut failure = Failure::new(code, error.to_string());
+    if let ErrorKind::Rejected { data, .. } = error.kind {
+        failure.data = data;
+    }
+    failure
 }
 
 /// Whether a `CallToolResult` reports an error.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use cluster::proto::{LetterKind, TaskAsk, TaskProgram};
 use common::config::OnUnknown;
 use common::util::clock::now_ms;
+use common::util::json_text;
 use egress::{FailureCode, ReplyHead, Verdict};
 use futures::future::join_all;
 use serde_json::Value;
@@ -78,8 +79,9 @@ impl Recovery<'_> {
             .filter(|it| it.kind() == LetterKind::Signal)
         {
             if ungated.iter().any(|it| it.id == letter.call) {
-                let value: Value = serde_json::from_slice(&self.inbox.read_message(letter).await?)
-                    .unwrap_or_default();
+                let message = self.inbox.read_message(letter).await?;
+                let value: Value =
+                    json_text::parse(&String::from_utf8_lossy(&message)).unwrap_or_default();
                 supplied.insert(letter.call, value);
             }
         }
@@ -156,7 +158,7 @@ impl Recovery<'_> {
         }
         let table = self.pending_calls.table();
         let operation = table.call_factory.host_call(call.operation);
-        let outcome = serde_json::from_str(&decision.outcome).ok();
+        let outcome = json_text::parse::<Value>(&decision.outcome).ok();
         match outcome.and_then(|it| operation.supplied_reply(&it)) {
             Some((reply, body)) => CallResolution::Answered(complete_answer(call.id, &reply, body)),
             None => fails(with_reason(

@@ -1,7 +1,8 @@
 // Sends tool requests to the node, which checks every name, right and argument.
 
+const { parse, parseVerbatim, stringify } = require("internal:tools/json");
 const { abortable, closeCall, features, openCall } = internal;
-const { Error, JSONParse, JSONStringify, Promise, RegExp, TypeError, define } = internal.primordials;
+const { Error, JSONParse, Promise, RegExp, define } = internal.primordials;
 const { DOMException, TextDecoder, TextEncoder } = globalThis;
 
 // Its number in `worker-protocol`.
@@ -10,21 +11,22 @@ const TOOL = 4;
 const ARGUMENTS_BYTES_MAX = 4 * 1024 * 1024 - 4096;
 const NAME_CHARS_MAX = 512;
 
-/** @typedef {{ code: string, message: string }} Failure */
-/** @typedef {{ signal?: AbortSignal }} Options */
+/** @typedef {{ code: string, message: string, data?: string }} Failure */
+/** @typedef {{ signal?: AbortSignal, raw?: boolean }} Options */
 
 /**
  * @param {Failure} failure
  * @param {string} [tool]
  * @returns {Error}
  */
-const toolError = ({ code, message }, tool) => {
+const toolError = ({ code, message, data }, tool) => {
   const isDenied = code === "approval_denied";
   const error = isDenied ? new DOMException(message, "NotAllowedError") : new Error(message);
   if (isDenied) define(error, "cause", { code });
   else define(error, "name", "ToolError");
   define(error, "code", code, true);
   if (tool !== undefined) define(error, "tool", tool, true);
+  if (data !== undefined) define(error, "data", parse(data), true);
   return error;
 };
 
@@ -67,12 +69,12 @@ const exchange = (request, options) =>
  * Errors are created after the `await`, so that their stack shows the caller's line.
  * @param {{ name?: string, [field: string]: unknown }} request
  * @param {Options} [options]
- * @returns {Promise<any>}
+ * @returns {Promise<string>} the reply, as JSON
  */
 const send = async (request, options) => {
   const { failure, body } = await exchange(request, options);
   if (failure !== undefined) throw toolError(failure, request.name);
-  return JSONParse(new TextDecoder().decode(body));
+  return new TextDecoder().decode(body);
 };
 
 /** The spelling by which names are compared. @param {string} name @returns {string} */
@@ -92,25 +94,25 @@ const needsApproval = (name) =>
  * @returns {unknown}
  */
 const copyArguments = (name, values) => {
-  const json = JSONStringify(values ?? {}, (key, value) => {
-    if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer || value instanceof Blob) {
-      throw new TypeError(`${name}: the argument "${key}" is binary data, which JSON cannot hold; encode it, for example as base64`);
-    }
-    return typeof value === "string" ? value.toWellFormed() : value;
-  }) ?? "null";
+  const { json, hasLiterals } = stringify(name, values ?? {});
+  const settings = features().tools;
+  if (hasLiterals && settings !== undefined && !("exact_numbers" in settings)) {
+    const message = `${name}: this node is too old to send a BigInt or raw JSON exactly, so nothing was sent; upgrade it`;
+    throw toolError({ code: "older_member", message }, name);
+  }
   if (json.length * 3 > ARGUMENTS_BYTES_MAX && new TextEncoder().encode(json).length > ARGUMENTS_BYTES_MAX) {
     const message = `${name}: the arguments exceed the limit of 4 MiB, so nothing was sent`;
     throw toolError({ code: "bytes_sent_limit", message }, name);
   }
-  return JSONParse(json);
+  return hasLiterals ? parseVerbatim(json) : JSONParse(json);
 };
 
 /**
- * Calls a tool and returns its `CallToolResult`.
+ * Calls a tool and returns its `CallToolResult`, as JSON.
  * @param {string} fullName `server.tool`
  * @param {unknown} values
  * @param {Options} [options]
- * @returns {Promise<any>}
+ * @returns {Promise<string>}
  */
 exports.callTool = async (fullName, values, options) => {
   const name = fullName.slice(0, NAME_CHARS_MAX);

@@ -2,9 +2,10 @@
 // proxy: any name gives a function, and the node reports a wrong one together with the nearest right one.
 
 const { callTool, normalize, send, toolError } = require("internal:tools/call");
+const { parse } = require("internal:tools/json");
 const { unwrap } = require("internal:tools/result");
 const { RUN, features } = internal;
-const { ObjectFreeze, TypeError } = internal.primordials;
+const { Map, ObjectFreeze, Set, TypeError } = internal.primordials;
 const { Proxy, console } = globalThis;
 const { shared } = host;
 
@@ -14,7 +15,7 @@ const FLAT_PREFIX = "mcp__";
 // Names that `await`, `JSON.stringify` and test libraries look up on any object.
 const PROBED_NAMES = ["then", "toJSON", "constructor", "$$typeof", "asymmetricMatch"];
 
-/** @typedef {(values?: unknown, options?: { signal?: AbortSignal }) => Promise<unknown>} ToolFunction */
+/** @typedef {(values?: unknown, options?: { signal?: AbortSignal, raw?: boolean }) => Promise<unknown>} ToolFunction */
 
 /** @returns {string[]} */
 const servers = () => features().tools?.servers ?? [];
@@ -39,20 +40,50 @@ const listNames = (server) => {
   return reply.names ?? [];
 };
 
-/** @param {string} name @returns {ToolFunction} */
-const toolFunction = (name) => async (values, options) => unwrap(name, await callTool(name, values, options));
+/** The number of finished calls. A call may make its server offer more tools. */
+let finishedCalls = 0;
+/** @type {Map<string, { run: number, finishedCalls: number, names: Set<string> }>} */
+const cachedNames = new Map();
+
+/** @param {string} server @returns {string[]} */
+const toolsOf = (server) => {
+  const names = listNames(server).map((name) => name.slice(server.length + 1));
+  // A server that is still starting has an empty list.
+  if (names.length === 0) cachedNames.delete(server);
+  else cachedNames.set(server, { run: shared[RUN], finishedCalls, names: new Set(names.map(normalize)) });
+  return names;
+};
+
+/** @param {string} server @param {string} tool normalized @returns {boolean} */
+const hasTool = (server, tool) => {
+  const cached = cachedNames.get(server);
+  const isCurrent = cached?.run === shared[RUN] && (cached.names.has(tool) || cached.finishedCalls === finishedCalls);
+  return isCurrent ? cached.names.has(tool) : toolsOf(server).map(normalize).includes(tool);
+};
+
+/**
+ * @param {string} name
+ * @param {(name: string, reply: string, isRaw: boolean) => unknown} [convert]
+ * @returns {ToolFunction}
+ */
+const toolFunction = (name, convert = unwrap) => async (values, options) => {
+  const reply = await callTool(name, values, options);
+  finishedCalls++;
+  return convert(name, reply, options?.raw === true);
+};
 
 /**
  * A read-only object whose properties are computed.
  * @param {object} target what `console.log` shows, since it does not run traps
  * @param {() => string[]} keys
  * @param {(key: string) => unknown} valueFor
+ * @param {(normalizedKey: string) => boolean} [hasKey]
  * @returns {object}
  */
-const computed = (target, keys, valueFor) =>
+const computed = (target, keys, valueFor, hasKey = (key) => keys().map(normalize).includes(key)) =>
   new Proxy(target, {
     get: (_, key) => (isName(key) ? valueFor(key) : Reflect.get(Object.prototype, key)),
-    has: (_, key) => isName(key) && keys().some((known) => normalize(known) === normalize(key)),
+    has: (_, key) => isName(key) && hasKey(normalize(key)),
     ownKeys: keys,
     getOwnPropertyDescriptor: (_, key) =>
       isName(key) ? { value: valueFor(key), enumerable: true, configurable: true } : undefined,
@@ -68,7 +99,7 @@ const flatFunction = (name) => {
   // A server's name may itself contain two underscores.
   const server = servers().find((known) => normalize(rest).startsWith(`${normalize(known)}__`));
   const fullName = server === undefined ? rest.replace("__", ".") : `${server}.${rest.slice(server.length + 2)}`;
-  return (values, options) => callTool(fullName, values, options);
+  return toolFunction(fullName, (_name, reply, isRaw) => (isRaw ? reply : parse(reply)));
 };
 
 /** @param {string} key @returns {unknown} */
@@ -77,8 +108,8 @@ const member = (key) => {
   const known = servers();
   const server = known.includes(key) ? key : known.find((name) => normalize(name) === normalize(key));
   if (server !== undefined) {
-    const keys = () => listNames(server).map((name) => name.slice(server.length + 1));
-    return computed({ hint: "Object.keys() lists the tools; searchTools(query) gives signatures" }, keys, (tool) => toolFunction(`${server}.${tool}`));
+    const target = { hint: "Object.keys() lists the tools; searchTools(query) gives signatures" };
+    return computed(target, () => toolsOf(server), (tool) => toolFunction(`${server}.${tool}`), (tool) => hasTool(server, tool));
   }
   if (key.includes(".")) return toolFunction(key);
   // Either a wrong server or a tool without its server.
@@ -94,7 +125,7 @@ exports.tools = computed({ hint: "ALL_TOOLS lists the tools; searchTools(query) 
  */
 exports.searchTools = async (query, options) => {
   if (typeof query !== "string") throw new TypeError("searchTools: the query must be a string");
-  const found = await send({ action: "search", query: query.slice(0, 1000).toWellFormed(), limit: options?.limit }, options);
+  const found = parse(await send({ action: "search", query: query.slice(0, 1000).toWellFormed(), limit: options?.limit }, options));
   warn(found.warnings);
   return found.tools;
 };

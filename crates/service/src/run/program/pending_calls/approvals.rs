@@ -89,7 +89,7 @@ impl PendingCallTable {
         subject.tool.truncate(tool_bytes);
         Some(ApprovalRequest {
             tool: subject.tool,
-            arguments: subject.arguments.to_string().into(),
+            arguments: subject.arguments.into(),
             digest: digest.finalize().into(),
         })
     }

@@ -86,3 +86,17 @@ install_missing() {
 target_directory() {
     (cd "$root" && cargo metadata --no-deps --format-version 1) | sed -E 's/.*"target_directory":"([^"]*)".*/\1/'
 }
+
+# Runs the build's check that V8 can be downloaded, which Cargo itself reaches only after minutes.
+check_v8_library() {
+    local target triple report
+    target=$(target_directory)
+    triple=$(uname -m)-unknown-linux-gnu
+    [[ ! -e $target/worker/$triple/worker/worker ]] || return 0
+    mkdir -p "$target"
+    # The defaults are those of .cargo/config.toml.
+    report=$(cd "$root/worker-protocol" && rustc --edition 2024 build.rs -o "$target/check-v8" &&
+        TARGET=$triple OUT_DIR=$target RUSTY_V8_MIRROR=${RUSTY_V8_MIRROR-$root/../shared/v8} \
+            RUSTY_V8_MIRROR_FALLBACK=${RUSTY_V8_MIRROR_FALLBACK-1} "$target/check-v8")
+    [[ $report != *cargo::error=* ]] || fail "${report#*cargo::error=}"
+}

@@ -39,6 +39,7 @@ verify: ## Run the format check, the lints, the Rust tests and the documentation
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --workspace
 	python3 .ci/dependencies.py
+	tests/design_paths.py
 	python3 .ci/module_order.py
 	scripts/test
 	tests/documentation.py "$${CARGO_TARGET_DIR:-target}/debug/mcp-v8"

@@ -117,7 +117,7 @@ def variables():
 
 
 def main():
-    faults = [fault for page in (*ROOT.glob("*.md"), *ROOT.glob("*/*.md")) for fault in links(page)]
+    faults = [fault for page in (*ROOT.glob("*.md"), *ROOT.glob("*/*.md"), *ROOT.glob("crates/**/*.md")) for fault in links(page)]
     faults += variables()
     faults += commands(pathlib.Path(sys.argv[1]).resolve())
     sys.exit("\n\n".join(faults) or 0)

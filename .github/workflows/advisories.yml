@@ -1,0 +1,19 @@
+# This workflow passes actionlint, but has not run on GitHub yet.
+name: Advisories
+on:
+  schedule:
+    - cron: "23 5 * * *"
+  pull_request:
+    paths: [Cargo.lock, deny.toml]
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: scripts/advisories

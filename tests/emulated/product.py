@@ -90,6 +90,7 @@ def sandbox(_directory):
 
 def readme(directory):
     blocks = BLOCK.findall((ROOT / "README.md").read_text())
+    blocks += BLOCK.findall((ROOT / "docs/cluster.md").read_text().partition("## Failover example")[2])[:1]
     assert any("kill -9" in commands for commands, _ in blocks)
     script = "".join(f"exec >{number}.out\n{commands}\n" for number, (commands, _) in enumerate(blocks))
     with node(directory, port=8080), subprocess.Popen(["bash", "-euc", script], cwd=directory, start_new_session=True) as shell:

@@ -116,6 +116,7 @@ interface AgentEvent {
   type: string;
   time: string;
   text: string;
+  sender?: string;
   heap?: string;
   turn?: number;
   tool_calls?: ToolCall[];

@@ -3,6 +3,7 @@
 //! Local executions are in [`Runs`]. `location` locates an execution from its id, and `remote` queries the node
 //! that has it. Remote calls are rare and their futures are large, so they are boxed.
 
+mod contributors;
 mod location;
 mod peer_activity;
 mod remote;

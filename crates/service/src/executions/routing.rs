@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::architecture::Architecture;
-use cluster::node::DiskLevel;
+use cluster::node::{DiskLevel, ProposeError};
+use cluster::state::APPROVALS;
 use common::error_code::{CallerError as _, ErrorCode};
 use egress::StoredJournal;
 
@@ -48,9 +49,11 @@ impl Executions {
         match request.target.clone() {
             None => self.run_without_target(request, wait).await,
             Some(target) => {
+                let principal = request.principal.clone();
                 let execution = Box::pin(self.route(request, target, wait, Origin::Client)).await?;
                 if let Some(original) = replayed {
                     Box::pin(self.copy_template_mark(original, &execution)).await;
+                    Box::pin(self.copy_contributors(&principal, original, &execution)).await?;
                 }
                 Ok(execution)
             }
@@ -128,6 +131,16 @@ impl Executions {
         }
     }
 
+    /// Whether this node's network rules may require approval for a call of the request.
+    pub(crate) fn may_need_approval(&self, request: &ExecutionRequest) -> bool {
+        self.runs.has_approval_rules()
+            && !request
+                .options
+                .allow_net
+                .as_ref()
+                .is_some_and(Vec::is_empty)
+    }
+
     /// Forwards a run to another node. Returns `None`, without sending the run, if that node does not answer a ping.
     async fn run_there(
         &self,
@@ -136,6 +149,16 @@ impl Executions {
         wait: Option<Duration>,
         route: bool,
     ) -> Option<Result<Execution, Error>> {
+        if self.may_need_approval(request)
+            && self
+                .cluster
+                .state()
+                .known_node(node)
+                .is_some_and(|record| record.level < APPROVALS)
+        {
+            let error = sessions::Error::from(ProposeError::OlderMember { node });
+            return Some(Err(error.into()));
+        }
         let mut remote = Remote::to(&self.cluster, node).ok()?;
         if !self.answers.is_answering(node, Instant::now()) {
             let has_replied_since = |time| self.cluster.has_replied_since(node, time);

@@ -42,9 +42,11 @@ impl Executions {
             self.prepare_replay(&mut request, heap).await?;
         }
         let lock = self.sessions()?.setup_lock().await?;
+        let principal = request.principal.clone();
         let execution = self.runs.run(request, Some(lock), None).await?;
         if let Some(original) = replayed {
             self.copy_template_mark(original, &execution).await;
+            Box::pin(self.copy_contributors(&principal, original, &execution)).await?;
         }
         Ok(execution)
     }

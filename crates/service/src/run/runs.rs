@@ -166,6 +166,12 @@ impl Runs {
         self.inner.egress.secret_names()
     }
 
+    /// Whether this node has a network rule with `approve = true`.
+    pub fn has_approval_rules(&self) -> bool {
+        let policy = self.inner.egress.policy(std::iter::empty());
+        policy.is_ok_and(|policy| policy.has_approval_rules())
+    }
+
     /// The service that provides files to runs.
     pub fn workspaces(&self) -> &Workspaces {
         &self.inner.workspaces

@@ -42,6 +42,7 @@ impl Tasks {
         let deadline = caller.deadline();
         self.check(&new)?;
         let inner = &*self.inner;
+        inner.require_approval_support(&new.request)?;
         if let Some(Target::Heap(heap)) = new.request.target {
             inner.executions.require_heap_access(caller, heap).await?;
         }

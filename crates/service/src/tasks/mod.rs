@@ -34,7 +34,7 @@ use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::{DeleteTask, HandOver, Reason, Refused, TaskRecord};
-use cluster::state::PAGE_ROWS_MAX;
+use cluster::state::{PAGE_ROWS_MAX, TRANSFERRED_TASKS};
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::TasksConfig;
 use common::util::clock::now_ms;
@@ -296,11 +296,18 @@ impl Tasks {
     }
 
     /// Transfers a task that is not running to another owner. The task's session name then refers to the new owner's
-    /// session of that name.
+    /// session of that name. Unless that owner is `admin`, the task loses the role `admin`.
     ///
     /// # Errors
     /// Fails if the task is unknown or running, or if the cluster refuses or cannot commit the change.
     pub async fn hand_over(&self, caller: &Caller, id: &TaskId, to: &Owner) -> Result<Task, Error> {
+        if let Some(node) = self.inner.cluster.state().member_below(TRANSFERRED_TASKS)
+            && !to.is_admin()
+            && !caller.principal.is_empty()
+            && record::may_run_as_admin(&self.require_visible(caller, id).await?)?
+        {
+            return Err(cluster::node::ProposeError::OlderMember { node }.into());
+        }
         let kind = Kind::HandOver(HandOver {
             what: Some(What::TaskId(id.to_string())),
             owner: to.record().to_owned(),

@@ -121,6 +121,13 @@ fn options(record: &TaskRecord) -> Result<TaskOptions, Error> {
     }
 }
 
+/// Whether the task has not finished, and may have more rights than a user.
+pub(super) fn may_run_as_admin(record: &TaskRecord) -> Result<bool, Error> {
+    let role = options(record)?.role;
+    let is_admin = role.map_or(record.principal.is_empty(), |role| role == Role::Admin);
+    Ok(is_admin && !status(record)?.is_final())
+}
+
 /// Builds the execution request for a task.
 pub(super) fn request(
     record: &TaskRecord,
@@ -152,7 +159,12 @@ pub(super) fn request(
         input,
         target,
         options: options.run,
-        role: options.role,
+        // The new owner's users control the task's session and signals.
+        role: if record.transferred {
+            Some(Role::User)
+        } else {
+            options.role
+        },
         template: options.template,
         replies_of: None,
         replay_journal: None,

@@ -12,6 +12,8 @@ use super::{Error, Inner};
 use crate::capability::{COMMANDS, SERVER_PREFIX};
 use crate::run::{ExecutionRequest, Language};
 
+/// The capability of a node that has network rules with `approve = true`.
+pub(super) const APPROVAL_RULES: &str = "approval-rules";
 /// Maximum length of a server name that is recognized in source code.
 const SERVER_BYTES_MAX: usize = 64;
 
@@ -54,6 +56,10 @@ impl Inner {
         }
         let mut unknown = servers_named_in(&request.code);
         let (mut requires, mut prefers) = (Vec::new(), Vec::new());
+        // While a new rule is rolled out, a node without it would send the task's calls unasked.
+        if self.executions.runs().has_approval_rules() {
+            prefers.push(APPROVAL_RULES.to_owned());
+        }
         for capability in self.executions.runs().capabilities() {
             let Some(server) = capability.strip_prefix(SERVER_PREFIX) else {
                 continue;
@@ -68,6 +74,17 @@ impl Inner {
             prefers.clear();
         }
         (requires, prefers)
+    }
+
+    /// Refuses a task that this node's approval rules apply to, if it could run on a member that knows no approvals.
+    /// Such a member also ignores capabilities when it leads.
+    pub(super) fn require_approval_support(&self, request: &ExecutionRequest) -> Result<(), Error> {
+        match self.cluster.state().member_below(APPROVALS) {
+            Some(node) if self.executions.may_need_approval(request) => {
+                Err(cluster::node::ProposeError::OlderMember { node }.into())
+            }
+            _ => Ok(()),
+        }
     }
 
     /// A capability that the task requires and this node lacks. A cancelled program may clean up on any node.

@@ -145,6 +145,9 @@ impl Inner {
     fn report_load(&self, model_capabilities: &[String]) {
         let mut capabilities = self.executions.runs().capabilities();
         capabilities.extend_from_slice(model_capabilities);
+        if self.executions.runs().has_approval_rules() {
+            capabilities.push(super::requirements::APPROVAL_RULES.to_owned());
+        }
         let stats = self.executions.runs().stats();
         let slots = match self.config.running_max {
             0 => 0,

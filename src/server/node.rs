@@ -12,8 +12,8 @@ use service::agents::ProjectRecovery;
 use service::archive::Archive;
 use service::backup::Schedule;
 use service::tasks::Runner;
-use service::tasks::approvals::Announcer;
 use service::templates::Preloader;
+use service::webhook::Dispatcher;
 use service::{Services, metrics};
 use supervisor::{Engine, Options, Workers};
 
@@ -27,7 +27,7 @@ pub(super) struct Node {
     pub services: Services,
     archive: Option<Archive>,
     schedule: Option<Schedule>,
-    announcer: Option<Announcer>,
+    webhooks: [Option<Dispatcher>; 2],
     preloader: Option<Preloader>,
     project_recovery: ProjectRecovery,
     /// The task runner. Close it before the connections, so that callers still receive their tasks' results.
@@ -83,11 +83,21 @@ impl Node {
         metrics::register(|registry| services.egress.metrics().register(registry))?;
         metrics::register(|registry| services.mcp_servers.metrics().register(registry))?;
         metrics::register(|registry| services.agents.models().register_metrics(registry))?;
+        let webhooks = [
+            services
+                .approvals
+                .start_webhook(&services.egress)
+                .context("can't use the webhook in [tools]")?,
+            services
+                .agents
+                .start_webhook(&services.egress)
+                .context("can't use the webhook in [agents]")?,
+        ];
         let keep = services.config.backup.clone();
         let node = Self {
             archive,
             schedule: keep.map(|keep| Schedule::start(services.backups.clone(), keep)),
-            announcer: Announcer::start(&services.approvals, &services.egress),
+            webhooks,
             project_recovery: ProjectRecovery::start(services.agents.clone()),
             preloader: Preloader::start(
                 services.templates.clone(),
@@ -108,7 +118,7 @@ impl Node {
 
     /// Stops the remaining components, each before the components that it depends on.
     pub async fn stop(self) {
-        drop(self.announcer);
+        drop(self.webhooks);
         drop(self.preloader);
         drop(self.project_recovery);
         let services = self.services;

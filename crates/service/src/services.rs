@@ -184,7 +184,7 @@ impl Services {
             files: files.clone(),
             streams: streams.clone(),
         };
-        let agents = Agents::new(Arc::clone(&config), &egress, parts)?;
+        let agents = Agents::new(Arc::clone(&config), parts)?;
         Ok(Self {
             approvals: Approvals::new(tasks.clone(), Arc::clone(&config)),
             ready: Readiness::new(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{Error, Settings};
+use super::{Error, Settings, WebhookSecret};
 use crate::caller::{Caller, Owner, Role};
 
 /// In a list of owners, stands for all of them.
@@ -39,6 +39,8 @@ pub struct AgentsConfig {
     pub running_max: u32,
     /// The URL that is notified when an agent stops or needs a person.
     pub webhook: Option<String>,
+    /// Signs the events of `webhook`: a `whsec_` secret, or a table with its `env` or `file`.
+    pub webhook_secret: Option<WebhookSecret>,
 }
 
 // `Settings` must be `Eq`. A float is rejected at startup if it is NaN.
@@ -59,6 +61,7 @@ impl Default for AgentsConfig {
             budget_usd_max: None,
             running_max: 1000,
             webhook: None,
+            webhook_secret: None,
         }
     }
 }

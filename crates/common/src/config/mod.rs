@@ -24,6 +24,7 @@ mod table_schemas;
 mod templates;
 mod tools;
 mod traces;
+mod webhook;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -74,6 +75,7 @@ pub use tools::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport
 pub use tools::variables::Template;
 pub use tools::{Approver, SafeTools, ToolLimits, ToolsConfig};
 pub use traces::TracesConfig;
+pub use webhook::{WebhookSecret, WebhookSecretError, WebhookSigner};
 
 /// The complete configuration. It is built and validated at startup and never changes afterwards.
 #[derive(Clone, Debug)]

@@ -292,13 +292,14 @@ impl LoopHost {
             }
         }
         command.summary = encode(&summary);
+        command.notifies = self.agents.queues_notification(&summary);
         let (agents, caller) = (self.agents.clone(), self.caller.clone());
         if command.state() != AgentState::Running {
             // This checkpoint makes the runner drop the attempt, so the webhook cannot be called from there.
             let committed = tokio::spawn(async move {
                 let proposed = agents.propose_checkpoint(&caller, &command).await;
                 // A repeated proposal is refused if the first one has ended the attempt.
-                agents.announce(&command.id, command.checkpoint).await;
+                agents.announce(&command).await;
                 proposed
             });
             committed.await.map_err(|_| Error::TaskOver)??;

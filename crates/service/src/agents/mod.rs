@@ -44,7 +44,6 @@ use cluster::state::{AGENT_RESOURCES, PAGE_ROWS_MAX, StateReader};
 use common::audit::Audit;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::Config;
-use egress::Egress;
 use models::Models;
 use serde::{Deserialize, Serialize};
 use supervisor::Workers;
@@ -54,7 +53,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::apply::ProjectRecovery;
 pub use self::error::Error;
 use self::follow::DeltaChannels;
-use self::notify::Notifier;
+use self::notify::LocalEvents;
 pub use self::types::*;
 use crate::blobs::Blobs;
 use crate::executions::Executions;
@@ -87,7 +86,7 @@ struct Inner {
     parts: AgentParts,
     projects: Projects,
     models: Models,
-    notifier: Option<Notifier>,
+    local_events: LocalEvents,
     /// One permit for each loop that may run on this node.
     loops: Semaphore,
     deltas: DeltaChannels,
@@ -120,11 +119,10 @@ fn model_capability(model: &str) -> String {
 }
 
 impl Agents {
-    /// Creates the service. Fails if the configuration of the models or the webhook is unusable.
-    pub(crate) fn new(config: Arc<Config>, egress: &Egress, parts: AgentParts) -> io::Result<Self> {
-        let webhook = config.agents.webhook.as_deref();
+    /// Creates the service. Fails if the configuration of the models is unusable.
+    pub(crate) fn new(config: Arc<Config>, parts: AgentParts) -> io::Result<Self> {
         Ok(Self(Arc::new(Inner {
-            notifier: webhook.map(|url| Notifier::new(egress, url)).transpose()?,
+            local_events: LocalEvents::default(),
             projects: Projects::new(&config, parts.files.clone()),
             models: Models::new(&config.models, &config.net).map_err(io::Error::other)?,
             loops: Semaphore::new(config.agents.running_max as usize),

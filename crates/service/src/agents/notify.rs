@@ -1,60 +1,182 @@
-//! Calls the operator's webhook when an agent stops or needs a person.
+//! The queue of the agents' webhook, which gets an event when an agent stops or needs a person.
+//!
+//! The checkpoint that stops an agent also appends the event to a replicated queue. The leader may have no `[agents]`
+//! table, so a cluster setting names the node that delivers. While a member is too old for that queue, each node
+//! queues its own events in memory.
 
-use std::io;
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use cluster::proto::command::Kind;
+use cluster::proto::{AcknowledgeNotifications, AdvanceAgent, AgentRecord, SetSetting};
+use cluster::state::{AGENT_NOTIFICATIONS, NOTIFICATIONS_MAX, Table};
 use egress::Egress;
-use tokio::sync::Semaphore;
+use futures::future::BoxFuture;
 
-use super::{AgentStatus, Agents, WaitReason, record};
-use crate::webhook::Webhook;
+use super::record::{self, Stop, Summary};
+use super::{Agents, Error, WaitReason};
+use crate::webhook::{
+    self, BATCH_MAX, Dispatcher, Event, EventQueue, QueueResult, Webhook, WebhookError,
+};
 
-/// Maximum number of deliveries in progress. Further notifications are dropped.
-const DELIVERIES_MAX: usize = 256;
+/// The setting that names the delivering node and its incarnation.
+const SENDER_SETTING: &str = "agents_webhook_sender";
 
-/// The webhook of the `[agents]` table.
-pub(super) struct Notifier {
-    webhook: Webhook,
-    deliveries: Arc<Semaphore>,
-}
+/// The events that could not be replicated because of an older member.
+#[derive(Default)]
+pub(super) struct LocalEvents(Mutex<VecDeque<Event>>);
 
-impl Notifier {
-    pub fn new(egress: &Egress, url: &str) -> io::Result<Self> {
-        let unusable = |error| io::Error::other(format!("`webhook` in [agents]: {error}"));
-        Ok(Self {
-            webhook: Webhook::under_rules(egress.clone(), url).map_err(unusable)?,
-            deliveries: Arc::new(Semaphore::new(DELIVERIES_MAX)),
-        })
+impl LocalEvents {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Event>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
+fn event(stored: &AgentRecord) -> Result<Event, Error> {
+    let agent = record::render(stored)?;
+    let kind = format!("agent.{}", agent.status.as_str());
+    Ok(Event {
+        id: format!("{}-{}", stored.id, stored.checkpoints),
+        body: serde_json::json!({ "type": kind, "agent": agent }).to_string(),
+    })
+}
+
 impl Agents {
-    /// Announces an agent if it has stopped at this checkpoint and does not continue by itself.
-    pub(super) async fn announce(&self, id: &str, checkpoint: u64) {
-        let Some(notifier) = &self.0.notifier else {
-            return;
+    /// Starts to deliver agents' events, unless `[agents]` has no webhook.
+    ///
+    /// # Errors
+    /// The webhook's URL or secret is unusable.
+    pub fn start_webhook(&self, egress: &Egress) -> Result<Option<Dispatcher>, WebhookError> {
+        let config = &self.0.config.agents;
+        let Some(url) = &config.webhook else {
+            return Ok(None);
         };
-        let stored = self.local_record(id).await.ok();
-        let stored = stored.filter(|it| it.checkpoints == checkpoint);
-        let Some(agent) = stored.and_then(|it| record::render(&it).ok()) else {
-            return;
+        let webhook = Webhook::new(egress.clone(), url, config.webhook_secret.as_ref())?;
+        let queue = AgentQueue {
+            agents: self.clone(),
+            peeked: Vec::new(),
         };
-        let reason = agent.waiting.as_ref().map(|it| it.reason);
-        if agent.status == AgentStatus::Running || reason == Some(WaitReason::Overload) {
+        Ok(Some(Dispatcher::start("agents", webhook, Box::new(queue))))
+    }
+
+    /// Whether the checkpoint with this summary must append an event to the replicated queue.
+    pub(super) fn queues_notification(&self, summary: &Summary) -> bool {
+        self.needs_event(summary) && self.state().all_members_support(AGENT_NOTIFICATIONS)
+    }
+
+    fn needs_event(&self, summary: &Summary) -> bool {
+        self.0.config.agents.webhook.is_some()
+            && match &summary.stop {
+                None => false,
+                Some(Stop::Wait(wait)) => wait.reason != WaitReason::Overload,
+                Some(_) => true,
+            }
+    }
+
+    /// Queues a checkpoint's event on this node, if the checkpoint was applied and could not replicate the event.
+    pub(super) async fn announce(&self, checkpoint: &AdvanceAgent) {
+        let summary: Summary = record::decode(&checkpoint.summary).unwrap_or_default();
+        if checkpoint.notifies || !self.needs_event(&summary) {
             return;
         }
-        let (webhook, event_id) = (notifier.webhook.clone(), format!("{id}-{checkpoint}"));
-        let Ok(permit) = Arc::clone(&notifier.deliveries).try_acquire_owned() else {
-            return tracing::warn!(event_id, "the agent webhook is too slow; skipping a call");
+        let Ok(mut stored) = self.local_record(&checkpoint.id).await else {
+            return;
         };
-        let kind = format!("agent.{}", agent.status.as_str());
-        let body = serde_json::json!({ "type": kind, "agent": agent });
-        let node_stops = self.0.parts.streams.clone();
-        tokio::spawn(node_stops.run_until_cancelled_owned(async move {
-            if let Err(error) = Box::pin(webhook.send_with_retries(&event_id, &body)).await {
-                tracing::warn!(event_id, %error, "cannot call the agent webhook");
+        if stored.checkpoints != checkpoint.checkpoint || stored.summary != checkpoint.summary {
+            return;
+        }
+        // A message may have started the agent again.
+        stored.state = checkpoint.state;
+        let mut events = self.0.local_events.lock();
+        if events.len() as u64 >= NOTIFICATIONS_MAX {
+            return tracing::warn!(
+                agent_id = stored.id,
+                "the queue of the agents' webhook is full; dropping an event"
+            );
+        }
+        events.extend(event(&stored).ok());
+    }
+
+    /// Whether this node delivers the replicated events. Takes over from a sender whose incarnation has ended.
+    async fn is_webhook_sender(&self) -> QueueResult<bool> {
+        let cluster = &self.0.parts.cluster;
+        let Some(node) = cluster.node().filter(|_| cluster.holds_lease()) else {
+            return Ok(false);
+        };
+        let sender_name = |node: u64, incarnation: u64| format!("{node}-{incarnation}");
+        let own = sender_name(node, cluster.incarnation());
+        let sender = self
+            .state()
+            .setting(SENDER_SETTING)
+            .await?
+            .unwrap_or_default()
+            .value;
+        if sender == own {
+            return Ok(true);
+        }
+        let nodes = self.state().known_nodes();
+        let is_alive = nodes
+            .iter()
+            .any(|node| node.alive && sender_name(node.id, node.incarnation) == sender);
+        if !is_alive {
+            // If several nodes do this at once, the last one wins, and the others see that at their next poll.
+            let name = SENDER_SETTING.to_owned();
+            webhook::commit(cluster, Kind::SetSetting(SetSetting { name, value: own })).await?;
+        }
+        Ok(false)
+    }
+}
+
+struct AgentQueue {
+    agents: Agents,
+    /// The numbers of the events of the last peek. Empty if those were local.
+    peeked: Vec<u64>,
+}
+
+impl EventQueue for AgentQueue {
+    fn peek(&mut self) -> BoxFuture<'_, QueueResult<Vec<Event>>> {
+        self.peeked.clear();
+        let mut events: Vec<Event> = self
+            .agents
+            .0
+            .local_events
+            .lock()
+            .iter()
+            .take(BATCH_MAX)
+            .cloned()
+            .collect();
+        Box::pin(async move {
+            let state = self.agents.state();
+            let queued = state
+                .counts()
+                .remove(&Table::AgentNotifications.number())
+                .unwrap_or(0);
+            if !events.is_empty() || queued == 0 || !self.agents.is_webhook_sender().await? {
+                return Ok(events);
             }
-            drop(permit);
-        }));
+            if queued >= NOTIFICATIONS_MAX {
+                tracing::warn!(
+                    queued,
+                    "the queue of the agents' webhook is full; each new event drops the oldest"
+                );
+            }
+            for notification in state.agent_notifications(BATCH_MAX).await?.rows {
+                // An unreadable record is logged, and removed together with the next event.
+                if let Ok(event) = event(&notification.agent.unwrap_or_default()) {
+                    events.push(event);
+                    self.peeked.push(notification.number);
+                }
+            }
+            Ok(events)
+        })
+    }
+
+    fn acknowledge(&mut self, position: usize) -> BoxFuture<'_, QueueResult<()>> {
+        let Some(&last) = self.peeked.get(position) else {
+            self.agents.0.local_events.lock().drain(..=position);
+            return Box::pin(std::future::ready(Ok(())));
+        };
+        let command = Kind::AcknowledgeNotifications(AcknowledgeNotifications { last });
+        Box::pin(webhook::commit(&self.agents.0.parts.cluster, command))
     }
 }

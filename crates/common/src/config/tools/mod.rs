@@ -25,7 +25,7 @@ use self::pattern::ToolPattern;
 use self::server::ServerConfig;
 use self::server_list::ServerList;
 use self::variables::Variables;
-use super::Settings;
+use super::{Settings, WebhookSecret};
 use crate::caller::{Caller, Owner, Principal, Role};
 
 /// The configured MCP servers, and the rules for calls to their tools.
@@ -43,6 +43,8 @@ pub struct ToolsConfig {
     pub approve_in_client: bool,
     /// The URL that is notified of each new approval request.
     pub webhook: Option<Url>,
+    /// Signs the events of `webhook`: a `whsec_` secret, or a table with its `env` or `file`.
+    pub webhook_secret: Option<WebhookSecret>,
     /// Limits on calls and connections.
     pub limits: ToolLimits,
     /// Problems that do not prevent startup, for the log and `admin status`.
@@ -103,6 +105,8 @@ pub struct ToolsTable {
     approve_in_client: bool,
     /// The URL that is notified of new approvals.
     webhook: Option<String>,
+    /// Signs the events of `webhook`: a `whsec_` secret, or a table with its `env` or `file`.
+    webhook_secret: Option<WebhookSecret>,
     /// Maximum tool calls of one run. Default: 10000.
     run_calls_max: Option<u64>,
     /// Maximum duration of a call. Default: 60.
@@ -205,6 +209,7 @@ impl ToolsConfig {
             approvers,
             approve_in_client: table.approve_in_client,
             webhook: webhook.transpose()?,
+            webhook_secret: table.webhook_secret.clone(),
             limits: table.limits()?,
             warnings,
             secret_names,

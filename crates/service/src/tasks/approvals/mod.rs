@@ -19,7 +19,6 @@ use cluster::state::{
 use common::caller::{Caller, Owner, Principal, Role};
 use common::config::Config;
 
-pub use self::announcer::Announcer;
 use self::contributors::ContributorLookup;
 pub use self::types::{
     Approval, ApprovalError, ApprovalId, ApprovalKind, Decision, MalformedApprovalId,

@@ -1,35 +1,49 @@
-//! Sends JSON events to a URL.
+//! The operator's webhooks. This file sends one event, and `dispatcher` delivers a queue of them.
 
-use std::sync::Arc;
+mod dispatcher;
+
 use std::time::Duration;
 
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use common::config::{NetConfig, NetRule};
+use common::config::{NetConfig, NetRule, WebhookSecret, WebhookSecretError, WebhookSigner};
+use common::util::clock::now_ms;
 use egress::policy::{Destination, Policy};
 use egress::{Egress, Failure, FailureCode};
-use serde_json::Value;
 use url::Url;
+
+pub use self::dispatcher::Dispatcher;
+pub(crate) use self::dispatcher::{BATCH_MAX, EventQueue, QueueResult, commit};
 
 /// Timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delays between the attempts of [`Webhook::send_with_retries`].
-const RETRY_DELAYS_SECS: [u64; 4] = [1, 4, 16, 64];
 
-/// The receiver of a webhook. Cheap to clone.
-#[derive(Clone)]
-pub struct Webhook {
+/// The receiver of a webhook.
+pub(crate) struct Webhook {
     egress: Egress,
-    policy: Arc<Policy>,
+    policy: Policy,
     url: Url,
+    signer: Option<WebhookSigner>,
 }
 
-/// Why an event was not delivered. The messages omit the URL, which often contains a token.
+/// An event that waits for delivery.
+#[derive(Clone, Debug)]
+pub(crate) struct Event {
+    /// The same in every attempt, so that the receiver can discard duplicates.
+    pub id: String,
+    /// JSON text.
+    pub body: String,
+}
+
+/// Why a webhook is unusable or an event was not delivered. The messages omit the URL, which often contains a token.
 #[derive(Debug, thiserror::Error)]
 pub enum WebhookError {
     /// The URL is invalid.
     #[error("a webhook must be an http or https URL")]
     Url,
+    /// The secret is unusable.
+    #[error(transparent)]
+    Secret(#[from] WebhookSecretError),
     /// The request was denied or failed.
     #[error(transparent)]
     Request(#[from] Failure),
@@ -46,7 +60,7 @@ impl WebhookError {
     pub fn is_transient(&self) -> bool {
         use FailureCode::{ApprovalRequired, InvalidRequest, NetworkDenied};
         match self {
-            Self::Url => false,
+            Self::Url | Self::Secret(_) => false,
             Self::Request(failure) => !matches!(
                 failure.code,
                 NetworkDenied | InvalidRequest | ApprovalRequired
@@ -61,52 +75,56 @@ impl Webhook {
     /// Creates a webhook for a URL that the operator has configured. It needs no network rule.
     ///
     /// # Errors
-    /// The URL is not an HTTP or HTTPS URL.
-    pub fn new(egress: Egress, url: &str) -> Result<Self, WebhookError> {
+    /// The URL is not an HTTP or HTTPS URL, or the secret is unusable.
+    pub fn new(
+        egress: Egress,
+        url: &str,
+        secret: Option<&WebhookSecret>,
+    ) -> Result<Self, WebhookError> {
         let (url, to) = parse(url)?;
         let rule = NetRule {
             private: true,
             ..NetRule::of(to.entry(Some(to.port)))
         };
-        let policy = Arc::new(Policy::new(&NetConfig {
+        let policy = Policy::new(&NetConfig {
             rules: vec![rule],
             ..NetConfig::default()
-        }));
+        });
+        let signer = secret.map(WebhookSecret::load).transpose()?;
         Ok(Self {
             egress,
             policy,
             url,
+            signer,
         })
     }
 
-    /// Creates a webhook that is subject to the node's network rules.
-    ///
-    /// # Errors
-    /// The URL is not an HTTP or HTTPS URL, or the rules do not allow a `POST` to it.
-    pub fn under_rules(egress: Egress, url: &str) -> Result<Self, WebhookError> {
-        let (url, to) = parse(url)?;
-        let policy = egress.policy(std::iter::empty());
-        let policy = policy.expect("there is no host list to reject");
-        policy.permit(&to, "POST", url.path())?;
-        Ok(Self {
-            egress,
-            policy,
-            url,
-        })
-    }
-
-    /// Makes one attempt to deliver an event. `event_id` is sent as `Idempotency-Key`, so that the receiver can
-    /// discard duplicates.
-    ///
-    /// # Errors
-    /// The request failed, or the response's status is not 2xx.
-    pub async fn send(&self, event_id: &str, event: &Value) -> Result<(), WebhookError> {
+    fn headers(&self, event: &Event) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        if let Ok(key) = HeaderValue::try_from(event_id) {
-            headers.insert("idempotency-key", key);
+        let mut insert = |name: &'static str, text: &str| {
+            if let Ok(value) = HeaderValue::try_from(text) {
+                headers.insert(name, value);
+            }
+        };
+        insert("idempotency-key", &event.id);
+        if let Some(signer) = &self.signer {
+            // Receivers reject old timestamps, so each attempt has its own.
+            let timestamp_secs = now_ms() / 1000;
+            insert("webhook-id", &event.id);
+            insert("webhook-timestamp", &timestamp_secs.to_string());
+            insert(
+                "webhook-signature",
+                &signer.sign(&event.id, timestamp_secs, &event.body),
+            );
         }
-        let body = event.to_string().into();
+        headers
+    }
+
+    /// Makes one attempt to deliver an event.
+    async fn send(&self, event: &Event) -> Result<(), WebhookError> {
+        let headers = self.headers(event);
+        let body = event.body.clone().into();
         let sent = Box::pin(
             self.egress
                 .net()
@@ -117,26 +135,6 @@ impl Webhook {
             status if status.is_success() => Ok(()),
             status => Err(WebhookError::Status(status)),
         }
-    }
-
-    /// Like [`Self::send`], but retries transient failures four times within about 90 s.
-    ///
-    /// # Errors
-    /// Returns the error of the last attempt.
-    pub async fn send_with_retries(
-        &self,
-        event_id: &str,
-        event: &Value,
-    ) -> Result<(), WebhookError> {
-        for delay_secs in RETRY_DELAYS_SECS {
-            match self.send(event_id, event).await {
-                Err(error) if error.is_transient() => {
-                    tokio::time::sleep(Duration::from_secs(delay_secs)).await;
-                }
-                result => return result,
-            }
-        }
-        self.send(event_id, event).await
     }
 }
 

@@ -1,0 +1,100 @@
+//! Delivers a queue's events at least once and in order. Each webhook has its own queue and dispatcher, so an
+//! unavailable receiver does not delay the other.
+
+use std::time::Duration;
+
+use cluster::node::{Cluster, Writer};
+use cluster::proto::command::Kind;
+use common::caller::Caller;
+use futures::future::BoxFuture;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Event, Webhook};
+
+const POLL_PERIOD: Duration = Duration::from_millis(250);
+/// Maximum delay after repeated failures.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+/// Maximum number of events between two acknowledgements. A crash repeats at most this many.
+pub(crate) const BATCH_MAX: usize = 32;
+
+/// A queue's errors are only logged, and the operation is retried.
+pub(crate) type QueueResult<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The undelivered events of one webhook.
+pub(crate) trait EventQueue: Send {
+    /// Returns the oldest events without removing them, or none while another node delivers them.
+    fn peek(&mut self) -> BoxFuture<'_, QueueResult<Vec<Event>>>;
+
+    /// Removes the events of the last [`Self::peek`], up to and including the one at `position`.
+    fn acknowledge(&mut self, position: usize) -> BoxFuture<'_, QueueResult<()>>;
+}
+
+/// The loop that delivers one webhook's events. Dropping it stops the loop.
+pub struct Dispatcher {
+    _task: AbortOnDropHandle<()>,
+}
+
+impl Dispatcher {
+    /// Spawns the loop. `name` identifies the webhook in the log.
+    pub(crate) fn start(name: &'static str, webhook: Webhook, queue: Box<dyn EventQueue>) -> Self {
+        Self {
+            _task: AbortOnDropHandle::new(tokio::spawn(run(name, webhook, queue))),
+        }
+    }
+}
+
+async fn run(name: &'static str, webhook: Webhook, mut queue: Box<dyn EventQueue>) {
+    let mut retry_delay = POLL_PERIOD;
+    loop {
+        match deliver_batch(name, &webhook, &mut *queue).await {
+            Ok(count) => {
+                retry_delay = POLL_PERIOD;
+                if count < BATCH_MAX {
+                    tokio::time::sleep(POLL_PERIOD).await;
+                }
+                continue;
+            }
+            Err(error) => {
+                tracing::warn!(webhook = name, %error, "cannot deliver a webhook's events; will retry")
+            }
+        }
+        retry_delay = (retry_delay * 2).min(RETRY_DELAY_MAX);
+        tokio::time::sleep(retry_delay).await;
+    }
+}
+
+/// Returns the number of events that have left the queue. Fails if the first event must be retried.
+async fn deliver_batch(
+    name: &'static str,
+    webhook: &Webhook,
+    queue: &mut dyn EventQueue,
+) -> QueueResult<usize> {
+    let events = queue.peek().await?;
+    let mut count: usize = 0;
+    for event in &events {
+        match webhook.send(event).await {
+            Ok(()) => {}
+            Err(error) if !error.is_transient() => {
+                tracing::warn!(webhook = name, event_id = event.id, %error, "skipping a webhook's event");
+            }
+            Err(error) if count == 0 => return Err(error.into()),
+            Err(_) => break,
+        }
+        count += 1;
+    }
+    if let Some(position) = count.checked_sub(1) {
+        queue.acknowledge(position).await?;
+    }
+    Ok(count)
+}
+
+/// Commits a change of a queue, and waits until this node can read it.
+pub(crate) async fn commit(cluster: &Cluster, command: Kind) -> QueueResult<()> {
+    let deadline = Caller::default().deadline();
+    let committed = Box::pin(cluster.propose(command, Writer::default(), deadline)).await?;
+    cluster
+        .state()
+        .wait_applied(committed.index, deadline)
+        .await;
+    Ok(())
+}

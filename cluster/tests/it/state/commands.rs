@@ -257,3 +257,19 @@ pub fn package(number: u64, pack: u64, all_bytes_max: u64) -> Kind {
         all_bytes_max,
     })
 }
+
+pub fn pin_import(import: u64, heaps: &[u64], release: bool) -> Kind {
+    Kind::PinImport(proto::PinImport {
+        id: id(import),
+        heaps: heaps.iter().copied().map(id).collect(),
+        release,
+    })
+}
+
+pub fn record_apply(number: u64, blob: u64) -> Kind {
+    Kind::RecordApply(proto::RecordApply {
+        id: "agent".to_owned(),
+        number,
+        blob: hash(blob),
+    })
+}

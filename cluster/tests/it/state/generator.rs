@@ -10,10 +10,10 @@ use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
 use super::commands::{
     approval_step, assign, branch, cancel, claim, commit, commit_step, create, create_scheduled,
-    create_session, decide, failure, finish, fire, hash, id, inbox_message, package, register,
-    step, up,
+    create_session, decide, failure, finish, fire, hash, id, inbox_message, package, pin_import,
+    record_apply, register, step, up,
 };
-use super::{agents, templates};
+use super::{agents, contributors, templates};
 use crate::rng::SeededRng;
 
 /// The log indexes at which the prelude claims a session and assigns tasks. They serve as fences.
@@ -24,6 +24,7 @@ const TO_BE_RETRIED: u64 = 48;
 const PROGRAM_ASSIGNED: u64 = 59;
 pub const APPROVALS_ASSIGNED: u64 = 68;
 pub const AGENT_ASSIGNED: u64 = 73;
+const AGENT_REASSIGNED: u64 = 88;
 /// The id of a task that is owned by `eve` instead of `admin`.
 const EVE_TASK_ID: &str = "task-of-eve";
 /// Number of recent proposals that remain unsettled and may be resent.
@@ -69,6 +70,14 @@ impl LogGenerator {
             _ => "",
         };
         let level = match &kind {
+            Kind::PinImport(_)
+            | Kind::RecordApply(_)
+            | Kind::AddContributors(_)
+            | Kind::AcknowledgeNotifications(_)
+            | Kind::HandOver(_) => 10,
+            Kind::CommitHeap(commit) if commit.contributors.is_some() => 10,
+            Kind::AdvanceAgent(advance) if advance.notifies => 10,
+            Kind::DecideApproval(decision) if decision.excludes_contributors => 10,
             Kind::PutTemplate(_) | Kind::DeleteTemplate(_) | Kind::MarkTemplateHeap(_) => 9,
             Kind::PutImage(image) if !image.base_heap.is_empty() => 9,
             Kind::DecideApproval(_) => 8,
@@ -383,7 +392,30 @@ pub fn prelude() -> Vec<Kind> {
         templates::mark(26, 7),
         Kind::PutTemplate(templates::put("template-1", 26)),
         templates::delete("template-1"),
+        pin_import(0, &[26, 30], false),
+        pin_import(0, &[], true),
+        record_apply(1, 0),
+        Kind::AssignTask(assign(agents::NUMBER, 2, 1)),
+        notifying_checkpoint(2, proto::AgentState::Running),
+        notifying_checkpoint(3, proto::AgentState::Failed),
+        Kind::AcknowledgeNotifications(proto::AcknowledgeNotifications { last: 1 }),
+        contributors::imported(30, 3, "importer"),
+        contributors::add(30, "author"),
+        Kind::CreateTask(create(20)),
+        Kind::HandOver(proto::HandOver {
+            what: Some(proto::hand_over::What::TaskId("task-20".to_owned())),
+            owner: "eve".to_owned(),
+        }),
+        contributors::decision(7, APPROVALS_ASSIGNED + 1, 1),
     ]
+}
+
+fn notifying_checkpoint(checkpoint: u64, state: proto::AgentState) -> Kind {
+    Kind::AdvanceAgent(proto::AdvanceAgent {
+        fence: AGENT_REASSIGNED,
+        notifies: true,
+        ..agents::advance(checkpoint, state)
+    })
 }
 
 /// Returns a random command. It may be accepted or rejected; the tests only check that all replicas agree.
@@ -504,6 +536,14 @@ fn random_command(draws: &mut SeededRng) -> Kind {
         }
         29 => inbox_message(1 + few, 0, proto::LetterKind::Signal, draws.below(2) as u32),
         30 => cancel(1 + few, draws.below(2)),
+        31 => pin_import(few % 2, &[draws.below(31), 1 + few], draws.once_in(2)),
+        32 => record_apply(1 + draws.below(4), few),
+        33 => match draws.below(4) {
+            0 => Kind::AcknowledgeNotifications(proto::AcknowledgeNotifications { last: few }),
+            1 => contributors::add(draws.below(31), &tag),
+            2 => contributors::decision(7, APPROVALS_ASSIGNED + 1, 2),
+            _ => contributors::imported(1 + draws.below(20), few, &tag),
+        },
         26 => Kind::FinishTask(proto::FinishTask {
             succeeded: draws.once_in(2),
             last: draws.once_in(2),

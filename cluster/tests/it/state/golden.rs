@@ -44,6 +44,10 @@ async fn entries_and_state_hashes_match_golden_file() {
         ),
         (1, 1, true)
     );
+    let agent = stage.reader.agent("agent").await.unwrap().unwrap();
+    assert_eq!(agent.applies, 1);
+    let queued = stage.reader.agent_notifications(10).await.unwrap().rows;
+    assert_eq!((queued.len(), queued[0].number), (1, 2));
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/log.txt");
     if std::env::var_os("GOLDEN_WRITE").is_some() {
         std::fs::write(&path, &text).unwrap();

@@ -179,3 +179,121 @@ async fn audit_log_covers_agents_and_abandoned_requests() {
     assert_eq!(line("mcp", "agent_start")["outcome"], "denied");
     assert_eq!(line("mcp", "tag_get")["status"], 404);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_cost_cannot_exceed_its_cap() {
+    let step =
+        json!({"input_tokens": 1000, "calls": [{"name": "glob", "input": {"pattern": "*"}}]});
+    let models = StandIn::start(json!({"look": [step, step, step]})).await;
+    let config = "agents = { owners = ['*'], budget-usd = 50, budget-usd-max = 1.5 }
+        models.options.'anthropic/priced'.prices = { input = 1000, output = 0 }";
+    let projects = tempfile::tempdir().unwrap();
+    let server = start_configured(&models, config, tempfile::tempdir().unwrap(), &projects).await;
+    let alice = server.person("alice", &[]).await;
+    let (path, agent) = run_agent(
+        &alice,
+        json!({"prompt": "look", "model": "anthropic/priced"}),
+    )
+    .await;
+    assert_eq!(agent["budget"]["usd"], 1.5, "{agent}");
+    assert_eq!(agent["turns"], 2, "{agent}");
+    assert_eq!(agent["waiting"]["reason"], "budget");
+    let messages = format!("POST {path}/messages");
+    for (route, body) in [
+        (
+            "POST /api/agents",
+            json!({"prompt": "look", "model": "anthropic/unpriced"}),
+        ),
+        (
+            "POST /api/agents",
+            json!({"prompt": "look", "model": "anthropic/priced", "budget": {"usd": 1.51}}),
+        ),
+        (
+            messages.as_str(),
+            json!({"text": "more", "budget": {"usd": 1.51}}),
+        ),
+    ] {
+        let (status, problem) = alice.ask(route, body).await;
+        assert!(
+            status == 400 && problem.to_string().contains("budget-usd-max"),
+            "{problem}"
+        );
+    }
+    alice
+        .succeeds(&messages, json!({"text": "more", "budget": {"usd": 1.5}}))
+        .await;
+}
+
+/// Starts a node without commands in an existing data directory.
+async fn start_configured(
+    models: &StandIn,
+    config: &str,
+    data: TempDir,
+    projects: &TempDir,
+) -> AuthNode {
+    let file = data.path().join("config.toml");
+    std::fs::write(&file, config).expect("a file");
+    let mut command = program();
+    command
+        .args(["--auth=keys", "--verify-states=false", "--config"])
+        .arg(file);
+    command
+        .envs(models.env())
+        .env("PROJECTS_PATH", projects.path());
+    AuthNode::spawn(data, command).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_former_reader_cannot_fork_apply_or_read_through_a_template() {
+    let step = json!({"calls": [{"name": "write", "input": {"file_path": "new", "content": "a"}}]});
+    let models = StandIn::start(json!({"write": [step]})).await;
+    let projects = tempfile::tempdir().unwrap();
+    let payroll = projects.path().join("payroll");
+    std::fs::create_dir(&payroll).unwrap();
+    std::fs::write(payroll.join("a"), "salaries").unwrap();
+    let config = format!("{READERS}[agents.projects]\npayroll = ['*']");
+    let open = config.replace("'alice'", "'*'");
+    let server = start_configured(&models, &open, tempfile::tempdir().unwrap(), &projects).await;
+    let mut cases = Vec::new();
+    for (name, is_reader) in [("bob", false), ("alice", true)] {
+        let person = server.person(name, &[]).await;
+        let (path, _) = run_agent(&person, json!({"prompt": "write", "project": "payroll"})).await;
+        cases.push((person, path, is_reader));
+    }
+    let server = start_configured(&models, &config, server.stop().await.0, &projects).await;
+    let read = "require('fs').readFileSync('/mnt/projects/payroll/a', 'utf8')";
+    let admin = server.person("root", &["--role", "admin"]).await;
+    let shared =
+        json!({"code": format!("const read = () => {read}; read().length"), "shared": true});
+    admin.succeeds("PUT /api/templates/reader", shared).await;
+    for (person, path, is_reader) in cases {
+        let person = person.moved_to(server.node.url(""));
+        for (action, body) in [
+            ("fork", json!({"turn": 0})),
+            ("apply", Value::Null),
+            ("undo", Value::Null),
+        ] {
+            let (status, reply) = person.ask(&format!("POST {path}/{action}"), body).await;
+            assert!(
+                if is_reader {
+                    status < 300
+                } else {
+                    status == 403
+                },
+                "{action}: {status} {reply}"
+            );
+            assert_eq!(payroll.join("new").exists(), is_reader && action == "apply");
+        }
+        let (status, reply) = person
+            .ask("PUT /api/templates/own", json!({"code": read}))
+            .await;
+        assert_eq!(status < 300, is_reader, "{reply}");
+        let reply = person
+            .succeeds(
+                "POST /api/exec",
+                json!({"code": "read()", "template": "reader"}),
+            )
+            .await;
+        assert_eq!(reply["result"] == "salaries", is_reader, "{reply}");
+    }
+}

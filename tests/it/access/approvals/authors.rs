@@ -129,14 +129,14 @@ async fn only_another_approver_permits_each_sending() {
     );
 
     // A rule says that these calls are safe and may be sent again, and so does their method.
-    let code = "await fetch('WEB/held', { method: 'PUT' }).then(it => it.status, error => error.cause.code)";
+    let code = "await fetch('WEB/held', { method: 'PUT' }).then(it => it.status == 202 ? it.json() : it.status, error => error.cause.code)";
     let mut tasks = Vec::new();
-    for _ in 0..3 {
+    for _ in 0..4 {
         let task = scene.start_task(code).await;
         approve(&carol, &parked(&scene.author, &task, 1).await[0]).await;
         tasks.push(task);
     }
-    wait_until("the calls to arrive", async || scene.web.held() == 3).await;
+    wait_until("the calls to arrive", async || scene.web.held() == 4).await;
     let scene = scene.crash().await;
     scene.web.release();
     let mut doubts = Vec::new();
@@ -149,7 +149,7 @@ async fn only_another_approver_permits_each_sending() {
     );
     author_tries_to_answer(&scene, &doubts[0]).await;
     author_resumes_every_step(&scene, &tasks[0]).await;
-    assert_eq!(scene.web.held(), 3);
+    assert_eq!(scene.web.held(), 4);
     let malformed = json!({"approve": false, "outcome": "again"});
     assert_eq!(
         scene
@@ -177,5 +177,15 @@ async fn only_another_approver_permits_each_sending() {
             expected
         );
     }
-    assert_eq!(scene.web.held(), 4, "only the approved repeat is sent");
+    let large = r#"{"approve": false, "outcome": {"status": 202, "body": [18446744073709551617, "\ud800"]}}"#;
+    let request = scene.approver.request(&decision_route(&doubts[3]));
+    let request = request
+        .header("content-type", "application/json")
+        .body(large);
+    assert_eq!(request.send().await.unwrap().status(), 200);
+    assert_eq!(
+        result(&scene.author, &tasks[3]).await,
+        json!(["18446744073709551617", "\u{fffd}"])
+    );
+    assert_eq!(scene.web.held(), 5, "only the approved repeat is sent");
 }

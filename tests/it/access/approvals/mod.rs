@@ -1,10 +1,13 @@
-//! Approvals: the life of an approval (`waiting`), who may decide (`authors`), MCP clients (`clients`), and lost or
-//! unequal nodes (`nodes`).
+//! Approvals: the life of an approval (`waiting`), who may decide (`authors`, `contributors`), other names of a host
+//! (`aliases`), MCP clients (`clients`), lost or unequal nodes (`nodes`), and both webhooks (`webhooks`).
 
+mod aliases;
 mod authors;
 mod clients;
+mod contributors;
 mod nodes;
 mod waiting;
+mod webhooks;
 
 use std::path::Path;
 

@@ -12,7 +12,7 @@ use crate::cluster::fleet::Fleet;
 use crate::support::wait_until;
 use crate::support::web_server::WebServer;
 
-fn configure(fleet: &mut Fleet, index: usize, config: &str) {
+pub(super) fn configure(fleet: &mut Fleet, index: usize, config: &str) {
     let member = &mut fleet.members[index];
     let file = member.directory.with_extension("toml");
     std::fs::write(&file, config).expect("write the configuration");
@@ -110,7 +110,7 @@ async fn approvals_start_once_the_last_node_is_upgraded() {
     let current = std::mem::replace(&mut fleet.members[2].program, released);
     fleet.members[2]
         .flags
-        .push("--tasks-running-max=0".to_owned());
+        .push(format!("--allow-net={}", web.host()));
     let rule = format!("[net.pay]\nhosts = ['{}']\napprove = true\n", web.host());
     (0..2).for_each(|index| configure(&mut fleet, index, &rule));
     fleet.start_all().await;
@@ -119,8 +119,24 @@ async fn approvals_start_once_the_last_node_is_upgraded() {
         "await fetch('{}').then(it => it.status, error => error.cause.code)",
         web.url("/")
     );
-    let task = create(&person, json!({"code": code})).await;
-    assert_eq!(result(&person, &task).await, "older_member");
+    // The older node allows the host, and would send the call unasked.
+    person
+        .moved_to(fleet.members[2].url(""))
+        .runs("old", "1")
+        .await;
+    person.get("/api/sessions/old").await;
+    for (route, body) in [
+        ("POST /api/tasks", json!({"code": code})),
+        ("POST /api/tasks", json!({"code": code, "session": "old"})),
+        ("POST /api/exec", json!({"code": code, "session": "old"})),
+    ] {
+        assert_eq!(
+            person.refused(route, body).await,
+            (503, "older_member".to_owned())
+        );
+    }
+    let offline = create(&person, json!({"code": "1", "allow_net": []})).await;
+    assert_eq!(result(&person, &offline).await, 1);
     let with_files = person
         .refused("POST /api/tasks", json!({"code": "1", "files": {"a": "x"}}))
         .await;

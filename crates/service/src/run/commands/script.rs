@@ -52,6 +52,8 @@ pub(in crate::run) struct ScriptOutcome {
     code: Option<i32>,
     signal: Option<i32>,
     error: Option<CommandFailure>,
+    /// Why the shell's state was not saved.
+    warning: Option<String>,
 }
 
 impl Inner {
@@ -125,7 +127,7 @@ impl ScriptOutcome {
                     Some(ErrorCode::CommandLimit) => (ErrorCode::CommandLimit, "CommandLimit"),
                     _ => (ErrorCode::CommandFailed, "CommandFailed"),
                 };
-                let message = &failure.message[..failure.message.floor_char_boundary(4096)];
+                let message = clip(&failure.message);
                 Some(ExecutionError::new(
                     code,
                     name,
@@ -156,9 +158,15 @@ impl ScriptOutcome {
         StoredReply {
             exit_code,
             error,
+warnings: self.warning.iter().map(|warning| clip(warning).to_owned()).collect(),
             ..StoredReply::new(status)
         }
     }
+}
+
+/// The node does not trust the worker to limit its messages.
+fn clip(message: &str) -> &str {
+    &message[..message.floor_char_boundary(4096)]
 }
 
 /// The reply for a script that reached its deadline.

@@ -45,8 +45,10 @@ async fn a_fix_survives_its_node_and_a_fork_predates_it() {
         .iter()
         .position(|it| session["owner"] == it.name.as_str());
     let owner = owner.expect("the session has an owner");
-    fleet.kill(owner);
     let other = (owner + 1) % 3;
+    let forwarded = exec_with_retries(&fleet, other, &bash("s", "exit 7")).await;
+    assert_eq!(forwarded["exit_code"], 7, "{forwarded}");
+    fleet.kill(owner);
     let fixed = exec_with_retries(&fleet, other, &bash("s", tests)).await;
     assert_eq!(fixed["output"], "0\n0\n", "{fixed}");
 

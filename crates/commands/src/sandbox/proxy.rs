@@ -21,7 +21,6 @@ use hyper::{Method, Request, Response, StatusCode, Uri, client, server};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 use url::Url;
@@ -47,7 +46,6 @@ pub(super) struct Proxy {
     /// `[commands] allow-net`, narrowed by the session and the request.
     policy: Arc<Policy>,
     before_connect: Option<BeforeConnect>,
-    recorded: OnceCell<()>,
     denials: Mutex<Vec<String>>,
 }
 
@@ -57,7 +55,6 @@ impl Proxy {
             egress,
             policy,
             before_connect,
-            recorded: OnceCell::new(),
             denials: Mutex::default(),
         }
     }
@@ -178,7 +175,7 @@ impl Proxy {
             .check_tunnel_alias(&node_policy, to)
             .await?;
         if let Some(before_connect) = &self.before_connect {
-            self.recorded.get_or_try_init(|| before_connect()).await?;
+            before_connect().await?;
         }
         let opened = self.egress.net().open_tunnel(to, &permit).await;
         // The messages of denied addresses name the settings of `fetch`.
@@ -201,6 +198,7 @@ impl Proxy {
         *response.status_mut() = match failure.code {
             FailureCode::NetworkDenied => StatusCode::FORBIDDEN,
             FailureCode::InvalidRequest => StatusCode::BAD_REQUEST,
+            FailureCode::CallsLimit => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::BAD_GATEWAY,
         };
         response

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 /// Where a command sees the session's files.
 pub const WORKSPACE: &str = "/workspace";
 
-/// Awaited before the proxy opens a connection, until it has succeeded once. An error refuses the connection.
+/// Awaited before the proxy connects for a request or a tunnel. An error refuses it.
 pub type BeforeConnect = Arc<dyn Fn() -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
 
 /// A command to run.

@@ -107,13 +107,13 @@ async fn forwards_and_tunnels_after_recording_the_side_effect() {
     let calls = Arc::new(AtomicU32::new(0));
     let (counter, requests) = (Arc::clone(&calls), Arc::clone(&server.requests));
     spec.before_connect = Some(Arc::new(move || {
-        assert!(requests.lock().unwrap().is_empty());
-        counter.fetch_add(1, Ordering::SeqCst);
+        let earlier_calls = counter.fetch_add(1, Ordering::SeqCst);
+        assert_eq!(requests.lock().unwrap().len(), earlier_calls as usize);
         Box::pin(async { Ok(()) })
     }));
     let output = run(&fixture, spec).await;
     assert_eq!(output.stdout, "hello".repeat(3), "{output:?}");
-    assert_eq!(calls.load(Ordering::SeqCst), 1);
+    assert_eq!(calls.load(Ordering::SeqCst), 3);
     let first = &server.requests()[0];
     assert!(
         first.starts_with("get /a?b http/1.1") && first.contains(&format!("host: {address}")),

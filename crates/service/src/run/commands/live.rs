@@ -411,7 +411,7 @@ impl LiveCommands {
     }
 }
 
-/// The proxy cannot see what a connection does, so the first one counts as a call with side effects.
+/// The proxy cannot see what a connection does, so each one counts as a call with side effects.
 fn record_side_effect(calls: &CallContext, log_entry: &Arc<CallLogEntry>) -> BeforeConnect {
     let (calls, log_entry) = (calls.clone(), Arc::clone(log_entry));
     Arc::new(move || {

@@ -30,7 +30,7 @@ FROM debian:bookworm-slim
 # by https, which needs the authorities' certificates. A volume takes over whose the directory is that it is mounted at.
 # Bubblewrap and git are for shell commands (docs/commands-setup.md).
 RUN apt-get update \
- && apt-get install -y --no-install-recommends bubblewrap ca-certificates git tini \
+ && apt-get install -y --no-install-recommends bubblewrap ca-certificates git netbase tini \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --uid 1000 --create-home --shell /usr/sbin/nologin mcpuser \
  && install --directory --owner mcpuser --group mcpuser /data \

@@ -26,6 +26,10 @@ const SYSTEM_PATHS: &[&str] = &[
     "/etc/alternatives",
     "/etc/ld.so.cache",
     "/etc/os-release",
+    "/etc/protocols",
+    "/etc/services",
+    "/etc/rpc",
+    "/etc/mime.types",
     "/etc/ssl/certs",
     "/etc/ssl/cert.pem",
     "/etc/ssl/openssl.cnf",
@@ -34,6 +38,9 @@ const SYSTEM_PATHS: &[&str] = &[
     "/etc/pki/tls/certs",
     "/etc/pki/tls/cert.pem",
 ];
+
+/// Symbolic links and their targets. Commands use UTC, like JavaScript.
+const LINKS: [(&str, &str); 2] = [("/etc/mtab", "/proc/self/mounts"), ("/etc/localtime", "/usr/share/zoneinfo/UTC")];
 
 /// The kernel's views of the host. The sandbox has its own `/proc` and `/dev`, and no `/sys`.
 const KERNEL_PATHS: [&str; 2] = ["/proc", "/sys"];
@@ -58,6 +65,12 @@ impl Layout {
                 options.extend(["--symlink".into(), target.into(), path.into()]);
             } else if path.exists() {
                 options.extend(["--ro-bind".into(), private.check(path)?.into(), path.into()]);
+            }
+        }
+        for (path, target) in LINKS {
+            let is_configured = config.read_only_paths.iter().any(|visible| Path::new(path).starts_with(visible));
+            if !is_configured {
+                options.extend(["--symlink".into(), target.into(), path.into()]);
             }
         }
         for path in &config.read_only_paths {
@@ -128,7 +141,7 @@ fn resolve(path: &Path) -> PathBuf {
 }
 
 /// Files that replace the host's, as pairs of a path and the contents.
-pub(super) fn generated_files() -> [(&'static str, String); 3] {
+pub(super) fn generated_files() -> [(&'static str, String); 6] {
     let passwd = format!(
         "user:x:{INNER_ID}:{INNER_ID}::{HOME}:/bin/bash\nnobody:x:65534:65534::/:/bin/false\n"
     );
@@ -140,6 +153,9 @@ pub(super) fn generated_files() -> [(&'static str, String); 3] {
             format!("user:x:{INNER_ID}:\nnogroup:x:65534:\n"),
         ),
         ("/etc/hosts", hosts.to_owned()),
+("/etc/hostname", "sandbox\n".to_owned()),
+("/etc/networks", "default 0.0.0.0\nloopback 127.0.0.0\nlink-local 169.254.0.0\n".to_owned()),
+("/etc/shells", "/bin/sh\n/bin/bash\n".to_owned()),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! `mcp-v8 template`: manages templates through the HTTP API.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use anyhow::{anyhow, bail};
@@ -13,6 +14,7 @@ use super::args::LanguageArg;
 use super::exec::{report_refusal, usage_error};
 use super::http_client::{self, Reply};
 use super::run_options::RunOptionArgs;
+use super::project::Project;
 use super::server::Server;
 use super::session::{self, parse, percent_encode};
 use super::source::{self, Source};
@@ -110,23 +112,26 @@ pub async fn template(TemplateArgs { server, command }: TemplateArgs) -> anyhow:
 
 impl CreateArgs {
     fn body(&self) -> anyhow::Result<PutTemplateBody> {
-        let code = self
-            .code
-            .as_deref()
-            .map(|it| Source::read(it, LanguageArg::Auto));
-        let (code, language) = code
-            .transpose()?
-            .map(|it| (it.code, it.language.into()))
-            .unzip();
+        let mut files = BTreeMap::new();
+        let mut setup = None;
+        if let Some(argument) = &self.code {
+            let source = Source::read(argument, LanguageArg::Auto)?;
+            let project = Project::collect_setup(argument, source, &self.file)?;
+            for warning in &project.warnings {
+                eprintln!("mcp-v8: {warning}");
+            }
+            files = project.files;
+            setup = Some((project.source.code, project.source.language.into()));
+        }
+        for path in &self.file {
+            files.extend([read_file(path)?]);
+        }
+        let (code, language) = setup.unzip();
         Ok(PutTemplateBody {
             code,
             language,
             input: source::json("--input", self.input.clone())?,
-            files: self
-                .file
-                .iter()
-                .map(|it| read_file(it))
-                .collect::<anyhow::Result<_>>()?,
+files,
             heap: self.heap.clone(),
             description: self.description.clone(),
             shared: self.shared.then_some(true),

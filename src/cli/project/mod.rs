@@ -41,7 +41,31 @@ pub struct Project {
 
 impl Project {
     /// Builds the project for `source`, which was read from `argument`. Imports are collected only if that is a file.
-    pub fn collect(argument: &str, mut source: Source) -> Result<Self, Error> {
+    pub fn collect(argument: &str, source: Source) -> Result<Self, Error> {
+        Self::collect_entry(argument, source, None)
+    }
+
+    /// Like [`Self::collect`] for a template's setup, which always runs as a script so that its names become globals.
+    /// `given_files` are the paths of `--file`, relative to the current directory.
+    pub fn collect_setup(argument: &str, source: Source, given_files: &[String]) -> Result<Self, Error> {
+        let current = Path::new(".");
+        let directory = current.canonicalize().map_err(unreadable(current))?;
+        let file = directory.join(argument);
+        // A setup in another directory may import a given file by its path in the workspace.
+        let is_workspace_path = |specifier: &str| {
+            let imported = directory.join(specifier);
+            specifier.starts_with("./")
+                && given_files.iter().map(|given| directory.join(given)).any(|given| {
+                    given.starts_with(&imported) || given.with_extension("") == imported.with_extension("")
+                })
+        };
+        if file.parent() != Some(&directory) && scan::scan(&source.code).specifiers.into_iter().any(is_workspace_path) {
+            return Ok(Self { source, is_module: false, files: BTreeMap::new(), warnings: Vec::new() });
+        }
+        Self::collect_entry(argument, source, Some(&directory))
+    }
+
+    fn collect_entry(argument: &str, mut source: Source, setup_directory: Option<&Path>) -> Result<Self, Error> {
         let path = Path::new(argument);
         let mut gathered = FileCollector::default();
         let mut is_module = false;
@@ -51,9 +75,13 @@ impl Project {
             let by_name =
                 language_of(&file).or(file.extension().is_none().then_some(LanguageArg::Auto));
             // Only the module loader compiles JSX.
-            is_module = by_name == Some(source.language)
+            is_module = setup_directory.is_none() && by_name == Some(source.language)
                 && (has_jsx(&file) || scan::scan(&source.code).is_module);
-            let root = root_of(&file);
+            let mut root = root_of(&file);
+            // Outside a marked project, a setup's imports get the paths that `--file` would give them.
+            if let Some(directory) = setup_directory && root.starts_with(directory) && marked_root(root).is_none() && !is_shared_directory(directory) {
+                root = directory;
+            }
             let main = file.strip_prefix(root).unwrap_or(&file);
             let mut own = ImportWalker::new(root, Path::new(""), &mut gathered);
             own.follow(main, &source.code)?;
@@ -70,7 +98,12 @@ impl Project {
                 source.code = format!("{marker} import {file}; (await import({file})).default");
                 source.language = LanguageArg::JavaScript;
             } else if main.contains('/') && !gathered.files.is_empty() {
-                source.code = format!("{}\n;{marker}", source.code);
+                source.code = match source.code.strip_prefix("#!") {
+                    _ if !scan::scan(&source.code).is_module => format!("{}\n;{marker}", source.code),
+                    // The marker must precede the script's own imports.
+                    Some(rest) => format!("{marker}//{rest}"),
+                    None => format!("{marker}{}", source.code),
+                };
             }
         }
         Ok(Self {

@@ -218,3 +218,35 @@ async fn preload_creates_the_default_template() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_setup_file_brings_its_imports_and_an_oversized_one_names_the_limit() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::create_dir(directory.path().join("t")).unwrap();
+    let write = |path: &str, text: &str| std::fs::write(directory.path().join(path), text).unwrap();
+    write("config.toml", "[templates]\nsize-mb = 16");
+    write("t/l.js", "export { n } from './m.js'");
+    write("t/m.js", "export const n = 7");
+    let config = directory.path().join("config.toml");
+    let node = Node::start(&[UNVERIFIED, "--delta-bytes-max", "16777216", "--config", config.to_str().unwrap()]).await;
+    let client = client_of(&node).await;
+    let create = async |setup: &str, flags: &str| {
+        write("t/s.js", setup);
+        let mut command = program();
+        command.current_dir(&directory).env("MCP_V8_URL", node.url(""));
+        run(command.args(["template", "create", "x", "t/s.js"]).args(flags.split_whitespace())).await
+    };
+    for (setup, flags) in [
+        ("import { n } from './l.js'", "--file t/l.js"),
+        ("#!/usr/bin/env node\nimport { n } from '../t/l.js'", ""),
+        ("const { n } = require('./l')", ""),
+        ("const { n } = await import('./l.js')", ""),
+        ("import { n } from './t/m.js'", "--file t/m.js"),
+    ] {
+        let output = create(setup, flags).await;
+        assert_eq!(output.code, Some(0), "{setup}: {output:?}");
+        assert_eq!(result_from(&client, "x", "n").await, 7, "{setup}");
+    }
+    let output = create("const bytes = require('crypto').randomBytes(18 << 20)", "").await;
+    assert!(output.err.contains("`size-mb`"), "{output:?}");
+}

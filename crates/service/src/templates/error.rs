@@ -63,10 +63,17 @@ pub enum Error {
     Run(#[from] run::Error),
 }
 
+fn is_too_large(error: &ExecutionError) -> bool {
+    matches!(error.code, ErrorCode::DeltaLimit | ErrorCode::PagesLimit)
+}
+
 fn describe(error: &ExecutionError) -> String {
     let line = error.line.map(|line| format!(" (line {line})"));
+    let limit = if is_too_large(error) {
+        "; a setup's changes are limited by `size-mb` in [templates], and to 256 MiB after compression"
+    } else { "" };
     format!(
-        "{}: {}{}",
+        "{}: {}{}{limit}",
         error.name,
         error.message,
         line.unwrap_or_default()
@@ -94,13 +101,13 @@ impl CallerError for Error {
     fn hint(&self) -> Option<&'static str> {
         Some(match self {
             Self::Name | Self::Description | Self::Shared => return None,
-            Self::Failed { .. } => {
+            Self::Failed { error, .. } if !is_too_large(error) => {
                 "no template was changed: correct the code and create the template again"
             }
             Self::NotReplayable { .. } => {
                 "the template is unchanged: create it again from its code"
             }
-            Self::TooLarge { .. } => {
+            Self::Failed { .. } | Self::TooLarge { .. } => {
                 "keep large data in files; an operator can raise `size-mb` in [templates]"
             }
             Self::TooMany => "delete templates that are no longer used",

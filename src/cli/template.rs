@@ -13,8 +13,8 @@ use super::Exit;
 use super::args::LanguageArg;
 use super::exec::{report_refusal, usage_error};
 use super::http_client::{self, Reply};
-use super::run_options::RunOptionArgs;
 use super::project::Project;
+use super::run_options::RunOptionArgs;
 use super::server::Server;
 use super::session::{self, parse, percent_encode};
 use super::source::{self, Source};
@@ -131,7 +131,7 @@ impl CreateArgs {
             code,
             language,
             input: source::json("--input", self.input.clone())?,
-files,
+            files,
             heap: self.heap.clone(),
             description: self.description.clone(),
             shared: self.shared.then_some(true),

@@ -47,7 +47,11 @@ impl Project {
 
     /// Like [`Self::collect`] for a template's setup, which always runs as a script so that its names become globals.
     /// `given_files` are the paths of `--file`, relative to the current directory.
-    pub fn collect_setup(argument: &str, source: Source, given_files: &[String]) -> Result<Self, Error> {
+    pub fn collect_setup(
+        argument: &str,
+        source: Source,
+        given_files: &[String],
+    ) -> Result<Self, Error> {
         let current = Path::new(".");
         let directory = current.canonicalize().map_err(unreadable(current))?;
         let file = directory.join(argument);
@@ -55,17 +59,35 @@ impl Project {
         let is_workspace_path = |specifier: &str| {
             let imported = directory.join(specifier);
             specifier.starts_with("./")
-                && given_files.iter().map(|given| directory.join(given)).any(|given| {
-                    given.starts_with(&imported) || given.with_extension("") == imported.with_extension("")
-                })
+                && given_files
+                    .iter()
+                    .map(|given| directory.join(given))
+                    .any(|given| {
+                        given.starts_with(&imported)
+                            || given.with_extension("") == imported.with_extension("")
+                    })
         };
-        if file.parent() != Some(&directory) && scan::scan(&source.code).specifiers.into_iter().any(is_workspace_path) {
-            return Ok(Self { source, is_module: false, files: BTreeMap::new(), warnings: Vec::new() });
+        if file.parent() != Some(&directory)
+            && scan::scan(&source.code)
+                .specifiers
+                .into_iter()
+                .any(is_workspace_path)
+        {
+            return Ok(Self {
+                source,
+                is_module: false,
+                files: BTreeMap::new(),
+                warnings: Vec::new(),
+            });
         }
         Self::collect_entry(argument, source, Some(&directory))
     }
 
-    fn collect_entry(argument: &str, mut source: Source, setup_directory: Option<&Path>) -> Result<Self, Error> {
+    fn collect_entry(
+        argument: &str,
+        mut source: Source,
+        setup_directory: Option<&Path>,
+    ) -> Result<Self, Error> {
         let path = Path::new(argument);
         let mut gathered = FileCollector::default();
         let mut is_module = false;
@@ -75,11 +97,16 @@ impl Project {
             let by_name =
                 language_of(&file).or(file.extension().is_none().then_some(LanguageArg::Auto));
             // Only the module loader compiles JSX.
-            is_module = setup_directory.is_none() && by_name == Some(source.language)
+            is_module = setup_directory.is_none()
+                && by_name == Some(source.language)
                 && (has_jsx(&file) || scan::scan(&source.code).is_module);
             let mut root = root_of(&file);
             // Outside a marked project, a setup's imports get the paths that `--file` would give them.
-            if let Some(directory) = setup_directory && root.starts_with(directory) && marked_root(root).is_none() && !is_shared_directory(directory) {
+            if let Some(directory) = setup_directory
+                && root.starts_with(directory)
+                && marked_root(root).is_none()
+                && !is_shared_directory(directory)
+            {
                 root = directory;
             }
             let main = file.strip_prefix(root).unwrap_or(&file);
@@ -99,7 +126,9 @@ impl Project {
                 source.language = LanguageArg::JavaScript;
             } else if main.contains('/') && !gathered.files.is_empty() {
                 source.code = match source.code.strip_prefix("#!") {
-                    _ if !scan::scan(&source.code).is_module => format!("{}\n;{marker}", source.code),
+                    _ if !scan::scan(&source.code).is_module => {
+                        format!("{}\n;{marker}", source.code)
+                    }
                     // The marker must precede the script's own imports.
                     Some(rest) => format!("{marker}//{rest}"),
                     None => format!("{marker}{}", source.code),

@@ -228,13 +228,25 @@ async fn a_setup_file_brings_its_imports_and_an_oversized_one_names_the_limit() 
     write("t/l.js", "export { n } from './m.js'");
     write("t/m.js", "export const n = 7");
     let config = directory.path().join("config.toml");
-    let node = Node::start(&[UNVERIFIED, "--delta-bytes-max", "16777216", "--config", config.to_str().unwrap()]).await;
+    let node = Node::start(&[
+        UNVERIFIED,
+        "--delta-bytes-max",
+        "16777216",
+        "--config",
+        config.to_str().unwrap(),
+    ])
+    .await;
     let client = client_of(&node).await;
     let create = async |setup: &str, flags: &str| {
         write("t/s.js", setup);
         let mut command = program();
-        command.current_dir(&directory).env("MCP_V8_URL", node.url(""));
-        run(command.args(["template", "create", "x", "t/s.js"]).args(flags.split_whitespace())).await
+        command
+            .current_dir(&directory)
+            .env("MCP_V8_URL", node.url(""));
+        run(command
+            .args(["template", "create", "x", "t/s.js"])
+            .args(flags.split_whitespace()))
+        .await
     };
     for (setup, flags) in [
         ("import { n } from './l.js'", "--file t/l.js"),

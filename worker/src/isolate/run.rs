@@ -11,6 +11,9 @@ use crate::positions::with_source_positions;
 use crate::prelude::Prelude;
 use crate::run_state::State;
 
+const UNCALLED_FUNCTION_WARNING: &str = "the result is a function, which was not called; to run it, send its body as the \
+    code (top-level `await` works), or call it: `await (async () => { … })()`";
+
 /// The state of one run. It uses local handles in a scope that ends with the run, because global handles live on
 /// separate pages, which would add to a session's delta on every run.
 pub(super) struct Evaluator<'r, 's, 'i> {
@@ -136,6 +139,12 @@ impl<'s> Evaluator<'_, 's, '_> {
             }
             _ => Err(failure),
         });
+        if outcome
+            .as_ref()
+            .is_ok_and(|value| self.is_uncalled_program(*value, &run.code))
+        {
+            done.warnings.push(UNCALLED_FUNCTION_WARNING.to_owned());
+        }
         let outcome = outcome.and_then(|value| self.render(value, run, &mut done));
         if let Err(failure) = outcome {
             done.error = Some(match failure {
@@ -148,6 +157,18 @@ impl<'s> Evaluator<'_, 's, '_> {
         self.state.rejections.borrow_mut().clear();
         self.state.handled_late.borrow_mut().clear();
         done
+    }
+
+    /// Whether the result is a function literal that nothing can call later. Other services expect code in that form.
+    fn is_uncalled_program(&self, value: v8::Local<'s, v8::Value>, code: &str) -> bool {
+        if !value.is_function() {
+            return false;
+        }
+        let mut lines = code.lines().map(str::trim_start);
+        let first_line = lines.find(|line| !line.is_empty() && !line.starts_with(['/', '*']));
+        let is_literal =
+            first_line.is_some_and(|line| line.starts_with("async") || line.starts_with('('));
+        is_literal || (self.is_last_run && value.is_async_function())
     }
 
     fn render(

@@ -40,7 +40,10 @@ const SYSTEM_PATHS: &[&str] = &[
 ];
 
 /// Symbolic links and their targets. Commands use UTC, like JavaScript.
-const LINKS: [(&str, &str); 2] = [("/etc/mtab", "/proc/self/mounts"), ("/etc/localtime", "/usr/share/zoneinfo/UTC")];
+const LINKS: [(&str, &str); 2] = [
+    ("/etc/mtab", "/proc/self/mounts"),
+    ("/etc/localtime", "/usr/share/zoneinfo/UTC"),
+];
 
 /// The kernel's views of the host. The sandbox has its own `/proc` and `/dev`, and no `/sys`.
 const KERNEL_PATHS: [&str; 2] = ["/proc", "/sys"];
@@ -68,7 +71,10 @@ impl Layout {
             }
         }
         for (path, target) in LINKS {
-            let is_configured = config.read_only_paths.iter().any(|visible| Path::new(path).starts_with(visible));
+            let is_configured = config
+                .read_only_paths
+                .iter()
+                .any(|visible| Path::new(path).starts_with(visible));
             if !is_configured {
                 options.extend(["--symlink".into(), target.into(), path.into()]);
             }
@@ -153,9 +159,12 @@ pub(super) fn generated_files() -> [(&'static str, String); 6] {
             format!("user:x:{INNER_ID}:\nnogroup:x:65534:\n"),
         ),
         ("/etc/hosts", hosts.to_owned()),
-("/etc/hostname", "sandbox\n".to_owned()),
-("/etc/networks", "default 0.0.0.0\nloopback 127.0.0.0\nlink-local 169.254.0.0\n".to_owned()),
-("/etc/shells", "/bin/sh\n/bin/bash\n".to_owned()),
+        ("/etc/hostname", "sandbox\n".to_owned()),
+        (
+            "/etc/networks",
+            "default 0.0.0.0\nloopback 127.0.0.0\nlink-local 169.254.0.0\n".to_owned(),
+        ),
+        ("/etc/shells", "/bin/sh\n/bin/bash\n".to_owned()),
     ]
 }
 

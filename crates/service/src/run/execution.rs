@@ -94,8 +94,8 @@ struct ExecutionWire {
     calls: Vec<CallRecord>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     delivered: Option<Arc<RunAttachments>>,
-#[serde(default, skip_serializing_if = "Option::is_none")]
-exit_code: Option<i32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exit_code: Option<i32>,
 }
 
 impl From<Execution> for ExecutionWire {
@@ -121,7 +121,7 @@ impl From<Execution> for ExecutionWire {
             called_out: reply.called_out,
             calls: reply.calls,
             delivered: reply.delivered,
-exit_code: reply.exit_code,
+            exit_code: reply.exit_code,
         }
     }
 }
@@ -149,7 +149,7 @@ impl From<ExecutionWire> for Execution {
                 called_out: wire.called_out,
                 calls: wire.calls,
                 delivered: wire.delivered,
-exit_code: wire.exit_code,
+                exit_code: wire.exit_code,
                 ..StoredReply::new(wire.status)
             },
         }

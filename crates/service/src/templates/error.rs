@@ -71,7 +71,9 @@ fn describe(error: &ExecutionError) -> String {
     let line = error.line.map(|line| format!(" (line {line})"));
     let limit = if is_too_large(error) {
         "; a setup's changes are limited by `size-mb` in [templates], and to 256 MiB after compression"
-    } else { "" };
+    } else {
+        ""
+    };
     format!(
         "{}: {}{}{limit}",
         error.name,

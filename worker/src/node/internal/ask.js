@@ -14,6 +14,13 @@ exports.COMMAND = 9;
 
 const UNHEARD = { code: "EIO", message: "the node that runs this code is older than its engine: update it" };
 
+/** The node's JSON parser rejects lone surrogates, which `stringify` writes as escapes. @param {object} request */
+const encode = (request) => {
+  const json = stringify(request);
+  if (!json.includes("\\ud")) return json;
+  return stringify(request, (_, value) => (typeof value === "string" ? value.toWellFormed() : value));
+};
+
 /**
  * @param {number} topic
  * @param {object} request
@@ -24,6 +31,6 @@ const UNHEARD = { code: "EIO", message: "the node that runs this code is older t
 exports.ask = (topic, request, body, target) => {
   if (shared[WORKSPACE_MB] === 0) return { reply: { error: UNHEARD }, bytes: undefined };
   shared[UNTIDY] = 1;
-  const told = askNode(topic, stringify(request), ArrayBuffer.isView(body) ? [body] : body, target);
+  const told = askNode(topic, encode(request), ArrayBuffer.isView(body) ? [body] : body, target);
   return { reply: parse(told[0]), bytes: told[1] };
 };

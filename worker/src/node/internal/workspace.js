@@ -23,7 +23,7 @@ const change = onPaths("chdir", (from, to) => {
 });
 
 /** `process.chdir`, with its errors. @param {string} path */
-exports.changeDirectory = (path) => change(cwd(), path);
+exports.changeDirectory = (path) => change(cwd(), path.toWellFormed());
 
 /** The run is over: memory keeps no more of files than it has to. */
 exports.tidy = () => {

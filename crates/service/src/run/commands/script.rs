@@ -158,7 +158,11 @@ impl ScriptOutcome {
         StoredReply {
             exit_code,
             error,
-warnings: self.warning.iter().map(|warning| clip(warning).to_owned()).collect(),
+            warnings: self
+                .warning
+                .iter()
+                .map(|warning| clip(warning).to_owned())
+                .collect(),
             ..StoredReply::new(status)
         }
     }

@@ -7,7 +7,7 @@ const {
 const { bytesOf, createSearchParams, streams } = internal;
 const { bytesOf: bytesOfBlob, isBlob, typeOf } = internal.blobs;
 const { Body } = internal.bodies;
-const { copy } = internal.bytes;
+const { copy, isBytes } = internal.bytes;
 const { entriesOf } = internal.forms;
 const { parameterOf } = internal.mime;
 const { read: readMultipart, write: writeMultipart } = internal.multipart;
@@ -27,6 +27,12 @@ const isSearchParams = (value) => {
   } catch {
     return false;
   }
+};
+
+/** Node converts the chunks of an async iterable with `Buffer.from`. @param {unknown} chunk */
+const chunkBytes = (chunk) => {
+  if (typeof chunk === "string") return utf8Encode(chunk);
+  return isBytes(chunk) ? chunk : copy(internal.modules.requireBuiltin("buffer").Buffer.from(chunk));
 };
 
 /**
@@ -58,7 +64,7 @@ const from = (init, what) => {
     }
     if (isSearchParams(init)) return new Body(utf8Encode(queryOf(init)), `${FORM_TYPE};charset=UTF-8`);
     // Not in the standard, but Node takes these too.
-    if (typeof init[SymbolAsyncIterator] === "function") return Body.ofStream(streams.streamOf(init));
+    if (typeof init[SymbolAsyncIterator] === "function") return Body.ofStream(streams.streamOf(init, chunkBytes));
   }
   return new Body(utf8Encode(toUSVString(init)), "text/plain;charset=UTF-8");
 };

@@ -25,6 +25,9 @@ const EXTENSIONS = {
 };
 const lookup = () => requireBuiltin("internal:modules/lookup");
 
+/** Without a parent, a module that tests `module.parent` would run as the main program. @param {string} file */
+const anonymousParent = (file) => new (requireBuiltin("module"))(requireBuiltin("internal:modules/files").pathOf(file));
+
 const load = (id, file, module) => {
   const address = resolve(id, true, file);
   if (StringPrototypeStartsWith(address, "node:")) {
@@ -32,7 +35,7 @@ const load = (id, file, module) => {
     return id !== address && cache[id] !== undefined ? cache[id].exports : requireBuiltin(address);
   }
   const { requireFile } = requireBuiltin("internal:modules/commonjs");
-  return requireFile(address, id, file ?? MAIN_FILE, module ?? modules.main);
+  return requireFile(address, id, file ?? MAIN_FILE, module ?? modules.main ?? anonymousParent(file ?? MAIN_FILE));
 };
 
 /**

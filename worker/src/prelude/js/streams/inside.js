@@ -167,7 +167,7 @@ streams.readAll = (stream, take, done, failed) => {
   new ReadAll(acquireReader(recordOf(stream)), take, done, failed).run();
 };
 streams.openReader = (stream) => new OpenReader(acquireReader(recordOf(stream)));
-streams.streamOf = (iterable) => shellOf(streams.streamFrom(iterable));
+streams.streamOf = (iterable, convert) => shellOf(streams.streamFrom(iterable, convert));
 streams.tee = (stream) => {
   const branches = streams.teeStream(recordOf(stream), true);
   branches[0] = shellOf(branches[0]);

@@ -150,14 +150,14 @@ const openIterator = (iterable) => {
   return { iterator, isAsync, next: iterator.next };
 };
 
-streams.streamFrom = (iterable) => {
+streams.streamFrom = (iterable, convert = (chunk) => chunk) => {
   const { isAsync, iterator, next } = openIterator(iterable);
   const record = new Readable();
   const give = (result) => {
     const { done } = requireResult(result);
     if (done) record.controller.close();
-    else if (isAsync) record.controller.enqueue(result.value);
-    else return PromisePrototypeThen(promiseOf(result.value), (value) => record.controller.enqueue(value));
+    else if (isAsync) record.controller.enqueue(convert(result.value));
+    else return PromisePrototypeThen(promiseOf(result.value), (value) => record.controller.enqueue(convert(value)));
     return undefined;
   };
   const source = {

@@ -140,7 +140,13 @@ impl Sandbox {
         for hosts in &spec.host_lists {
             policy = policy.narrowed(hosts)?;
         }
-        let proxy = Proxy::new(self.0.egress.clone(), policy, spec.before_connect.clone());
+        let proxy = Proxy::new(
+            self.0.egress.clone(),
+            policy,
+            spec.before_connect.clone(),
+            spec.lease.clone(),
+        );
+        spec.lease.held().await;
         RunningCommand::start(Arc::clone(&self.0), spec, proxy).await
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use egress::policy::{Destination, Policy};
-use egress::{Egress, Failure, FailureCode};
+use egress::{Egress, Failure, FailureCode, TaskLease};
 use futures::future::BoxFuture;
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
@@ -46,15 +46,22 @@ pub(super) struct Proxy {
     /// `[commands] allow-net`, narrowed by the session and the request.
     policy: Arc<Policy>,
     before_connect: Option<BeforeConnect>,
+    lease: TaskLease,
     denials: Mutex<Vec<String>>,
 }
 
 impl Proxy {
-    pub fn new(egress: Egress, policy: Arc<Policy>, before_connect: Option<BeforeConnect>) -> Self {
+    pub fn new(
+        egress: Egress,
+        policy: Arc<Policy>,
+        before_connect: Option<BeforeConnect>,
+        lease: TaskLease,
+    ) -> Self {
         Self {
             egress,
             policy,
             before_connect,
+            lease,
             denials: Mutex::default(),
         }
     }
@@ -127,7 +134,7 @@ impl Proxy {
             let message = "the proxy accepts only CONNECT HOST:PORT and absolute http:// URLs";
             Failure::new(FailureCode::InvalidRequest, message)
         })?;
-        let mut upstream = Box::pin(self.connect(&to)).await?;
+        let mut upstream = self.lease.guard(Box::pin(self.connect(&to)).await?);
         if request.method() == Method::CONNECT {
             let upgrade = hyper::upgrade::on(&mut request);
             start(Box::pin(async move {

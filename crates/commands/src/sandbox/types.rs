@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use egress::Failure;
+use egress::{Failure, TaskLease};
 use futures::future::BoxFuture;
 
 /// Where a command sees the session's files.
@@ -35,6 +35,8 @@ pub struct CommandSpec {
     pub host_lists: Vec<Vec<String>>,
     /// Records that the command is about to use the network.
     pub before_connect: Option<BeforeConnect>,
+    /// The command starts, and the proxy forwards its data, only while this is held.
+    pub lease: TaskLease,
 }
 
 impl CommandSpec {
@@ -50,6 +52,7 @@ impl CommandSpec {
             hidden_directories: Vec::new(),
             host_lists: Vec::new(),
             before_connect: None,
+            lease: TaskLease::default(),
         }
     }
 }

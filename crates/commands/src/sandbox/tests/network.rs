@@ -180,3 +180,25 @@ async fn a_command_can_reach_its_own_server() {
         print readline $server->accept'";
     assert_eq!(fixture.stdout(script).await, "hello");
 }
+
+#[tokio::test]
+async fn forwards_nothing_after_the_lease_has_lapsed() {
+    if !super::can_run_commands() {
+        return;
+    }
+    let server = Server::start("127.0.0.2").await;
+    let address = &server.address;
+    let fixture = allowing(&NetConfig::default(), &[address]).await;
+    let mut spec = fixture.spec(&format!(
+        "for mode in --no-proxytunnel --proxytunnel; do curl -s -m 0.5 $mode http://{address}/; echo $?; done"
+    ));
+    // Only the check that starts the command succeeds.
+    let checks = AtomicU32::new(0);
+    spec.lease = egress::TaskLease::new(move || checks.fetch_add(1, Ordering::SeqCst) == 0);
+    let output = run(&fixture, spec).await;
+    assert_eq!(
+        output.stdout, "28\n28\n",
+        "both requests time out: {output:?}"
+    );
+    assert!(server.requests().iter().all(String::is_empty));
+}

@@ -1,5 +1,8 @@
 //! Tests of WebSocket calls.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use axum::http::{HeaderValue, Response, StatusCode};
 use futures::{SinkExt as _, StreamExt as _};
 use http_body_util::{BodyExt as _, Empty};
@@ -175,4 +178,29 @@ async fn reports_failed_handshake() {
         assert_eq!(answer.error().0, code);
         assert_eq!(answer.record.method, "WEBSOCKET");
     }
+}
+
+#[tokio::test]
+async fn requests_and_messages_wait_for_the_lease() {
+    let host = host(|mut socket| async move {
+        let message = socket.next().await.unwrap().unwrap();
+        socket.send(message).await.unwrap();
+    })
+    .await;
+    // The lease is held at every third check, so the count shows that each write has waited for it.
+    let checks = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&checks);
+    let mut caller = Caller::new();
+    caller.call_context.lease =
+        crate::TaskLease::new(move || counter.fetch_add(1, Ordering::SeqCst) % 3 == 2);
+    let post = json!({"method": "POST", "url": format!("http://{}/", host.address)});
+    assert_eq!(caller.fetch(&post, b"").await.text(), "speak up");
+    assert_eq!(checks.load(Ordering::SeqCst), 3);
+    let request = json!({"url": format!("ws://{}/", host.address), "protocols": ["chat"]});
+    let mut code = caller.begin(true, &request, None);
+    code.answer().await;
+    assert_eq!(checks.load(Ordering::SeqCst), 6);
+    code.send(b"pay", true, None).await;
+    assert_eq!(code.piece().await.bytes, b"pay");
+    assert_eq!(checks.load(Ordering::SeqCst), 9);
 }

@@ -269,6 +269,7 @@ impl LiveCommands {
             cwd: command.cwd,
             extra_mounts: self.node.dependency_mounts(&checkout).await,
             host_lists: self.host_lists.clone(),
+            lease: calls.lease.clone(),
             before_connect: Some(record_side_effect(calls, log_entry)),
             ..CommandSpec::new(command.program, command.args, checkout.workspace())
         };

@@ -2,7 +2,10 @@
 
 use std::fs;
 use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use egress::TaskLease;
 use mcp_client::ErrorKind;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -111,5 +114,35 @@ async fn sends_the_current_secret_and_explains_wrong_settings() {
     assert_mentions(&ada["authorization"], "Bearer mcpv8_TOKEN_");
     let bob = client.of("bob", None).ok("s.whoami").await["headers"].take();
     assert_ne!(ada["mcp-session-id"], bob["mcp-session-id"]);
+    client.servers.close().await;
+}
+
+#[tokio::test]
+async fn neither_transport_writes_a_call_without_the_lease() {
+    let setup = Setup::new();
+    let (_server, url) = serve(&setup, &[]).await;
+    let client = setup.client(&format!(
+        "[mcp_servers.s]\nurl = '{url}'{}",
+        setup.table("stdio", &[])
+    ));
+    for tool in ["s.count", "stdio.count"] {
+        let checks = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&checks);
+        let renewed = usize::MAX / 2;
+        let mut lapsed = client.clone();
+        lapsed.lease = TaskLease::new(move || counter.fetch_add(1, Ordering::SeqCst) >= renewed);
+        let other_caller = async {
+            wait_until("the call waits", async || checks.load(Ordering::SeqCst) > 3).await;
+            assert_eq!(client.ok(tool).await["count"], 1);
+        };
+        tokio::select! {
+            result = lapsed.call(tool, json!({})) => panic!("the call ended: {result:?}"),
+            () = other_caller => {}
+        }
+        // The renewal releases a waiting call, but not the abandoned one.
+        checks.store(renewed - 4, Ordering::SeqCst);
+        assert_eq!(lapsed.ok(tool).await["count"], 2);
+        assert_eq!(client.ok(tool).await["count"], 3);
+    }
     client.servers.close().await;
 }

@@ -1,5 +1,6 @@
 //! End-to-end tests of calls from code to the tools of other MCP servers.
 
+mod fidelity;
 mod programs;
 mod rights;
 mod run_options;

@@ -62,3 +62,24 @@ async fn a_crash_repeats_only_safe_calls() {
         [2, 1, 1]
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_resumed_task_keeps_the_server_of_its_session() {
+    let server = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mcp/upstream.py");
+    let settings =
+        format!("[mcp_servers.cart]\ncommand = 'python3'\nargs = ['{server}']\nper = 'session'");
+    let shop = Shop::start(&settings, "").await;
+    let count = "(await tools.cart.count()).count";
+    assert_eq!(shop.result(json!({"session": "s", "code": count})).await, 1);
+    let code = format!("{count}; await sleep('3s'); {count}");
+    let task = shop
+        .post("/api/tasks", json!({"session": "s", "code": code}))
+        .await;
+    let ended = wait_for_task_end(&shop.node.url(""), &task).await;
+    assert_eq!(ended["report"]["result"], 3, "{ended}");
+    assert_eq!(
+        shop.result(json!({"session": "other", "code": count}))
+            .await,
+        1
+    );
+}

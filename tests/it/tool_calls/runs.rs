@@ -87,6 +87,8 @@ async fn code_calls_and_searches_tools() {
     // A migration answers calls and lists from what the original run recorded.
     let code = "const paid = await tools.shop.pay({ invoice: '1' }), names = ALL_TOOLS; [paid, names.length]";
     shop.result(json!({"session": "s", "code": code})).await;
+    let code = "const { id } = await tools.shop.reply({ result: { structuredContent: { id: 2n ** 64n + 1n } } })";
+    shop.result(json!({"session": "s", "code": code})).await;
     let url = shop.node.url("");
     let migrated = run(program().args([
         "session", "--json", "--url", &url, "migrate", "s", "--force",
@@ -99,6 +101,10 @@ async fn code_calls_and_searches_tools() {
         "{migrated:?}"
     );
     assert_eq!(shop.logged("pay"), 1);
+    assert_eq!(
+        shop.result(json!({"session": "s", "code": "id"})).await,
+        "18446744073709551617"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

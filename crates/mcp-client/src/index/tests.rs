@@ -232,3 +232,30 @@ fn search_ranks_names_above_descriptions() {
     assert_eq!(found("").len(), 4);
     assert!(found("weather").is_empty());
 }
+
+#[test]
+fn search_finds_words_in_other_languages_and_in_compounds() {
+    let cases = [
+        ("查询城市的天气预报", "天气"),
+        ("创建Jira工单", "jira"),
+        ("购买火车票", "票"),
+        ("ファイルを検索します", "ファイル検索"),
+        ("날씨를 조회합니다", "날씨"),
+        ("พยากรณ์อากาศวันนี้", "อากาศ"),
+        ("Прогноз погоды", "погода"),
+        ("Donne la météo", "meteo"),
+        ("Liefert die Wettervorhersage", "Wetter"),
+        ("getHTTPStatus", "status"),
+    ];
+    let tools = cases.iter().enumerate().map(|(number, (description, _))| {
+        json!({"name": number.to_string(), "description": description, "inputSchema": {}})
+    });
+    let index = index(tools.collect());
+    for (number, (_, query)) in cases.iter().enumerate() {
+        let found: Vec<_> = search(index.tools(), query)
+            .iter()
+            .map(|tool| tool.name())
+            .collect();
+        assert_eq!(found, [number.to_string()], "{query}");
+    }
+}

@@ -1,5 +1,5 @@
-# One image for users and for the tests. Only what Docker's older builder knows too: no cache mounts.
-# The compiler always runs natively, and cross-compiles if necessary. The older builder sets no platform variables.
+# The image for users and for the tests. It avoids cache mounts, which Docker's legacy builder does not support.
+# The compiler always runs natively, and cross-compiles if necessary. The legacy builder sets no platform variables.
 FROM --platform=${BUILDPLATFORM:-linux} rust:1.95-slim-bookworm AS tools
 # The build downloads V8 with curl, and collects the licence notices with Python.
 RUN apt-get update \
@@ -17,7 +17,7 @@ RUN architecture=$(echo "${TARGETARCH:-$(uname -m)}" | sed 's/amd64/x86_64/; s/a
       && rustup target add "$architecture-unknown-linux-gnu"; \
     fi
 COPY . .
-# What `mcp-v8 --version` tells beside the version, since there is no repository here:
+# The commit that `mcp-v8 --version` prints. The build context has no Git repository, so pass it:
 #   docker build --build-arg BUILD_COMMIT="$(git log -1 --format='%h %cs')" .
 ARG BUILD_COMMIT
 RUN program=$(packaging/build "$(cat /architecture)") && ln "$program" mcp-v8
@@ -26,8 +26,8 @@ RUN mkdir licences \
  && python3 packaging/licences.py "$(cat /architecture)" >licences/THIRD-PARTY
 
 FROM debian:bookworm-slim
-# The init passes signals on and reaps what is orphaned, which a process with the number 1 must do. Buckets are reached
-# by https, which needs the authorities' certificates. A volume takes over whose the directory is that it is mounted at.
+# Tini runs as PID 1 to forward signals and reap orphans. HTTPS requests need the root certificates.
+# A new volume inherits the owner of its mount point, so the data directories are created here.
 # Bubblewrap and git are for shell commands (docs/commands-setup.md).
 RUN apt-get update \
  && apt-get install -y --no-install-recommends bubblewrap ca-certificates git netbase tini \
@@ -38,9 +38,9 @@ RUN apt-get update \
 COPY --from=build /src/mcp-v8 /usr/local/bin/mcp-v8
 COPY --from=build /src/licences /usr/share/doc/mcp-v8
 
-# Defaults by environment and not by the command, so that they hold as well for
-# `docker run IMAGE mcp-v8 --http-port 3000`, which replaces the command. In a container the network
-# decides who reaches the port, so every host name is allowed. `docker stop` kills after 10 seconds.
+# The defaults are variables so that they still apply if the command is replaced, as in
+# `docker run IMAGE mcp-v8 --http-port 3000`. The container's network controls access to the port, so all host names
+# are allowed. The drain timeout is shorter than the 10 seconds after which `docker stop` kills the process.
 ENV MCP_V8_HTTP_PORT=8080 \
     MCP_V8_BIND_HOST=0.0.0.0 \
     MCP_V8_ALLOWED_HOSTS=* \

@@ -9,6 +9,7 @@ pub mod blobs;
 mod capability;
 pub mod client_calls;
 mod cluster_code;
+mod diff;
 pub mod engines;
 pub mod executions;
 pub mod files;

@@ -6,9 +6,9 @@
 //! between the caller and blob storage, without passing through a worker.
 
 mod archive;
-mod diff;
+mod compare;
 mod error;
-mod patch;
+mod patch_limits;
 mod upload;
 
 use std::ops::Range;
@@ -23,9 +23,10 @@ use supervisor::RunLimits;
 use tokio::sync::Semaphore;
 use worker_protocol::RunFileSettings;
 
-pub use self::diff::{DiffRequest, FileDifference, SessionDiff};
+pub use self::compare::{DiffRequest, FileDifference, SessionDiff};
 pub use self::error::Error;
-pub use self::patch::{PatchOmission, quoted_path};
+pub use self::patch_limits::PatchOmission;
+pub use crate::diff::quoted_path;
 pub use self::upload::{Upload, UploadFormat};
 use super::executions::Executions;
 use super::run::{ExecutionRequest, Language};
@@ -82,7 +83,7 @@ impl Files {
             executions,
             sessions,
             uploads,
-            diffs: Arc::new(Semaphore::new(diff::DIFFS_MAX)),
+            diffs: Arc::new(Semaphore::new(compare::DIFFS_MAX)),
         }
     }
 

@@ -9,11 +9,9 @@ use super::directory::{is_git_path, is_plain_path, is_staging_path};
 use super::history::ChangeSet;
 use super::ignore::{PathFilter, WorkspaceRules};
 use super::repository::{self, INDEX_BYTES_MAX, RULES_BYTES_MAX};
-use super::version::{FileChange, FileKind, FileVersion};
+use crate::diff::{FileChange, FileKind, FileVersion, Listing, differing_entries, is_unchanged};
 use super::{Error, Projects, Workspace, blocking};
 use crate::workspace::Entry;
-
-type Listing = BTreeMap<String, Entry>;
 
 /// The result of comparing a workspace with its starting state.
 #[derive(Default)]
@@ -21,21 +19,6 @@ pub(super) struct Comparison {
     pub changed: ChangeSet,
     /// The new files that do not belong to the project, those nearest to the root first.
     pub omitted: Vec<String>,
-}
-
-fn kind_of(entry: &Entry) -> FileKind {
-    match entry.target {
-        Some(_) => FileKind::Link,
-        None => FileKind::of_mode(entry.mode),
-    }
-}
-
-fn is_same(old: Option<&Entry>, new: Option<&Entry>) -> bool {
-    old.zip(new).is_some_and(|(old, new)| {
-        kind_of(old) == kind_of(new)
-            && old.target == new.target
-            && (old.target.is_some() || old.is_stored_like(new))
-    })
 }
 
 fn file_name(path: &str) -> &str {
@@ -73,7 +56,7 @@ impl Projects {
             let start = before
                 .get(path)
                 .filter(|start| start.modified_ms == entry.modified_ms);
-            is_same(start, Some(&*entry))
+            is_unchanged(start, Some(&*entry))
         });
         before.retain(|path, _| !template.contains_key(path));
 
@@ -85,9 +68,8 @@ impl Projects {
         let mut paths = Vec::new();
         let mut new_paths = Vec::new();
         let mut omitted = Vec::new();
-        for path in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
-            let new = after.get(path);
-            if is_same(before.get(path), new) || is_git_path(path) {
+        for (path, _, new) in differing_entries(&before, &after) {
+if is_git_path(path) {
                 continue;
             }
             if is_linked(&before, path) || is_staging_path(path) {
@@ -97,7 +79,7 @@ impl Projects {
                 return Err(Error::io(path, io::ErrorKind::InvalidFilename));
             } else if before.contains_key(path) || applied.contains_key(&path[..]) {
                 paths.push(path.clone());
-            } else if !is_same(template.get(path), new) {
+            } else if !is_unchanged(template.get(path), new) {
                 new_paths.push(path.clone());
             }
         }
@@ -184,7 +166,7 @@ impl Projects {
             None => Box::pin(self.files.contents(entry)).await?,
         };
         Ok(Some(FileVersion {
-            kind: kind_of(entry),
+            kind: FileKind::of_entry(entry),
             bytes: bytes.into(),
         }))
     }

@@ -10,7 +10,7 @@ use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, ResolveFlags, Uid};
 use rustix::io::Errno;
 
 use super::Error;
-use super::version::{FileKind, FileVersion};
+use crate::diff::{FileKind, FileVersion};
 
 /// The prefix of the lock directory, and of the staging directories that release 0.3.0 left after a crash.
 const STAGING_PREFIX: &str = ".mcp-v8-apply-";

@@ -11,7 +11,7 @@ use super::directory::ProjectDirectory;
 use super::history::{ApplyHistory, ChangeSet};
 use super::lock::{Contender, HEARTBEAT_INTERVAL, LOCK_DIRECTORY, ProjectLock};
 use super::transaction::Transaction;
-use super::version::FileChange;
+use crate::diff::FileChange;
 use super::{Error, Projects, Workspace, blocking, merge};
 
 /// How long a request waits for the lock. This is enough to take over from a frozen node.

@@ -8,7 +8,7 @@ use cluster::proto::{self, ProjectChanges};
 use prost::Message as _;
 
 use super::directory::is_plain_path;
-use super::version::{FileChange, FileKind, FileVersion};
+use crate::diff::{FileChange, FileKind, FileVersion};
 use crate::sessions::HeapId;
 
 /// A workspace's changes since its starting state.

@@ -12,7 +12,7 @@ use gix_ignore::glob::{Pattern, wildmatch};
 
 use super::directory::{Occupant, ProjectDirectory};
 use super::repository::{self, RULES_BYTES_MAX, Repository};
-use super::version::{FileChange, FileKind};
+use crate::diff::{FileChange, FileKind};
 use super::{Error, merge};
 
 /// The rules that apply in one directory.

@@ -8,7 +8,7 @@ use similar::{MergeResolution, TextMerge};
 
 use super::Error;
 use super::directory::{Occupant, ProjectDirectory, is_plain_path};
-use super::version::{FileChange, FileKind, FileVersion};
+use crate::diff::{FileChange, FileKind, FileVersion};
 
 /// Larger files are not merged line by line, which bounds the time of a merge.
 pub(super) const TEXT_BYTES_MAX: u64 = 8 << 20;

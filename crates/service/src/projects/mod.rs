@@ -2,7 +2,7 @@
 //!
 //! * `directory`: access to a project that follows no link; `copy`: what a workspace gets of it.
 //! * `ignore`, `repository`: which files belong to a project.
-//! * `version`, `changes`: what a workspace has changed; `patch`: those changes in git's format.
+//! * `changes`: which of a workspace's changes belong to the project.
 //! * `editor`: applies and undoes changes, with `history`, `merge`, `lock`, `transaction` and `slot`. See `DESIGN.md`.
 
 mod changes;
@@ -14,11 +14,9 @@ mod history;
 mod ignore;
 mod lock;
 mod merge;
-mod patch;
 mod repository;
 mod slot;
 mod transaction;
-mod version;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -34,6 +32,7 @@ use self::directory::ProjectDirectory;
 pub(crate) use self::editor::{ApplyId, ChangedPaths, ProjectEditor};
 pub use self::error::Error;
 pub(crate) use self::history::{ApplyHistory, ChangeSet};
+use crate::diff::git_patch;
 use crate::files::Files;
 use crate::sessions::HeapId;
 
@@ -148,8 +147,8 @@ impl Projects {
         let _permit = self.comparisons.acquire().await;
         let changed = self.compare(workspace, &applied).await?.changed;
         let write = move || match since {
-            DiffBase::Start => patch::write(&changed.changes),
-            DiffBase::Apply => patch::write(&changed.since(&applied)),
+            DiffBase::Start => git_patch(&changed.changes),
+            DiffBase::Apply => git_patch(&changed.since(&applied)),
         };
         Ok(blocking(write).await)
     }

@@ -10,7 +10,7 @@ use rustix::io::Errno;
 
 use super::directory::{self, Occupant, is_absent, open_beneath, set_access};
 use super::lock::ProjectLock;
-use super::version::{FileKind, FileVersion};
+use crate::diff::{FileKind, FileVersion};
 
 /// The name of a file while it is being written.
 const PARTIAL: &str = "partial";

@@ -13,7 +13,7 @@ use super::directory::{self, Occupant, is_absent, is_plain_path, parents};
 use super::history::ApplyHistory;
 use super::lock::{LOCK_DIRECTORY, ProjectLock};
 use super::slot::Slot;
-use super::version::{FileChange, FileVersion};
+use crate::diff::{FileChange, FileVersion};
 use super::{Error, merge};
 use crate::blobs::BLOB_BYTES_MAX;
 

@@ -12,7 +12,7 @@ use super::directory::Occupant;
 use super::ignore::{PathFilter, WorkspaceRules};
 use super::lock::{Contender, ProjectLock};
 use super::transaction::Transaction;
-use super::version::{FileChange, FileKind, FileVersion};
+use crate::diff::{FileChange, FileKind, FileVersion};
 use super::*;
 
 type Tree = BTreeMap<String, FileVersion>;
@@ -158,7 +158,7 @@ fn git_and_apply_both_reproduce_any_change() {
         assert!(apply(&ours, &changes).unwrap().is_empty());
 
         let theirs = project(root.path(), "theirs", &before);
-        fs::write(root.path().join("patch"), patch::write(&changes)).unwrap();
+        fs::write(root.path().join("patch"), git_patch(&changes)).unwrap();
         let mut git = Command::new("git");
         git.args(["apply", "--allow-empty", "../patch"])
             .current_dir(&theirs.path);

@@ -2,15 +2,25 @@
 
 use bytes::Bytes;
 
+use crate::workspace::Entry;
+
 /// What git distinguishes of a file's type and mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum FileKind {
+pub(crate) enum FileKind {
     Regular,
     Executable,
     Link,
 }
 
 impl FileKind {
+    /// The kind of a workspace's file or link.
+    pub fn of_entry(entry: &Entry) -> Self {
+        match entry.target {
+            Some(_) => Self::Link,
+            None => Self::of_mode(entry.mode),
+        }
+    }
+
     /// The kind of a regular file with this mode.
     pub fn of_mode(mode: u32) -> Self {
         match mode & 0o100 {
@@ -36,14 +46,14 @@ impl FileKind {
 
 /// The contents of a file, or the target of a link. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct FileVersion {
+pub(crate) struct FileVersion {
     pub kind: FileKind,
     pub bytes: Bytes,
 }
 
 /// A file that was added, changed or deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct FileChange {
+pub(crate) struct FileChange {
     pub path: String,
     pub before: Option<FileVersion>,
     pub after: Option<FileVersion>,

@@ -1,21 +1,17 @@
-//! Writes unified diffs of text files, within limits on size and time.
-
-use std::time::{Duration, Instant};
+//! Decides which files of a comparison get a unified diff, within limits on size.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use similar::TextDiff;
 use utoipa::ToSchema;
 
 use super::{Error, Files};
+use crate::diff::UnifiedDiffer;
 use crate::workspace::{Entry, FileContents};
 
 /// Maximum size of a file that gets a unified diff.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Maximum total size of the files that one request reads for unified diffs.
 const READ_BYTES_MAX: u64 = 32 << 20;
-/// After this long, a request stops searching for minimal diffs. The remaining diffs are correct but may be longer.
-const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Why a file has no unified diff: it is `not_text` (binary, or a symbolic link), it is `too_large` (over 1 MiB), or
 /// the response has reached its size `limit`.
@@ -34,7 +30,7 @@ pub enum PatchOmission {
 pub(super) struct PatchWriter {
     patch_bytes_left: usize,
     read_bytes_left: u64,
-    deadline: Instant,
+    differ: UnifiedDiffer,
 }
 
 impl PatchWriter {
@@ -42,7 +38,7 @@ impl PatchWriter {
         Self {
             patch_bytes_left: patch_bytes_max,
             read_bytes_left: READ_BYTES_MAX,
-            deadline: Instant::now() + SEARCH_TIME_MAX,
+            differ: UnifiedDiffer::start(),
         }
     }
 
@@ -65,8 +61,10 @@ impl PatchWriter {
                 FileContents::Bytes { .. } => return Ok(Err(PatchOmission::NotText)),
             }
         }
-        let (path, deadline, [old, new]) = (path.to_owned(), self.deadline, texts);
-        let work = move || unified_diff(&path, old.as_deref(), new.as_deref(), deadline);
+        let path = path.to_owned();
+let differ = self.differ;
+let [old, new] = texts;
+let work = move || differ.file(&path, old.as_deref(), new.as_deref());
         let patch = tokio::task::spawn_blocking(work).await;
         let patch = patch.expect("comparing texts does not panic");
         let Some(left) = self.patch_bytes_left.checked_sub(patch.len()) else {
@@ -86,57 +84,5 @@ impl PatchWriter {
         let left = self.read_bytes_left.checked_sub(entry.bytes);
         self.read_bytes_left = left.ok_or(PatchOmission::Limit)?;
         Ok(())
-    }
-}
-
-fn unified_diff(path: &str, old: Option<&str>, new: Option<&str>, deadline: Instant) -> String {
-    let name = |side: &str, text: Option<&str>| match text {
-        Some(_) => quoted_path(&format!("{side}/{path}")),
-        None => "/dev/null".to_owned(),
-    };
-    // `diff_lines` would also end a line at a lone carriage return, which `patch` does not.
-    let [old_lines, new_lines] = [old, new].map(|text| {
-        let lines = text.unwrap_or_default().split_inclusive('\n');
-        lines.collect::<Vec<_>>()
-    });
-    let diff = TextDiff::configure()
-        .deadline(deadline)
-        .newline_terminated(true)
-        .diff_slices(&old_lines, &new_lines);
-    diff.unified_diff()
-        .header(&name("a", old), &name("b", new))
-        .to_string()
-}
-
-/// Quotes a path that could otherwise be mistaken for several words or lines, or that could control a terminal.
-pub fn quoted_path(path: &str) -> String {
-    match path.contains(|it: char| it.is_control() || matches!(it, ' ' | '"' | '\\')) {
-        true => format!("{path:?}"),
-        false => path.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn diff(path: &str, old: Option<&str>, new: Option<&str>) -> String {
-        unified_diff(path, old, new, Instant::now() + SEARCH_TIME_MAX)
-    }
-
-    #[test]
-    fn writes_the_format_that_patch_reads() {
-        assert_eq!(
-            diff("x", Some("a\rb\nc\n"), Some("a\rb\nd")),
-            "--- a/x\n+++ b/x\n@@ -1,2 +1,2 @@\n a\rb\n-c\n+d\n\\ No newline at end of file\n"
-        );
-        assert_eq!(
-            diff("x\ny", None, Some("a\n")),
-            "--- /dev/null\n+++ \"b/x\\ny\"\n@@ -0,0 +1 @@\n+a\n"
-        );
-        assert_eq!(
-            diff("x", Some("a\n"), None),
-            "--- a/x\n+++ /dev/null\n@@ -1 +0,0 @@\n-a\n"
-        );
     }
 }

@@ -2,18 +2,14 @@
 
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::time::{Duration, Instant};
 
 use common::util::hex;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use sha1::{Digest as _, Sha1};
-use similar::TextDiff;
 
-use super::version::{FileChange, FileKind, FileVersion};
+use super::{FileChange, FileKind, FileVersion, UnifiedDiffer};
 
-/// After this long, the remaining diffs are still correct but no longer minimal.
-const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
 /// The bytes in one line of a binary patch, and the digits of its base 85.
 const BINARY_LINE_BYTES: usize = 52;
 const DIGITS: &[u8; 85] =
@@ -21,23 +17,24 @@ const DIGITS: &[u8; 85] =
 
 type Side<'a> = Option<&'a FileVersion>;
 
-pub(super) fn write(changes: &[FileChange]) -> Vec<u8> {
-    let (mut patch, deadline) = (String::new(), Instant::now() + SEARCH_TIME_MAX);
+pub(crate) fn git_patch(changes: &[FileChange]) -> Vec<u8> {
+    let mut patch = String::new();
+let differ = UnifiedDiffer::start();
     for change in changes {
         let (before, after) = (change.before.as_ref(), change.after.as_ref());
         let is_link = |it: &FileVersion| it.kind == FileKind::Link;
         // Git writes a change between a file and a link as a deletion and an addition.
         if (before.zip(after)).is_some_and(|(old, new)| is_link(old) != is_link(new)) {
-            write_file(&mut patch, &change.path, before, None, deadline);
-            write_file(&mut patch, &change.path, None, after, deadline);
+            write_file(&mut patch, &change.path, before, None, differ);
+            write_file(&mut patch, &change.path, None, after, differ);
         } else {
-            write_file(&mut patch, &change.path, before, after, deadline);
+            write_file(&mut patch, &change.path, before, after, differ);
         }
     }
     patch.into_bytes()
 }
 
-fn write_file(patch: &mut String, path: &str, old: Side<'_>, new: Side<'_>, deadline: Instant) {
+fn write_file(patch: &mut String, path: &str, old: Side<'_>, new: Side<'_>, differ: UnifiedDiffer) {
     let (a, b) = (quoted("a", path), quoted("b", path));
     let _ = writeln!(patch, "diff --git {a} {b}");
     let mut same_mode = String::new();
@@ -69,15 +66,7 @@ fn write_file(patch: &mut String, path: &str, old: Side<'_>, new: Side<'_>, dead
         &old_id[..12],
         &new_id[..12]
     );
-    // `diff_lines` would also end a line at a lone carriage return, which git does not.
-    let [old_lines, new_lines] =
-        [old_text, new_text].map(|it| it.split_inclusive('\n').collect::<Vec<_>>());
-    let diff = TextDiff::configure()
-        .deadline(deadline)
-        .newline_terminated(true)
-        .diff_slices(&old_lines, &new_lines);
-    let [a, b] = [(old, &a), (new, &b)].map(|(side, name)| side.map_or("/dev/null", |_| name));
-    let _ = write!(patch, "{}", diff.unified_diff().header(a, b));
+    *patch += &differ.named(&a, old.map(|_| old_text), &b, new.map(|_| new_text));
 }
 
 fn mode(version: &FileVersion) -> String {

@@ -1,12 +1,11 @@
 //! Compares the variables and files of two states of a session.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use common::caller::Caller;
 use futures::TryStreamExt as _;
 
-use super::patch::{PatchOmission, PatchWriter};
+use super::patch_limits::{PatchOmission, PatchWriter};
 use super::{Error, Files, PERMIT_TIMEOUT};
+use crate::diff::{Listing, differing_entries};
 use crate::sessions::{self, Comparison, HeapId, Point};
 use crate::workspace::{Entry, EntryKind, FileLookup, FilePath, FileQuery, Refusal};
 
@@ -72,9 +71,6 @@ impl State {
         }
     }
 }
-
-/// The files and symbolic links of a workspace, by path.
-type Listing = BTreeMap<String, Entry>;
 
 impl Files {
     /// Compares two states. Neither is modified.
@@ -147,11 +143,9 @@ impl Files {
     async fn add_files(&self, diff: &mut SessionDiff, request: &DiffRequest) -> Result<(), Error> {
         let before = self.listing(diff.variables.from).await?;
         let after = self.listing(diff.variables.to).await?;
-        let paths: BTreeSet<_> = before.keys().chain(after.keys()).collect();
         let mut patches = request.patch_bytes_max.map(PatchWriter::new);
         let mut compared_bytes_left = COMPARED_BYTES_MAX;
-        for path in paths {
-            let (old, new) = (before.get(path), after.get(path));
+        for (path, old, new) in differing_entries(&before, &after) {
             if let Some((old, new)) = old.zip(new)
                 && self.is_same(old, new, &mut compared_bytes_left).await?
             {

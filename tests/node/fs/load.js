@@ -7,8 +7,9 @@ const { AsyncResource } = require("node:async_hooks");
 const { readFileSync } = require("node:fs");
 const { join } = require("node:path");
 const { runInThisContext } = require("node:vm");
-// These two need --expose-internals.
+// These need --expose-internals.
 const errors = require("internal/errors");
+const { primordials } = require("internal/test/binding");
 const validators = require("internal/validators");
 
 const FOLDER = join(__dirname, "../../../worker/src/node");
@@ -30,6 +31,12 @@ const standIns = {
 const host = { dropBytes() {}, fetchPages() {}, shared: new Int32Array(4) };
 const internal = {
   PACKING: 0, RUN: 1, UNTIDY: 2, WORKSPACE_MB: 3, createTask: (run) => run, modules: {}, queueTask: setImmediate,
+  primordials: {
+    __proto__: primordials,
+    define: (target, key, value, enumerable = false) =>
+      Object.defineProperty(target, key, { value, enumerable, writable: true, configurable: true }),
+    list: () => Object.setPrototypeOf([], null),
+  },
 };
 
 /** The `require` of the built-in modules. */

@@ -6,6 +6,10 @@ const { EACCES, EISDIR, ENOENT, ENOTDIR, because } = require("internal:workspace
 const { makeFile, tagOf, touchContents } = require("internal:workspace/nodes");
 const { FOLLOW, MAKE, NAME, find, get } = require("internal:workspace/paths");
 const tree = require("internal:workspace/tree");
+const { ObjectSetPrototypeOf, StringPrototypeIndexOf, StringPrototypeSlice } = internal.primordials;
+
+// This module loads after user code, which may have put a read-only property with an export's name on `Object.prototype`.
+ObjectSetPrototypeOf(exports, null);
 
 const CHANGED = { code: "changed", text: "" };
 const MOUNTED = because(EACCES, "a symbolic link points into a mounted directory");
@@ -19,8 +23,8 @@ const placeOf = (path, last) => {
 
 /** Makes the directories that lead to a path. @param {string} path */
 const makeWay = (path) => {
-  for (let end = path.indexOf("/"); end !== -1; end = path.indexOf("/", end + 1)) {
-    const directory = path.slice(0, end);
+  for (let end = StringPrototypeIndexOf(path, "/"); end !== -1; end = StringPrototypeIndexOf(path, "/", end + 1)) {
+    const directory = StringPrototypeSlice(path, 0, end);
     const { node } = placeOf(directory, FOLLOW);
     if (node === undefined) tree.makeDirectory(`${ROOT}/${directory}`, 0o755);
     else if (node.entries === null) throw ENOTDIR;
@@ -34,8 +38,14 @@ const clearFor = (path) => {
   return `${ROOT}/${path}`;
 };
 
+/** @param {string[]} tags @param {string} tag */
+const hasTag = (tags, tag) => {
+  for (let i = 0; i < tags.length; i++) if (tags[i] === tag) return true;
+  return false;
+};
+
 const check = ({ if_match: wanted, if_none_match: unwanted } = {}, node) => {
-  const is = (tags) => node !== undefined && (tags === "any" || tags.one_of.includes(tagOf(node)));
+  const is = (tags) => node !== undefined && (tags === "any" || hasTag(tags.one_of, tagOf(node)));
   if ((wanted && !is(wanted)) || (unwanted && is(unwanted))) throw CHANGED;
 };
 
@@ -70,19 +80,20 @@ const kinds = {
 /** What the node is told of a failure at a path. */
 const refusal = (path, failure) => {
   if (failure.text === undefined) throw failure;
-  return { Err: { path, code: failure.code, why: failure.text } };
+  return { __proto__: null, Err: { __proto__: null, path, code: failure.code, why: failure.text } };
 };
 exports.refusal = refusal;
 
 /** @param {{ changes: { kind: string, path: string }[], conditions?: object }} order */
 exports.change = ({ changes, conditions }) => {
   let created = false;
-  for (const change of changes) {
+  for (let i = 0; i < changes.length; i++) {
+    const change = ObjectSetPrototypeOf(changes[i], null);
     try {
       created = kinds[change.kind](change, conditions) === true;
     } catch (failure) {
       return refusal(change.path, failure);
     }
   }
-  return { Ok: { created } };
+  return { __proto__: null, Ok: { __proto__: null, created } };
 };

@@ -3,11 +3,13 @@
 //
 // The last piece of a file stays in memory while there is room: so small files and the ends of logs cost no pack.
 
+const { append, keysOf } = require("internal:workspace/builtins");
 const extents = require("internal:workspace/extents");
 const { EFBIG, noSpace } = require("internal:workspace/failures");
 const { BYTES_MAX, FILE_BYTES_MAX, allBytesMax } = require("internal:workspace/limits");
-const { PACK_BYTES_MAX, store } = require("internal:workspace/packs");
+const { PACK_BYTES_MAX, count, store } = require("internal:workspace/packs");
 const { PACKING, UNTIDY } = internal;
+const { SetPrototypeDelete, TypedArrayPrototypeGetLength } = internal.primordials;
 const { dropBytes, shared } = host;
 
 const PIECE_BYTES = 64 * 1024;
@@ -47,10 +49,14 @@ const hold = (contents, bytes) => {
   held += bytes;
 };
 
-const free = (piece) => void (piece.length >= DROPPED_BYTES_MIN && dropBytes(piece));
+const free = (piece) => void (TypedArrayPrototypeGetLength(piece) >= DROPPED_BYTES_MIN && dropBytes(piece));
 
 /** Only pieces that are there: a file can have more holes than there is time to count. @param {Contents} contents */
-const indexesOf = ({ pieces }) => Object.keys(pieces).map(Number);
+const indexesOf = ({ pieces }) => {
+  const indexes = keysOf(pieces);
+  for (let i = 0; i < indexes.length; i++) indexes[i] = +indexes[i];
+  return indexes;
+};
 exports.indexesOf = indexesOf;
 
 /** Gives pieces to the node. @param {[Contents, number][]} places */
@@ -180,8 +186,27 @@ const read = (contents, position, target) => {
 };
 exports.read = read;
 
+/** Empties a file. @param {Contents} contents */
+const clear = (contents) => {
+  const { packed, pieces } = contents;
+  const indexes = indexesOf(contents);
+  for (let i = 0; i < indexes.length; i++) {
+    inMemory -= TypedArrayPrototypeGetLength(pieces[indexes[i]]);
+    free(pieces[indexes[i]]);
+  }
+  pieces.length = 0;
+  if (packed !== null) {
+    for (let i = 0; i < packed.length; i++) count(packed[i].pack, packed[i].start - packed[i].end);
+    packed.length = 0;
+  }
+  hold(contents, -contents.held);
+  SetPrototypeDelete(unpacked, contents);
+  contents.size = 0;
+};
+
 /** Gives up what lies behind a new end. */
 const cut = (contents, size) => {
+  if (size === 0) return clear(contents);
   const { packed, pieces } = contents;
   for (const index of indexesOf(contents)) {
     const piece = pieces[index];
@@ -199,7 +224,6 @@ const cut = (contents, size) => {
   }
   pieces.length = Math.min(pieces.length, Math.ceil(size / PIECE_BYTES));
   if (packed !== null) hold(contents, -extents.remove(packed, size, Infinity));
-  if (size === 0) unpacked.delete(contents);
   contents.size = size;
 };
 
@@ -252,8 +276,8 @@ const share = (contents, packed) => {
   const bytes = extents.bytesOf(packed);
   needRoom(bytes);
   contents.packed = [];
-  for (const extent of packed) extents.add(contents.packed, extent);
-  contents.size = packed.at(-1)?.end ?? 0;
+  for (let i = 0; i < packed.length; i++) extents.add(contents.packed, packed[i]);
+  contents.size = packed.length > 0 ? packed[packed.length - 1].end : 0;
   hold(contents, bytes);
 };
 exports.share = share;
@@ -266,8 +290,9 @@ exports.stored = (parts) => {
   const contents = empty();
   const packed = [];
   let end = 0;
-  for (const [name, offset, length] of parts) {
-    if (length > 0) packed.push({ start: end, end: (end += length), pack: name, offset });
+  for (let i = 0; i < parts.length; i++) {
+    const { 0: name, 1: offset, 2: length } = parts[i];
+    if (length > 0) append(packed, { start: end, end: (end += length), pack: name, offset });
   }
   share(contents, packed);
   return contents;

@@ -1,5 +1,6 @@
 // The parts of a file that lie in packs: a list in the order of the file, in which none overlaps another.
 
+const { append } = require("internal:workspace/builtins");
 const { count, read } = require("internal:workspace/packs");
 
 /**
@@ -9,7 +10,8 @@ const { count, read } = require("internal:workspace/packs");
 
 /** Where the first one stands that ends behind a position. @param {Extent[]} extents */
 const firstBehind = (extents, position) => {
-  let [low, high] = [0, extents.length];
+  let low = 0;
+  let high = extents.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (extents[middle].end > position) high = middle;
@@ -35,7 +37,11 @@ const within = (extents, from, to) => {
 exports.within = within;
 
 /** @param {Extent[]} extents */
-const bytesOf = (extents) => extents.reduce((sum, { start, end }) => sum + end - start, 0);
+const bytesOf = (extents) => {
+  let bytes = 0;
+  for (let i = 0; i < extents.length; i++) bytes += extents[i].end - extents[i].start;
+  return bytes;
+};
 exports.bytesOf = bytesOf;
 
 /** Fills `target` with what they have from a position on, and with zeros between. @param {Uint8Array} target */
@@ -66,6 +72,7 @@ exports.add = (extents, { start, end, pack, offset }) => {
   const last = extents[at - 1];
   const goesOn = at > 0 && last.end === start && last.pack === pack && last.offset + start - last.start === offset;
   if (goesOn) last.end = end;
+  else if (at === extents.length) append(extents, { start, end, pack, offset });
   else extents.splice(at, 0, { start, end, pack, offset });
   count(pack, end - start);
 };

@@ -1,12 +1,14 @@
 // Why a call on files fails. The workspace throws these constants, which cost no stack trace: many calls ask for what
 // is not there. `fs/errors` makes errors of them, as Node has them.
 
+const { ObjectFreeze } = internal.primordials;
+
 /**
  * @typedef {{ code: string, errno: number, text: string }} Failure
  */
 
 /** @returns {Failure} */
-const failure = (code, errno, text) => Object.freeze({ code, errno: -errno, text });
+const failure = (code, errno, text) => ObjectFreeze({ code, errno: -errno, text });
 
 exports.EPERM = failure("EPERM", 1, "operation not permitted");
 exports.ENOENT = failure("ENOENT", 2, "no such file or directory");

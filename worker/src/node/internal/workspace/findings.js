@@ -1,12 +1,17 @@
 // What is told of a workspace to who is outside. Of bytes that lie in packs only the place is told: the node has them.
 
 const { ROOT } = require("internal:cwd");
+const { join, toBase64 } = require("internal:workspace/builtins");
 const { refusal } = require("internal:workspace/changes");
 const { PIECE_BYTES, indexesOf } = require("internal:workspace/contents");
-const { ENOENT } = require("internal:workspace/failures");
+const { EIO, ENOENT } = require("internal:workspace/failures");
 const { tagOf } = require("internal:workspace/nodes");
 const { FOLLOW, get } = require("internal:workspace/paths");
-const { list } = require("internal:workspace/tree");
+const { compareNames } = require("internal:workspace/tree");
+const { ArrayPrototypeSort, JSONStringify, ObjectHasOwn, ObjectSetPrototypeOf, list } = internal.primordials;
+
+// This module loads after user code, which may have put a read-only property with an export's name on `Object.prototype`.
+ObjectSetPrototypeOf(exports, null);
 
 /** @typedef {import("./nodes").Node} Node */
 
@@ -27,35 +32,68 @@ const followed = (link, path) => {
   }
 };
 
-/** @param {Node} itself @param {string} path @param {string} name */
+// The JSON is written as text, because `JSON.stringify` would call a `toJSON` that user code has put on a prototype.
+
+/** @template T @param {T[]} items @param {(item: T) => string} toJson */
+const arrayJson = (items, toJson) => {
+  let json = "";
+  for (let i = 0; i < items.length; i++) json += i === 0 ? toJson(items[i]) : `,${toJson(items[i])}`;
+  return `[${json}]`;
+};
+
+/** @param {import("./extents").Extent} extent */
+const extentJson = ({ start, end, pack, offset }) => `{"start":${start},"end":${end},"pack":"${pack}","offset":${offset}}`;
+
+/** @param {Node} file */
+const contentsJson = (file) => {
+  const { contents } = file;
+  const pieces = arrayJson(indexesOf(contents), (index) => `[${index * PIECE_BYTES},"${toBase64(contents.pieces[index])}"]`);
+  return `"tag":${JSONStringify(tagOf(file))},"packed":${arrayJson(contents.packed ?? [], extentJson)},"pieces":${pieces}`;
+};
+
+/** @param {Node} itself @param {string} path @param {string} name @param {boolean} withContents */
 const entryOf = (itself, path, name, withContents) => {
   const node = itself.target === null ? itself : followed(itself, path);
   const { contents, entries, mode, writtenMs } = node;
   const kind = contents !== null ? "file" : entries !== null ? "directory" : "link";
-  const entry = { name, kind, mode, target: itself.target, bytes: contents?.size ?? 0, modified_ms: writtenMs };
-  if (contents === null || !withContents) return entry;
-  const pieces = indexesOf(contents).map((index) => [index * PIECE_BYTES, contents.pieces[index].toBase64()]);
-  return { ...entry, tag: tagOf(node), packed: contents.packed ?? [], pieces };
+  const fields = [
+    `{"name":${JSONStringify(name)},"kind":"${kind}","mode":${mode},"target":${JSONStringify(itself.target)},`,
+    `"bytes":${contents?.size ?? 0},"modified_ms":${JSONStringify(writtenMs)}`,
+    contents !== null && withContents ? `,${contentsJson(node)}}` : "}",
+  ];
+  // Unlike `+`, `join` returns a flat string, which needs a fraction of the memory.
+  return join(fields, "");
 };
 
 /**
- * For each path what stands there, and what is in it or, with `deep`, below it.
- * @param {{ paths: string[], deep: boolean, all_contents: boolean }} wanted
+ * Returns, as JSON, the entry at each path and its children or, with `deep`, its descendants. Directories with a name
+ * in `skip` are listed but not entered.
+ * @param {{ paths: string[], deep: boolean, all_contents: boolean, skip?: string[] }} query
  */
-exports.find = ({ paths, deep, all_contents: allContents }) => paths.map((path) => {
-  const top = `${ROOT}/${path}`;
-  const below = [];
-  const walk = (before) => {
-    for (const [name, node] of list(`${top}/${before}`)) {
-      below.push(entryOf(node, `${top}/${before}${name}`, before + name, allContents));
-      if (deep && node.entries !== null) walk(`${before}${name}/`);
+exports.find = (query) => {
+  const { paths, deep, all_contents: allContents, skip = [] } = ObjectSetPrototypeOf(query, null);
+  const isSkipped = { __proto__: null };
+  for (let i = 0; i < skip.length; i++) isSkipped[skip[i]] = true;
+  return arrayJson(paths, (path) => {
+    const top = `${ROOT}/${path}`;
+    const below = list();
+    const walk = (before) => {
+      const children = list();
+      for (const child of get(`${top}/${before}`, FOLLOW).entries) children[children.length] = child;
+      ArrayPrototypeSort(children, (a, b) => compareNames(a[0], b[0]));
+      for (let i = 0; i < children.length; i++) {
+        const { 0: name, 1: node } = children[i];
+        below[below.length] = entryOf(node, `${top}/${before}${name}`, before + name, allContents);
+        if (deep && node.entries !== null && !isSkipped[name]) walk(`${before}${name}/`);
+      }
+    };
+    try {
+      const node = nodeAt(top);
+      if (node.entries !== null) walk("");
+      return `{"Ok":{"itself":${entryOf(node, top, path, true)},"below":[${join(below, ",")}]}}`;
+    } catch (failure) {
+      // Mounts and packages use built-ins that may have been replaced. That must not affect the other paths.
+      return JSONStringify(refusal(path, failure && ObjectHasOwn(failure, "errno") ? failure : EIO));
     }
-  };
-  try {
-    const node = nodeAt(top);
-    if (node.entries !== null) walk("");
-    return { Ok: { itself: entryOf(node, top, path, true), below } };
-  } catch (failure) {
-    return refusal(path, failure);
-  }
-});
+  });
+};

@@ -1,6 +1,7 @@
 // What a workspace can hold. Names and paths are bounded as on Linux.
 
 const { PACKING, WORKSPACE_MB } = internal;
+const { MathMin } = internal.primordials;
 const { shared } = host;
 
 /** Contents that are memory of the process; no module is larger. */
@@ -8,7 +9,7 @@ exports.BYTES_MAX = 16 * 2 ** 20;
 /** Contents of all files together, as the node says; holes take none. */
 exports.allBytesMax = () => {
   const told = shared[WORKSPACE_MB] * 2 ** 20;
-  return shared[PACKING] === 0 ? Math.min(told || Infinity, exports.BYTES_MAX) : told;
+  return shared[PACKING] === 0 ? MathMin(told || Infinity, exports.BYTES_MAX) : told;
 };
 /** Files, directories and links. */
 exports.FILES_MAX = 100_000;

@@ -1,5 +1,6 @@
 // Files, directories and symbolic links as such, without the names by which they are found.
 
+const { PrivateMap } = require("internal:workspace/builtins");
 const { empty, resize } = require("internal:workspace/contents");
 const { noSpace } = require("internal:workspace/failures");
 const { FILES_MAX } = require("internal:workspace/limits");
@@ -69,7 +70,7 @@ const make = (mode, entries, target, contents) => {
   return uncounted(mode, entries, target, contents);
 };
 
-exports.makeDirectory = (mode) => make(DIRECTORY | mode, new Map(), null, null);
+exports.makeDirectory = (mode) => make(DIRECTORY | mode, new PrivateMap(), null, null);
 exports.makeFile = (mode) => {
   // The end of the run looks for discarded files only if this flag is set.
   host.shared[internal.UNTIDY] = 1;

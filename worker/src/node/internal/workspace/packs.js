@@ -1,6 +1,7 @@
 // Packs: bytes of files that the node keeps, named by their hash. What a run has read of them is forgotten at its end.
 
 const { READ_PACK, STORE_PACK, ask } = require("internal:ask");
+const { PrivateMap } = require("internal:workspace/builtins");
 const { EIO, toldBy } = require("internal:workspace/failures");
 const { dropBytes } = host;
 
@@ -18,7 +19,7 @@ const passed = new Set();
 const PASSED_MAX = 64;
 
 /** How many bytes of files lie in each pack that this run has made. @type {Map<string, number>} */
-const made = new Map();
+const made = new PrivateMap();
 
 const asked = (topic, request, body, target) => {
   const told = ask(topic, request, body, target);

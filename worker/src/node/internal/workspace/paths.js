@@ -1,11 +1,12 @@
 // Where a path leads, as Linux finds it.
 
-const { Buffer } = require("buffer");
 const { cwd } = require("internal:cwd");
+const { byteLength } = require("internal:workspace/builtins");
 const { EISDIR, ELOOP, ENAMETOOLONG, ENOENT, ENOTDIR } = require("internal:workspace/failures");
 const { LINKS_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX } = require("internal:workspace/limits");
 const { makeDirectory } = require("internal:workspace/nodes");
 
+const { ObjectHasOwn, StringPrototypeCharCodeAt, StringPrototypeIndexOf, StringPrototypeSlice } = internal.primordials;
 const { now } = Date;
 
 const SLASH = 47;
@@ -24,13 +25,13 @@ let isLookedAt = false;
 const beginTime = () => {
   isLookedAt = true;
   const ms = now();
-  for (const node of [root, ...root.entries.values()]) {
-    node.readMs = node.writtenMs = node.changedMs = node.madeMs = ms;
-  }
+  const setTimes = (/** @type {Node} */ node) => void (node.readMs = node.writtenMs = node.changedMs = node.madeMs = ms);
+  setTimes(root);
+  for (const entry of root.entries) setTimes(entry[1]);
 };
 
 // Most texts are so short that nothing needs to be counted.
-const isLonger = (text, bytes) => text.length * UTF8_BYTES_MAX > bytes && Buffer.byteLength(text) > bytes;
+const isLonger = (text, bytes) => text.length * UTF8_BYTES_MAX > bytes && byteLength(text) > bytes;
 
 /**
  * What a path leads to: the directory in which its last name stands, and what has this name, if anything has. `isPlain`
@@ -62,16 +63,16 @@ const find = (path, last) => {
   if (isLonger(path, PATH_BYTES_MAX - 1)) throw ENAMETOOLONG;
   let directory = root;
   let links = 0;
-  let rest = path.charCodeAt(0) === SLASH ? path : `${cwd()}/${path}`;
+  let rest = StringPrototypeCharCodeAt(path, 0) === SLASH ? path : `${cwd()}/${path}`;
   let at = 0;
   for (;;) {
-    while (rest.charCodeAt(at) === SLASH) at++;
+    while (StringPrototypeCharCodeAt(rest, at) === SLASH) at++;
     if (at === rest.length) return place(directory, "/", directory, false, false);
-    const slash = rest.indexOf("/", at);
+    const slash = StringPrototypeIndexOf(rest, "/", at);
     const end = slash === -1 ? rest.length : slash;
-    const name = rest.slice(at, end);
+    const name = StringPrototypeSlice(rest, at, end);
     at = end;
-    while (rest.charCodeAt(at) === SLASH) at++;
+    while (StringPrototypeCharCodeAt(rest, at) === SLASH) at++;
     const isLast = at === rest.length;
     const hasSlash = at > end;
     if (name === "." || name === "..") {
@@ -89,10 +90,10 @@ const find = (path, last) => {
     const isFollowed = !isLast || last === FOLLOW || last === MAKE || (last === KEEP && hasSlash);
     if (node.target !== null && isFollowed) {
       if (++links > LINKS_MAX) throw ELOOP;
-      if (node.refusal !== undefined) throw node.refusal;
-      rest = isLast && !hasSlash ? node.target : `${node.target}/${rest.slice(at)}`;
+      if (ObjectHasOwn(node, "refusal")) throw node.refusal;
+      rest = isLast && !hasSlash ? node.target : `${node.target}/${StringPrototypeSlice(rest, at)}`;
       at = 0;
-      if (rest.charCodeAt(0) === SLASH) directory = root;
+      if (StringPrototypeCharCodeAt(rest, 0) === SLASH) directory = root;
     } else if (isLast) {
       if (hasSlash && last !== NAME && node.entries === null) throw ENOTDIR;
       return place(directory, name, node, true, hasSlash);

@@ -1,12 +1,15 @@
 // Names in directories: made, moved and removed. What fails does so in the order in which Linux checks.
 
-const { Buffer } = require("buffer");
+const { byteLength } = require("internal:workspace/builtins");
 const { EBUSY, EEXIST, EINVAL, EISDIR, ENAMETOOLONG, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, because } =
   require("internal:workspace/failures");
 const { PATH_BYTES_MAX } = require("internal:workspace/limits");
 const mounts = require("internal:workspace/mounts");
 const { makeDirectory, makeLink, release, touch, touchContents, uncounted } = require("internal:workspace/nodes");
 const { FOLLOW, KEEP, NAME, find, get, root } = require("internal:workspace/paths");
+const { MathMin, StringPrototypeCharCodeAt, uncurryThis } = internal.primordials;
+
+const setHas = uncurryThis(Set.prototype.has);
 
 /**
  * @typedef {import("./nodes").Node} Node
@@ -74,7 +77,7 @@ exports.makeDirectory = (path, mode) => {
 /** @param {string} target @param {string} path */
 exports.makeLink = (target, path) => {
   if (target === "") throw ENOENT;
-  if (Buffer.byteLength(target) >= PATH_BYTES_MAX) throw ENAMETOOLONG;
+  if (byteLength(target) >= PATH_BYTES_MAX) throw ENAMETOOLONG;
   const place = freePlace(path, false);
   if (isMounted(place)) throw NO_LINKS;
   add(place, makeLink(target));
@@ -108,7 +111,7 @@ exports.removeDirectory = (path) => {
   if (node === undefined) throw ENOENT;
   if (!isPlain) throw name === "/" ? EBUSY : name === "." ? EINVAL : ENOTEMPTY;
   if (node.entries === null) throw ENOTDIR;
-  if (fixed.has(node)) throw EBUSY;
+  if (setHas(fixed, node)) throw EBUSY;
   if (node.entries.size > 0) throw ENOTEMPTY;
   remove(place);
   release(node);
@@ -116,11 +119,11 @@ exports.removeDirectory = (path) => {
 
 /** Empties a directory. @param {Node} directory */
 const clear = (directory) => {
-  for (const [name, node] of directory.entries) {
+  for (const { 0: name, 1: node } of directory.entries) {
     // Who empties the root does not mean the files of the machine.
     if (node.mounted === "") throw EBUSY;
     if (node.entries !== null) clear(node);
-    if (fixed.has(node)) throw EBUSY;
+    if (setHas(fixed, node)) throw EBUSY;
     remove({ directory, name, node });
     release(node);
   }
@@ -164,7 +167,7 @@ const checkMove = (source, target) => {
   if (target.directory.links === 0) throw ENOENT;
   if (other !== undefined && isDirectory && other.entries === null) throw ENOTDIR;
   if (other !== undefined && !isDirectory && other.entries !== null) throw EISDIR;
-  if (fixed.has(node) || fixed.has(other)) throw EBUSY;
+  if (setHas(fixed, node) || setHas(fixed, other)) throw EBUSY;
   if (isDirectory && other !== undefined && other.entries.size > 0) throw ENOTEMPTY;
 };
 
@@ -189,11 +192,12 @@ const rankOf = (unit) => (unit < 0xd800 ? unit : unit < 0xe000 ? unit + 0x10000 
 
 /** Compares names by their bytes. @param {string} a @param {string} b */
 const compareNames = (a, b) => {
-  const length = Math.min(a.length, b.length);
+  const length = MathMin(a.length, b.length);
   let i = 0;
-  while (i < length && a.charCodeAt(i) === b.charCodeAt(i)) i++;
-  return i === length ? a.length - b.length : rankOf(a.charCodeAt(i)) - rankOf(b.charCodeAt(i));
+  while (i < length && StringPrototypeCharCodeAt(a, i) === StringPrototypeCharCodeAt(b, i)) i++;
+  return i === length ? a.length - b.length : rankOf(StringPrototypeCharCodeAt(a, i)) - rankOf(StringPrototypeCharCodeAt(b, i));
 };
+exports.compareNames = compareNames;
 
 /** What is in a directory, by name. @param {string} path @returns {[string, Node][]} */
 exports.list = (path) => {

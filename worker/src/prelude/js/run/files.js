@@ -13,7 +13,7 @@ const LABEL_CHARS_MAX = 4096;
 internal.changeFiles = (json) => JSONStringify(requireBuiltin("internal:workspace/changes").change(JSONParse(json)));
 
 /** @param {string} json */
-internal.findFiles = (json) => JSONStringify(requireBuiltin("internal:workspace/findings").find(JSONParse(json)));
+internal.findFiles = (json) => requireBuiltin("internal:workspace/findings").find(JSONParse(json));
 
 /** @param {string} query the run's file query as JSON, or "" if there is none */
 internal.discardedFiles = (query) =>

@@ -245,16 +245,3 @@ async fn mcp_offers_agents_only_with_a_model() {
     .await;
     assert_eq!(refused["isError"], true, "{refused}");
 }
-
-#[tokio::test]
-async fn edit_changes_only_the_named_text() {
-    let modules = [
-        include_str!("agent_edit.js"),
-        include_str!("../../crates/service/src/agents/tools/js/edit.js"),
-    ];
-    let [check, edit] =
-        modules.map(|module| module.split_once("export default ").expect("a function").1);
-    let seed = getrandom::u32().expect("a seed");
-    let output = run(program().args(["exec", &format!("await ({check})({edit}, {seed})")])).await;
-    assert_eq!(output.out.trim(), "2000", "seed {seed}: {output:?}");
-}

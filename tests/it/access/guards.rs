@@ -96,6 +96,31 @@ async fn only_readers_reach_a_project() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn file_tools_show_a_project_only_to_its_readers() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
+    let calls = json!([
+        {"name": "grep", "input": {"pattern": "contents", "path": "/mnt/inner/node_modules"}},
+        {"name": "read", "input": {"file_path": "/mnt/all/projects/shop/link/node_modules/a"}},
+        {"name": "glob", "input": {"pattern": "/mnt/**"}},
+    ]);
+    let models = StandIn::start(json!({"look": [{"calls": calls}]})).await;
+    let (server, _files) = start_node(&models, READERS).await;
+    for (name, is_reader) in [("alice", true), ("bob", false)] {
+        let person = server.person(name, &[]).await;
+        let (path, _) = run_agent(&person, json!({"prompt": "look"})).await;
+        let log = person.get(&format!("{path}/log")).await;
+        let events = log["events"].as_array().expect("events").iter();
+        let results = events.filter(|event| event["type"] == "tool_result");
+        let shown: Vec<_> = results
+            .map(|event| event["text"].to_string().contains("payroll"))
+            .collect();
+        assert_eq!(shown, [is_reader; 3], "{name}: {log}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn budgets_cannot_exceed_the_caps() {
     if !crate::support::can_run_commands() {
         return;

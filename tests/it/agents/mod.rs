@@ -4,6 +4,7 @@
 mod applies;
 mod conversation;
 mod crashes;
+mod file_tools;
 mod maintenance;
 mod projects;
 mod run_options;

@@ -16,6 +16,7 @@ mod create;
 mod decision;
 mod error;
 mod events;
+mod file_calls;
 mod follow;
 mod guards;
 mod host;

@@ -2,8 +2,8 @@
 //!
 //! | tool | runs as | after a crash |
 //! |---|---|---|
-//! | file tools | a run with an idempotency key | the key finds the result, or the run is repeated |
-//! | `bash` | the same | the key finds the result, or the model learns that the command was interrupted |
+//! | file tools | a function in the node (`file_calls`) | the key finds the result, or the call is repeated |
+//! | `bash` | a run with an idempotency key | the key finds the result, or the model learns that the command was interrupted |
 //! | `run_js` | a task | the task continues by itself |
 
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use common::error_code::{CallerError as _, ErrorCode};
 
 use super::host::{Checkpoint, LoopHost};
 use super::record::{AgentSettings, decode, excerpt};
-use super::tools::{self, ToolOutput};
+use super::tools::{self, ToolAction, ToolOutput};
 use super::{AgentWait, Error, WaitReason};
 use crate::run::{self, ExecutionRequest, StoredReply};
 use crate::sessions::Target;
@@ -26,13 +26,6 @@ const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a run is retried on this node before the agent's task is given back.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-
-fn failed(text: impl Into<String>) -> ToolOutput {
-    ToolOutput {
-        text: text.into(),
-        is_error: true,
-    }
-}
 
 /// Whether a run may have started, and was then lost with its node.
 fn is_lost(code: ErrorCode) -> bool {
@@ -62,35 +55,44 @@ impl LoopHost {
         let call = transcript.pending.front().ok_or(Error::Record)?.clone();
         let (turn, index) = (transcript.turn, transcript.resolved + 1);
         if transcript.tools.iter().all(|it| it.name != call.name) {
-            return Ok(Ok(failed(format!("There is no tool {:?}.", call.name))));
-        }
-        let mut request = match tools::request(&self.caller, &call.name, &call.input) {
-            Ok(request) => self.in_workspace(request),
-            Err(text) => return Ok(Ok(failed(text))),
-        };
-        if matches!(&call.name[..], "run_js" | "bash") {
-            decode::<AgentSettings>(&self.record.settings)?.apply_run_options(&mut request);
+            return Ok(Ok(ToolOutput::failed(format!(
+                "There is no tool {:?}.",
+                call.name
+            ))));
         }
         let key = format!("{}:{turn}:{index}", self.record.id);
-        let reply = match &call.name[..] {
-            "run_js" => match Box::pin(self.run_as_task(request)).await {
-                Ok(Err(wait)) => return Ok(Err(wait)),
-                Ok(Ok(reply)) => Ok(Some(reply)),
-                Err(error) => Err(error),
-            },
-            name => self.run(request, &key, name != "bash").await,
+        let output = match tools::action(&self.caller, &call.name, &call.input) {
+            Err(text) => Ok(ToolOutput::failed(text)),
+            Ok(ToolAction::File(call)) => Box::pin(self.run_file_tool(call, &key)).await,
+            Ok(ToolAction::Run(request)) => {
+                let mut request = self.in_workspace(*request);
+                decode::<AgentSettings>(&self.record.settings)?.apply_run_options(&mut request);
+                let reply = match &call.name[..] {
+                    "run_js" => match Box::pin(self.run_as_task(request)).await {
+                        Ok(Err(wait)) => return Ok(Err(wait)),
+                        Ok(Ok(reply)) => Ok(Some(reply)),
+                        Err(error) => Err(error),
+                    },
+                    _ => self.run(request, &key, false).await,
+                };
+                reply.map(|reply| {
+                    reply
+                        .as_ref()
+                        .map_or_else(|| ToolOutput::failed(INTERRUPTED), tools::result)
+                })
+            }
         };
-        let mut output = match reply {
-            Ok(Some(reply)) => tools::result(&call.name, &reply),
-            Ok(None) => failed(INTERRUPTED),
-            Err(error) if is_tool_error(&call.name, error.code()) => failed(error.to_string()),
+        let mut output = match output {
+            Ok(output) => output,
+            Err(error) if is_tool_error(&call.name, error.code()) => {
+                ToolOutput::failed(error.to_string())
+            }
             Err(error) => return Err(error),
         };
         let path = format!("/tmp/output/turn-{turn}-call-{index}.txt");
-        if let Some((text, save)) = tools::cut(&self.caller, &output.text, &path) {
-            let save = self.in_workspace(save);
-            let problem = match self.run(save, &format!("{key}:output"), true).await {
-                Ok(saved) => saved.and_then(|reply| reply.error).map(|it| it.message),
+        if let Some((text, save)) = tools::cut(&output.text, &path) {
+            let problem = match Box::pin(self.run_file_tool(save, &format!("{key}:output"))).await {
+                Ok(saved) => saved.is_error.then_some(saved.text),
                 Err(error) => Some(error.to_string()),
             };
             output.text = text;
@@ -101,7 +103,7 @@ impl LoopHost {
         Ok(Ok(output))
     }
 
-    fn in_workspace(&self, request: ExecutionRequest) -> ExecutionRequest {
+    pub(super) fn in_workspace(&self, request: ExecutionRequest) -> ExecutionRequest {
         ExecutionRequest {
             target: Some(Target::Session(Name::from_stored(&self.record.session))),
             ..request
@@ -109,7 +111,7 @@ impl LoopHost {
     }
 
     /// Runs a request with an idempotency key. Returns `None` if it was lost and must not be repeated.
-    async fn run(
+    pub(super) async fn run(
         &self,
         mut request: ExecutionRequest,
         key: &str,

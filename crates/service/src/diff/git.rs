@@ -19,7 +19,7 @@ type Side<'a> = Option<&'a FileVersion>;
 
 pub(crate) fn git_patch(changes: &[FileChange]) -> Vec<u8> {
     let mut patch = String::new();
-let differ = UnifiedDiffer::start();
+    let differ = UnifiedDiffer::start();
     for change in changes {
         let (before, after) = (change.before.as_ref(), change.after.as_ref());
         let is_link = |it: &FileVersion| it.kind == FileKind::Link;

@@ -29,7 +29,11 @@ pub(crate) fn line_number(text: &str, offset: usize) -> usize {
 
 /// Writes one hunk for each run of touched lines. The hunks are for reading, and omit carriage returns.
 pub(crate) fn replacement_hunks(text: &str, mut replacements: &[Replacement]) -> String {
-    let line_end = |offset: usize| text[offset..].find('\n').map_or(text.len(), |length| offset + length);
+    let line_end = |offset: usize| {
+        text[offset..]
+            .find('\n')
+            .map_or(text.len(), |length| offset + length)
+    };
     let mut hunks = Vec::new();
     let mut removed_lines = 0;
     let mut added_lines = 0;
@@ -38,10 +42,15 @@ pub(crate) fn replacement_hunks(text: &str, mut replacements: &[Replacement]) ->
             hunks.push("[more changes are not shown]".to_owned());
             break;
         }
-        let start = text[..first.range.start].rfind('\n').map_or(0, |offset| offset + 1);
+        let start = text[..first.range.start]
+            .rfind('\n')
+            .map_or(0, |offset| offset + 1);
         let mut end = line_end(first.range.end);
         let mut count = 1;
-        while let Some(next) = replacements.get(count).filter(|next| next.range.start <= end) {
+        while let Some(next) = replacements
+            .get(count)
+            .filter(|next| next.range.start <= end)
+        {
             if next.range.end > end {
                 end = line_end(next.range.end);
             }
@@ -50,7 +59,12 @@ pub(crate) fn replacement_hunks(text: &str, mut replacements: &[Replacement]) ->
         let before = &text[start..end];
         let after = replace(text, start..end, &replacements[..count]);
         let old_line = line_number(text, start);
-        hunks.push(hunk(before, &after, old_line, old_line + added_lines - removed_lines));
+        hunks.push(hunk(
+            before,
+            &after,
+            old_line,
+            old_line + added_lines - removed_lines,
+        ));
         removed_lines += lines(before).count();
         added_lines += lines(&after).count();
         replacements = &replacements[count..];
@@ -59,14 +73,22 @@ pub(crate) fn replacement_hunks(text: &str, mut replacements: &[Replacement]) ->
 }
 
 fn lines(text: &str) -> impl DoubleEndedIterator<Item = &str> {
-    text.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line))
+    text.split('\n')
+        .map(|line| line.strip_suffix('\r').unwrap_or(line))
 }
 
 fn hunk(before: &str, after: &str, old_line: usize, new_line: usize) -> String {
     let old_count = lines(before).count();
     let new_count = lines(after).count();
-    let head = lines(before).zip(lines(after)).take_while(|(old, new)| old == new).count();
-    let tail = lines(before).rev().zip(lines(after).rev()).take_while(|(old, new)| old == new).count();
+    let head = lines(before)
+        .zip(lines(after))
+        .take_while(|(old, new)| old == new)
+        .count();
+    let tail = lines(before)
+        .rev()
+        .zip(lines(after).rev())
+        .take_while(|(old, new)| old == new)
+        .count();
     let tail = tail.min(old_count.min(new_count) - head);
     let mut hunk = format!("@@ -{old_line},{old_count} +{new_line},{new_count} @@");
     for (sign, side, range) in [

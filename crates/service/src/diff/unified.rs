@@ -15,7 +15,9 @@ pub(crate) struct UnifiedDiffer {
 
 impl UnifiedDiffer {
     pub fn start() -> Self {
-        Self { deadline: Instant::now() + SEARCH_TIME_MAX }
+        Self {
+            deadline: Instant::now() + SEARCH_TIME_MAX,
+        }
     }
 
     /// The diff of one file. A side is `None` if the file does not exist there.
@@ -25,7 +27,13 @@ impl UnifiedDiffer {
     }
 
     /// Like [`Self::file`], with names that are already quoted.
-    pub(super) fn named(self, old_name: &str, old: Option<&str>, new_name: &str, new: Option<&str>) -> String {
+    pub(super) fn named(
+        self,
+        old_name: &str,
+        old: Option<&str>,
+        new_name: &str,
+        new: Option<&str>,
+    ) -> String {
         // `diff_lines` would also end a line at a lone carriage return, which `patch` and git do not.
         let [old_lines, new_lines] = [old, new].map(|text| {
             let lines = text.unwrap_or_default().split_inclusive('\n');
@@ -36,7 +44,10 @@ impl UnifiedDiffer {
             .newline_terminated(true)
             .diff_slices(&old_lines, &new_lines);
         diff.unified_diff()
-            .header(old.map_or("/dev/null", |_| old_name), new.map_or("/dev/null", |_| new_name))
+            .header(
+                old.map_or("/dev/null", |_| old_name),
+                new.map_or("/dev/null", |_| new_name),
+            )
             .to_string()
     }
 }

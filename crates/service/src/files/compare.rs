@@ -174,11 +174,12 @@ impl Files {
         if heap.is_none() {
             return Ok(Listing::new());
         }
-        let (look, terms) = self.inspection(FileQuery {
+        let query = FileQuery {
             paths: &[FilePath::workspace()],
             deep: true,
             all_contents: true,
-        });
+        };
+        let (look, terms) = self.inspection(query.json());
         let done = self.sessions()?.inspect_at(None, heap, look, Some(terms));
         let found = FileLookup::parse_all(&Box::pin(done).await?)?.pop();
         let entries = match found.ok_or(Refusal::NoFiles)? {

@@ -10,6 +10,7 @@ mod compare;
 mod error;
 mod patch_limits;
 mod upload;
+pub(crate) mod view;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -26,7 +27,6 @@ use worker_protocol::RunFileSettings;
 pub use self::compare::{DiffRequest, FileDifference, SessionDiff};
 pub use self::error::Error;
 pub use self::patch_limits::PatchOmission;
-pub use crate::diff::quoted_path;
 pub use self::upload::{Upload, UploadFormat};
 use super::executions::Executions;
 use super::run::{ExecutionRequest, Language};
@@ -35,8 +35,9 @@ use super::workspace::{
     Change, ChangeKind, Conditions, ContentTag, Entry, FileInputs, FileLookup, FilePath, FileQuery,
     Refusal, RunFileRequest, Workspaces,
 };
+pub use crate::diff::quoted_path;
 
-/// Time limit for a lookup. Lookups are fast, so this only guards against session code that has modified `node:fs`.
+/// Time limit for a lookup. Lookups are fast, so this only guards against patched built-ins in old engines.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent uploads. Each uses a thread and holds a few packs in memory.
 const UPLOADS_MAX: usize = 16;
@@ -53,6 +54,7 @@ pub struct Files {
     sessions: Option<Sessions>,
     uploads: Arc<Semaphore>,
     diffs: Arc<Semaphore>,
+    views: Arc<Semaphore>,
 }
 
 /// The target of a request that changes a file.
@@ -84,6 +86,7 @@ impl Files {
             sessions,
             uploads,
             diffs: Arc::new(Semaphore::new(compare::DIFFS_MAX)),
+            views: Arc::new(Semaphore::new(view::VIEWS_MAX)),
         }
     }
 
@@ -162,7 +165,7 @@ impl Files {
         session: &str,
         wanted: FileQuery<'_>,
     ) -> Result<FileLookup, Error> {
-        let (look, terms) = self.inspection(wanted);
+        let (look, terms) = self.inspection(wanted.json());
         let done = self
             .sessions()?
             .inspect_with(caller, session, look, Some(terms));
@@ -174,7 +177,7 @@ impl Files {
     }
 
     /// Builds an inspection that runs no code and only answers a file query.
-    fn inspection(&self, wanted: FileQuery<'_>) -> (HeapInspection, RunFileSettings) {
+    fn inspection(&self, query_json: String) -> (HeapInspection, RunFileSettings) {
         let look = HeapInspection {
             code: "",
             input_json: "null".to_owned(),
@@ -184,7 +187,7 @@ impl Files {
             },
         };
         let settings = RunFileSettings {
-            wanted: Some(wanted.json()),
+            wanted: Some(query_json),
             ..RunFileSettings::default()
         };
         (look, settings)

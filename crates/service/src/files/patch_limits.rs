@@ -62,9 +62,9 @@ impl PatchWriter {
             }
         }
         let path = path.to_owned();
-let differ = self.differ;
-let [old, new] = texts;
-let work = move || differ.file(&path, old.as_deref(), new.as_deref());
+        let differ = self.differ;
+        let [old, new] = texts;
+        let work = move || differ.file(&path, old.as_deref(), new.as_deref());
         let patch = tokio::task::spawn_blocking(work).await;
         let patch = patch.expect("comparing texts does not panic");
         let Some(left) = self.patch_bytes_left.checked_sub(patch.len()) else {

@@ -9,8 +9,8 @@ use super::directory::{is_git_path, is_plain_path, is_staging_path};
 use super::history::ChangeSet;
 use super::ignore::{PathFilter, WorkspaceRules};
 use super::repository::{self, INDEX_BYTES_MAX, RULES_BYTES_MAX};
-use crate::diff::{FileChange, FileKind, FileVersion, Listing, differing_entries, is_unchanged};
 use super::{Error, Projects, Workspace, blocking};
+use crate::diff::{FileChange, FileKind, FileVersion, Listing, differing_entries, is_unchanged};
 use crate::workspace::Entry;
 
 /// The result of comparing a workspace with its starting state.
@@ -69,7 +69,7 @@ impl Projects {
         let mut new_paths = Vec::new();
         let mut omitted = Vec::new();
         for (path, _, new) in differing_entries(&before, &after) {
-if is_git_path(path) {
+            if is_git_path(path) {
                 continue;
             }
             if is_linked(&before, path) || is_staging_path(path) {

@@ -11,8 +11,8 @@ use super::directory::ProjectDirectory;
 use super::history::{ApplyHistory, ChangeSet};
 use super::lock::{Contender, HEARTBEAT_INTERVAL, LOCK_DIRECTORY, ProjectLock};
 use super::transaction::Transaction;
-use crate::diff::FileChange;
 use super::{Error, Projects, Workspace, blocking, merge};
+use crate::diff::FileChange;
 
 /// How long a request waits for the lock. This is enough to take over from a frozen node.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(20);

@@ -12,8 +12,8 @@ use gix_ignore::glob::{Pattern, wildmatch};
 
 use super::directory::{Occupant, ProjectDirectory};
 use super::repository::{self, RULES_BYTES_MAX, Repository};
-use crate::diff::{FileChange, FileKind};
 use super::{Error, merge};
+use crate::diff::{FileChange, FileKind, FileVersion};
 
 /// The rules that apply in one directory.
 struct Scope {
@@ -217,5 +217,47 @@ impl<'a> PathFilter<'a> {
         version
             .map(|version| parse(&version.bytes))
             .unwrap_or_default()
+    }
+}
+
+/// The ignore rules of a workspace alone, collected during a walk. Paths are relative to the workspace.
+pub(crate) struct IgnoreRules(PathFilter<'static>);
+
+impl IgnoreRules {
+    /// `index` is the contents of `.git/index`. The files that it tracks are never ignored.
+    pub fn new(index: Option<&[u8]>) -> Self {
+        let rules = WorkspaceRules {
+            tracked: index.map(repository::workspace_index).unwrap_or_default(),
+            ..WorkspaceRules::default()
+        };
+        Self(PathFilter::new(None, rules).expect("only access to a project can fail"))
+    }
+
+    /// Adds a `.gitignore`. This must precede any query below its directory.
+    pub fn add_file(&mut self, path: &str, contents: Vec<u8>) {
+        let change = FileChange {
+            path: path.to_owned(),
+            before: None,
+            after: Some(FileVersion {
+                kind: FileKind::Regular,
+                bytes: contents.into(),
+            }),
+        };
+        self.0
+            .workspace
+            .ignore_files
+            .insert(path.to_owned(), change);
+        if let Some(directory) = self.0.root.join(path).parent() {
+            self.0.scopes.remove(directory);
+        }
+    }
+
+    /// Whether a file is not ignored, or a directory may hold such files.
+    pub fn includes(&mut self, path: &str, is_directory: bool) -> bool {
+        let path = Path::new(path);
+        let bounds = (Bound::Included(path), Bound::Unbounded);
+        let next = self.0.workspace.tracked.range::<Path, _>(bounds).next();
+        next.is_some_and(|tracked| tracked.starts_with(path))
+            || self.0.includes(path, is_directory).unwrap_or(true)
     }
 }

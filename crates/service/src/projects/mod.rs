@@ -32,6 +32,7 @@ use self::directory::ProjectDirectory;
 pub(crate) use self::editor::{ApplyId, ChangedPaths, ProjectEditor};
 pub use self::error::Error;
 pub(crate) use self::history::{ApplyHistory, ChangeSet};
+pub(crate) use self::ignore::IgnoreRules;
 use crate::diff::git_patch;
 use crate::files::Files;
 use crate::sessions::HeapId;

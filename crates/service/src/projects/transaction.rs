@@ -13,9 +13,9 @@ use super::directory::{self, Occupant, is_absent, is_plain_path, parents};
 use super::history::ApplyHistory;
 use super::lock::{LOCK_DIRECTORY, ProjectLock};
 use super::slot::Slot;
-use crate::diff::{FileChange, FileVersion};
 use super::{Error, merge};
 use crate::blobs::BLOB_BYTES_MAX;
+use crate::diff::{FileChange, FileVersion};
 
 /// The manifest's name before and after the commit.
 const PREPARED: &str = "manifest";

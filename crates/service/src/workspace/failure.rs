@@ -15,7 +15,7 @@ pub struct Failure {
     pub message: String,
     /// The bytes exist, but on nodes that cannot be reached at the moment.
     #[serde(skip)]
-    pub(super) is_transient: bool,
+    pub(crate) is_transient: bool,
 }
 
 impl Failure {

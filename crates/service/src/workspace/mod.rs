@@ -27,6 +27,7 @@ pub use attachments::{Base64, FileContents, FileLabel, Picture, RunAttachments};
 pub use change::{Change, ChangeKind, Conditions, ContentTag, FileInputs, TagMatch};
 pub use entry::{Entry, EntryKind, FileLookup, FileQuery};
 pub use failure::Failure;
+pub(crate) use mounts::{EntryMetadata, MountedFiles};
 pub use package_source::{PackageSource, RunPackages};
 pub use packer::Packer;
 pub use path::{FilePath, MalformedPath};

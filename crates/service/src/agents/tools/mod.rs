@@ -1,57 +1,64 @@
 //! The tools with which an agent acts on its workspace.
 //!
-//! Every call is an ordinary run in the workspace's session, so it is committed, replicated and forked like any other.
-//! This module only translates: a tool call into a request, and the run's reply into text for the model.
+//! `run_js` and `bash` are runs in the workspace's session. The file tools are functions over a view of its files, so
+//! the model's code cannot affect them. Nothing in this module changes the workspace.
+//!
+//! Unknown arguments are errors, because a model that sends `offset` or `-i` must learn that it had no effect.
 
+mod context;
+mod edit;
+mod glob;
+mod grep;
 mod output;
+mod read;
 mod specs;
-
-use std::sync::Arc;
+mod write;
 
 use common::caller::Caller;
+pub use context::{PlannedWrite, ToolContext, ToolError, ToolPlan, describe_failure};
 pub use output::{ToolOutput, cut, result};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 pub use specs::specs;
 use worker_protocol::Language;
 
 use crate::run::ExecutionRequest;
 
-/// The tools that are scripts in `js/`.
-const FILE_TOOLS: [&str; 5] = ["read", "write", "edit", "glob", "grep"];
-const WRITE_SCRIPT: &str = include_str!("js/write.js");
-
-// Unknown fields are errors, because a model that sends `offset` or `-i` must learn that it had no effect.
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ReadInput {
-    file_path: String,
-    view_range: Option<[i32; 2]>,
+/// How a tool call is performed.
+#[derive(Debug)]
+pub enum ToolAction {
+    File(FileCall),
+    /// The caller adds the target and the key.
+    Run(Box<ExecutionRequest>),
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct WriteInput {
-    file_path: String,
-    content: String,
+/// A call of a file tool.
+#[derive(Debug)]
+pub enum FileCall {
+    Read(read::ReadInput),
+    Write(write::WriteInput),
+    Edit(edit::EditInput),
+    Glob(glob::GlobInput),
+    Grep(grep::GrepInput),
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct EditInput {
-    file_path: String,
-    old_string: String,
-    new_string: String,
-    replace_all: Option<bool>,
-}
+impl FileCall {
+    pub fn is_write(&self) -> bool {
+        matches!(self, Self::Write(_) | Self::Edit(_))
+    }
 
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SearchInput {
-    pattern: String,
-    path: Option<String>,
+    /// Computes the call's result and the file to write. Blocks.
+    pub fn plan(self, context: &mut ToolContext) -> Result<ToolPlan, ToolError> {
+        let text = match self {
+            Self::Write(input) => return write::plan(context, input),
+            Self::Edit(input) => return edit::plan(context, &input),
+            Self::Read(input) => read::run(context, &input)?,
+            Self::Glob(input) => glob::run(context, &input)?,
+            Self::Grep(input) => grep::run(context, &input)?,
+        };
+        Ok(ToolPlan { text, write: None })
+    }
 }
 
 #[derive(Deserialize)]
@@ -68,11 +75,11 @@ struct BashInput {
     timeout_ms: Option<u64>,
 }
 
-/// The run that performs a call of any tool but `ask_user`. The caller adds the target and the key.
+/// Parses a call of any tool but `ask_user`.
 ///
 /// # Errors
 /// The tool is unknown or its arguments are invalid. The error is a message for the model.
-pub fn request(caller: &Caller, name: &str, input: &Value) -> Result<ExecutionRequest, String> {
+pub fn action(caller: &Caller, name: &str, input: &Value) -> Result<ToolAction, String> {
     let source = |code, language, timeout_ms: Option<u64>| {
         let mut request = ExecutionRequest {
             code,
@@ -80,30 +87,14 @@ pub fn request(caller: &Caller, name: &str, input: &Value) -> Result<ExecutionRe
             ..ExecutionRequest::new(caller)
         };
         request.options.limits.timeout_ms = timeout_ms.filter(|ms| *ms > 0);
-        request
+        ToolAction::Run(Box::new(request))
     };
     Ok(match name {
-        "read" => script(
-            caller,
-            include_str!("js/read.js"),
-            &parse::<ReadInput>(input)?,
-        ),
-        "write" => script(caller, WRITE_SCRIPT, &parse::<WriteInput>(input)?),
-        "edit" => script(
-            caller,
-            include_str!("js/edit.js"),
-            &parse::<EditInput>(input)?,
-        ),
-        "glob" => script(
-            caller,
-            include_str!("js/glob.js"),
-            &parse::<SearchInput>(input)?,
-        ),
-        "grep" => script(
-            caller,
-            include_str!("js/grep.js"),
-            &parse::<SearchInput>(input)?,
-        ),
+        "read" => ToolAction::File(FileCall::Read(parse(input)?)),
+        "write" => ToolAction::File(FileCall::Write(parse(input)?)),
+        "edit" => ToolAction::File(FileCall::Edit(parse(input)?)),
+        "glob" => ToolAction::File(FileCall::Glob(parse(input)?)),
+        "grep" => ToolAction::File(FileCall::Grep(parse(input)?)),
         "run_js" => {
             let CodeInput { code, timeout_ms } = parse(input)?;
             source(code, Language::Auto, timeout_ms)
@@ -126,23 +117,6 @@ fn parse<T: DeserializeOwned>(input: &Value) -> Result<T, String> {
     T::deserialize(input).map_err(|error| format!("Invalid arguments: {error}."))
 }
 
-/// Builds a single expression, which leaves no declarations in the session.
-fn script(caller: &Caller, tool: &'static str, input: &impl Serialize) -> ExecutionRequest {
-    let [harness, tool] = [include_str!("js/harness.js"), tool].map(|module| {
-        let (_, function) = module
-            .split_once("export default ")
-            .expect("each module exports a function");
-        function
-    });
-    let input = serde_json::value::to_raw_value(input).expect("the arguments came from JSON");
-    ExecutionRequest {
-        code: format!("await ({harness})({tool}, input)"),
-        language: Language::JavaScript,
-        input: Some(Arc::from(input)),
-        ..ExecutionRequest::new(caller)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -163,12 +137,12 @@ mod tests {
                 .iter()
                 .map(|(key, it)| (key.clone(), example(it)))
                 .collect();
-            request(&Caller::default(), &spec.name, &input).unwrap();
+            action(&Caller::default(), &spec.name, &input).unwrap();
             let required = spec.input_schema["required"].as_array().unwrap();
             for field in properties.keys() {
                 let mut input = input.clone();
                 input.as_object_mut().unwrap().remove(field);
-                let is_refused = request(&Caller::default(), &spec.name, &input)
+                let is_refused = action(&Caller::default(), &spec.name, &input)
                     .is_err_and(|it| it.contains(field));
                 assert_eq!(
                     is_refused,
@@ -196,7 +170,7 @@ mod tests {
                 "length 2",
             ),
         ] {
-            let error = request(&Caller::default(), name, &input).unwrap_err();
+            let error = action(&Caller::default(), name, &input).unwrap_err();
             assert!(error.contains(expected), "{error}");
         }
     }

@@ -57,6 +57,9 @@ pub fn specs(has_bash: bool) -> Vec<ToolSpec> {
             json!({
                 "pattern": text("A JavaScript regular expression. Start it with (?i) to ignore case."),
                 "path": text("The file or directory to search. The default is /workspace."),
+                "glob": text("Search only the files below path that match, such as *.{js,ts}. Start it with ! to skip them."),
+                "context": {"type": "integer", "description": "The number of lines to show before and after each match."},
+                "skip_ignored": {"type": "boolean", "description": "Skip untracked files that a .gitignore in /workspace excludes."},
             }),
             &["pattern"],
         ),

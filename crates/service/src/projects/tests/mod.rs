@@ -12,8 +12,8 @@ use super::directory::Occupant;
 use super::ignore::{PathFilter, WorkspaceRules};
 use super::lock::{Contender, ProjectLock};
 use super::transaction::Transaction;
-use crate::diff::{FileChange, FileKind, FileVersion};
 use super::*;
+use crate::diff::{FileChange, FileKind, FileVersion};
 
 type Tree = BTreeMap<String, FileVersion>;
 

@@ -60,10 +60,19 @@ impl Sessions {
         look: HeapInspection,
         files: Option<RunFileSettings>,
     ) -> Result<Done, Error> {
+        let (engine, heap) = self.engine_and_head(caller, name).await?;
+        self.inspect_at(Some(&engine[..]), heap, look, files).await
+    }
+
+    /// Returns what [`Self::inspect_at`] needs to inspect a session's present state, even if that is empty.
+    pub(crate) async fn engine_and_head(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<(Vec<u8>, Option<HeapId>), Error> {
         let record = self.record(caller, name).await?;
         let heap = HeapId::from_record(&record.heap_id)?;
-        self.inspect_at(Some(&record.engine_id[..]), heap, look, files)
-            .await
+        Ok((record.engine_id, heap))
     }
 
     /// Inspects a heap that the caller is known to have access to. `engine` defaults to the heap's engine.

@@ -9,6 +9,7 @@ pub(super) mod prefix;
 pub(super) mod reach;
 pub(super) mod reflog;
 mod remote_inspection;
+mod replies;
 
 use std::time::Instant;
 

@@ -1,5 +1,6 @@
 //! Host directories that code can access under `/mnt`. All operations do blocking I/O.
 
+mod direct;
 mod root;
 
 use bytes::Bytes;
@@ -8,7 +9,9 @@ use rustix::io::Errno;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use self::root::{EntryMetadata, Root};
+pub(crate) use self::direct::MountedFiles;
+pub(crate) use self::root::EntryMetadata;
+use self::root::Root;
 use super::Failure;
 
 /// The directories that the operator has mounted.

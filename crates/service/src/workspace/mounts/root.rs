@@ -28,17 +28,17 @@ pub(super) struct Root {
 
 /// The metadata of a directory entry.
 #[derive(Serialize)]
-pub(super) struct EntryMetadata {
+pub(crate) struct EntryMetadata {
     number: u64,
-    mode: u32,
+    pub mode: u32,
     links: u64,
-    size: u64,
+    pub size: u64,
     read_ms: f64,
     written_ms: f64,
     changed_ms: f64,
     /// The target of a symbolic link.
-    target: Option<String>,
-    leads_out: bool,
+    pub target: Option<String>,
+    pub leads_out: bool,
 }
 
 impl Root {

@@ -1,0 +1,27 @@
+//! Finds a committed run by its idempotency key alone.
+
+use common::caller::Caller;
+
+use crate::sessions::{Error, HeapId, Sessions};
+
+impl Sessions {
+    /// Returns the encoded reply of the run that the caller committed with `key`, whatever its request was.
+    pub(crate) async fn committed_reply(
+        &self,
+        caller: &Caller,
+        name: &str,
+        key: &str,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        // This read is linearizable, so the local state then has every earlier commit.
+        let session = self.record(caller, name).await?;
+        let state = self.inner.cluster.state();
+        let record = state.idempotency(&caller.principal, caller.owner.record(), &session.id, key);
+        let Some(record) = record.await? else {
+            return Ok(None);
+        };
+        let heap = HeapId::from_record(&record.made)?.ok_or(Error::Record)?;
+        let commit = self.commit_at(heap).await?;
+        let (_, reply) = self.inner.record_of(heap, &commit).await?;
+        Ok(Some(reply))
+    }
+}

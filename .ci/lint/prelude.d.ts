@@ -10,7 +10,7 @@ declare namespace Prelude {
   /** The functions that Rust provides (worker/src/prelude/host/). */
   interface Host {
     machine: "x86_64" | "aarch64";
-    print: (level: number, text: string) => void;
+    print: (level: number, text: string, isChunk?: boolean) => void;
     /** Words that both Rust and JavaScript write (worker/src/prelude/shared.rs). */
     shared: Int32Array;
   }

@@ -120,7 +120,7 @@ async fn a_lost_task_is_repeated_unless_its_command_used_the_proxy() {
 }
 
 /// Whether a running execution has printed exactly this line.
-async fn has_printed(shell: &ShellNode, line: &str) -> bool {
+pub(super) async fn has_printed(shell: &ShellNode, line: &str) -> bool {
     let running = shell.get("/api/executions?status=running").await;
     for execution in running["executions"].as_array().into_iter().flatten() {
         let id = execution["execution_id"].as_str().expect("an id");

@@ -1,8 +1,11 @@
 //! Tests of `bash` runs and of the files that commands share with JavaScript. They need bubblewrap, Python and Node.js.
 
 mod checkouts;
+mod databases;
 mod failures;
+mod output;
 mod scripts;
+mod state;
 
 use std::path::Path;
 

@@ -7,6 +7,7 @@ const { ENOTDIR } = require("internal:workspace/failures");
 const { FOLLOW, get, realPath } = require("internal:workspace/paths");
 const { makeFixed, makeMounts } = require("internal:workspace/tree");
 const { packLarge } = require("internal:workspace/contents");
+const { indexChangedLogs } = require("internal:workspace/database_logs");
 const mounts = require("internal:workspace/mounts");
 const packs = require("internal:workspace/packs");
 
@@ -28,7 +29,9 @@ exports.changeDirectory = (path) => change(cwd(), path.toWellFormed());
 /** The run is over: memory keeps no more of files than it has to. */
 exports.tidy = () => {
   try {
-    if (host.shared[internal.PACKING] === AT_THE_END) packLarge();
+    if (host.shared[internal.PACKING] !== AT_THE_END) return;
+    indexChangedLogs();
+    packLarge();
   } finally {
     packs.tidy();
     mounts.tidy();

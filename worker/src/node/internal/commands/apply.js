@@ -2,6 +2,7 @@
 // by level, so no symbolic link is followed.
 
 const { held, resize, share } = require("internal:workspace/contents");
+const { LOG_SUFFIX, attach } = require("internal:workspace/database_logs");
 const { FILES_MAX, allBytesMax } = require("internal:workspace/limits");
 const { count, makeDirectory, makeFile, makeLink, touch, touchContents } = require("internal:workspace/nodes");
 const { root } = require("internal:workspace/paths");
@@ -124,6 +125,8 @@ exports.apply = ({ packs, entries }) => {
   /** @type {Map<number, Node>} */
   const linkGroups = new Map();
   let isExact = true;
+  /** The SQLite logs that the command has left behind. @type {[Place, Node][]} */
+  const logs = [];
   walk(entries, (place, { directory, file, hard_link: hardLink, symlink }) => {
     if (directory !== undefined) {
       const node = place.node ?? create(place, makeDirectory(directory.mode));
@@ -135,6 +138,7 @@ exports.apply = ({ packs, entries }) => {
     } else if (file !== undefined && (file.extents !== null || place.node?.contents)) {
       const node = place.node ?? create(place, makeFile(file.mode));
       updateFile(node, file, packs);
+      if (file.extents !== null && place.name.endsWith(LOG_SUFFIX)) logs.push([place, node]);
       if (file.link_group !== null) linkGroups.set(file.link_group, node);
     } else if (hardLink !== undefined && linkGroups.has(hardLink.group)) {
       touch(create(place, /** @type {Node} */ (linkGroups.get(hardLink.group))));
@@ -143,5 +147,9 @@ exports.apply = ({ packs, entries }) => {
     }
     return undefined;
   });
+  for (const [{ directory, name }, log] of logs) {
+    const database = directory.entries?.get(name.slice(0, -LOG_SUFFIX.length));
+    if (database?.contents?.size) attach(database, log);
+  }
   return isExact;
 };

@@ -9,6 +9,7 @@ const {
 const { onDescriptor, onPath, onPaths } = require("internal:fs/calls");
 const { constants } = require("internal:fs/constants");
 const { coded } = require("internal:fs/errors");
+const { sizeOf } = require("internal:workspace/database_logs");
 const descriptors = require("internal:workspace/descriptors");
 
 /** A buffer of this size has memory that nothing has used before. */
@@ -21,7 +22,7 @@ const { fetchPages } = host;
 
 const open = onPath("open", descriptors.open);
 const close = onDescriptor("close", descriptors.close);
-const fstat = onDescriptor("fstat", descriptors.nodeOf);
+const fileSize = onDescriptor("fstat", (fd) => sizeOf(descriptors.nodeOf(fd)));
 
 // Those of a process's own input, of which there is none, and output, which is the console.
 const [INPUT, OUTPUT, ERRORS] = [0, 1, 2];
@@ -148,7 +149,7 @@ exports.truncate = (path, length) => {
 exports.readFile = (path, options) => {
   const { encoding, flag } = toOptions(options, { flag: "r" });
   const bytes = withFile(path, flag, 0o666, (fd) => {
-    const size = fd === INPUT ? 0 : (fstat(fd).contents?.size ?? 0);
+    const size = fd === INPUT ? 0 : fileSize(fd);
     if (size > WHOLE_BYTES_MAX) {
       throw coded(RangeError, "ERR_FS_FILE_TOO_LARGE", `File size (${size}) is greater than 2 GiB`);
     }

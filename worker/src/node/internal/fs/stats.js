@@ -3,6 +3,7 @@
 const { Buffer } = require("buffer");
 const { constants } = require("internal:fs/constants");
 const { held } = require("internal:workspace/contents");
+const databaseLogs = require("internal:workspace/database_logs");
 const { FILES_MAX, allBytesMax } = require("internal:workspace/limits");
 const { count } = require("internal:workspace/nodes");
 
@@ -74,7 +75,7 @@ class BigIntStats {
 
 /** @param {Node} node */
 const sizeOf = (node) => {
-  if (node.contents !== null) return node.contents.size;
+  if (node.contents !== null) return databaseLogs.sizeOf(node);
   return node.target === null ? PAGE_BYTES : Buffer.byteLength(node.target);
 };
 

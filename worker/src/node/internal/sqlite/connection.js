@@ -1,6 +1,7 @@
 // An open database as the host has it, and the way there. No code of the user gets one.
 
 const { failure, forgetFailure, onFile, room } = require("internal:sqlite/files");
+const { beginOperation } = require("internal:sqlite/open_files");
 const { RUN, primordials: { ReflectApply } } = internal;
 const { prepareSqlite, shared, sqlite } = host;
 
@@ -30,6 +31,7 @@ class Connection {
       preparedRun = shared[RUN];
     }
     forgetFailure();
+    beginOperation();
     try {
       return sqlite(operation, handle, this.#listener, a, b, c, d, e, f, g, h);
     } catch (error) {

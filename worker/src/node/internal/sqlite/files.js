@@ -3,14 +3,13 @@
 const { Buffer } = require("buffer");
 const { dirname, join } = require("path");
 const { errorOf } = require("internal:fs/errors");
+const openFiles = require("internal:sqlite/open_files");
 const descriptors = require("internal:workspace/descriptors");
 const { EISDIR } = require("internal:workspace/failures");
 const { FOLLOW, KEEP, find, realPath } = require("internal:workspace/paths");
-const { removeFile } = require("internal:workspace/tree");
 require("internal:workspace");
 
 const ROOM_BYTES = 64 * 1024;
-const MODE = 0o644;
 
 const memory = new ArrayBuffer(ROOM_BYTES);
 const room = Buffer.from(memory);
@@ -36,20 +35,21 @@ const fullPath = (given) => {
  * @type {((length: number, a: number, b: number) => number | void)[]}
  */
 const calls = Object.values({
-  open: (length, flags) => descriptors.open(path(length), flags, MODE),
-  close: (_, fd) => descriptors.close(fd),
-  read: (length, fd, position) => descriptors.read(fd, bytes(length), position),
-  write: (length, fd, position) => descriptors.write(fd, bytes(length), position),
-  ftruncate: (_, fd, size) => descriptors.truncate(fd, size),
-  size: (_, fd) => descriptors.nodeOf(fd).contents?.size,
+  open: (length, flags, isLog) => openFiles.open(path(length), flags, isLog !== 0),
+  close: (_, fd) => openFiles.close(fd),
+  read: (length, fd, position) => openFiles.read(fd, bytes(length), position),
+  write: (length, fd, position) => openFiles.modify(fd, () => descriptors.write(fd, bytes(length), position)),
+  ftruncate: (_, fd, size) => openFiles.modify(fd, () => descriptors.truncate(fd, size)),
+  size: (_, fd) => openFiles.size(fd),
   identity: (_, fd) => descriptors.nodeOf(fd).number,
-  unlink: (length) => removeFile(path(length)),
+  unlink: (length) => openFiles.unlink(path(length)),
   // An empty journal is none.
   access: (length) => {
     const { node } = find(path(length), FOLLOW);
     return node === undefined || node.contents?.size === 0 ? 0 : 1;
   },
   realpath: (length) => room.write(fullPath(path(length))),
+  refresh: (_, fd) => Number(openFiles.refresh(fd)),
 });
 
 /** @type {{ failure: import("../workspace/failures").Failure, name: string } | undefined} */

@@ -2,8 +2,9 @@
 
 const { ROOT } = require("internal:cwd");
 const { resize, stored } = require("internal:workspace/contents");
+const { discardLog, tagOf } = require("internal:workspace/database_logs");
 const { EACCES, EISDIR, ENOENT, ENOTDIR, because } = require("internal:workspace/failures");
-const { makeFile, tagOf, touchContents } = require("internal:workspace/nodes");
+const { makeFile, touchContents } = require("internal:workspace/nodes");
 const { FOLLOW, MAKE, NAME, find, get } = require("internal:workspace/paths");
 const tree = require("internal:workspace/tree");
 const { ObjectSetPrototypeOf, StringPrototypeIndexOf, StringPrototypeSlice } = internal.primordials;
@@ -58,6 +59,7 @@ const kinds = {
     const node = place.node ?? makeFile(0o644);
     if (node.contents === null) throw EISDIR;
     if (place.node === undefined) tree.add(place, node);
+    discardLog(node);
     resize(node.contents, 0);
     node.contents = stored(parts);
     touchContents(node);
@@ -73,6 +75,7 @@ const kinds = {
     const { node } = placeOf(path, NAME);
     if (node === undefined) throw ENOENT;
     check(conditions, node.target !== null && conditions?.if_match ? get(`${ROOT}/${path}`, FOLLOW) : node);
+    if (node.links === 1) discardLog(node);
     (node.entries === null ? tree.removeFile : tree.removeAll)(`${ROOT}/${path}`);
   },
 };

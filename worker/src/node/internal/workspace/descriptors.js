@@ -1,6 +1,7 @@
 // Open files. Descriptors are numbers, the lowest that is free; they stay in a session, as the files do.
 
 const { copy, read, resize, write } = require("internal:workspace/contents");
+const { discardLog, logOf } = require("internal:workspace/database_logs");
 const { EBADF, EEXIST, EINVAL, EISDIR, ELOOP, EMFILE, ENOENT, ENOTDIR } = require("internal:workspace/failures");
 const { DESCRIPTORS_MAX } = require("internal:workspace/limits");
 const mounts = require("internal:workspace/mounts");
@@ -71,6 +72,7 @@ exports.open = (path, flags, mode) => {
   if (node.entries !== null && (flags & (ACCESS | O_TRUNC)) !== 0) throw EISDIR;
   if (node.mounted !== null && (flags & ACCESS) !== 0) mounts.change(node, { do: "may_write" });
   if ((flags & O_TRUNC) !== 0) {
+    discardLog(node);
     resize(node.contents, 0);
     touchContents(node);
   }
@@ -86,6 +88,15 @@ exports.close = (fd) => {
   release(node);
 };
 
+/** Makes a descriptor refer to another file. @param {number} fd @param {string} path @param {number} flags @param {number} mode */
+exports.reopen = (fd, path, flags, mode) => {
+  const previous = opened(fd);
+  const spare = exports.open(path, flags, mode);
+  table[fd - FIRST] = opened(spare);
+  table[spare - FIRST] = previous;
+  exports.close(spare);
+};
+
 /** What a descriptor was opened for. @returns {Node} */
 exports.nodeOf = (fd) => {
   const { node } = opened(fd);
@@ -96,13 +107,16 @@ exports.nodeOf = (fd) => {
  * Reads from a position on, or from where the last call ended.
  * @param {Uint8Array} target
  * @param {number | null} position
+ * @param {boolean} isRaw a SQLite database is read without its log
  */
-exports.read = (fd, target, position) => {
+exports.read = (fd, target, position, isRaw = false) => {
   const descriptor = opened(fd);
   if (!canRead(descriptor)) throw EBADF;
   const { contents } = descriptor.node;
   if (contents === null) throw EISDIR;
-  const length = read(contents, position ?? descriptor.position, target);
+  const log = isRaw ? undefined : logOf(descriptor.node);
+  const start = position ?? descriptor.position;
+  const length = log === undefined ? read(contents, start, target) : log.read(start, target);
   if (position === null) descriptor.position += length;
   return length;
 };
@@ -145,7 +159,9 @@ exports.copyFile = (from, to, isNew) => {
   try {
     const { node } = opened(fd);
     if (node === source || (node.mounted && source.mounted && node.number === source.number)) return;
+    discardLog(node);
     copy(source.contents, node.contents);
+    logOf(source)?.applyTo(node.contents);
     node.mode = source.mode;
     touchContents(node);
   } catch (failure) {

@@ -1,6 +1,7 @@
 // Finds the files that a run without a session is about to lose, so that the reply can warn about them.
 
 const { ROOT } = require("internal:cwd");
+const { LOG_SUFFIX } = require("internal:workspace/database_logs");
 const { list } = require("internal:workspace/tree");
 
 /** A warning names only a few files. */
@@ -18,6 +19,8 @@ exports.discardedPaths = (returned) => {
     for (const [name, node] of list(`${ROOT}/${directory}`)) {
       const path = directory + name;
       if (name === "node_modules" || returned.includes(path)) continue;
+      // A returned database includes its log.
+      if (path.endsWith(LOG_SUFFIX) && returned.includes(path.slice(0, -LOG_SUFFIX.length))) continue;
       if (node.entries !== null) directories.push(`${path}/`);
       // A file that came with the request keeps its tag until the code changes it.
       else if (node.contents !== null && node.tag === null) paths.push(path);

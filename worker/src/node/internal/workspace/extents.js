@@ -2,6 +2,7 @@
 
 const { append } = require("internal:workspace/builtins");
 const { count, read } = require("internal:workspace/packs");
+const { MathMax, MathMin } = internal.primordials;
 
 /**
  * From `start` up to `end` a file has what the pack has from `offset` on.
@@ -22,15 +23,15 @@ const firstBehind = (extents, position) => {
 
 /** What of it lies in a range. @param {Extent} extent @returns {Extent} */
 const partOf = ({ start, end, pack, offset }, from, to) => {
-  const first = Math.max(start, from);
-  return { start: first, end: Math.min(end, to), pack, offset: offset + first - start };
+  const first = MathMax(start, from);
+  return { start: first, end: MathMin(end, to), pack, offset: offset + first - start };
 };
 
 /** What of them lies in a range. @param {Extent[]} extents */
 const within = (extents, from, to) => {
   const parts = [];
   for (let i = firstBehind(extents, from); i < extents.length && extents[i].start < to; i++) {
-    parts.push(partOf(extents[i], from, to));
+    append(parts, partOf(extents[i], from, to));
   }
   return parts;
 };

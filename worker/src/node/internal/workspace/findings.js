@@ -4,8 +4,8 @@ const { ROOT } = require("internal:cwd");
 const { join, toBase64 } = require("internal:workspace/builtins");
 const { refusal } = require("internal:workspace/changes");
 const { PIECE_BYTES, indexesOf } = require("internal:workspace/contents");
+const { logOf, sizeOf, tagOf } = require("internal:workspace/database_logs");
 const { EIO, ENOENT } = require("internal:workspace/failures");
-const { tagOf } = require("internal:workspace/nodes");
 const { FOLLOW, get } = require("internal:workspace/paths");
 const { compareNames } = require("internal:workspace/tree");
 const { ArrayPrototypeSort, JSONStringify, ObjectHasOwn, ObjectSetPrototypeOf, list } = internal.primordials;
@@ -44,21 +44,29 @@ const arrayJson = (items, toJson) => {
 /** @param {import("./extents").Extent} extent */
 const extentJson = ({ start, end, pack, offset }) => `{"start":${start},"end":${end},"pack":"${pack}","offset":${offset}}`;
 
+/** @param {{ start: number, bytes: Uint8Array }} piece */
+const pieceJson = ({ start, bytes }) => `[${start},"${toBase64(bytes)}"]`;
+
 /** @param {Node} file */
 const contentsJson = (file) => {
   const { contents } = file;
-  const pieces = arrayJson(indexesOf(contents), (index) => `[${index * PIECE_BYTES},"${toBase64(contents.pieces[index])}"]`);
-  return `"tag":${JSONStringify(tagOf(file))},"packed":${arrayJson(contents.packed ?? [], extentJson)},"pieces":${pieces}`;
+  const merged = logOf(file)?.locate();
+  const pieces = merged === undefined
+    ? arrayJson(indexesOf(contents), (index) => pieceJson({ start: index * PIECE_BYTES, bytes: contents.pieces[index] }))
+    : arrayJson(merged.pieces, pieceJson);
+  return `"tag":${JSONStringify(tagOf(file))},"packed":${arrayJson((merged ?? contents).packed ?? [], extentJson)},"pieces":${pieces}`;
 };
 
 /** @param {Node} itself @param {string} path @param {string} name @param {boolean} withContents */
 const entryOf = (itself, path, name, withContents) => {
   const node = itself.target === null ? itself : followed(itself, path);
-  const { contents, entries, mode, writtenMs } = node;
+  const { contents, entries, mode } = node;
+  const logWrittenMs = logOf(node)?.file.writtenMs;
+  const writtenMs = logWrittenMs > node.writtenMs ? logWrittenMs : node.writtenMs;
   const kind = contents !== null ? "file" : entries !== null ? "directory" : "link";
   const fields = [
     `{"name":${JSONStringify(name)},"kind":"${kind}","mode":${mode},"target":${JSONStringify(itself.target)},`,
-    `"bytes":${contents?.size ?? 0},"modified_ms":${JSONStringify(writtenMs)}`,
+    `"bytes":${sizeOf(node)},"modified_ms":${JSONStringify(writtenMs)}`,
     contents !== null && withContents ? `,${contentsJson(node)}}` : "}",
   ];
   // Unlike `+`, `join` returns a flat string, which needs a fraction of the memory.

@@ -78,7 +78,7 @@ const learn = (node, { number, mode, links, size, read_ms: readMs, written_ms: w
 /** @param {Node} directory @returns {Node} */
 const nodeOf = (directory, name, facts) => {
   const node = uncounted(facts.mode, null, facts.target, null);
-  Object.assign(node, { parent: directory, name, mounted: pathOf({ directory, name }) });
+  Object.assign(node, { parent: directory, name, mounted: pathOf({ directory, name }), log: undefined });
   if ((facts.mode & KIND) === DIRECTORY) node.entries = entriesOf(node);
   else if (facts.target === null) node.contents = { ...empty(), elsewhere: fileAt(node.mounted) };
   else if (facts.leads_out) node.refusal = LEADS_OUT;

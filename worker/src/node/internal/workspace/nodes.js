@@ -50,6 +50,7 @@ let touches = 0;
  * @property {string | null} tag
  * @property {string | null} mounted
  * @property {{ isChanged?: boolean } | null} archive
+ * @property {import("./wal").WriteAheadLog | null | undefined} log of a SQLite database; undefined until it is looked up
  * @property {import("./failures").Failure} [refusal] why a mounted link is not followed
  */
 
@@ -59,7 +60,7 @@ const uncounted = (mode, entries, target, contents) => {
   return {
     number: ++lastNumber, mode, change: 0, touched: ++touches, links: 0, opened: 0, user: USER, group: USER,
     readMs: ms, writtenMs: ms, changedMs: ms, madeMs: ms, entries, parent: null, name: "", target, contents,
-    tag: null, mounted: null, archive: null,
+    tag: null, mounted: null, archive: null, log: null,
   };
 };
 exports.uncounted = uncounted;

@@ -118,6 +118,7 @@ pub enum FileOperation {
     Remove,
     Exists,
     FullPath,
+    Refresh,
 }
 
 /// The size of the transfer buffer, which limits the bytes per workspace read or write.

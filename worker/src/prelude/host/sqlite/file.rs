@@ -67,12 +67,13 @@ pub unsafe extern "C" fn open(
     }
     // SAFETY: SQLite passes a NUL-terminated path.
     let path = unsafe { CStr::from_ptr(path) }.to_bytes();
+    let is_log = flags & ffi::SQLITE_OPEN_WAL != 0;
     let attempt = |flags: c_int| {
         let flag = |given, meant| if flags & given == 0 { 0 } else { meant };
         let flags = flag(ffi::SQLITE_OPEN_READWRITE, libc::O_RDWR)
             | flag(ffi::SQLITE_OPEN_CREATE, libc::O_CREAT)
             | flag(ffi::SQLITE_OPEN_EXCLUSIVE, libc::O_EXCL);
-        call_file_operation(FileOperation::Open, [flags.into(), 0], path, &mut [])
+        call_file_operation(FileOperation::Open, [flags.into(), is_log.into()], path, &mut [])
     };
     let mut opened = attempt(flags);
     if matches!(opened, Err(libc::EROFS | libc::EACCES)) {
@@ -255,7 +256,16 @@ unsafe extern "C" fn lock_index(
     let locks = ((1 << count) - 1) << first;
     if flags & ffi::SQLITE_SHM_UNLOCK != 0 {
         file.holder.unlock_index(locks);
-    } else if !file
+        return SQLITE_OK;
+    }
+    if file.holder.is_index_unlocked() {
+        match ask(FileOperation::Refresh, file.descriptor, 0) {
+            Ok(0) => {}
+            Ok(_) => file.holder.invalidate_index(),
+            Err(_) => return ffi::SQLITE_IOERR_SHMLOCK,
+        }
+    }
+    if !file
         .holder
         .lock_index(locks, flags & ffi::SQLITE_SHM_EXCLUSIVE != 0)
     {

@@ -10,6 +10,9 @@ use libsqlite3_sys::{
     SQLITE_LOCK_RESERVED as RESERVED, SQLITE_LOCK_SHARED as SHARED,
 };
 
+/// The size of the two copies of the header at the start of the WAL index.
+const INDEX_HEADER_BYTES: usize = 96;
+
 /// The locks that one connection holds on a file.
 #[derive(Default)]
 struct HeldLocks {
@@ -118,6 +121,22 @@ impl Holder {
             }
             is_free
         })
+    }
+
+    /// Returns whether no holder has a lock on the WAL index, which means that none is in a transaction.
+    pub fn is_index_unlocked(self) -> bool {
+        self.with(|own, others| {
+            others.holdings.values().chain([&*own]).all(|held| held.reading == 0 && held.writing == 0)
+        })
+    }
+
+    /// Clears the header of the WAL index. SQLite checks it after taking a lock, and then rebuilds the index from the log.
+    pub fn invalidate_index(self) {
+        self.with(|_, shared| {
+            for word in shared.index.iter().flatten().take(INDEX_HEADER_BYTES / size_of::<u64>()) {
+                word.set(0);
+            }
+        });
     }
 
     pub fn unlock_index(self, locks: u32) {

@@ -1,0 +1,178 @@
+// The files that SQLite has open. Uploads, commands and programs on the host share neither its locks nor its index of a
+// write-ahead log, so this module notices when they change a database that is open in WAL mode.
+
+const contents = require("internal:workspace/contents");
+const { LOG_SUFFIX, attach, markChanged } = require("internal:workspace/database_logs");
+const descriptors = require("internal:workspace/descriptors");
+const { EBADF, EBUSY, because } = require("internal:workspace/failures");
+const { touch } = require("internal:workspace/nodes");
+const { FOLLOW, find, get } = require("internal:workspace/paths");
+const { add, removeFile } = require("internal:workspace/tree");
+
+/**
+ * @typedef {import("../workspace/nodes").Node} Node
+ *
+ * @typedef {object} OpenLog the log of a workspace database, which all its connections share
+ * @property {import("../workspace/wal").WriteAheadLog} log
+ * @property {string} path the database's path
+ * @property {Set<number>} fds
+ *
+ * @typedef {object} OpenFile
+ * @property {string} path
+ * @property {Node} node the file itself or, for the log of a workspace database, that database
+ * @property {boolean} isReadOnly
+ * @property {{ file: Node | undefined }} [mountedLog] set for a log on a read-only mount, which may come and go
+ * @property {unknown} [version] the state of the files when the connection last checked
+ * @property {number} [checkedOperation]
+ */
+
+const O_RDONLY = 0;
+const O_RDWR = 0o2;
+const O_CREAT = 0o100;
+const MODE = 0o644;
+const CHANGED = because(EBUSY, "another program changed the database while it was locked; end all transactions and retry, or reopen it");
+
+/** By descriptor. @type {Map<number, OpenFile>} */
+const files = new Map();
+/** By database. @type {Map<Node, OpenLog>} */
+const openLogs = new Map();
+let operation = 0;
+/** A log that SQLite is about to delete, although another program has written it. @type {string | undefined} */
+let foreignLogPath;
+
+/** Called before each call into SQLite. */
+exports.beginOperation = () => {
+  operation++;
+  foreignLogPath = undefined;
+};
+
+/** @param {number} fd */
+const fileOf = (fd) => {
+  const file = files.get(fd);
+  if (file === undefined) throw EBADF;
+  return file;
+};
+
+/** The place of the log, unless its database has been moved or deleted. @param {OpenLog} openLog */
+const placeOf = ({ log, path }) => {
+  try {
+    return find(path, FOLLOW).node === log.database ? find(path + LOG_SUFFIX, FOLLOW) : undefined;
+  } catch {
+    return undefined;
+  }
+};
+
+/** A command that closes the database deletes the log, because it cannot see our connections. @param {OpenLog} openLog */
+const relink = (openLog) => {
+  const { log } = openLog;
+  const place = log.file.links === 0 && log.isCurrent() ? placeOf(openLog) : undefined;
+  if (place === undefined || place.node !== undefined) return;
+  add(place, log.file);
+  touch(log.file);
+};
+
+/** @param {OpenLog} openLog */
+const isOutdated = ({ log }) => !log.isCurrent() || log.database.log !== log;
+
+/** @param {string} path @param {number} flags @param {boolean} isLog */
+exports.open = (path, flags, isLog) => {
+  const isReadOnly = (flags & O_RDWR) === 0;
+  const databasePath = path.slice(0, -LOG_SUFFIX.length);
+  const database = isLog ? find(databasePath, FOLLOW).node : undefined;
+  if (database?.mounted && isReadOnly) {
+    // The descriptor only reserves a number.
+    const fd = descriptors.open(databasePath, O_RDONLY, MODE);
+    files.set(fd, { path, node: database, isReadOnly, mountedLog: { file: undefined } });
+    return fd;
+  }
+  const known = openLogs.get(database);
+  if (known !== undefined) relink(known);
+  const fd = descriptors.open(path, flags, MODE);
+  const node = descriptors.nodeOf(fd);
+  const isWorkspaceLog = database?.contents && database.mounted === null;
+  files.set(fd, { path, node: isWorkspaceLog ? database : node, isReadOnly });
+  if (known !== undefined) known.fds.add(fd);
+  else if (isWorkspaceLog) openLogs.set(database, { log: attach(database, node), path: databasePath, fds: new Set([fd]) });
+  return fd;
+};
+
+/** @param {number} fd */
+exports.close = (fd) => {
+  const { node, path } = fileOf(fd);
+  files.delete(fd);
+  const openLog = openLogs.get(node);
+  if (openLog?.fds.delete(fd) && openLog.fds.size === 0) {
+    openLogs.delete(node);
+    if (isOutdated(openLog)) foreignLogPath = path;
+  }
+  descriptors.close(fd);
+};
+
+/** @param {string} path */
+exports.unlink = (path) => {
+  if (path !== foreignLogPath) removeFile(path);
+};
+
+/** @param {number} fd */
+exports.size = (fd) => {
+  const { mountedLog, path } = fileOf(fd);
+  if (mountedLog === undefined) return descriptors.nodeOf(fd).contents?.size;
+  mountedLog.file = find(path, FOLLOW).node;
+  return mountedLog.file?.contents?.size;
+};
+
+/** @param {number} fd @param {Uint8Array} target @param {number} position */
+exports.read = (fd, target, position) => {
+  const { mountedLog, node, path, version } = fileOf(fd);
+  if (mountedLog !== undefined) {
+    const file = mountedLog.file ?? get(path, FOLLOW);
+    return contents.read(file.contents, position, target);
+  }
+  const openLog = openLogs.get(node);
+  // A new connection reads the database's header before it uses the log.
+  if (openLog !== undefined && isOutdated(openLog) && (version !== undefined || openLog.fds.has(fd))) throw CHANGED;
+  return descriptors.read(fd, target, position, true);
+};
+
+/** Writes to a file or truncates it. @param {number} fd @param {() => number | void} action */
+exports.modify = (fd, action) => {
+  const openLog = openLogs.get(fileOf(fd).node);
+  if (openLog === undefined) return action();
+  if (isOutdated(openLog)) throw CHANGED;
+  relink(openLog);
+  const result = action();
+  openLog.log.acceptChanges();
+  markChanged(openLog.log);
+  return result;
+};
+
+/** @param {OpenFile} file */
+const refreshMounted = (file) => {
+  // SQLite retries after each change, so a busy writer could keep it from ever starting.
+  if (!file.isReadOnly || file.checkedOperation === operation) return false;
+  file.checkedOperation = operation;
+  const nodes = [file.path, file.path + LOG_SUFFIX].map((path) => find(path, FOLLOW).node);
+  const previous = file.version;
+  file.version = nodes.map((node) => [node?.number, node?.contents?.size, node?.changedMs]).join();
+  return file.version !== previous;
+};
+
+/**
+ * Follows other programs' changes to a database on which no connection has a transaction. Returns whether SQLite must
+ * rebuild its index of the log, which also empties the connection's page cache.
+ * @param {number} fd
+ */
+exports.refresh = (fd) => {
+  const file = fileOf(fd);
+  if (file.node.mounted !== null) return refreshMounted(file);
+  const openLog = openLogs.get(file.node);
+  if (openLog === undefined) return false;
+  const previous = file.version ?? openLog.log;
+  if (isOutdated(openLog) && placeOf(openLog) !== undefined) {
+    const path = openLog.path + LOG_SUFFIX;
+    for (const logFd of openLog.fds) descriptors.reopen(logFd, path, O_RDWR | O_CREAT, MODE);
+    openLog.log = attach(file.node, get(path, FOLLOW));
+  }
+  file.version = openLog.log;
+  return file.version !== previous;
+};

@@ -130,3 +130,38 @@ async fn limits_concurrent_runs_and_cpu_time_per_owner() {
     assert!(used >= 1 && max == Some(1), "{used} of {max:?}");
     assert_eq!(exec(&bob, json!({"code": "1"})).await.status(), 200);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_request_through_a_commands_proxy_counts_as_a_call() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
+    let web = crate::support::web_server::WebServer::start().await;
+    let config = tempfile::NamedTempFile::new().expect("a file");
+    let text = format!(
+        "quota-calls = 3\n[commands]\nallow-net = ['{}']",
+        web.host()
+    );
+    std::fs::write(&config, text).expect("write the configuration");
+    let node = AuthNode::start(&[
+        "--allow-commands",
+        "--config",
+        config.path().to_str().expect("text"),
+    ])
+    .await;
+    let user = node.person("ada", &[]).await;
+    let url = web.url("/");
+    let code = format!(
+        "for flag in --proxytunnel {url} {url}; do curl -s --noproxy '' $flag {url} >/dev/null; done"
+    );
+    let reply = user
+        .succeeds("POST /api/exec", json!({"language": "bash", "code": code}))
+        .await;
+    assert_eq!(web.requests().len(), 3, "{reply}");
+    assert!(
+        reply["output"]
+            .to_string()
+            .contains("external calls per hour"),
+        "{reply}"
+    );
+}

@@ -16,12 +16,16 @@ const SETUP: &str = "var { DatabaseSync } = require('node:sqlite');
     var db = new DatabaseSync('s.db');
     db.exec('pragma journal_mode = wal; create table t(a)');
     add(1);";
-const CONNECT: &str = "import os, sqlite3, sys; db = sqlite3.connect(sys.argv[1], isolation_level=None)";
+const CONNECT: &str =
+    "import os, sqlite3, sys; db = sqlite3.connect(sys.argv[1], isolation_level=None)";
 const INSERT: &str = r#"db.execute("insert into t values (1)")"#;
 const FILE: &str = "/api/sessions/s/files/s.db";
 
 async fn python(database: &Path, code: &str) -> String {
-    let output = run(Command::new("python3").args(["-c", &format!("{CONNECT}; {code}")]).arg(database)).await;
+    let output = run(Command::new("python3")
+        .args(["-c", &format!("{CONNECT}; {code}")])
+        .arg(database))
+    .await;
     assert_eq!(output.code, Some(0), "{output:?}");
     output.out
 }
@@ -38,7 +42,10 @@ async fn assert_rows(bytes: &[u8], rows: u32) {
 async fn download(shell: &ShellNode) -> (String, Vec<u8>) {
     let response = shell.node.get(FILE).await;
     assert_eq!(response.status(), 200);
-    let tag = response.headers()["etag"].to_str().expect("text").to_owned();
+    let tag = response.headers()["etag"]
+        .to_str()
+        .expect("text")
+        .to_owned();
     (tag, response.bytes().await.expect("a body").to_vec())
 }
 
@@ -48,8 +55,16 @@ async fn every_copy_of_an_open_database_is_complete() {
         return;
     }
     let shell = ShellNode::start("verify-states = false").await;
-    let reply = shell.exec(json!({"session": "s", "code": SETUP, "return_files": ["s.db"]})).await;
-    let returned = BASE64_STANDARD.decode(reply["files"]["s.db"]["base64"].as_str().expect("binary contents")).expect("Base64");
+    let reply = shell
+        .exec(json!({"session": "s", "code": SETUP, "return_files": ["s.db"]}))
+        .await;
+    let returned = BASE64_STANDARD
+        .decode(
+            reply["files"]["s.db"]["base64"]
+                .as_str()
+                .expect("binary contents"),
+        )
+        .expect("Base64");
     assert_rows(&returned, 1).await;
     let (first_tag, _) = download(&shell).await;
 
@@ -59,23 +74,38 @@ async fn every_copy_of_an_open_database_is_complete() {
         require('assert')(bytes.equals(streamed) && bytes.equals(fs.readFileSync('copy.db')) && bytes.length === fs.statSync('s.db').size);
         bytes.toString('base64')";
     for (code, rows) in [
-        ("var reader = new DatabaseSync('s.db'); reader.exec('begin'); count(reader); add(40)", 41),
+        (
+            "var reader = new DatabaseSync('s.db'); reader.exec('begin'); count(reader); add(40)",
+            41,
+        ),
         ("db.exec('pragma cache_size = 2; begin'); add(50)", 41),
-        ("db.exec('rollback'); add(2); require('assert').equal(count(reader), 1)", 43),
-        ("reader.exec('commit'); db.exec('pragma wal_checkpoint(restart)'); add(3)", 46),
+        (
+            "db.exec('rollback'); add(2); require('assert').equal(count(reader), 1)",
+            43,
+        ),
+        (
+            "reader.exec('commit'); db.exec('pragma wal_checkpoint(restart)'); add(3)",
+            46,
+        ),
         ("db.exec('delete from t where rowid > 5; vacuum')", 5),
     ] {
         shell.js("s", code).await;
         let (_, bytes) = download(&shell).await;
         assert_rows(&bytes, rows).await;
-        assert!(shell.js("s", read_copies).await == BASE64_STANDARD.encode(bytes), "{code}");
+        assert!(
+            shell.js("s", read_copies).await == BASE64_STANDARD.encode(bytes),
+            "{code}"
+        );
     }
 
     let (stale_tag, _) = download(&shell).await;
     shell.js("s", "add(1)").await;
     let (tag, _) = download(&shell).await;
     for (tag, status) in [(first_tag, 412), (stale_tag, 412), (tag, 200)] {
-        let upload = reqwest::Client::new().put(shell.node.url(FILE)).header("if-match", tag).body(returned.clone());
+        let upload = reqwest::Client::new()
+            .put(shell.node.url(FILE))
+            .header("if-match", tag)
+            .body(returned.clone());
         assert_eq!(upload.send().await.expect("a response").status(), status);
     }
     assert!(download(&shell).await.1 == returned);
@@ -90,7 +120,15 @@ async fn every_copy_of_an_open_database_is_complete() {
     }
     shell.js("s", "db.exec('begin'); add(1)").await;
     shell.output("s", &insert("os._exit(0)")).await;
-    assert_eq!(shell.js("s", "try { db.exec('commit') } catch (error) { error.cause.code }").await, "EBUSY");
+    assert_eq!(
+        shell
+            .js(
+                "s",
+                "try { db.exec('commit') } catch (error) { error.cause.code }"
+            )
+            .await,
+        "EBUSY"
+    );
     shell.js("s", "reader.close(); db.close()").await;
     assert_rows(&download(&shell).await.1, 9).await;
 }
@@ -99,8 +137,17 @@ async fn every_copy_of_an_open_database_is_complete() {
 async fn a_database_on_a_read_only_mount_can_be_read() {
     let mount = tempfile::tempdir().expect("a directory");
     let path = mount.path().join("shop.db");
-    python(&path, "db.executescript('pragma journal_mode = wal; create table t(a)'); db.close()").await;
-    let node = crate::support::Node::start(&["--verify-states=false", "--mount", &format!("data={}", mount.path().display())]).await;
+    python(
+        &path,
+        "db.executescript('pragma journal_mode = wal; create table t(a)'); db.close()",
+    )
+    .await;
+    let node = crate::support::Node::start(&[
+        "--verify-states=false",
+        "--mount",
+        &format!("data={}", mount.path().display()),
+    ])
+    .await;
     let code = "var { DatabaseSync } = require('node:sqlite');
         var path = '/mnt/data/shop.db';
         var kept = kept ?? new DatabaseSync(path, {readOnly: true});
@@ -110,7 +157,13 @@ async fn a_database_on_a_read_only_mount_can_be_read() {
         require('assert').throws(() => fresh[0].exec('delete from t'), /readonly/);
         fresh.forEach((db) => db.close());
         counts";
-    for (rows, ending) in (1..).zip(["db.close()", "db.close()", "os._exit(0)", "os._exit(0)", "db.close()"]) {
+    for (rows, ending) in (1..).zip([
+        "db.close()",
+        "db.close()",
+        "os._exit(0)",
+        "os._exit(0)",
+        "db.close()",
+    ]) {
         python(&path, &format!("{INSERT}; {ending}")).await;
         let (_, reply) = node.exec(json!({"session": "s", "code": code})).await;
         assert_eq!(reply["result"], json!([rows, rows, rows]), "{reply}");

@@ -73,7 +73,12 @@ pub unsafe extern "C" fn open(
         let flags = flag(ffi::SQLITE_OPEN_READWRITE, libc::O_RDWR)
             | flag(ffi::SQLITE_OPEN_CREATE, libc::O_CREAT)
             | flag(ffi::SQLITE_OPEN_EXCLUSIVE, libc::O_EXCL);
-        call_file_operation(FileOperation::Open, [flags.into(), is_log.into()], path, &mut [])
+        call_file_operation(
+            FileOperation::Open,
+            [flags.into(), is_log.into()],
+            path,
+            &mut [],
+        )
     };
     let mut opened = attempt(flags);
     if matches!(opened, Err(libc::EROFS | libc::EACCES)) {

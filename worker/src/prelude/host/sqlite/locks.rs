@@ -126,14 +126,23 @@ impl Holder {
     /// Returns whether no holder has a lock on the WAL index, which means that none is in a transaction.
     pub fn is_index_unlocked(self) -> bool {
         self.with(|own, others| {
-            others.holdings.values().chain([&*own]).all(|held| held.reading == 0 && held.writing == 0)
+            others
+                .holdings
+                .values()
+                .chain([&*own])
+                .all(|held| held.reading == 0 && held.writing == 0)
         })
     }
 
     /// Clears the header of the WAL index. SQLite checks it after taking a lock, and then rebuilds the index from the log.
     pub fn invalidate_index(self) {
         self.with(|_, shared| {
-            for word in shared.index.iter().flatten().take(INDEX_HEADER_BYTES / size_of::<u64>()) {
+            for word in shared
+                .index
+                .iter()
+                .flatten()
+                .take(INDEX_HEADER_BYTES / size_of::<u64>())
+            {
                 word.set(0);
             }
         });

@@ -66,6 +66,7 @@ cpu-models: ## Move twin programs between this CPU and an emulated Haswell; need
 
 soak: ## Run the long versions of the CI tests overnight: mixed load, failovers, partitions, upgrades, power loss, faults, twin tests
 	bench/soak --seconds 600
+	SOAK=1 cargo test --locked --test it
 	$(MAKE) failover
 	$(MAKE) partitions
 	$(MAKE) upgrades
@@ -108,7 +109,7 @@ power-loss: ## Simulate 2,000 power losses; POWER_LOSS_SEED=N sets the seed
 		cargo test --locked --package mcp-v8 --package cluster --test it -- power_loss:: --nocapture
 
 programs: ## Run random durable programs while killing workers, nodes and leaders 2,000 times; PROGRAM_SEED=N sets the seed
-	PROGRAM_KILLS=$${PROGRAM_KILLS:-2000} PROGRAM_SEED=$${PROGRAM_SEED:-1000} \
+	SOAK=1 PROGRAM_KILLS=$${PROGRAM_KILLS:-2000} PROGRAM_SEED=$${PROGRAM_SEED:-1000} \
 		cargo test --locked --package mcp-v8 --package cluster --test it -- tasks::programs::twins --nocapture
 
 tasks: ## Run 100 rounds of 24 tasks while three nodes are killed, frozen and partitioned; TASKS_SEED=N sets the seed

@@ -37,7 +37,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::node::{Cluster, ProposeError};
+use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{AgentRecord, AgentState, CancelAgent, DeleteAgent};
@@ -60,6 +60,7 @@ use crate::blobs::Blobs;
 use crate::executions::Executions;
 use crate::files::Files;
 use crate::projects::Projects;
+use crate::proposal::Proposal;
 use crate::tasks::Tasks;
 
 /// Maximum number of agents scanned for one page, however few match the filter.
@@ -296,14 +297,10 @@ impl Agents {
 
     /// Commits a command for the agent `id`, and waits until this node has applied it.
     async fn propose(&self, caller: &Caller, id: &str, kind: Kind) -> Result<Outcome, Error> {
-        let (cluster, deadline) = (&self.0.parts.cluster, caller.deadline());
-        let committed = Box::pin(cluster.propose(kind, caller.writer(), deadline)).await?;
-        let is_applied = self.state().wait_applied(committed.index, deadline).await;
-        match committed.reply.outcome.ok_or(Error::Record)? {
-            Outcome::Refused(refused) => Err(Error::refused(&refused, id)),
-            outcome if is_applied => Ok(outcome),
-            _ => Err(ProposeError::Unknown.into()),
-        }
+        Proposal::by(&self.0.parts.cluster, kind, caller)
+            .applied_locally()
+            .commit(|refused| Error::refused(refused, id))
+            .await
     }
 }
 

@@ -7,6 +7,7 @@ use cluster::state::CONTRIBUTORS;
 use common::caller::Caller;
 
 use super::Executions;
+use crate::proposal::Proposal;
 use crate::run::Execution;
 use crate::sessions::{Error, HeapId};
 
@@ -38,8 +39,8 @@ impl Executions {
                     principal,
                     owner: "",
                 };
-                self.cluster
-                    .propose(command, writer, Caller::default().deadline())
+                Proposal::new(&self.cluster, command, writer, Caller::default().deadline())
+                    .send()
                     .await?;
             }
             Ok(())

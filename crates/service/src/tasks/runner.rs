@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::leader::Load;
-use cluster::node::{ProposeError, Writer};
+use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{FinishTask, TaskRecord, TaskState};
 use cluster::state::{ATTEMPT_HISTORY_LEVEL, PROGRAMS, REPLY_BYTES_MAX};
@@ -22,6 +22,7 @@ use super::end::{
 };
 use super::metrics::AttemptResult;
 use super::{AgentLoopHandler, Error, Inner, Tasks, record};
+use crate::proposal::Proposal;
 use crate::run::program::ProgramStart;
 use crate::run::{Execution, ExecutionId, ExecutionRequest, Status, task_failure};
 
@@ -388,13 +389,11 @@ pub(super) async fn report_result(inner: &Inner, task: &TaskRecord, end: FinishT
         }
         let kind = Kind::FinishTask(end);
         let proposed =
-            inner
-                .cluster
-                .propose(kind, Writer::default(), Instant::now() + REPORT_TIMEOUT);
+            Proposal::internal(&inner.cluster, kind, Instant::now() + REPORT_TIMEOUT).send();
         match proposed.await {
             // A refusal means that the task has a newer fence or has already finished.
             Ok(committed) => {
-                tracing::debug!(task = task.id, outcome = ?committed.reply.outcome, "task result reported");
+                tracing::debug!(task = task.id, outcome = ?committed.result, "task result reported");
                 return;
             }
             Err(ProposeError::NotMember) => return,

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use cluster::node::{Cluster, Writer};
+use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use common::caller::Caller;
 use futures::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Event, Webhook};
+use crate::proposal::Proposal;
 
 const POLL_PERIOD: Duration = Duration::from_millis(250);
 /// Maximum delay after repeated failures.
@@ -91,7 +92,9 @@ async fn deliver_batch(
 /// Commits a change of a queue, and waits until this node can read it.
 pub(crate) async fn commit(cluster: &Cluster, command: Kind) -> QueueResult<()> {
     let deadline = Caller::default().deadline();
-    let committed = Box::pin(cluster.propose(command, Writer::default(), deadline)).await?;
+    let committed = Proposal::internal(cluster, command, deadline)
+        .send()
+        .await?;
     cluster
         .state()
         .wait_applied(committed.index, deadline)

@@ -24,6 +24,7 @@ pub use self::types::{
     Approval, ApprovalError, ApprovalId, ApprovalKind, Decision, MalformedApprovalId,
 };
 use super::{Error, SCANNED_MAX, TaskId, Tasks, steps};
+use crate::proposal::Proposal;
 use crate::run::program::{Step, load_step};
 
 /// A page ends once the arguments on it exceed this size.
@@ -237,9 +238,11 @@ impl Approvals {
                     && state.all_members_support(CONTRIBUTORS),
                 ..command(&approval, &decision)?
             });
-            let committed = cluster.propose(command, caller.writer(), deadline).await?;
-            match committed.reply.outcome {
-                Some(Outcome::Done(_)) => {
+            let committed = Proposal::new(cluster, command, caller.writer(), deadline)
+                .send()
+                .await?;
+            match committed.result {
+                Ok(Outcome::Done(_)) => {
                     tracing::info!(task = task.id, approval = %id, approved = decision.approve,
                         principal = &*caller.principal, "an approval was decided");
                     return Ok(ApprovalDecision {
@@ -250,10 +253,10 @@ impl Approvals {
                         outcome: String::new(),
                     });
                 }
-                Some(Outcome::Refused(refused)) if refused.reason() == Reason::Contributor => {
+                Err(refused) if refused.reason() == Reason::Contributor => {
                     return Err(ApprovalError::Contributor.into());
                 }
-                Some(Outcome::Refused(refused))
+                Err(refused)
                     if !matches!(refused.reason(), Reason::Conflict | Reason::WrongState) =>
                 {
                     return Err(self.tasks.refused(&refused, task_id));

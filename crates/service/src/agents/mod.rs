@@ -2,6 +2,7 @@
 //!
 //! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff and report;
 //!   `apply`: apply and undo; `notify`: the webhook.
+//! * `validation`: checks of requests; `draft`: a new agent's workspace.
 //! * `reservation`: deletes a workspace whose agent is never created.
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
 //! * `agent_loop`: runs an agent; `decision`: chooses its next action; `host`: performs and commits that, with
@@ -14,6 +15,7 @@ mod apply;
 mod audit;
 mod create;
 mod decision;
+mod draft;
 mod error;
 mod events;
 mod file_calls;
@@ -31,6 +33,7 @@ mod tool_calls;
 mod tools;
 mod transcript;
 mod types;
+mod validation;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,30 +1,27 @@
 //! Runs a durable program slice by slice, committing a step after each slice.
 
+mod inbox_watch;
+
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use cluster::node::ProposeError;
-use cluster::proto::{LetterKind, TaskRecord};
 use cluster::state::APPROVALS;
 use common::util::clock::now_ms;
 use egress::{CallContext, CallFactory};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use prost::Message as _;
-use worker_protocol::to_worker::Frame;
-use worker_protocol::{Answer, Pause, Paused, SliceSettings};
+use worker_protocol::{Paused, SliceSettings};
 
-use super::delivery::{self, Delivery};
+use super::delivery::Delivery;
 use super::history::{collect_output, load_step};
 use super::inbox::TaskInbox;
 use super::pending_calls::PendingCalls;
 use super::recover::Recovery;
-use super::schema::Matcher;
-use super::signal_request;
 use super::slice::SliceHost;
-use super::step::{ProgramStart, Stage, Step};
+use super::step::{ProgramStart, Step};
 use crate::run;
 use crate::run::context::CallMode;
 use crate::run::drive::FinishGuard;
@@ -37,9 +34,6 @@ use crate::sessions::{
 };
 use crate::workspace::Workspace;
 use supervisor::Outcome;
-
-/// How often a running program polls its inbox.
-const INBOX_POLL_PERIOD: Duration = Duration::from_millis(25);
 
 /// How long before its timer a program is woken; it waits out the remainder in its process. This is roughly the time
 /// that waking takes on a busy node.
@@ -478,98 +472,6 @@ impl Program<'_> {
             }),
             AttemptOutcome::Before(_) => Err(Error::Record),
         }
-    }
-
-    /// Delivers inbox messages to the running slice. Returns only on an error, such as the task being reassigned.
-    async fn watch(&self) -> Error {
-        // No message can arrive before the first step.
-        if self.steps == 0 {
-            return std::future::pending().await;
-        }
-        let mut idle_for = Duration::ZERO;
-        loop {
-            tokio::time::sleep(INBOX_POLL_PERIOD).await;
-            if let Err(error) = self.poll_inbox().await {
-                return error;
-            }
-            let mut table = self.pending_calls.table();
-            idle_for = match table.awaits_approval() && table.is_idle() {
-                true => idle_for + INBOX_POLL_PERIOD,
-                false => Duration::ZERO,
-            };
-            if idle_for >= self.approval_pause_delay {
-                idle_for = Duration::ZERO;
-                table.deliver(Frame::Pause(Pause {}));
-            }
-        }
-    }
-
-    async fn poll_inbox(&self) -> Result<(), Error> {
-        self.deliver_inbox(
-            &self
-                .inbox
-                .record_at(now_ms().max(self.terms.woken_ms))
-                .await?,
-        )
-        .await
-    }
-
-    /// Delivers new inbox messages and a cancellation request from the task's record to the pending calls.
-    async fn deliver_inbox(&self, task: &TaskRecord) -> Result<(), Error> {
-        let program = task.program.as_deref().ok_or(Error::Record)?;
-        // Sort by event time: a timeout is committed when a node notices it, which may be long after it was due.
-        let mut letters: Vec<_> = program.letters.iter().collect();
-        letters.sort_by_key(|letter| letter.time_ms);
-        let matcher = Matcher {
-            runs: &self.guard.inner,
-            owner: &self.guard.record.owner,
-            is_task: true,
-            timeout: delivery::MATCH_TIMEOUT,
-        };
-        let mut vacant = Vec::new();
-        for letter in letters {
-            let Some(call) = self.pending_calls.table().awaiting_message(letter.call) else {
-                continue;
-            };
-            if self.delivery.is_vacated(call.id) {
-                continue;
-            }
-            let message = self.inbox.read_message(letter).await?;
-            match (letter.kind(), &call.stage) {
-                (LetterKind::Reply, _) => {
-                    let answer = Answer::decode(message).map_err(|_| Error::Record)?;
-                    self.pending_calls.table().deliver_message(
-                        call.id,
-                        letter.time_ms,
-                        Frame::Answer(answer),
-                    );
-                }
-                (_, Stage::Signal) => {
-                    let ask =
-                        signal_request::read(call.id, &call.request).map_err(|_| Error::Record)?;
-                    self.delivery
-                        .deliver(
-                            &self.pending_calls,
-                            &matcher,
-                            ask,
-                            letter,
-                            &message,
-                            &mut vacant,
-                        )
-                        .boxed()
-                        .await?;
-                }
-                _ => {}
-            }
-        }
-        self.pending_calls
-            .table()
-            .apply_decisions(&program.approvals);
-        if program.cancelling {
-            self.pending_calls.table().cancel();
-        }
-        self.news_seen.store(program.news, Ordering::Relaxed);
-        Ok(())
     }
 }
 

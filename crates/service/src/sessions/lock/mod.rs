@@ -1,22 +1,21 @@
 //! One stateful run, in two phases. First the run waits for the session lock and starts from the current state. Then
 //! its changes are either committed to the history or discarded.
 
+mod acquire;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cluster::node::{DiskLevel, ProposeError};
-use cluster::state::AGENT_RESOURCES;
 use common::caller::{Owner, Principal};
-use sha2::{Digest as _, Sha256};
 use supervisor::session::{CommitRefusal, SessionError};
 use supervisor::{FinishedRun, Outcome, RunHost, RunRequest};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
-use super::history::create::allowlists_of;
 use super::ownership::head_check::Start;
 use super::warm::{SessionId, SlotLock, SlotState, WarmProcess};
-use super::{Attempt, Error, HeapId, Inner, Position, Sessions, Target, TaskFence};
+use super::{Attempt, Error, HeapId, Inner, Position, Sessions, TaskFence};
 use crate::allowlists::Allowlists;
 
 /// A request to run code in a session or heap.
@@ -85,116 +84,6 @@ pub struct EarlierRun {
     pub position: Position,
     /// The earlier run's reply.
     pub reply: Vec<u8>,
-}
-
-impl Sessions {
-    /// Returns a lock for a durable program with private state, starting at its last step or from an empty heap.
-    ///
-    /// # Errors
-    /// Fails if this node first has to agree with the cluster on its engine, and cannot.
-    pub async fn program_lock(&self, heap: Option<HeapId>) -> Result<SessionLock, Error> {
-        let engine = match heap {
-            None => self.current_engine().await?.0.to_vec(),
-            Some(_) => Vec::new(),
-        };
-        let state = SlotState {
-            heap,
-            engine,
-            ..SlotState::default()
-        };
-        Ok(SessionLock {
-            sessions: self.clone(),
-            kind: Kind::Own(Box::new(state)),
-        })
-    }
-
-    /// Returns a lock for the run that builds a template, from an empty heap in this node's engine.
-    pub(crate) async fn setup_lock(&self) -> Result<SessionLock, Error> {
-        let engines = &self.inner.engines;
-        let engine = self.current_engine().await?;
-        let accepted = engines.require_accepts_sessions(engine).await;
-        accepted.map_err(|error| Error::engine(engine, error))?;
-        let state = SlotState {
-            engine: engine.0.to_vec(),
-            is_template_setup: true,
-            ..SlotState::default()
-        };
-        Ok(SessionLock {
-            sessions: self.clone(),
-            kind: Kind::Own(Box::new(state)),
-        })
-    }
-
-    /// Replaces a caller's idempotency key by its hash if it starts with the id of the session's agent. The state
-    /// machine reserves such keys for that agent's tool calls.
-    pub(crate) async fn escape_reserved_key(
-        &self,
-        target: &Target,
-        key: &mut String,
-    ) -> Result<(), Error> {
-        // The tool calls that an older member forwards have no mark but their key.
-        if let Target::Session(name) = target
-            && self
-                .inner
-                .cluster
-                .state()
-                .all_members_support(AGENT_RESOURCES)
-            && let Some(record) = self.inner.find(name).await?
-            && !record.agent.is_empty()
-            && key.starts_with(&record.agent)
-        {
-            let hash = Sha256::digest(key.as_bytes()).to_vec();
-            *key = format!("escaped:{}", common::util::hex::encode(&hash));
-        }
-        Ok(())
-    }
-
-    /// Joins the target's run queue. Runs execute in the order of these calls. Task runs bypass the queue limit,
-    /// because a session has only one of them at a time.
-    ///
-    /// # Errors
-    /// Fails if the queue is full, the session is not found here, an agent holds it, or this node is isolated.
-    pub async fn enter(
-        &self,
-        target: &Target,
-        idempotency_key: &str,
-        task: Option<&str>,
-    ) -> Result<SessionLock, Error> {
-        let kind = match target {
-            Target::Heap(heap) => Kind::Heap(*heap),
-            Target::Session(_) if self.is_isolated() => return Err(Error::Isolated),
-            Target::Session(name) => {
-                let mut record = self.inner.find(name).await?.ok_or(Error::Moved)?;
-                // This node may not have seen the agent start or stop yet.
-                if !record.accepts_run(idempotency_key, task) {
-                    Box::pin(self.refresh()).await?;
-                    record = self.inner.find(name).await?.ok_or(Error::Moved)?;
-                    if !record.accepts_run(idempotency_key, task) {
-                        return Err(Error::HeldByAgent);
-                    }
-                }
-                if self
-                    .inner
-                    .foreign_architecture(&record.engine_id)
-                    .await?
-                    .is_some()
-                {
-                    return Err(Error::Moved);
-                }
-                let id = record.id[..].try_into().map_err(|_| Error::Record)?;
-                Kind::Session {
-                    id,
-                    name: name.plain().to_owned(),
-                    slot: self.inner.warm.enter(id, task.is_some())?,
-                    allowlists: allowlists_of(&record),
-                }
-            }
-        };
-        Ok(SessionLock {
-            sessions: self.clone(),
-            kind,
-        })
-    }
 }
 
 impl SessionLock {

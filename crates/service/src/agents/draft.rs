@@ -1,0 +1,193 @@
+//! Prepares a new agent's workspace and first event.
+
+use common::caller::Caller;
+use common::error_code::{CallerError as _, ErrorCode};
+use common::util::clock::now_ms;
+use futures::TryStreamExt as _;
+use models::Model;
+
+use super::events::{LogEntry, StoredEvent};
+use super::record::AgentSettings;
+use super::reservation::workspace_name;
+use super::{Agents, Budget, Error, NewAgent, prompt, tools};
+use crate::allowlists::Allowlists;
+use crate::run::{ExecutionRequest, Language};
+use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, Target};
+use crate::workspace::{EntryKind, FilePath};
+
+/// How much of `AGENTS.md` goes into the system prompt.
+const INSTRUCTIONS_BYTES_MAX: u64 = 64 << 10;
+
+/// Everything that was copied is committed, even if an ignore rule matches it.
+const GIT_INIT: &str = "git init -q -b main --template= &&
+git config user.name agent && git config user.email agent@localhost &&
+git add -Af && git commit -q --allow-empty -m 'Starting state'";
+
+/// An agent whose workspace exists and whose record does not.
+pub(super) struct Draft {
+    pub session_id: Vec<u8>,
+    pub settings: AgentSettings,
+    pub base_heap: Vec<u8>,
+    pub history: Vec<LogEntry>,
+    pub message: Option<String>,
+}
+
+impl Agents {
+    /// Creates and fills a workspace.
+    pub(super) async fn draft(
+        &self,
+        caller: &Caller,
+        id: &str,
+        new: NewAgent,
+        settings: AgentSettings,
+        allowlists: Allowlists,
+        model: &Model,
+    ) -> Result<Draft, Error> {
+        self.reserve_workspace(caller, id).await?;
+        let sessions = self.0.parts.executions.sessions()?;
+        let name = workspace_name(id);
+        match new.session.as_deref() {
+            Some(source) => {
+                Box::pin(sessions.create(
+                    caller,
+                    name,
+                    Some((source, Point::Head)),
+                    Some(allowlists),
+                ))
+                .await?
+            }
+            None => {
+                Box::pin(sessions.create_from_template(
+                    caller,
+                    name,
+                    new.template.as_deref(),
+                    Some(allowlists),
+                ))
+                .await?
+            }
+        };
+        let session_id = self.workspace_id(caller, id).await?;
+        let draft = Box::pin(self.fill(caller, id, &session_id, new, settings, model)).await;
+        self.require_workspace(&session_id).await?;
+        draft
+    }
+
+    async fn copy_project(
+        &self,
+        caller: &Caller,
+        project: &str,
+        session: &str,
+    ) -> Result<(), Error> {
+        self.settle_project(project).await?;
+        Box::pin(self.0.projects.copy_into(caller, project, session)).await?;
+        if self.may_run_commands(caller) {
+            Box::pin(self.create_repository(caller, session)).await?;
+        }
+        Ok(())
+    }
+
+    /// Fills a new workspace and writes the first event.
+    async fn fill(
+        &self,
+        caller: &Caller,
+        id: &str,
+        session_id: &[u8],
+        new: NewAgent,
+        mut settings: AgentSettings,
+        model: &Model,
+    ) -> Result<Draft, Error> {
+        let (parts, config, session) = (&self.0.parts, &self.0.config.agents, workspace_name(id));
+        if let Some(project) = &new.project {
+            let sessions = parts.executions.sessions()?;
+            settings.template_heap = sessions.info(caller, &session).await?.heap;
+            match self.copy_project(caller, project, &session).await {
+                // The original error advises migrating a session that is about to be deleted.
+                Err(error)
+                    if error.code() == ErrorCode::EngineUnavailable
+                        && settings.template_heap.is_some() =>
+                {
+                    let name = new.template.unwrap_or_else(|| DEFAULT_TEMPLATE.to_owned());
+                    return Err(Error::OldTemplate { name });
+                }
+                copied => copied?,
+            }
+        }
+        let heap = parts
+            .executions
+            .sessions()?
+            .info(caller, &session)
+            .await?
+            .heap;
+        let instructions = match heap {
+            Some(_) => Box::pin(self.instructions(caller, &session)).await?,
+            None => None,
+        };
+        let budget = new.budget.unwrap_or_default().or(Budget {
+            turns: Some(config.budget_turns),
+            tokens: Some(config.budget_tokens),
+            usd: config.budget_usd.filter(|_| model.has_prices()),
+        });
+        let event = StoredEvent::Start {
+            system: prompt::system(new.project.as_deref(), instructions.as_deref()),
+            tools: tools::specs(self.may_run_commands(caller)),
+            budget: self.capped(budget),
+        };
+        let time_ms = now_ms();
+        Ok(Draft {
+            session_id: session_id.to_vec(),
+            settings,
+            base_heap: HeapId::to_record(heap),
+            history: vec![LogEntry {
+                time_ms,
+                heap,
+                event,
+            }],
+            message: Some(new.prompt),
+        })
+    }
+
+    /// Commits the starting state to a new git repository in the workspace, for `git status` and `git diff`.
+    async fn create_repository(&self, caller: &Caller, session: &str) -> Result<(), Error> {
+        let request = ExecutionRequest {
+            code: GIT_INIT.to_owned(),
+            language: Language::Bash,
+            target: Some(Target::Session(caller.name(session))),
+            role: Some(super::tool_role(caller)),
+            ..ExecutionRequest::new(caller)
+        };
+        let reply = self.0.parts.executions.run(request, None).await?.reply;
+        // An agent can work without git, which may not be installed.
+        if let Some(error) = reply.error {
+            let (reason, output) = (error.message, reply.output);
+            tracing::warn!(
+                session,
+                reason,
+                output,
+                "cannot create an agent's git repository"
+            );
+        }
+        Ok(())
+    }
+
+    /// Reads the workspace's `AGENTS.md`, if it has one.
+    async fn instructions(&self, caller: &Caller, session: &str) -> Result<Option<String>, Error> {
+        let files = &self.0.parts.files;
+        let path = FilePath::workspace().join("AGENTS.md");
+        let path = path.expect("the name is a valid path");
+        let file = match files.find(caller, session, &path, false).await {
+            Ok(found) if found.itself.kind == EntryKind::File => found.itself,
+            Err(error) if error.code() != ErrorCode::FileNotFound => return Err(error.into()),
+            _ => return Ok(None),
+        };
+        let bytes = file.bytes;
+        let chunks = files
+            .read(file, 0..bytes.min(INSTRUCTIONS_BYTES_MAX))
+            .await?;
+        let chunks: Vec<_> = chunks.try_collect().await?;
+        let mut text = String::from_utf8_lossy(&chunks.concat()).into_owned();
+        if bytes > INSTRUCTIONS_BYTES_MAX {
+            text.push_str("\n[The file continues. Read it for the rest.]");
+        }
+        Ok(Some(text))
+    }
+}

@@ -1,0 +1,115 @@
+//! Passes the messages in a task's inbox to its running program.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use cluster::proto::{LetterKind, TaskRecord};
+use common::util::clock::now_ms;
+use futures::FutureExt as _;
+use prost::Message as _;
+use worker_protocol::to_worker::Frame;
+use worker_protocol::{Answer, Pause};
+
+use super::Program;
+use crate::run::program::delivery;
+use crate::run::program::schema::Matcher;
+use crate::run::program::signal_request;
+use crate::run::program::step::Stage;
+use crate::sessions::Error;
+
+/// How often a running program polls its inbox.
+const INBOX_POLL_PERIOD: Duration = Duration::from_millis(25);
+
+impl Program<'_> {
+    /// Delivers inbox messages to the running slice. Returns only on an error, such as the task being reassigned.
+    pub(super) async fn watch(&self) -> Error {
+        // No message can arrive before the first step.
+        if self.steps == 0 {
+            return std::future::pending().await;
+        }
+        let mut idle_for = Duration::ZERO;
+        loop {
+            tokio::time::sleep(INBOX_POLL_PERIOD).await;
+            if let Err(error) = self.poll_inbox().await {
+                return error;
+            }
+            let mut table = self.pending_calls.table();
+            idle_for = match table.awaits_approval() && table.is_idle() {
+                true => idle_for + INBOX_POLL_PERIOD,
+                false => Duration::ZERO,
+            };
+            if idle_for >= self.approval_pause_delay {
+                idle_for = Duration::ZERO;
+                table.deliver(Frame::Pause(Pause {}));
+            }
+        }
+    }
+
+    pub(super) async fn poll_inbox(&self) -> Result<(), Error> {
+        self.deliver_inbox(
+            &self
+                .inbox
+                .record_at(now_ms().max(self.terms.woken_ms))
+                .await?,
+        )
+        .await
+    }
+
+    /// Delivers new inbox messages and a cancellation request from the task's record to the pending calls.
+    pub(super) async fn deliver_inbox(&self, task: &TaskRecord) -> Result<(), Error> {
+        let program = task.program.as_deref().ok_or(Error::Record)?;
+        // Sort by event time: a timeout is committed when a node notices it, which may be long after it was due.
+        let mut letters: Vec<_> = program.letters.iter().collect();
+        letters.sort_by_key(|letter| letter.time_ms);
+        let matcher = Matcher {
+            runs: &self.guard.inner,
+            owner: &self.guard.record.owner,
+            is_task: true,
+            timeout: delivery::MATCH_TIMEOUT,
+        };
+        let mut vacant = Vec::new();
+        for letter in letters {
+            let Some(call) = self.pending_calls.table().awaiting_message(letter.call) else {
+                continue;
+            };
+            if self.delivery.is_vacated(call.id) {
+                continue;
+            }
+            let message = self.inbox.read_message(letter).await?;
+            match (letter.kind(), &call.stage) {
+                (LetterKind::Reply, _) => {
+                    let answer = Answer::decode(message).map_err(|_| Error::Record)?;
+                    self.pending_calls.table().deliver_message(
+                        call.id,
+                        letter.time_ms,
+                        Frame::Answer(answer),
+                    );
+                }
+                (_, Stage::Signal) => {
+                    let ask =
+                        signal_request::read(call.id, &call.request).map_err(|_| Error::Record)?;
+                    self.delivery
+                        .deliver(
+                            &self.pending_calls,
+                            &matcher,
+                            ask,
+                            letter,
+                            &message,
+                            &mut vacant,
+                        )
+                        .boxed()
+                        .await?;
+                }
+                _ => {}
+            }
+        }
+        self.pending_calls
+            .table()
+            .apply_decisions(&program.approvals);
+        if program.cancelling {
+            self.pending_calls.table().cancel();
+        }
+        self.news_seen.store(program.news, Ordering::Relaxed);
+        Ok(())
+    }
+}

@@ -232,7 +232,7 @@ impl Subject for Nodes {
 
 #[test]
 fn acknowledged_cluster_writes_survive() {
-    assert_survives::<Nodes>(10);
+    assert_survives::<Nodes>(20);
 }
 
 #[test]

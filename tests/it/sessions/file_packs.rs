@@ -1,5 +1,6 @@
 //! Tests of packs, the blobs that store file contents outside the heap for as long as a history refers to them.
 
+use std::io::Read as _;
 use std::path::Path;
 
 use reqwest::{Method, StatusCode};
@@ -17,8 +18,12 @@ use crate::support::{Node, wait_until};
 fn packs(directory: &Path) -> Vec<(std::path::PathBuf, usize)> {
     let pack = |name: String| {
         let path = directory.join("blobs").join(&name[..2]).join(name);
-        let length = std::fs::read(&path).ok()?.strip_prefix(b"mcpv8pak")?.len();
-        Some((path, length))
+        // Read only the prefix, because tests poll this and the engine's blobs are large.
+        let mut file = std::fs::File::open(&path).ok()?;
+        let mut prefix = [0; 8];
+        file.read_exact(&mut prefix).ok()?;
+        let length = file.metadata().ok()?.len() as usize - prefix.len();
+        (&prefix == b"mcpv8pak").then_some((path, length))
     };
     blobs(directory).into_iter().filter_map(pack).collect()
 }

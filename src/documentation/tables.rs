@@ -97,7 +97,8 @@ fn key_row(path: &str, name: &str, schema: &Value) -> String {
 fn type_name(schema: &Value) -> String {
     if let Some(alternatives) = schema["anyOf"].as_array() {
         let names = alternatives.iter().map(type_name);
-        let names: Vec<_> = names.filter(|name| name != "null").collect();
+        let mut names: Vec<_> = names.filter(|name| name != "null").collect();
+        names.dedup();
         return names.join(" or ");
     }
     // An optional value has the types `[TYPE, "null"]`.

@@ -53,6 +53,7 @@ async fn a_drain_waits_for_the_model_and_skips_no_command() {
     let steps = json!([
         held(bash("echo 1 >>log")),
         bash("echo 2 >>log; cat log"),
+        bash("sleep 5; seq 20000"),
         call("run_js", json!({"code": "await sleep('1h')"})),
     ]);
     let model = StandIn::start(json!({"append": steps})).await;
@@ -78,6 +79,17 @@ async fn a_drain_waits_for_the_model_and_skips_no_command() {
     tokio::join!(drain, release);
     undrain(&fleet, node).await;
 
+    // A command that has started finishes, and its long output is saved after the drain.
+    wait_until("the slow command", async || {
+        api.get("/api/executions?status=running")
+            .await
+            .to_string()
+            .contains("sleep 5")
+    })
+    .await;
+    fleet.admin_ok(&["drain", "n1"]).await;
+    undrain(&fleet, node).await;
+
     let mut contents = Value::Null;
     wait_until("the sleeping task", async || {
         contents =
@@ -89,11 +101,10 @@ async fn a_drain_waits_for_the_model_and_skips_no_command() {
         contents["agents"] == 1 && contents["templates"] == 0,
         "{contents}"
     );
-    assert_eq!(
-        api.texts(&agent, "tool_result").await,
-        ["(no output)", "1\n2"]
-    );
-    assert_eq!(requests(&model, "append").await.len(), 3);
+    let results = api.texts(&agent, "tool_result").await;
+    assert_eq!(results[..2], ["(no output)", "1\n2"]);
+    assert_eq!(results[2].lines().last(), Some("20000"));
+    assert_eq!(requests(&model, "append").await.len(), 4);
     // An agent that only waits for its tool task does not delay a drain.
     fleet.admin_ok(&["drain", "n1"]).await;
 }

@@ -61,6 +61,8 @@ impl LoopHost {
             ))));
         }
         let key = format!("{}:{turn}:{index}", self.record.id);
+        // Whether another attempt would get the same output. A command without an exit code may not be committed.
+        let mut is_replayable = call.name != "bash";
         let output = match tools::action(&self.caller, &call.name, &call.input) {
             Err(text) => Ok(ToolOutput::failed(text)),
             Ok(ToolAction::File(call)) => Box::pin(self.run_file_tool(call, &key)).await,
@@ -75,6 +77,7 @@ impl LoopHost {
                     },
                     _ => self.run(request, &key, false).await,
                 };
+                is_replayable |= matches!(&reply, Ok(Some(reply)) if reply.exit_code.is_some());
                 reply.map(|reply| {
                     reply
                         .as_ref()
@@ -93,6 +96,10 @@ impl LoopHost {
         if let Some((text, save)) = tools::cut(&output.text, &path) {
             let problem = match Box::pin(self.run_file_tool(save, &format!("{key}:output"))).await {
                 Ok(saved) => saved.is_error.then_some(saved.text),
+                // The next node saves the output.
+                Err(error) if is_replayable && error.code() == ErrorCode::Draining => {
+                    return Err(error);
+                }
                 Err(error) => Some(error.to_string()),
             };
             output.text = text;

@@ -10,12 +10,14 @@
 //! * `architecture` derives the CPU architecture of nodes and engines.
 //! * `names` determines the owner of a session or a tag.
 //! * `schedule` computes the times of recurring tasks.
+//! * `erased` spawns and boxes futures so that they are compiled once.
 //!
 //! The crate knows nothing of V8, HTTP, MCP or blob stores. DESIGN.md describes the write and read paths.
 
 pub mod architecture;
 pub mod archive;
 pub mod command;
+pub mod erased;
 pub mod files;
 pub mod ids;
 pub mod leader;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cluster::peers::Credentials;
+use common::erased::spawn_blocking;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::task::spawn_blocking;
 
 /// How often the certificate files are checked for changes.
 const PERIOD: Duration = Duration::from_secs(10);

@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::erased;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -146,7 +147,7 @@ impl Guests {
             stopping,
             closing,
             served,
-            door: tokio::spawn(door.accept_loop()),
+            door: erased::spawn(door.accept_loop()),
         }
     }
 

@@ -22,6 +22,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum::Router;
 use common::config::Config;
+use common::erased;
 use service::Services;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -70,9 +71,9 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     };
     let services = &node.services;
     let credentials = services.cluster.peers().credentials().clone();
-    let certificates = tokio::spawn(certificates::watch_certificates(credentials));
-    let secrets = tokio::spawn(secrets::reload_on_sighup(services.egress.clone()));
-    let mut follow = tokio::spawn(cluster::track_readiness(services.clone()));
+    let certificates = erased::spawn(certificates::watch_certificates(credentials));
+    let secrets = erased::spawn(secrets::reload_on_sighup(services.egress.clone()));
+    let mut follow = erased::spawn(cluster::track_readiness(services.clone()));
     if services.config.cluster.is_single_node() {
         // A single node depends on no peers, so wait briefly and be ready for the first request.
         let _ = tokio::time::timeout(SINGLE_NODE_READY_TIMEOUT, services.ready.ok()).await;

@@ -2,6 +2,7 @@
 
 use std::{io, process};
 
+use common::erased;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -20,7 +21,7 @@ impl ShutdownSignal {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let requested = CancellationToken::new();
         let stop = Self(requested.clone());
-        tokio::spawn(async move {
+        erased::spawn(async move {
             loop {
                 tokio::select! {
                     _ = terminate.recv() => {}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use common::config::TracesConfig;
+use common::erased::spawn_blocking;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_otlp::{SpanExporter, WithExportConfig as _};
@@ -61,8 +62,7 @@ impl TraceExporter {
 
     /// Flushes the remaining spans and stops the exporter.
     pub async fn close(self) {
-        let closed =
-            tokio::task::spawn_blocking(move || self.0.shutdown_with_timeout(FLUSH_TIMEOUT));
+        let closed = spawn_blocking(move || self.0.shutdown_with_timeout(FLUSH_TIMEOUT));
         if let Ok(Err(error)) = closed.await {
             tracing::debug!(%error, "failed to flush the remaining spans");
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::erased::boxed;
 use crate::ids::NodeName;
 use crate::membership::identify_all;
 use crate::node::Peer;
@@ -14,6 +15,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(500);
 /// Polls the configured peers until a majority, including this node, is known to be empty, and then returns true. In
 /// that case no majority of the old cluster can have survived with its acknowledged writes. Returns false as soon as a
 /// peer belongs to a cluster, which this node may join instead.
+#[boxed]
 pub async fn majority_is_empty(name: &NodeName, peers: &[Peer], credentials: &Credentials) -> bool {
     let way = Peers::new(credentials.clone(), Identity::new(name.clone()));
     let others = peers.iter().filter(|peer| peer.name != *name);

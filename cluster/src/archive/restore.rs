@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::{LogChunk, RestoreError};
 use crate::command::Command;
+use crate::erased::{boxed, spawn_blocking};
 use crate::ids::{ClusterId, NodeName};
 use crate::log::{LogOptions, LogStore};
 use crate::membership::{Directory, MembershipState};
@@ -110,6 +111,7 @@ impl Restore {
     ///
     /// # Errors
     /// Fails if the snapshot is corrupt, or on an I/O error.
+    #[boxed]
     pub async fn install_snapshot(&self, file: SnapshotFile) -> Result<(), RestoreError> {
         let meta = StateMachine::meta(&file)?;
         Ok(self.machine.install(&meta, file).await?)
@@ -119,6 +121,7 @@ impl Restore {
     ///
     /// # Errors
     /// Fails if the chunk is corrupt or entries are missing before it.
+    #[boxed]
     pub async fn apply_chunk(&self, bytes: &Bytes) -> Result<(), RestoreError> {
         let mut entries = LogChunk::entries(bytes)?;
         let next = self.state.applied().map_or(0, |applied| applied.index + 1);
@@ -228,7 +231,7 @@ impl Restore {
     /// Creates an empty log whose term and index continue after the restored state.
     async fn begin_log(&self, leader_id: LeaderId) -> Result<(), RestoreError> {
         let path = self.path("raft");
-        let opened = tokio::task::spawn_blocking(|| LogStore::open(LogOptions::new(path)));
+        let opened = spawn_blocking(|| LogStore::open(LogOptions::new(path)));
         let log = opened.await.expect("opening the log does not panic")?;
         log.save_vote(Vote::new(leader_id.term, leader_id.node_id))
             .await?;

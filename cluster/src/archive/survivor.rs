@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::{LogChunk, RestoreError};
+use crate::erased::boxed;
 use crate::ids::{ClusterId, NodeName};
 use crate::log::{LogOptions, LogStore};
 use crate::membership::{Directory, Marker, MembershipState};
@@ -67,6 +68,7 @@ impl SurvivorDirectory {
     ///
     /// # Errors
     /// Fails on an I/O error or if the disk has too little free space.
+    #[boxed]
     pub async fn snapshot(&self) -> Result<SnapshotFile, RestoreError> {
         Ok(self.state.export().await?.1)
     }

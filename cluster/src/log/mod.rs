@@ -37,7 +37,6 @@ use std::thread;
 
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 use tracing::warn;
 
 pub use self::error::{LogError, OpenError, Operation};
@@ -48,6 +47,7 @@ pub use self::metrics::LogMetrics;
 use self::segment::{Directory, at, during};
 use self::shared::{Op, Shared, permits};
 use self::writer::{LogSummary, Writer};
+use crate::erased::spawn_blocking;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
 /// Maximum size of one entry, in bytes.

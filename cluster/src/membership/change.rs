@@ -11,6 +11,7 @@ use openraft::{ChangeMembers, ServerState};
 use super::change_error::ChangeError;
 use super::discover::{PeerInfo, identify};
 use super::{copies, joiner_level};
+use crate::erased::TrackerExt as _;
 use crate::ids::DirectoryId;
 use crate::node::{Core, MemberParts, Writer};
 use crate::peers::Purpose;
@@ -358,7 +359,7 @@ impl Members {
         // Spawned because the change takes two steps, and the caller may stop waiting before the second.
         let raft = member.raft.clone();
         let changed = async move { raft.change_membership(change, retain).await };
-        let changed = self.0.tasks.spawn(changed);
+        let changed = self.0.tasks.spawn_boxed(changed);
         match tokio::time::timeout_at(deadline.into(), changed).await {
             Ok(Ok(Ok(_))) => Ok(()),
             Ok(Ok(Err(error))) => Err(refused(&error)),

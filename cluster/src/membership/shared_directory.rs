@@ -6,6 +6,7 @@ use tokio::sync::watch;
 
 use super::directory::Directory;
 use super::marker::{Marker, MarkerError, MembershipState};
+use crate::erased::spawn_blocking;
 
 /// A shared handle to the node's data directory. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -71,7 +72,7 @@ impl SharedDirectory {
         let directory = Arc::clone(&self.directory);
         let changed = Arc::clone(&self.changed);
         // Syncing files would block a runtime thread.
-        tokio::task::spawn_blocking(move || {
+        spawn_blocking(move || {
             let mut directory = directory.lock().unwrap_or_else(PoisonError::into_inner);
             let outcome = change(&mut directory);
             changed.send_replace(directory.marker().clone());

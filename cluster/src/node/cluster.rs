@@ -13,6 +13,7 @@ use super::phase::Phase;
 use super::status::Status;
 use super::writes::propose::{Committed, Quotas, Writer};
 use crate::archive::{LogAfter, LogChunk};
+use crate::erased::boxed;
 use crate::ids::{ClusterId, NodeName};
 use crate::log::{LogError, LogMetrics};
 use crate::membership::Members;
@@ -80,10 +81,11 @@ impl Cluster {
     /// # Errors
     /// There is no leader, the node is overloaded or not a member, disk space is low, or the command is too large or
     /// too new for a member. Only after [`ProposeError::Unknown`] may the write have taken effect.
-    pub async fn propose(
-        &self,
+    #[boxed]
+    pub async fn propose<'a>(
+        &'a self,
         kind: Kind,
-        writer: Writer<'_>,
+        writer: Writer<'a>,
         deadline: Instant,
     ) -> Result<Committed, ProposeError> {
         self.0.core.propose(kind, writer, deadline).await
@@ -93,10 +95,11 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Self::propose`].
-    pub async fn propose_unless_isolated(
-        &self,
+    #[boxed]
+    pub async fn propose_unless_isolated<'a>(
+        &'a self,
         kind: Kind,
-        writer: Writer<'_>,
+        writer: Writer<'a>,
         deadline: Instant,
     ) -> Result<Committed, ProposeError> {
         let core = &self.0.core;
@@ -117,7 +120,11 @@ impl Cluster {
     ///
     /// # Errors
     /// No leader answers, or this node does not catch up in time.
-    pub async fn linearizable(&self, deadline: Instant) -> Result<&StateReader, ReadError> {
+    #[boxed]
+    pub async fn linearizable<'a>(
+        &'a self,
+        deadline: Instant,
+    ) -> Result<&'a StateReader, ReadError> {
         self.0.core.linearizable(deadline).await?;
         Ok(&self.0.core.state)
     }
@@ -185,6 +192,7 @@ impl Cluster {
     }
 
     /// Transfers the leadership if this node has it, stops all background loops, and closes the log and the state.
+    #[boxed]
     pub async fn shutdown(&self) {
         let core = &self.0.core;
         let deadline = Instant::now() + LEADER_TRANSFER_TIMEOUT;

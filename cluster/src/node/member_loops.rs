@@ -17,6 +17,7 @@ use super::phase::Failure;
 use super::registration::{is_engine_outdated, register_incarnation};
 use super::task_loop::task_loop;
 use super::writes::propose::{Writer, now_ms};
+use crate::erased::spawn_blocking;
 use crate::leader::{IdleSessions, Retention};
 use crate::membership::finish_joint_consensus_loop;
 use crate::peers::Purpose;
@@ -103,7 +104,7 @@ async fn report_loop(core: Arc<Core>) {
 async fn save_watermarks(core: &Core) {
     if let Some(cluster_id) = core.peers.identity().cluster_id() {
         let seen = core.peers.seen().clone();
-        let saved = tokio::task::spawn_blocking(move || seen.save(cluster_id));
+        let saved = spawn_blocking(move || seen.save(cluster_id));
         saved.await.expect("writing a file does not panic");
     }
 }

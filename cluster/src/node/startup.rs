@@ -24,6 +24,7 @@ use super::phase::{Failure, Phase};
 use super::read::ReadGate;
 use super::writes::policy::WritePolicy;
 use super::writes::propose::{Proposer, now_ms};
+use crate::erased::spawn_blocking;
 use crate::ids::NodeName;
 use crate::leader::{Liveness, Load};
 use crate::log::{LogOptions, LogStore};
@@ -57,7 +58,7 @@ impl Cluster {
         let free_min = options.disk_free_min;
         let snapshots_leave = full_below(free_min, segment_bytes);
         let on_thread_start = options.on_log_thread_start;
-        let opened = tokio::task::spawn_blocking(move || {
+        let opened = spawn_blocking(move || {
             let mut directory = Directory::open(&directory, name.as_ref())?;
             release_reserve_if_full(directory.path(), free_min, segment_bytes);
             let incarnation = directory.begin_incarnation(now_ms())?;

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::ConvertError;
+use crate::erased::spawn_blocking;
 use crate::proto::snapshot_chunk::Part;
 use crate::proto::{SnapshotBegin, SnapshotChunk};
 use crate::state::{SnapshotFile, SnapshotWriter};
@@ -110,7 +111,7 @@ pub(super) async fn receive(
     // A blocking thread owns and writes the file, and deletes it if the end marker never arrives.
     let (pieces, queue) = mpsc::channel(2);
     let directory: PathBuf = directory.to_owned();
-    let written = tokio::task::spawn_blocking(move || write(&directory, announced, queue));
+    let written = spawn_blocking(move || write(&directory, announced, queue));
     let fed = feed(chunks, &pieces, idle).await;
     drop(pieces);
     let written = written.await.map_err(io::Error::other)?;

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::network::Network;
+use crate::erased::spawn_blocking;
 use crate::peers::Purpose;
 use crate::proto::snapshot_chunk::Part;
 use crate::proto::{self, SnapshotChunk};
@@ -108,7 +109,7 @@ async fn feed(
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, FeedError> {
-    tokio::task::spawn_blocking(work)
+    spawn_blocking(work)
         .await
         .map_err(io::Error::other)
         .flatten()

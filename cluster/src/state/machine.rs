@@ -7,7 +7,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 
 use super::callers::CallerKeys;
 use super::options::StateOptions;
@@ -20,6 +19,7 @@ use super::store::{OpenError, Store, StoreError};
 use super::table::Table;
 use super::task_queue::TaskQueue;
 use super::templates::TemplateIndex;
+use crate::erased::spawn_blocking;
 use crate::proto::{NodeRecord, Reply};
 use crate::types::{Entry, LogId, SnapshotMeta};
 

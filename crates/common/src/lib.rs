@@ -7,3 +7,5 @@ pub mod error_code;
 pub mod hint;
 pub mod net;
 pub mod util;
+
+pub use cluster::erased;

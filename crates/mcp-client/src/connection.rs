@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common::config::ServerTransport;
+use common::erased::TrackerExt as _;
 use egress::TaskLease;
 use rmcp::model::{
     CallToolRequest, CallToolRequestParams, CancelledNotificationParam, ClientCapabilities,
@@ -119,7 +120,7 @@ impl Connection {
         let no_cache = ClientCacheConfig::disabled();
         peer.set_response_cache_config(no_cache).await;
         let serving = serve(Arc::clone(server), service, exit.clone(), stop);
-        server.host.tasks.spawn(serving);
+        server.host.tasks.spawn_boxed(serving);
         Ok(Self {
             server: Arc::clone(server),
             peer,
@@ -397,7 +398,7 @@ impl Drop for PendingRequest<'_> {
         });
         let host = &self.connection.server.host;
         host.tasks
-            .spawn(host.stop.clone().run_until_cancelled_owned(notifying));
+            .spawn_boxed(host.stop.clone().run_until_cancelled_owned(notifying));
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use common::caller::Owner;
 use common::config::ServerSharing;
+use common::erased::TrackerExt as _;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::DropGuard;
@@ -198,7 +199,7 @@ impl Slot {
             });
         });
         host.tasks
-            .spawn(stop.clone().run_until_cancelled_owned(filling));
+            .spawn_boxed(stop.clone().run_until_cancelled_owned(filling));
         Self {
             state,
             usage,

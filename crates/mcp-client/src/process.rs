@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::StdioServer;
+use common::erased::TrackerExt as _;
 use supervisor::TetheredProcess;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{ChildStderr, Command};
@@ -60,7 +61,7 @@ pub(crate) fn spawn(
     let stdout = process.child.stdout.take().expect(piped);
     let (exited, exit) = watch::channel(None);
     let supervision = supervise(Arc::clone(server), process, stderr, stop, exited);
-    server.host.tasks.spawn(supervision);
+    server.host.tasks.spawn_boxed(supervision);
     Ok((
         StdioTransport::new(server, events, stdin, stdout),
         ExitWatch(exit),
@@ -115,7 +116,7 @@ async fn supervise(
     exited: watch::Sender<Option<String>>,
 ) {
     let collector = collect_stderr(Arc::clone(&server), stderr);
-    let collector = AbortOnDropHandle::new(server.host.tasks.spawn(collector));
+    let collector = AbortOnDropHandle::new(server.host.tasks.spawn_boxed(collector));
     let has_exited = stop
         .run_until_cancelled(process.child.wait())
         .await

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use common::caller::{Owner, Role};
 use common::config::{Config, ServerConfig, ToolsConfig};
+use common::erased::TrackerExt as _;
 use common::net::authorities::{CaFileError, read_ca_file};
 use common::net::http_client::HttpClient;
 use common::net::proxy::Proxies;
@@ -55,7 +56,7 @@ impl McpServers {
         if !servers.is_empty() {
             let closing = close_idle(Arc::clone(&pool), host.limits.idle_timeout);
             let closing = host.stop.clone().run_until_cancelled_owned(closing);
-            host.tasks.spawn(closing);
+            host.tasks.spawn_boxed(closing);
         }
         Ok(Self(Arc::new(Inner {
             config: config.tools.clone(),

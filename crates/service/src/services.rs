@@ -7,6 +7,7 @@ use cluster::node::Cluster;
 use common::audit::Audit;
 use common::caller::Caller;
 use common::config::Config;
+use common::erased::boxed;
 use egress::Egress;
 use mcp_client::McpServers;
 use supervisor::{Options, Workers};
@@ -88,6 +89,7 @@ impl Services {
     ///
     /// # Errors
     /// A prefix is ambiguous, or the cluster cannot be read.
+    #[boxed]
     pub async fn complete(
         &self,
         caller: &Caller,

@@ -4,9 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 
 use bytes::Bytes;
+use common::erased::spawn_blocking;
 use common::util::hex;
 use sha2::{Digest as _, Sha256};
-use tokio::task::spawn_blocking;
 
 /// A blob's id: the SHA-256 of its contents.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

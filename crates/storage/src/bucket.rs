@@ -11,9 +11,9 @@ use aws_sdk_s3::types::ChecksumMode;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::{Bytes, BytesMut};
+use common::erased::{boxed, spawn_blocking};
 use md5::{Digest as _, Md5};
 use sha2::{Digest as _, Sha256};
-use tokio::task::spawn_blocking;
 
 use super::bucket_error::{BucketError, BucketOperation};
 use super::bucket_health::{BucketFailure, Health};
@@ -68,6 +68,7 @@ pub(super) struct UploadChecksum {
 impl Bucket {
     /// Creates a client with credentials, region and endpoint from the standard AWS sources: `AWS_*` environment
     /// variables, the shared configuration files and the instance role. Does not contact the bucket.
+    #[boxed]
     pub async fn connect(name: String, prefix: String) -> Self {
         let (config, path_style) = bucket_settings::load().await;
         Self::new(&config, path_style, name, prefix)
@@ -208,6 +209,7 @@ impl Bucket {
     ///
     /// # Errors
     /// Fails if the server is unreachable or rejects the request, or the download cannot be completed.
+    #[boxed]
     pub async fn get(&self, key: &str) -> Result<Option<Bytes>, BucketError> {
         let Some(mut reader) = self.reader(key).await? else {
             return Ok(None);
@@ -267,6 +269,7 @@ impl Bucket {
     ///
     /// # Errors
     /// Fails if the server is unreachable or rejects the request.
+    #[boxed]
     pub async fn list(&self, folder: &str) -> Result<Vec<Object>, BucketError> {
         let listed = self.list_all(folder).await;
         self.record_health(BucketOperation::Listing, listed)

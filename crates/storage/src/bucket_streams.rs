@@ -7,8 +7,8 @@ use aws_sdk_s3::config::Config;
 use aws_sdk_s3::primitives::ByteStream;
 use aws_sdk_s3::types::{ChecksumAlgorithm, CompletedMultipartUpload, CompletedPart};
 use bytes::{Bytes, BytesMut};
+use common::erased::{boxed, spawn_blocking};
 use sha2::{Digest as _, Sha256};
-use tokio::task::spawn_blocking;
 
 use super::bucket::{ATTEMPT_TIMEOUT_BASE, ATTEMPTS, Bucket, timeout};
 use super::bucket_error::{BucketError, BucketOperation, Cause};
@@ -64,7 +64,8 @@ impl Bucket {
     ///
     /// # Errors
     /// Fails if the server is unreachable or rejects the request.
-    pub async fn reader(&self, key: &str) -> Result<Option<ObjectReader<'_>>, BucketError> {
+    #[boxed]
+    pub async fn reader<'a>(&'a self, key: &str) -> Result<Option<ObjectReader<'a>>, BucketError> {
         let opened = self.open(key, 0).await;
         let opened = self.record_health(BucketOperation::Reading, opened)?;
         Ok(opened.map(|(body, end)| ObjectReader {
@@ -102,6 +103,7 @@ impl ObjectReader<'_> {
     ///
     /// # Errors
     /// Fails if the download cannot be resumed, or the object was deleted in the meantime.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, BucketError> {
         loop {
             // The SDK only retries failures before the first byte, so interruptions of the body are handled here.
@@ -149,6 +151,7 @@ impl ObjectWriter<'_> {
     ///
     /// # Errors
     /// Fails if the server is unreachable or rejects a part.
+    #[boxed]
     pub async fn write(&mut self, chunk: &[u8]) -> Result<(), BucketError> {
         self.waiting.extend_from_slice(chunk);
         while self.waiting.len() > self.part_bytes {
@@ -162,6 +165,7 @@ impl ObjectWriter<'_> {
     ///
     /// # Errors
     /// Fails if the server is unreachable or rejects the upload.
+    #[boxed]
     pub async fn finish(&mut self) -> Result<u64, BucketError> {
         let last = std::mem::take(&mut self.waiting).freeze();
         if self.upload_id.is_none() {

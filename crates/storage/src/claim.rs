@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use common::erased::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::{Bucket, BucketError};
@@ -108,6 +109,7 @@ impl Claim {
     ///
     /// # Errors
     /// Fails if the bucket request fails or the claim is malformed.
+    #[boxed]
     pub async fn read(&self) -> Result<Option<ClaimRecord>, ClaimError> {
         let Some(bytes) = self.bucket.get(KEY).await? else {
             return Ok(None);
@@ -125,6 +127,7 @@ impl Claim {
     ///
     /// # Errors
     /// Fails if another cluster holds the claim, the claim is malformed, or a bucket request fails.
+    #[boxed]
     pub async fn renew(&self, cluster_id: &str, stopped: bool) -> Result<(), ClaimError> {
         let mut claimant = self.read_own(cluster_id).await?;
         claimant.beat += 1;
@@ -137,6 +140,7 @@ impl Claim {
     ///
     /// # Errors
     /// Fails if the bucket request fails.
+    #[boxed]
     pub async fn write(&self, claimant: &ClaimRecord) -> Result<(), ClaimError> {
         let bytes = serde_json::to_vec(claimant).expect("a claim serializes to JSON");
         let started = Instant::now();
@@ -158,6 +162,7 @@ impl Claim {
     ///
     /// # Errors
     /// Fails if another cluster holds the claim, the claim is malformed, or the bucket request fails.
+    #[boxed]
     pub async fn read_own(&self, cluster_id: &str) -> Result<ClaimRecord, ClaimError> {
         let claimant = match self.read().await? {
             None => ClaimRecord::new(cluster_id.to_owned(), None, self.period),

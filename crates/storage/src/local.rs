@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cluster::files::{create_directory, sync_directory};
-use tokio::task::spawn_blocking;
+use common::erased::spawn_blocking;
 
 use super::hashed_read::read_hashed;
 use super::{BlobError, BlobId, BlobStore, StoredBlob};

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use common::erased::TrackerExt as _;
 use futures::FutureExt;
 use futures::future::{Fuse, FusedFuture};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -147,7 +148,7 @@ impl ForkPool {
             stop,
             tracker: tracker.clone(),
         });
-        tracker.spawn(supply.clone().refill_loop(zygote, orders));
+        tracker.spawn_boxed(supply.clone().refill_loop(zygote, orders));
         supply
     }
 
@@ -217,14 +218,15 @@ impl ForkPool {
 
     /// Reaps untracked processes that die in `group`, until the group is empty.
     pub fn watch_group(&self, group: Pid) {
-        self.tracker.spawn(reap_orphans(group, self.stop.clone()));
+        self.tracker
+            .spawn_boxed(reap_orphans(group, self.stop.clone()));
     }
 
     /// Kills unauthorized processes in a template's `group`, in which the node orders no more forks.
     pub fn watch_retired_group(&self, group: Pid) {
         let watch = GroupMonitor::new(group).watch_until_empty();
         self.tracker
-            .spawn(self.stop.clone().run_until_cancelled_owned(watch));
+            .spawn_boxed(self.stop.clone().run_until_cancelled_owned(watch));
     }
 
     /// Requests a replacement for the zygote of this generation. Its idle children are discarded with it.
@@ -240,7 +242,7 @@ impl ForkPool {
         process: Process,
         ended: impl FnOnce(super::process::Exit) + Send + 'static,
     ) -> tokio::task::JoinHandle<()> {
-        self.tracker.spawn(async move {
+        self.tracker.spawn_boxed(async move {
             process.kill();
             ended(process.wait_for_exit().await);
         })
@@ -345,7 +347,7 @@ impl ForkPool {
                     Some(*successor)
                 }
             };
-            self.tracker.spawn(zygote.end());
+            self.tracker.spawn_boxed(zygote.end());
             match successor {
                 Some(successor) => zygote = successor,
                 None => {

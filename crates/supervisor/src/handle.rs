@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use common::erased::boxed;
 use rustix::process::Pid;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -101,6 +102,7 @@ impl Drop for ChildGuard {
 
 impl Workers {
     /// Starts an engine's zygote and the loop that forks from it.
+    #[boxed]
     pub async fn start(engine: Arc<Engine>, options: Options) -> Result<Self, StartError> {
         process_image::machine::check()?;
         let captures = CaptureThread::start().map_err(StartError::Spawn)?;
@@ -132,6 +134,7 @@ impl Workers {
     ///
     /// # Errors
     /// No process was available. No code has run, so the caller may retry.
+    #[boxed]
     pub async fn run(
         &self,
         request: RunRequest,
@@ -207,6 +210,7 @@ impl Workers {
     ///
     /// # Errors
     /// No process was available.
+    #[boxed]
     pub async fn probe(&self, kind: ProbeKind) -> Result<ProbeOutcome, Error> {
         let mut lease = self.lease(&self.inner.supply).await?;
         let node_pid = std::process::id();

@@ -5,6 +5,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::erased::spawn_blocking;
 use futures::future::join_all;
 use worker_protocol::{
     Handoff, PROTOCOL_VERSION, Role, Start, ToWorker, ZygoteReady, from_worker, to_worker,
@@ -126,7 +127,7 @@ async fn fork_mapped(
     engine: &Arc<Engine>,
 ) -> Result<ParkedProcess, StartError> {
     let engine = Arc::clone(engine);
-    let mapped = tokio::task::spawn_blocking(move || engine.mapped_base()).await;
+    let mapped = spawn_blocking(move || engine.mapped_base()).await;
     let (file, plan) = mapped
         .map_err(io::Error::from)
         .flatten()

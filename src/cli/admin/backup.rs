@@ -10,13 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::proto::backup_client::BackupClient;
 use cluster::proto::{SaveBackupReply, SaveBackupRequest};
+use common::erased::spawn_blocking;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use serde::Serialize;
 use service::backup;
 use service::backup::{BucketRepository, Repository, Summary, Target};
 use storage::{BlobId, ObjectUrl};
-use tokio::task::spawn_blocking;
 use tonic::Status;
 
 use super::args::OutputFormat;

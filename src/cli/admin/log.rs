@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use cluster::log::{InspectedRecord, Record, inspect};
 use cluster::types::EntryPayload;
+use common::erased::spawn_blocking;
 use serde::Serialize;
 
 use super::args::{LogArgs, OutputFormat};
@@ -40,7 +41,7 @@ struct LogLine {
 pub async fn log(form: OutputFormat, args: &LogArgs) -> Result<Exit, AdminError> {
     let (directory, values) = (args.directory.join("raft"), args.values);
     let range = args.from..=args.to.unwrap_or(u64::MAX);
-    let printed = tokio::task::spawn_blocking(move || print(form, directory, range, values)).await;
+    let printed = spawn_blocking(move || print(form, directory, range, values)).await;
     printed.expect("printing does not panic")
 }
 

@@ -5,6 +5,7 @@ use std::future::Future;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use common::erased;
 use futures::StreamExt;
 use service::client_calls::ClientCall;
 use tokio::sync::{mpsc, oneshot};
@@ -55,7 +56,7 @@ pub(super) async fn survive_disconnect(
     reply: impl Future<Output = Response> + Send + 'static,
 ) -> Response {
     let (started, response) = oneshot::channel();
-    tokio::spawn(async move {
+    erased::spawn(async move {
         let (parts, body) = reply.await.into_parts();
         let (chunks, receiver) = mpsc::channel(CHUNKS_MAX);
         let receiver = Body::from_stream(ReceiverStream::new(receiver));

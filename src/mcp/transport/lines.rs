@@ -6,6 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
+use common::erased;
 use common::util::{json_text, text};
 use rmcp::RoleServer;
 use rmcp::model::{ClientJsonRpcMessage, ErrorData, JsonRpcError, RequestId, ServerJsonRpcMessage};
@@ -35,7 +36,7 @@ impl<W: AsyncWrite + Send + Unpin + 'static> LineTransport<W> {
     pub fn new(reader: impl AsyncRead + Send + Unpin + 'static, writer: W) -> Self {
         let (taken, messages) = mpsc::channel(MESSAGES_MAX);
         let writer = Arc::new(Mutex::new(writer));
-        let reader = tokio::spawn(read(BufReader::new(reader), taken, Arc::clone(&writer)));
+        let reader = erased::spawn(read(BufReader::new(reader), taken, Arc::clone(&writer)));
         Self {
             messages,
             writer,

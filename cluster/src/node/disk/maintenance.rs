@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use openraft::async_runtime::WatchReceiver as _;
 
+use crate::erased::{boxed, spawn_blocking};
 use crate::node::cluster::Cluster;
 use crate::node::core::Core;
 use crate::state::{CompactionStats, StoreError};
@@ -60,12 +61,13 @@ impl Cluster {
     /// The reserve file cannot be truncated.
     pub async fn release_disk_reserve(&self) -> std::io::Result<()> {
         let disk = self.core().disk.clone();
-        let relieved = tokio::task::spawn_blocking(move || disk.release_reserve()).await;
+        let relieved = spawn_blocking(move || disk.release_reserve()).await;
         relieved.expect("releasing the reserve does not panic")
     }
 
     /// Takes a snapshot, purges the log, and compacts the state if that is worthwhile. Skips any step that fails or
     /// lacks the disk space that it needs temporarily.
+    #[boxed]
     pub async fn shrink(&self, deadline: Instant) -> ShrinkResult {
         let core = self.core();
         let before = (core.log.disk_bytes(), core.state.state_bytes());

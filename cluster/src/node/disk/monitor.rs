@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::time::MissedTickBehavior;
 
 use super::DiskLevel;
+use crate::erased::spawn_blocking;
 use crate::node::core::{Core, MemberParts};
 
 /// Interval between measurements. At a write rate of 1 GB/s, 250 MB can be used up between two of them.
@@ -26,7 +27,7 @@ pub(in crate::node) async fn disk_loop(core: Arc<Core>) {
             kept = Some(Instant::now());
         }
         // The call can block on a network file system.
-        let looked = tokio::task::spawn_blocking(move || {
+        let looked = spawn_blocking(move || {
             disk.measure();
             if keeps {
                 disk.allocate_reserve();

@@ -13,6 +13,7 @@ use super::policy::WritePolicy;
 use super::proposals::Proposals;
 use super::stream::WriteStream;
 use crate::command::Command;
+use crate::erased::TrackerExt as _;
 use crate::node::error::ProposeError;
 use crate::node::leadership::leader::{Leader, LeaderWatch};
 use crate::peers::Peers;
@@ -228,7 +229,7 @@ impl Proposer {
         lanes.retain(|_, lane| !lane.is_closed());
         let lane = lanes.entry(node).or_insert_with(|| {
             let (lane, run) = WriteStream::open(self.0.peers.clone(), node, self.0.stop.clone());
-            self.0.tasks.spawn(run);
+            self.0.tasks.spawn_boxed(run);
             lane
         });
         lane.clone()

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 use super::{Page, StateReader};
+use crate::erased::boxed;
 use crate::proto::{AgentEventRecord, AgentNotification, AgentRecord};
 use crate::state::store::StoreError;
 use crate::state::table::{self, Table};
@@ -13,6 +14,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn agent(&self, id: &str) -> Result<Option<AgentRecord>, StoreError> {
         self.record(table::agent(id)).await
     }
@@ -21,6 +23,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn newest_agents(
         &self,
         owner: Option<&str>,
@@ -39,6 +42,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn agent_event(
         &self,
         id: &str,

@@ -2,6 +2,7 @@
 
 use super::StateReader;
 use crate::architecture::Architecture;
+use crate::erased::boxed;
 use crate::names::Name;
 use crate::proto::{NodeRecord, TaskRecord};
 use crate::state::StoreError;
@@ -19,6 +20,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn engine_architecture(&self, id: &[u8]) -> Result<Option<Architecture>, StoreError> {
         Ok(self.engine(id).await?.map(|it| it.architecture()))
     }

@@ -25,6 +25,7 @@ use super::store::{CompactionStats, Store, StoreError};
 use super::table::{self, Table};
 use super::task_queue::TaskQueue;
 use super::templates::TemplateIndex;
+use crate::erased::boxed;
 use crate::names::Name;
 use crate::proto::{
     BlobRecord, EngineRecord, NodeRecord, OwnerRecord, PackageRecord, SettingRecord, TagRecord,
@@ -114,6 +115,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn next_node(&self) -> Result<u64, StoreError> {
         let key = table::next_node();
         match self.get(key.clone()).await? {
@@ -127,6 +129,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails on an I/O error or if the disk has too little free space.
+    #[boxed]
     pub async fn export(&self) -> Result<(u64, SnapshotFile), StoreError> {
         let store = Arc::clone(&self.0.store);
         blocking(move || {
@@ -228,6 +231,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn owner(&self, owner: &str) -> Result<OwnerRecord, StoreError> {
         let record = self.record(table::owner(owner)).await?;
         Ok(record.unwrap_or_else(|| OwnerRecord {
@@ -240,6 +244,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn owners(
         &self,
         after: Option<&str>,
@@ -253,6 +258,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn tag(&self, name: &Name) -> Result<Option<TagRecord>, StoreError> {
         self.record(table::tag(name.as_stored())).await
     }
@@ -261,6 +267,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn tags(
         &self,
         prefix: &Name,
@@ -276,6 +283,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn heap_tags(
         &self,
         heap: &[u8],
@@ -294,6 +302,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn setting(&self, name: &str) -> Result<Option<SettingRecord>, StoreError> {
         self.record(table::setting(name)).await
     }
@@ -310,6 +319,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn engine(&self, id: &[u8]) -> Result<Option<EngineRecord>, StoreError> {
         self.record(table::engine(id)).await
     }
@@ -318,6 +328,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn engines(&self) -> Result<Page<EngineRecord>, StoreError> {
         let prefix = Table::Engines.key(&[]);
         self.page(prefix, None, PAGE_ROWS_MAX).await
@@ -327,6 +338,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn package(&self, id: &[u8]) -> Result<Option<PackageRecord>, StoreError> {
         self.record(table::package(id)).await
     }
@@ -335,6 +347,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn blob(&self, hash: &[u8]) -> Result<Option<BlobRecord>, StoreError> {
         self.record(table::blob(hash)).await
     }
@@ -343,6 +356,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn blobs(
         &self,
         after: Option<&[u8]>,

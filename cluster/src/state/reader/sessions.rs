@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Page, StateReader, decode};
+use crate::erased::boxed;
 use crate::names::Name;
 use crate::proto::{CommitRecord, IdempotencyRecord, ImageRecord, LeftHeapRecord, SessionRecord};
 use crate::state::machine::blocking;
@@ -16,6 +17,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn session(&self, id: &[u8]) -> Result<Option<SessionRecord>, StoreError> {
         self.record(table::session(id)).await
     }
@@ -24,6 +26,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn session_by_name(&self, name: &Name) -> Result<Option<SessionRecord>, StoreError> {
         match self.get(table::session_name(name.as_stored())).await? {
             Some(id) => self.session(&id).await,
@@ -35,6 +38,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn sessions(
         &self,
         prefix: &Name,
@@ -51,6 +55,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn left_heaps(
         &self,
         name: &Name,
@@ -64,6 +69,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn left_heap(
         &self,
         name: &Name,
@@ -76,6 +82,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn idempotency(
         &self,
         principal: &str,
@@ -91,6 +98,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn commit(&self, heap: &[u8]) -> Result<Option<CommitRecord>, StoreError> {
         self.record(table::commit(heap)).await
     }
@@ -100,6 +108,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn commits_since_image(
         &self,
         heap: &[u8],
@@ -130,6 +139,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn heaps(
         &self,
         first: &[u8; 32],
@@ -153,6 +163,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn image(&self, heap: &[u8]) -> Result<Option<ImageRecord>, StoreError> {
         self.record(table::image(heap)).await
     }

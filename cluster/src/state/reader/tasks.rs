@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 use super::{Page, StateReader, rows};
+use crate::erased::boxed;
 use crate::proto::{TaskCounts, TaskRecord, TaskState};
 use crate::state::machine::blocking;
 use crate::state::store::StoreError;
@@ -37,6 +38,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn task(&self, id: &str) -> Result<Option<TaskRecord>, StoreError> {
         self.record(table::task(id)).await
     }
@@ -45,6 +47,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn tasks(
         &self,
         after: Option<&str>,
@@ -58,6 +61,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn newest_tasks(
         &self,
         after: Option<(u64, &str)>,
@@ -77,6 +81,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn newest_tasks_of(
         &self,
         owner: &str,
@@ -98,6 +103,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn live_tasks(
         &self,
         state: TaskState,
@@ -124,6 +130,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
+    #[boxed]
     pub async fn open_approvals(
         &self,
         after: Option<(u64, u32)>,
@@ -198,6 +205,7 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
     pub async fn task_counts(&self) -> Result<TaskCounts, StoreError> {
         Ok(self.record(table::task_counts()).await?.unwrap_or_default())
     }

@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use common::erased::{boxed, spawn_blocking};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 use tokio_util::task::TaskTracker;
 
 use super::directory::Directory;
@@ -118,6 +118,7 @@ impl Checkouts {
     }
 
     /// Returns a checkout for a command. Its token, if it has one, is among `tokens`, the states that the worker knows.
+    #[boxed]
     pub async fn acquire(&self, key: CheckoutKey, tokens: &[String]) -> Checkout {
         let is_known =
             |token: &Option<String>| token.as_ref().is_some_and(|it| tokens.contains(it));

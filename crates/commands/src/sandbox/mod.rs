@@ -28,6 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use common::config::{CommandsConfig, NetConfig, NetRule};
+use common::erased::boxed;
 use egress::Egress;
 use egress::policy::Policy;
 use tempfile::TempDir;
@@ -68,6 +69,7 @@ impl Sandbox {
     ///
     /// # Errors
     /// Commands cannot be confined on this host, or would see the node's data. The message names the remedy.
+    #[boxed]
     pub async fn start(
         config: CommandsConfig,
         data_directory: &Path,
@@ -135,6 +137,7 @@ impl Sandbox {
     ///
     /// # Errors
     /// The program or the working directory does not exist, the command is invalid, or the node lacks resources.
+    #[boxed]
     pub async fn spawn(&self, spec: CommandSpec) -> Result<RunningCommand, SpawnError> {
         let mut policy = Arc::clone(&self.0.policy);
         for hosts in &spec.host_lists {

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use common::erased;
 use egress::policy::{Destination, Policy};
 use egress::{Egress, Failure, FailureCode, TaskLease};
 use futures::future::BoxFuture;
@@ -70,7 +71,7 @@ impl Proxy {
     pub fn serve(self, listener: OwnedFd) -> io::Result<(Arc<Self>, AbortOnDropHandle<()>)> {
         let listener = TcpListener::from_std(listener.into())?;
         let proxy = Arc::new(self);
-        let task = tokio::spawn(Arc::clone(&proxy).accept(listener));
+        let task = erased::spawn(Arc::clone(&proxy).accept(listener));
         Ok((proxy, AbortOnDropHandle::new(task)))
     }
 
@@ -104,7 +105,7 @@ impl Proxy {
             let (proxy, current) = (Arc::clone(&self), Arc::clone(&current));
             Box::pin(async move {
                 let start = move |transfer: Transfer| {
-                    let task = AbortOnDropHandle::new(tokio::spawn(transfer));
+                    let task = AbortOnDropHandle::new(erased::spawn(transfer));
                     *current.lock().unwrap_or_else(PoisonError::into_inner) = Some(task);
                 };
                 let response = proxy.respond(request, start).await;

@@ -12,6 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use common::config::{CommandLimits, CommandsConfig, NetConfig};
+use common::erased::boxed;
 use egress::{Egress, EgressError};
 use serde::Serialize;
 
@@ -182,6 +183,7 @@ impl ConfinementReport {
 ///
 /// # Errors
 /// Commands cannot run on this host.
+#[boxed]
 pub async fn verify_confinement(
     mut config: CommandsConfig,
 ) -> Result<ConfinementReport, VerifyError> {

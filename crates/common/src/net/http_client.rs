@@ -26,13 +26,13 @@ use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tower::{Service as _, service_fn};
 use url::Host;
 
+use crate::erased::{boxed, spawn_blocking};
 use crate::net::authorities::client_config;
 use crate::net::proxy::{Proxies, Proxy};
 use crate::util::error_chain::error_chain;
@@ -109,6 +109,7 @@ impl HttpClient {
     ///
     /// # Errors
     /// TLS or the proxy cannot be set up.
+    #[boxed]
     pub async fn persistent(&self, uri: &Uri) -> Result<PersistentClient, ConnectError> {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())

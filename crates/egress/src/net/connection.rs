@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use axum::http::header::{HOST, PROXY_AUTHORIZATION};
 use axum::http::uri::Authority;
 use axum::http::{HeaderValue, Request, Response, StatusCode, Uri, response};
+use common::erased;
 use futures::FutureExt as _;
 use futures::future::poll_fn;
 use hyper::body::Incoming;
@@ -99,7 +100,7 @@ impl Connection {
             let streams_max = Arc::new(AtomicUsize::new(driver.current_max_send_streams()));
             let shared_max = Arc::clone(&streams_max);
             // The result is dropped because each request on the connection receives the error itself.
-            tokio::spawn(poll_fn(move |context| {
+            erased::spawn(poll_fn(move |context| {
                 let is_over = Pin::new(&mut driver).poll(context);
                 shared_max.store(driver.current_max_send_streams(), Ordering::Relaxed);
                 is_over.map(drop)

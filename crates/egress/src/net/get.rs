@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use axum::http::header::{ACCEPT_ENCODING, LOCATION, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, response};
 use common::caller::Principal;
+use common::erased::boxed;
 use hyper::ext::ReasonPhrase;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -87,6 +88,7 @@ impl Net {
     ///
     /// # Errors
     /// The policy denies the URL, the request fails, or the response body is incomplete or cannot be decoded.
+    #[boxed]
     pub async fn get(
         &self,
         policy: &Policy,

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common::caller::Principal;
+use common::erased;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
@@ -118,7 +119,7 @@ impl Pool {
     fn entry<'a>(self: &Arc<Self>, shelves: &'a mut PoolState, key: &Key) -> &'a mut PoolEntry {
         if !shelves.is_swept {
             shelves.is_swept = true;
-            tokio::spawn(sweep(Arc::downgrade(self)));
+            erased::spawn(sweep(Arc::downgrade(self)));
         }
         if shelves.by_key.len() >= POOL_ENTRIES_MAX && !shelves.by_key.contains_key(key) {
             let oldest = shelves.by_key.iter().min_by_key(|(_, shelf)| shelf.used);

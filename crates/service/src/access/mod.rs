@@ -14,6 +14,7 @@ use cluster::node::Cluster;
 use cluster::state::CallerKeys;
 use common::caller::Identity;
 use common::config::AccessConfig;
+use common::erased::boxed;
 use tokio::sync::watch;
 
 pub use self::denied::Denied;
@@ -117,6 +118,7 @@ impl Access {
     ///
     /// # Errors
     /// Authentication is required and the credential is missing, malformed, invalid or cannot be verified.
+    #[boxed]
     pub async fn identify(&self, headers: &HeaderMap) -> Result<AuthenticatedCaller, Denied> {
         if !self.is_on() {
             return Ok(AuthenticatedCaller {

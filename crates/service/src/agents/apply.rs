@@ -7,6 +7,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{AgentRecord, RecordApply};
 use cluster::state::PROJECT_GUARDS;
 use common::caller::Caller;
+use common::erased::{self, boxed};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
@@ -39,7 +40,7 @@ pub struct ProjectRecovery {
 impl ProjectRecovery {
     /// Starts the task.
     pub fn start(agents: Agents) -> Self {
-        let task = tokio::spawn(async move {
+        let task = erased::spawn(async move {
             loop {
                 for project in agents.0.projects.names().await.unwrap_or_default() {
                     if let Err(error) = agents.settle_project(&project).await {
@@ -61,6 +62,7 @@ impl Agents {
     /// # Errors
     /// Fails if the agent is working or has no project, the caller may not change the project, or the changes overlap
     /// with the project's own.
+    #[boxed]
     pub async fn apply(&self, caller: &Caller, id: &str) -> Result<AppliedChanges, Error> {
         self.change_project(caller, id, Operation::Apply).await
     }
@@ -69,6 +71,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if there is no apply to undo, and otherwise like [`Self::apply`].
+    #[boxed]
     pub async fn undo(&self, caller: &Caller, id: &str) -> Result<AppliedChanges, Error> {
         self.change_project(caller, id, Operation::Undo).await
     }

@@ -6,6 +6,7 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateAgent, CreateTask, MessageAgent};
 use cluster::state::{AGENTS, CONTRIBUTORS, PROJECT_GUARDS};
 use common::caller::{Caller, Owner};
+use common::erased::{self, boxed};
 
 use super::draft::Draft;
 use super::events::{StoredEvent, senders};
@@ -26,6 +27,7 @@ impl Agents {
     /// # Errors
     /// Fails if the caller may not run agents, the request is invalid, the model has no key, the workspace cannot be
     /// created, or the cluster cannot commit.
+    #[boxed]
     pub async fn create(&self, caller: &Caller, new: NewAgent) -> Result<CreatedAgent, Error> {
         audit::note_new_agent(&new);
         self.require_may_start(caller)?;
@@ -75,6 +77,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the agent or turn does not exist, and otherwise like [`Self::create`].
+    #[boxed]
     pub async fn fork(
         &self,
         caller: &Caller,
@@ -211,6 +214,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the agent does not exist for this caller, and otherwise like [`Self::create`].
+    #[boxed]
     pub async fn send(
         &self,
         caller: &Caller,
@@ -290,6 +294,6 @@ impl Agents {
 pub(super) async fn detached<T: Send + 'static>(
     work: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {
-    let finished = tokio::spawn(tracing::Instrument::in_current_span(work)).await;
+    let finished = erased::spawn(tracing::Instrument::in_current_span(work)).await;
     finished.map_err(|_| ProposeError::Unknown)?
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::names::Name;
+use common::erased::spawn_blocking;
 use common::error_code::{CallerError as _, ErrorCode};
-use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::Error;

@@ -4,6 +4,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::caller::Caller;
+use common::erased::boxed;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use tokio::sync::{broadcast, watch};
@@ -121,6 +122,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the agent does not exist for this caller, or if the cluster cannot be read.
+    #[boxed]
     pub async fn follow(
         &self,
         caller: &Caller,

@@ -6,6 +6,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{AdvanceAgent, AgentRecord, AgentState, CreateTask, TaskRecord};
 use cluster::state::AGENT_RESOURCES;
 use common::caller::{Caller, Identity, Owner, Principal};
+use common::erased;
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::{now_ms, rfc3339};
 use models::{ToolResult, Usage};
@@ -296,7 +297,7 @@ impl LoopHost {
         let (agents, caller) = (self.agents.clone(), self.caller.clone());
         if command.state() != AgentState::Running {
             // This checkpoint makes the runner drop the attempt, so the webhook cannot be called from there.
-            let committed = tokio::spawn(async move {
+            let committed = erased::spawn(async move {
                 let proposed = agents.propose_checkpoint(&caller, &command).await;
                 // A repeated proposal is refused if the first one has ended the attempt.
                 agents.announce(&command).await;

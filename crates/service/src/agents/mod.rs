@@ -48,6 +48,7 @@ use cluster::state::{AGENT_RESOURCES, PAGE_ROWS_MAX, StateReader};
 use common::audit::Audit;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::Config;
+use common::erased::boxed;
 use models::Models;
 use serde::{Deserialize, Serialize};
 use supervisor::Workers;
@@ -151,6 +152,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the agent does not exist for this caller, or if the cluster cannot be read.
+    #[boxed]
     pub async fn get(&self, caller: &Caller, id: &str, wait: Duration) -> Result<Agent, Error> {
         let mut changed = self.state().watch_agent(id);
         let mut record = self.visible_record(caller, id).await?;
@@ -170,6 +172,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the cursor or limit is invalid, or if the cluster cannot be read.
+    #[boxed]
     pub async fn list(
         &self,
         caller: &Caller,
@@ -214,6 +217,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the limit is invalid, the agent does not exist for this caller, or its events cannot be read.
+    #[boxed]
     pub async fn log(
         &self,
         caller: &Caller,
@@ -238,6 +242,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the agent does not exist for this caller, or if the cluster cannot commit.
+    #[boxed]
     pub async fn cancel(&self, caller: &Caller, id: &str) -> Result<Agent, Error> {
         self.visible_record(caller, id).await?;
         let cancel = Kind::CancelAgent(CancelAgent { id: id.to_owned() });
@@ -249,6 +254,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails like [`Self::cancel`]. The agent may then be partly deleted.
+    #[boxed]
     pub async fn delete(&self, caller: &Caller, id: &str) -> Result<(), Error> {
         self.visible_record(caller, id).await?;
         let delete = Kind::DeleteAgent(DeleteAgent {

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use common::caller::Caller;
+use common::erased::boxed;
 
 use super::apply::OMITTED_PATHS_MAX;
 use super::events::StoredEvent;
@@ -14,6 +15,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the agent does not exist for this caller, or if its workspace cannot be read.
+    #[boxed]
     pub async fn diff(&self, caller: &Caller, id: &str, since: DiffBase) -> Result<Vec<u8>, Error> {
         let record = self.visible_record(caller, id).await?;
         let workspace = self.workspace_of(&record).await?;
@@ -33,6 +35,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails if the projects directory cannot be read.
+    #[boxed]
     pub async fn projects(&self, caller: &Caller) -> Result<ProjectList, Error> {
         let project = |name: String| Project {
             can_apply: self.require_protected().is_ok()
@@ -49,6 +52,7 @@ impl Agents {
     ///
     /// # Errors
     /// Fails like [`Self::diff`].
+    #[boxed]
     pub async fn report(&self, caller: &Caller, id: &str) -> Result<AgentReport, Error> {
         let record = self.visible_record(caller, id).await?;
         let workspace = self.workspace_of(&record).await?;

@@ -7,6 +7,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{DiscardWorkspace, ReserveWorkspace};
 use cluster::state::AGENT_RESOURCES;
 use common::caller::Caller;
+use common::erased;
 use common::error_code::{CallerError as _, ErrorCode};
 
 use super::{Agents, Error};
@@ -56,7 +57,7 @@ impl Agents {
         let caller = caller.clone();
         let id = id.to_owned();
         let node_stops = self.0.parts.streams.clone();
-        tokio::spawn(node_stops.run_until_cancelled_owned(async move {
+        erased::spawn(node_stops.run_until_cancelled_owned(async move {
             while !agents.try_discard(&caller, &id).await {
                 tokio::time::sleep(RETRY_DELAY).await;
             }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use cluster::archive::LogAfter;
 use cluster::node::Cluster;
+use common::erased;
 use storage::{Bucket, Claim};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -246,7 +247,7 @@ impl Archiver {
         if much && lead.writing.is_none() {
             let (writer, cluster_id) = (self.writer.clone(), lead.cluster_id.clone());
             lead.writing = Some(SnapshotUpload {
-                state: tokio::spawn(async move { writer.upload(&cluster_id).await }),
+                state: erased::spawn(async move { writer.upload(&cluster_id).await }),
                 log_bytes: lead.log_bytes,
                 pieces: lead.pieces,
             });

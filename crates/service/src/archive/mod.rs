@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::node::Cluster;
+use common::erased;
 use storage::{Bucket, Claim};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -60,7 +61,7 @@ impl Archive {
         let metrics = ArchiveMetrics::new();
         let stop = CancellationToken::new();
         let keeper = Archiver::new(bucket, claim, cluster, metrics.clone(), end);
-        let keeping = tokio::spawn(keeper.run(pace, stop.clone()));
+        let keeping = erased::spawn(keeper.run(pace, stop.clone()));
         Self {
             metrics,
             stop,

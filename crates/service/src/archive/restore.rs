@@ -4,6 +4,7 @@ use std::path::Path;
 
 use cluster::archive::{Restore, RestoredCluster};
 use cluster::ids::NodeName;
+use common::erased::{boxed, spawn_blocking};
 use storage::{Bucket, Claim, ClaimRecord};
 
 use super::Error;
@@ -24,10 +25,11 @@ pub struct Target<'a> {
 ///
 /// # Errors
 /// A running cluster uses the bucket, the archive is incomplete or damaged, or a bucket or disk operation fails.
-pub async fn restore(
-    bucket: &Bucket,
+#[boxed]
+pub async fn restore<'a>(
+    bucket: &'a Bucket,
     claim: &Claim,
-    target: Target<'_>,
+    target: Target<'a>,
 ) -> Result<Option<RestoredCluster>, Error> {
     let Some(claimant) = claim.read().await? else {
         return Ok(None);
@@ -98,7 +100,7 @@ async fn restore_listing(
     kept: &ArchiveListing,
 ) -> Result<Restore, Error> {
     let (directory, name) = (target.directory.to_owned(), target.name.cloned());
-    let started = tokio::task::spawn_blocking(move || Restore::begin(&directory, name.as_ref()));
+    let started = spawn_blocking(move || Restore::begin(&directory, name.as_ref()));
     let restore = started
         .await
         .expect("starting a restore should not panic")?;

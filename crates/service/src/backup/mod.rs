@@ -23,6 +23,7 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use cluster::node::Cluster;
+use common::erased;
 use storage::BlobId;
 use tempfile::TempDir;
 use tokio::sync::{Mutex, mpsc};
@@ -68,7 +69,7 @@ impl Backups {
         let (out, chunks) = mpsc::channel(CHUNKS_BUFFERED);
         let backups = self.clone();
         // The task ends when the stream is dropped.
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let _place = backups.taking.lock().await;
             if let Err(error) = save::save(&backups, &have, &out).await {
                 // The receiver may be gone.

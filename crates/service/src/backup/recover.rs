@@ -5,9 +5,9 @@ use std::path::Path;
 
 use cluster::archive::{LocalBlob, Restore, RestoredCluster, SurvivorDirectory};
 use cluster::ids::NodeName;
+use common::erased::{boxed, spawn_blocking};
 use storage::{BlobId, LocalBlobs};
 use tokio::runtime::Handle;
-use tokio::task::spawn_blocking;
 
 use super::{Error, Target, lost};
 
@@ -33,6 +33,7 @@ pub struct RecoveryReport {
 ///
 /// # Errors
 /// A node is using the old directory, the new directory is not empty, or a disk operation fails.
+#[boxed]
 pub async fn recover(from: &Path, target: Target) -> Result<RecoveryReport, Error> {
     let from = from.to_owned();
     let runtime = Handle::current();

@@ -15,11 +15,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cluster::files::{create_directory, sync_directory};
+use common::erased::spawn_blocking;
 use common::util::record_file::FileError;
 use futures::{Stream, StreamExt as _};
 use storage::{BlobId, BlobStore as _, LocalBlobs};
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 
 use super::file::{blob_ids, verify};
 use super::splitter::{BackupSplitter, SplitOutput};

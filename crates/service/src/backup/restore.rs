@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use cluster::archive::{LocalBlob, Restore, RestoredCluster};
 use cluster::ids::NodeName;
+use common::erased::{boxed, spawn_blocking};
 use storage::LocalBlobs;
 use tokio::runtime::Handle;
-use tokio::task::spawn_blocking;
 
 use super::file::{Part, read};
 use super::{Error, Source, Summary};
@@ -26,6 +26,7 @@ pub struct Target {
 ///
 /// # Errors
 /// The backup is damaged, or the directory is not empty or cannot be written.
+#[boxed]
 pub async fn restore(source: Source, target: Target) -> Result<(Summary, RestoredCluster), Error> {
     let runtime = Handle::current();
     let restored = spawn_blocking(move || {

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use cluster::archive::SnapshotSummary;
 use cluster::proto::backup_record::Record;
 use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupRecord};
+use common::erased::spawn_blocking;
 use common::util::record_file::Encoder;
 use storage::BlobId;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 
 use super::file::{CHUNK_BYTES, MAGIC};
 use super::{Backups, Error};

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use cluster::files::sync_directory;
 use common::config::BackupConfig;
+use common::erased::{self, spawn_blocking};
 use futures::StreamExt as _;
 use tokio::io::AsyncWriteExt as _;
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
@@ -24,7 +25,7 @@ impl Schedule {
     pub fn start(backups: Backups, keep: BackupConfig) -> Self {
         let stop = CancellationToken::new();
         let stopped = stop.clone();
-        let taking = tokio::spawn(async move {
+        let taking = erased::spawn(async move {
             tokio::select! {
                 () = stopped.cancelled() => {}
                 () = take_loop(&backups, &keep) => {}

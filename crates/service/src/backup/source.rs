@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use common::erased::boxed;
 use storage::{BlobId, BlobStore as _, ObjectUrl, S3Blobs};
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt as _;
@@ -39,6 +40,7 @@ impl Source {
     ///
     /// # Errors
     /// The object does not exist, the download fails, or the temporary file cannot be written.
+    #[boxed]
     pub async fn object(url: &ObjectUrl) -> Result<Self, Error> {
         let (above, name) = url.split();
         let bucket = connect(&above).await;

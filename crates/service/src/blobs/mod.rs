@@ -21,11 +21,11 @@ use cluster::majority::is_majority;
 use cluster::node::{Cluster, DiskLevel, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::{PutBlob, Reason, Refused};
+use common::erased::{self, spawn_blocking};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use storage::{BlobError, BlobId, BlobStore as _, LocalBlobs};
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 
 use self::cache::Cache;
 pub use self::error::Error;
@@ -88,13 +88,13 @@ impl Blobs {
             last_round: watch::Sender::new(None),
             namings: PendingReferences::default(),
         }));
-        tokio::spawn(maintenance::maintenance_loop(
+        erased::spawn(maintenance::maintenance_loop(
             Arc::downgrade(&blobs.0),
             check_period,
         ));
         if limit.is_some() {
             let cache = Arc::clone(&blobs.0.cache);
-            tokio::spawn(cache::cache_loop(cache, Arc::downgrade(&blobs.0)));
+            erased::spawn(cache::cache_loop(cache, Arc::downgrade(&blobs.0)));
         }
         blobs
     }
@@ -198,7 +198,7 @@ impl Blobs {
             .map(|node| {
                 let (cluster, bytes) = (self.0.cluster.clone(), bytes.clone());
                 // Spawned, so that a transfer that is no longer awaited still completes and adds a copy.
-                tokio::spawn(async move { (node, remote::put(&cluster, node, id, bytes).await) })
+                erased::spawn(async move { (node, remote::put(&cluster, node, id, bytes).await) })
             })
             .collect();
         while !voters.is_majority(&holders) {

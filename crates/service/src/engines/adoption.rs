@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use cluster::proto::SetSetting;
 use cluster::proto::command::Kind;
+use common::erased::TrackerExt as _;
 use common::util::hex;
 use supervisor::{EngineId, Workers};
 
@@ -57,7 +58,7 @@ impl Engines {
     pub(super) async fn adopt_or_publish(&self) -> Result<(), Error> {
         // A separate task, so that callers with short timeouts do not restart the work forever.
         let engines = self.clone();
-        let task = self.0.tasks.spawn(async move {
+        let task = self.0.tasks.spawn_boxed(async move {
             let agreeing = Box::pin(engines.agree_on_engine());
             engines.0.stop.run_until_cancelled(agreeing).await
         });

@@ -17,9 +17,9 @@ use cluster::architecture::Architecture;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::{EngineRecord, EngineState, PutEngine};
+use common::erased::{self, TrackerExt as _, spawn_blocking};
 use supervisor::{Engine, EngineId, EngineMetadata, Options, Workers};
 use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -87,7 +87,7 @@ impl Engines {
             tasks: TaskTracker::new(),
         }));
         let (stop, ending) = (engines.0.stop.clone(), engines.clone());
-        engines.0.tasks.spawn(async move {
+        engines.0.tasks.spawn_boxed(async move {
             while stop
                 .run_until_cancelled(tokio::time::sleep(IDLE_MAX / 4))
                 .await
@@ -207,7 +207,7 @@ impl Engines {
         let workers = other.workers.get_or_try_init(|| async {
             // Load in a separate task, so that the result is retained even if the caller is cancelled.
             let (engines, other) = (self.clone(), Arc::clone(&other));
-            let loading = tokio::spawn(async move {
+            let loading = erased::spawn(async move {
                 let engine = other.engine.get_or_try_init(|| engines.load(id, record));
                 engine.await.cloned()
             });

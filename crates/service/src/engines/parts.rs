@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::proto::{EngineRecord, EngineState};
+use common::erased::spawn_blocking;
 use storage::BlobId;
 use supervisor::{Engine, EngineError, EngineId, EngineMetadata, unpack};
-use tokio::task::spawn_blocking;
 
 use super::{Engines, Error, WRITE_TIMEOUT};
 

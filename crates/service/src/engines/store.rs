@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::proto::EngineState;
+use common::erased::TrackerExt as _;
 use supervisor::EngineId;
 
 use super::parts::Parts;
@@ -47,7 +48,7 @@ impl Engines {
     pub fn resume(&self) {
         let stop = self.0.stop.clone();
         let engines = self.clone();
-        self.0.tasks.spawn(async move {
+        self.0.tasks.spawn_boxed(async move {
             let resuming = async {
                 tokio::time::sleep(DELAY).await;
                 // Adopt the cluster's engine ahead of the first session.
@@ -76,7 +77,7 @@ pub(super) fn begin(engines: &Engines) {
     let stop = engines.0.stop.clone();
     let engines = engines.clone();
     let tasks = engines.0.tasks.clone();
-    tasks.spawn(async move {
+    tasks.spawn_boxed(async move {
         tokio::select! {
             () = stop.cancelled() => {}
             () = store_loop(&engines) => {}

@@ -15,6 +15,7 @@ use std::time::Duration;
 use cluster::node::Cluster;
 use cluster::state::OWNERS;
 use common::caller::{Caller, Owner, Scope};
+use common::erased::boxed;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 
@@ -118,6 +119,7 @@ impl Executions {
     ///
     /// # Errors
     /// Fails if the execution is no longer retained, was lost with its node, or its node does not answer.
+    #[boxed]
     pub async fn get(
         &self,
         caller: &Caller,
@@ -135,6 +137,7 @@ impl Executions {
     ///
     /// # Errors
     /// Fails in the same cases as [`Self::get`].
+    #[boxed]
     pub async fn output(
         &self,
         caller: &Caller,
@@ -151,6 +154,7 @@ impl Executions {
     ///
     /// # Errors
     /// Fails in the same cases as [`Self::get`].
+    #[boxed]
     pub async fn cancel(
         &self,
         caller: &Caller,
@@ -173,6 +177,7 @@ impl Executions {
     ///
     /// # Errors
     /// Fails in the same cases as [`Self::get`].
+    #[boxed]
     pub async fn events_after(
         &self,
         caller: &Caller,
@@ -189,6 +194,7 @@ impl Executions {
     ///
     /// # Errors
     /// Fails if the node does not exist or does not answer.
+    #[boxed]
     pub async fn list(
         &self,
         caller: &Caller,

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use cluster::architecture::Architecture;
 use cluster::node::{DiskLevel, ProposeError};
 use cluster::state::APPROVALS;
+use common::erased::boxed;
 use common::error_code::{CallerError as _, ErrorCode};
 use egress::StoredJournal;
 
@@ -37,6 +38,7 @@ impl Executions {
     ///
     /// # Errors
     /// Fails if the request is invalid or not admitted, or if its session or that session's node is unavailable.
+    #[boxed]
     pub async fn run(
         &self,
         mut request: ExecutionRequest,
@@ -91,6 +93,7 @@ impl Executions {
     ///
     /// # Errors
     /// Fails if the request is not admitted, or if the session is unavailable or has moved to another node.
+    #[boxed]
     pub async fn run_here(
         &self,
         mut request: ExecutionRequest,

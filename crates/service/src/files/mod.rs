@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common::caller::Caller;
+use common::erased::boxed;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use supervisor::RunLimits;
@@ -198,10 +199,11 @@ impl Files {
     ///
     /// # Errors
     /// Fails if the upload is invalid or too large, the node is busy, a precondition is not met, or the run fails.
-    pub async fn write(
-        &self,
+    #[boxed]
+    pub async fn write<'a>(
+        &'a self,
         caller: &Caller,
-        target: FileTarget<'_>,
+        target: FileTarget<'a>,
         upload: Upload,
     ) -> Result<FileWriteResult, Error> {
         self.sessions()?;
@@ -228,7 +230,12 @@ impl Files {
     ///
     /// # Errors
     /// Fails if the session does not exist, the workspace rejects the removal, or the run fails.
-    pub async fn remove(&self, caller: &Caller, target: FileTarget<'_>) -> Result<(), Error> {
+    #[boxed]
+    pub async fn remove<'a>(
+        &'a self,
+        caller: &Caller,
+        target: FileTarget<'a>,
+    ) -> Result<(), Error> {
         // Check first, because the run would create a missing session.
         self.sessions()?.require(caller, target.session).await?;
         let changes = vec![Change {

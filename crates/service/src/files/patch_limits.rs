@@ -1,5 +1,6 @@
 //! Decides which files of a comparison get a unified diff, within limits on size.
 
+use common::erased::spawn_blocking;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -65,7 +66,7 @@ impl PatchWriter {
         let differ = self.differ;
         let [old, new] = texts;
         let work = move || differ.file(&path, old.as_deref(), new.as_deref());
-        let patch = tokio::task::spawn_blocking(work).await;
+        let patch = spawn_blocking(work).await;
         let patch = patch.expect("comparing texts does not panic");
         let Some(left) = self.patch_bytes_left.checked_sub(patch.len()) else {
             return Ok(Err(PatchOmission::Limit));

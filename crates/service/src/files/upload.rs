@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use common::erased::spawn_blocking;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -62,7 +63,7 @@ impl Upload {
         };
         let _stops = body.stop.clone().drop_guard();
         let (full, packs) = mpsc::channel(1);
-        let packing = tokio::task::spawn_blocking(move || {
+        let packing = spawn_blocking(move || {
             let mut packer = Packer::new(|pack| full.blocking_send(pack).map_err(io::Error::other));
             let body: Box<dyn Read> = match self.is_gzip_encoded {
                 true => Box::new(GzipReader::new(BufReader::new(body))),

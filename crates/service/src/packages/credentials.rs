@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use common::config::{Credential, PackagesConfig};
+use common::erased::spawn_blocking;
 use url::Url;
 
 /// The registry credentials. Tokens expire and are renewed on disk, so the file is read again for every download.
@@ -33,7 +34,7 @@ impl Credentials {
     /// Reads the file again. If it is missing, empty or invalid, the previous credentials stay in use.
     pub async fn current(&self) -> Arc<[Credential]> {
         let config = Arc::clone(&self.config);
-        let read = tokio::task::spawn_blocking(move || config.reread_credentials()).await;
+        let read = spawn_blocking(move || config.reread_credentials()).await;
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         match read {
             Ok(Ok(Some(credentials))) => {

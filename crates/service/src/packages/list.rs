@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::caller::Caller;
+use common::erased::boxed;
 use serde::Deserialize;
 use supervisor::RunLimits;
 
@@ -34,6 +35,7 @@ pub struct LockedPackage {
 ///
 /// # Errors
 /// Fails if the session does not exist or cannot be inspected, or if its code has broken `node:module`.
+#[boxed]
 pub async fn list(
     sessions: &Sessions,
     largest_limits: RunLimits,

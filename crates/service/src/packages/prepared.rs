@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use common::erased;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use sha2::{Digest as _, Sha256};
@@ -73,7 +74,7 @@ impl PreparedImports {
         };
         // Prevent a single bundle from evicting all the others.
         let each_max = BYTES_MAX.min(bytes_max / 2);
-        tokio::spawn(prepare_loop(
+        erased::spawn(prepare_loop(
             waiting,
             workers,
             limits,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use common::config::{NetConfig, PackagesConfig};
+use common::erased::spawn_blocking;
 use egress::net::Net;
 use futures::future::OptionFuture;
 use tokio::sync::Semaphore;
@@ -212,7 +213,7 @@ impl Registry {
         let _download = self.downloads.acquire().await;
         let download = self.client.get(request).await?;
         let reader = Arc::clone(&self.readers).acquire_owned().await;
-        let read = tokio::task::spawn_blocking(move || {
+        let read = spawn_blocking(move || {
             // The thread keeps running if the run ends, so it has to own the permit.
             let (_reader, download) = (reader, download);
             read(&download.bytes)

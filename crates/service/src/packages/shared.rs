@@ -8,6 +8,7 @@ use cluster::node::Cluster;
 use cluster::proto::PutPackage;
 use cluster::proto::command::Kind;
 use cluster::state::PACKS;
+use common::erased;
 use common::util::clock::now_ms;
 use common::util::error_chain::error_chain;
 use sha2::{Digest as _, Sha256};
@@ -57,7 +58,7 @@ impl SharedPackages {
             all_bytes_max,
         };
         let (offers, offered) = mpsc::channel(PACKAGES_MAX);
-        tokio::spawn(store.clone().store_loop(offered));
+        erased::spawn(store.clone().store_loop(offered));
         Self { store, offers }
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::proto::ApplyManifest;
+use common::erased;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -65,7 +66,7 @@ impl Projects {
     async fn editor(&self, lock: ProjectLock) -> Result<ProjectEditor, Error> {
         let lock = Arc::new(lock);
         let stop = CancellationToken::new();
-        let heartbeats = AbortOnDropHandle::new(tokio::spawn(send_heartbeats(
+        let heartbeats = AbortOnDropHandle::new(erased::spawn(send_heartbeats(
             Arc::clone(&lock),
             stop.clone(),
         )));

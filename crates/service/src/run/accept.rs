@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::caller::RequestId;
+use common::erased::{self, boxed};
 use common::util::json_text;
 use supervisor::{RunAction, RunRequest};
 use tokio::time::Instant;
@@ -49,6 +50,7 @@ impl Runs {
     /// # Errors
     /// Fails if the request is invalid or is not admitted. Without a `wait`, it also fails if the code did not run or
     /// the run was not committed.
+    #[boxed]
     pub async fn run(
         &self,
         request: ExecutionRequest,
@@ -80,7 +82,7 @@ impl Runs {
                 // The record finishes before the future does if the outcome of a commit stays unknown.
                 _ = record.wait_finished(None) => {}
             },
-            Some(drive) => drop(tokio::spawn(drive)),
+            Some(drive) => drop(erased::spawn(drive)),
             None => {}
         }
         if wait != Some(Duration::ZERO) {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant as StdInstant};
 use cluster::node::Cluster;
 use common::caller::Caller;
 use common::config::{QuotasConfig, RunConfig};
+use common::erased;
 use common::util::clock::now_ms;
 use egress::Egress;
 use futures::Stream;
@@ -114,7 +115,7 @@ impl Runs {
         let weak = Arc::downgrade(&inner);
         let ttl = Duration::from_secs(inner.config.execution_ttl_secs);
         let period = (ttl / 10).clamp(Duration::from_secs(1), Duration::from_secs(30));
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let mut ticks = tokio::time::interval(period);
             loop {
                 ticks.tick().await;

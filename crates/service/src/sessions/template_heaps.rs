@@ -7,6 +7,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{MarkTemplateHeap, TemplateRecord};
 use cluster::state::TEMPLATES;
 use common::caller::{Caller, Owner, Principal};
+use common::erased::boxed;
 use supervisor::{EngineId, RunLimits};
 use worker_protocol::Language;
 
@@ -156,6 +157,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the template does not exist, and otherwise like [`Self::create`].
+    #[boxed]
     pub async fn create_from_template(
         &self,
         caller: &Caller,

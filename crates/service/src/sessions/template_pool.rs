@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use common::config::TemplatesConfig;
+use common::erased::TrackerExt as _;
 use common::util::error_chain::error_chain;
 use lru::LruCache;
 use supervisor::{EngineId, RunRequest, TemplateWorkers};
@@ -51,7 +52,7 @@ impl TemplatePool {
                 inner.stop_unnamed_templates();
             }
         };
-        inner.tasks.spawn(
+        inner.tasks.spawn_boxed(
             inner
                 .templates
                 .stop
@@ -130,7 +131,7 @@ impl Sessions {
         }
         // A separate task finishes the load even if this caller gives up.
         let (shared, typical) = (Arc::clone(inner), typical());
-        let load = inner.tasks.spawn(async move {
+        let load = inner.tasks.spawn_boxed(async move {
             let _loading = loading;
             Box::pin(shared.load_template(template.heap, typical, runs_ready)).await
         });

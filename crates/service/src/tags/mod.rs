@@ -13,6 +13,7 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteTag, HandOver, PutTag, Reason, Refused, TagRecord};
 use cluster::state::{PAGE_ROWS_MAX, TAG_VALUE_BYTES_MAX, is_name};
 use common::caller::{Caller, Owner};
+use common::erased::boxed;
 use serde_json::value::RawValue;
 
 pub use self::error::Error;
@@ -108,6 +109,7 @@ impl Tags {
     /// # Errors
     /// Fails on an invalid name, an oversized value, an unknown heap, a version mismatch, an exceeded quota or a failed
     /// write. Only after [`ProposeError::Unknown`] may the write have taken effect.
+    #[boxed]
     pub async fn put(&self, caller: &Caller, new: NewTag) -> Result<u64, Error> {
         let NewTag { name, heap, .. } = new;
         check(&name)?;
@@ -175,6 +177,7 @@ impl Tags {
     ///
     /// # Errors
     /// Fails if the tag does not exist, the new owner already has a tag of that name, or the write fails.
+    #[boxed]
     pub async fn hand_over(&self, caller: &Caller, name: &str, to: &Owner) -> Result<Tag, Error> {
         check(name)?;
         let hand_over = Kind::HandOver(HandOver {
@@ -204,10 +207,11 @@ impl Tags {
     ///
     /// # Errors
     /// Fails if `limit` is out of range or the cluster state cannot be read.
-    pub async fn list(
-        &self,
+    #[boxed]
+    pub async fn list<'a>(
+        &'a self,
         caller: &Caller,
-        filter: Filter<'_>,
+        filter: Filter<'a>,
         limit: usize,
         freshness: Freshness,
     ) -> Result<TagPage, Error> {

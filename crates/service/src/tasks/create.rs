@@ -7,6 +7,7 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateTask, Reason, Refused};
 use cluster::state::{are_labels, is_name};
 use common::caller::Caller;
+use common::erased::boxed;
 use sha2::{Digest as _, Sha256};
 
 use super::schedules::first_time;
@@ -38,6 +39,7 @@ impl Tasks {
     /// Fails if the request is invalid, a rate limit or quota is exceeded, the idempotency key was used for a different
     /// request, or the cluster cannot commit. Only after [`cluster::node::ProposeError::Unknown`] may the task have
     /// been created anyway.
+    #[boxed]
     pub async fn create(&self, caller: &Caller, new: NewTask) -> Result<CreatedTask, Error> {
         let deadline = caller.deadline();
         self.check(&new)?;

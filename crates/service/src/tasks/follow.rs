@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cluster::proto::TaskRecord;
 use common::caller::{Caller, Owner};
+use common::erased::boxed;
 use futures::future::select_all;
 use tokio::sync::watch;
 
@@ -54,6 +55,7 @@ impl TaskWatcher {
     ///
     /// # Errors
     /// Fails if the replicated state or one of the task's blobs cannot be read.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Task>, Error> {
         loop {
             while let Some((id, reported)) = self.open.get(self.next) {

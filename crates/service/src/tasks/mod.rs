@@ -37,6 +37,7 @@ use cluster::proto::{DeleteTask, HandOver, Reason, Refused, TaskRecord};
 use cluster::state::{PAGE_ROWS_MAX, TRANSFERRED_TASKS};
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::TasksConfig;
+use common::erased::boxed;
 use common::util::clock::now_ms;
 use storage::BlobId;
 
@@ -119,6 +120,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if the task does not exist for this caller, or if the state or one of the task's blobs cannot be read.
+    #[boxed]
     pub async fn get(&self, caller: &Caller, id: &TaskId, wait: Duration) -> Result<Task, Error> {
         self.wait_for(caller, id, wait, |_, _| false).await
     }
@@ -127,6 +129,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails for the same reasons as [`Self::get`].
+    #[boxed]
     pub async fn get_or_question(
         &self,
         caller: &Caller,
@@ -243,6 +246,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if `limit` is out of range or the state cannot be read.
+    #[boxed]
     pub async fn list(
         &self,
         caller: &Caller,
@@ -300,6 +304,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if the task is unknown or running, or if the cluster refuses or cannot commit the change.
+    #[boxed]
     pub async fn hand_over(&self, caller: &Caller, id: &TaskId, to: &Owner) -> Result<Task, Error> {
         if let Some(node) = self.inner.cluster.state().member_below(TRANSFERRED_TASKS)
             && !to.is_admin()
@@ -321,6 +326,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if the task is unknown or unfinished, or if the cluster cannot commit.
+    #[boxed]
     pub async fn delete(&self, caller: &Caller, id: &TaskId) -> Result<(), Error> {
         let kind = Kind::DeleteTask(DeleteTask { id: id.to_string() });
         let conflict = StateConflict::DeleteUnfinished;
@@ -372,6 +378,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if the task does not exist for this caller or the state cannot be read.
+    #[boxed]
     pub async fn execution(
         &self,
         caller: &Caller,

@@ -10,6 +10,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{FinishTask, TaskRecord, TaskState};
 use cluster::state::{ATTEMPT_HISTORY_LEVEL, PROGRAMS, REPLY_BYTES_MAX};
 use common::caller::{Caller, Owner, Principal};
+use common::erased::TrackerExt as _;
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
 use tokio::time::MissedTickBehavior;
@@ -64,7 +65,7 @@ impl Runner {
             runner.stop.clone(),
             runner.tracker.clone(),
         );
-        runner.tracker.spawn(run);
+        runner.tracker.spawn_boxed(run);
         runner
     }
 
@@ -131,10 +132,10 @@ async fn run_loop(
                     task,
                     stop.clone(),
                 );
-                tracker.spawn(caller.run_in_trace(span, run));
+                tracker.spawn_boxed(caller.run_in_trace(span, run));
             } else {
                 let run = run_one(Arc::clone(&inner), caller.clone(), task, stop.clone());
-                tracker.spawn(caller.run_in_trace(span, run));
+                tracker.spawn_boxed(caller.run_in_trace(span, run));
             }
             running.insert(given, stop);
         }

@@ -3,6 +3,7 @@
 use cluster::proto::command::Kind;
 use cluster::proto::{LetterKind, Reason, TaskLetter, TaskProgram, TaskState, TellTask};
 use common::caller::Caller;
+use common::erased::boxed;
 use common::util::clock::now_ms;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -34,6 +35,7 @@ impl Tasks {
     /// # Errors
     /// Fails if the task is unknown, finished or a schedule, if the signal is invalid or does not match its schema, if
     /// the question is closed, if too many signals are buffered, or if the cluster cannot commit.
+    #[boxed]
     pub async fn signal(
         &self,
         caller: &Caller,

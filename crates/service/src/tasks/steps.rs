@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cluster::proto::{TaskProgram, TaskRecord, TaskState};
 use common::caller::Caller;
+use common::erased::boxed;
 use tokio::time::{Instant, timeout_at};
 
 use super::{CreatedTask, Error, NewTask, TaskId, Tasks, record};
@@ -43,6 +44,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if `limit` is out of range, the task does not exist for this caller, or a step cannot be read.
+    #[boxed]
     pub async fn steps(
         &self,
         caller: &Caller,
@@ -133,6 +135,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if the task or step does not exist or cannot be read, or if [`Tasks::create`] fails.
+    #[boxed]
     pub async fn resume_step(
         &self,
         caller: &Caller,
@@ -156,6 +159,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if the session does not exist or has no suspended program, or if [`Tasks::create`] fails.
+    #[boxed]
     pub async fn resume_session(
         &self,
         caller: &Caller,
@@ -222,6 +226,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if the task does not exist for this caller, or if its steps or its execution cannot be read.
+    #[boxed]
     pub async fn log(
         &self,
         caller: &Caller,

@@ -7,6 +7,7 @@ use cluster::proto::CancelTask;
 use cluster::proto::command::Kind;
 use cluster::state::{PAGE_ROWS_MAX, PROGRAMS};
 use common::caller::Caller;
+use common::erased::boxed;
 use common::error_code::ErrorCode;
 use common::util::hex;
 
@@ -23,6 +24,7 @@ impl Tasks {
     ///
     /// # Errors
     /// Fails if the task is unknown or already finished, or if the cluster cannot commit.
+    #[boxed]
     pub async fn cancel(&self, caller: &Caller, id: &TaskId, force: bool) -> Result<Task, Error> {
         let grace_ms = match force || !self.inner.cluster.state().all_members_support(PROGRAMS) {
             true => 0,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use common::caller::Caller;
+use common::erased;
 use serde_json::Value;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -26,7 +27,7 @@ impl Preloader {
         if packages.is_empty() {
             return None;
         }
-        let task = tokio::spawn(async move {
+        let task = erased::spawn(async move {
             ready.ok().await;
             let mut delay = RETRY_DELAY_MIN;
             while let Err(error) = Box::pin(templates.preload(&packages)).await {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::{ToolPattern, ToolsConfig};
+use common::erased::{self, spawn_blocking};
 use egress::{Failure, FailureCode};
 use futures::future::join_all;
 use mcp_client::index::{self, IndexedTool, ToolIndex, names};
@@ -156,7 +157,7 @@ impl ToolAccess {
         let list_server = |server: &str| {
             let (access, name, server) = (self.clone(), server.to_owned(), server.to_owned());
             // A slow server keeps starting after the timeout, until its own start timeout ends this task.
-            let task = tokio::spawn(async move { access.index(&name).await }.in_current_span());
+            let task = erased::spawn(async move { access.index(&name).await }.in_current_span());
             async move {
                 match tokio::time::timeout(LIST_TIMEOUT, task).await {
                     Ok(Ok(index)) => index.map_err(|error| error.to_string()),
@@ -187,7 +188,7 @@ impl ToolAccess {
         let Listing { tools, warnings } = self.list(None).await;
         let query = query.to_owned();
         // The first search splits every description into words.
-        let ranked = tokio::task::spawn_blocking(move || {
+        let ranked = spawn_blocking(move || {
             let ranked = index::search(&tools, &query);
             let best = ranked.iter().take(limit.min(SEARCH_LIMIT_MAX));
             let best = best.map(|tool| ToolMatch {
@@ -208,7 +209,7 @@ impl ToolAccess {
 /// Reports that `name` does not exist, and suggests the candidate that is nearest to `tool` in spelling or else in words.
 async fn unknown_tool(name: &str, tool: &str, candidates: Vec<Arc<IndexedTool>>) -> Failure {
     let tool = tool.to_owned();
-    let nearest = tokio::task::spawn_blocking(move || {
+    let nearest = spawn_blocking(move || {
         let by_spelling = names::nearest(&tool, candidates.iter().map(Arc::as_ref), |it| it.name());
         let nearest = by_spelling.or_else(|| index::search(&candidates, &tool).first().copied());
         nearest.map(IndexedTool::expression)

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use common::erased::spawn_blocking;
 use egress::policy::Policy;
 use egress::{ApprovalSubject, CallLogEntry, Effect, Failure, FailureCode, HostCall, StartedCall};
 use futures::future::BoxFuture;
@@ -178,7 +179,7 @@ impl ToolCalls {
             return parse_arguments(tool, json);
         }
         let (tool, json) = (Arc::clone(tool), json.to_owned());
-        let parsed = tokio::task::spawn_blocking(move || parse_arguments(&tool, &json));
+        let parsed = spawn_blocking(move || parse_arguments(&tool, &json));
         parsed.await.map_err(invalid)?
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use common::caller::Caller;
+use common::erased::boxed;
 use mcp_client::{McpServers, ToolCaller};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -71,6 +72,7 @@ impl Tools {
     }
 
     /// Searches the tools that the caller may use. Servers that cannot list their tools are reported as warnings.
+    #[boxed]
     pub async fn search(&self, caller: &Caller, query: &str, limit: usize) -> ToolMatches {
         let caller = ToolCaller {
             owner: caller.owner.clone(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use common::caller::Caller;
+use common::erased;
 use futures::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -39,7 +40,7 @@ impl Dispatcher {
     /// Spawns the loop. `name` identifies the webhook in the log.
     pub(crate) fn start(name: &'static str, webhook: Webhook, queue: Box<dyn EventQueue>) -> Self {
         Self {
-            _task: AbortOnDropHandle::new(tokio::spawn(run(name, webhook, queue))),
+            _task: AbortOnDropHandle::new(erased::spawn(run(name, webhook, queue))),
         }
     }
 }

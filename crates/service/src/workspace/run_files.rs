@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use common::config::ProjectAccess;
+use common::erased::spawn_blocking;
 use egress::CallContext;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage::BlobId;
-use tokio::task::spawn_blocking;
 use worker_protocol::{BlockingCall, Operation, Packing, RunFileSettings, Topic};
 
 use super::staged::StagedPacks;

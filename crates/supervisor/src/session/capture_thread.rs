@@ -3,6 +3,7 @@
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::{io, thread};
 
+use common::erased::spawn_blocking;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -61,7 +62,7 @@ impl CaptureThread {
         if let Err(TrySendError::Full((_, job)) | TrySendError::Disconnected((_, job))) =
             self.jobs.try_send((share, job))
         {
-            drop(tokio::task::spawn_blocking(job));
+            drop(spawn_blocking(job));
         }
         result.await.expect("reading a process should not panic")
     }

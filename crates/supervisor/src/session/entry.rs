@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use common::erased::spawn_blocking;
 use process_image::capture::CachedPages;
 use process_image::entry_plan::{InitialMemory, plan};
 use process_image::layout::PAGE;
@@ -112,7 +113,7 @@ pub async fn open(
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, SessionError> + Send + 'static,
 ) -> Result<T, SessionError> {
-    tokio::task::spawn_blocking(work)
+    spawn_blocking(work)
         .await
         .expect("reading an image should not panic")
 }

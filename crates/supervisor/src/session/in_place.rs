@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use common::erased;
+
 use super::prefork::ReadyProcess;
 use super::probe::ProcessProbe;
 use super::{Session, SessionProcess};
@@ -28,7 +30,7 @@ impl Session {
         let memory = std::mem::replace(&mut current.memory, before.memory);
         let probe = std::mem::replace(&mut current.seen, before.seen);
         let pages_apart = current.known.count();
-        self.next = Some(tokio::spawn(async move {
+        self.next = Some(erased::spawn(async move {
             let seen = probe.map_or_else(|| ProcessProbe::open(line.process().pid()), Ok)?;
             line.get().order_resume()?;
             Ok(ReadyProcess {

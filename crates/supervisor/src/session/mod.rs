@@ -42,6 +42,7 @@ use attempt::Successor;
 pub use attempt::{Attempt, DetachedAttempt};
 pub(super) use capture_thread::CaptureThread;
 pub use commit_refusal::CommitRefusal;
+use common::erased::{boxed, spawn_blocking};
 pub use error::SessionError;
 pub use heap_file::HeapFile;
 pub use limits::StateLimits;
@@ -103,6 +104,7 @@ impl Session {
     ///
     /// # Errors
     /// No process is available, the image is invalid or belongs to another engine, or loading it fails.
+    #[boxed]
     pub async fn open(
         workers: &Workers,
         origin: Origin,
@@ -190,7 +192,7 @@ impl Session {
             };
             process_image::capture::image(engine, state, process, deadline, file)
         };
-        let (header, _) = tokio::task::spawn_blocking(saved)
+        let (header, _) = spawn_blocking(saved)
             .await
             .expect("reading a process should not panic")?;
         Ok(header)
@@ -204,12 +206,13 @@ impl Session {
     ///
     /// # Errors
     /// No fork was available. The code has not run.
-    pub async fn run(
-        &mut self,
+    #[boxed]
+    pub async fn run<'a>(
+        &'a mut self,
         request: RunRequest,
         outside: &dyn RunHost,
         cancel: CancellationToken,
-    ) -> Result<Attempt<'_>, SessionError> {
+    ) -> Result<Attempt<'a>, SessionError> {
         let limits = request.limits;
         let mut frame = run::frame(request);
         if self.is_template_setup {

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::erased;
 use process_image::layout::PAGE;
 use process_image::{PageSet, ProcessMemory};
 use worker_protocol::layout::TABLE_START;
@@ -44,7 +45,7 @@ pub fn fork(
     supply: Arc<ForkPool>,
     page_table_bytes_max: u64,
 ) -> PreforkTask {
-    tokio::spawn(fork_now(living, supply, page_table_bytes_max))
+    erased::spawn(fork_now(living, supply, page_table_bytes_max))
 }
 
 /// Like [`fork`], but in the caller's task.

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use common::erased::boxed;
 use process_image::capture::CaptureError;
 use process_image::fold::FoldedState;
 use process_image::{Extents, PageSet, StateId};
@@ -110,6 +111,7 @@ impl Session {
     ///
     /// # Errors
     /// No process is available, or verification fails. The session is unchanged.
+    #[boxed]
     pub async fn move_to(&mut self, file: Arc<HeapFile>) -> Result<Self, SessionError> {
         let renewed = Self::open(&self.workers, Origin::Folded(file), self.limits).await?;
         // The new session's shadow comes from the copy itself. Verify against the old one, which comes from the deltas.

@@ -7,6 +7,7 @@
 use std::io;
 use std::sync::Arc;
 
+use common::erased;
 use process_image::capture::CatchUp;
 
 use super::SessionProcess;
@@ -21,7 +22,7 @@ pub fn prepare(
     supply: Arc<ForkPool>,
     page_table_bytes_max: u64,
 ) -> PreforkTask {
-    tokio::spawn(async move {
+    erased::spawn(async move {
         if after.page_table_bytes() <= page_table_bytes_max {
             match update_spare(before, &catch_up, &after) {
                 Ok(ready) => return Ok(ready),

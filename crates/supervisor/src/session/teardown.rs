@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::erased;
 use tokio::sync::oneshot;
 
 use super::SessionProcess;
@@ -24,7 +25,7 @@ impl DelayedTeardown {
     /// Schedules the teardown of a process.
     pub fn new(living: Arc<SessionProcess>) -> Self {
         let (held, dropped) = oneshot::channel();
-        tokio::spawn(async move {
+        erased::spawn(async move {
             drop(tokio::time::timeout(WAIT_MAX, dropped).await);
             living.line.process().deprioritize();
         });

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::erased::boxed;
 use process_image::PageSet;
 use process_image::entry_plan::plan_with_own;
 use process_image::fold::FoldedState;
@@ -85,6 +86,7 @@ impl TemplateWorkers {
     ///
     /// # Errors
     /// No process was available. No code has run.
+    #[boxed]
     pub async fn run(
         &self,
         request: RunRequest,

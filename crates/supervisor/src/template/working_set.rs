@@ -8,6 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::erased::spawn_blocking;
 use process_image::entry_plan::{InitialMemory, plan};
 use process_image::fold::FoldedState;
 use process_image::layout::PAGE;
@@ -138,7 +139,7 @@ impl Sampler<'_> {
             return Err(io::Error::other("the sample run did not finish"));
         }
         let (pages, mapped) = (header.in_file(), header.mapped().clone());
-        tokio::task::spawn_blocking(move || read_page_map(pid, &pages, &mapped)).await?
+        spawn_blocking(move || read_page_map(pid, &pages, &mapped)).await?
     }
 }
 

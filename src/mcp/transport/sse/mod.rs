@@ -16,6 +16,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use common::erased;
 use futures::{Stream, StreamExt, stream};
 use rmcp::ServerHandler;
 use rmcp::model::{ClientJsonRpcMessage, ErrorData, RequestId, ServerJsonRpcMessage};
@@ -87,7 +88,7 @@ async fn open<H: ServerHandler>(State(legacy): State<SseEndpoint<H>>) -> Respons
     let ended = legacy.options.shutdown.child_token();
     let transport = (PollSender::new(down), ReceiverStream::new(up));
     let serving = serve_server_with_ct((legacy.make_handler)(), transport, ended.clone());
-    tokio::spawn(async move {
+    erased::spawn(async move {
         match serving.await {
             Ok(running) => {
                 if let Err(error) = running.waiting().await {

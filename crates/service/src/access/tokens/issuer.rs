@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use common::config::TokensConfig;
+use common::erased;
 use common::util::error_chain::error_chain;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
@@ -176,7 +177,7 @@ impl Issuer {
             return fetch.clone();
         }
         let issuer = Arc::clone(self);
-        let fetch = tokio::spawn(async move {
+        let fetch = erased::spawn(async move {
             let limit = issuer.pace.timeout;
             let fetched = timeout(limit, issuer.download_keys()).await;
             issuer.store_result(fetched.unwrap_or(Err(KeysError::Slow { limit })))

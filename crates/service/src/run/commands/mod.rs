@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use common::erased::spawn_blocking;
 use egress::CallContext;
 use serde::Serialize;
 use serde_json::json;
@@ -147,7 +148,7 @@ async fn parse(json: String) -> std::io::Result<Request> {
     const INLINE_BYTES_MAX: usize = 64 << 10;
     Ok(match json.len() <= INLINE_BYTES_MAX {
         true => serde_json::from_str(&json)?,
-        false => tokio::task::spawn_blocking(move || serde_json::from_str(&json)).await??,
+        false => spawn_blocking(move || serde_json::from_str(&json)).await??,
     })
 }
 

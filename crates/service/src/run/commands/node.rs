@@ -10,7 +10,7 @@ use cluster::node::Cluster;
 use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
 use commands::{ExtraMount, Sandbox};
 use common::config::CommandsConfig;
-use tokio::task::spawn_blocking;
+use common::erased::{self, spawn_blocking};
 
 use super::CommandsError;
 use crate::run::{Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs};
@@ -58,7 +58,7 @@ impl Runs {
             last_run: AtomicU64::new(0),
             sandbox,
         });
-        tokio::spawn(sweep(Arc::downgrade(&commands)));
+        erased::spawn(sweep(Arc::downgrade(&commands)));
         self.register(Arc::clone(inner.commands.get_or_init(|| commands)) as _);
         Ok(())
     }

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use commands::checkout::{CheckoutError, PackStore};
+use common::erased::spawn_blocking;
 use storage::BlobId;
 use tokio::runtime::Handle;
-use tokio::task::spawn_blocking;
 
 use crate::blobs::PACK_BYTES_MAX;
 use crate::workspace::Workspace;

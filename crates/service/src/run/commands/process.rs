@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use commands::{Exit, RunningCommand};
+use common::erased;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe;
 use tokio::sync::watch;
@@ -61,7 +62,7 @@ impl Process {
             streams: watch::Sender::default(),
         });
         let this = Arc::clone(&process);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             tokio::select! {
                 () = this.collect(stdout, stderr) => {}
                 never = this.feed(stdin) => match never {},

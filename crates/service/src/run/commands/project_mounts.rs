@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use commands::{CommandSpec, ExtraMount};
 use common::config::{CommandsConfig, ProjectAccess};
+use common::erased::spawn_blocking;
 
 /// Covers each view of the projects directory, and mounts the readable projects again. A project that is created
 /// while the command runs therefore stays hidden.
@@ -14,7 +15,7 @@ pub(super) async fn restrict(
     access: ProjectAccess,
 ) -> io::Result<CommandSpec> {
     let views = host_views(config);
-    let restricted = tokio::task::spawn_blocking(move || -> io::Result<CommandSpec> {
+    let restricted = spawn_blocking(move || -> io::Result<CommandSpec> {
         if let Some(root) = access.restricted_root() {
             spec.extra_mounts
                 .retain(|mount| access.allows_path(&root, &mount.host));

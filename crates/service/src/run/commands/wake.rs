@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 
+use common::erased;
 use serde::Deserialize;
 use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
 use tokio_util::task::AbortOnDropHandle;
@@ -51,7 +52,7 @@ impl WakeCalls {
         WakeRequest { id, interest }: WakeRequest,
     ) -> AbortOnDropHandle<()> {
         let (commands, to_code) = (self.commands.clone(), self.to_code.clone());
-        AbortOnDropHandle::new(tokio::spawn(async move {
+        AbortOnDropHandle::new(erased::spawn(async move {
             commands.ready(id, interest).await;
             // The receiver is gone once the run has ended.
             let _ = to_code.send(Frame::Piece(BodyChunk {

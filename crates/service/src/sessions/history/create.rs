@@ -5,6 +5,7 @@ use std::time::Instant;
 use cluster::proto::command::Kind;
 use cluster::proto::{CreateSession, HostList, SessionRecord};
 use common::caller::Caller;
+use common::erased::boxed;
 
 use crate::allowlists::Allowlists;
 use crate::sessions::ownership::check_name;
@@ -39,6 +40,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the name is invalid or taken, the source is not found, or the cluster rejects or fails the write.
+    #[boxed]
     pub async fn create(
         &self,
         caller: &Caller,

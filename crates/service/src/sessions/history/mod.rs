@@ -17,6 +17,7 @@ use cluster::names::Name;
 use cluster::proto::{CommitRecord, SessionRecord};
 use cluster::state::PAGE_ROWS_MAX;
 use common::caller::{Caller, Owner};
+use common::erased::boxed;
 use common::util::hex;
 
 use self::create::hosts;
@@ -134,6 +135,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the session does not exist or the cluster state cannot be read.
+    #[boxed]
     pub async fn info(&self, caller: &Caller, name: &str) -> Result<SessionInfo, Error> {
         self.describe(&caller.name(name), caller.deadline()).await
     }
@@ -181,6 +183,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if `limit` is out of range or the cluster state cannot be read.
+    #[boxed]
     pub async fn list(
         &self,
         caller: &Caller,
@@ -233,6 +236,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if `limit` is out of range, the session or point does not exist, or a commit cannot be read.
+    #[boxed]
     pub async fn log(
         &self,
         caller: &Caller,

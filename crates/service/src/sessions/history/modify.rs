@@ -7,6 +7,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::{DeleteSession, HandOver, MoveSession, Reason, RenameSession};
 use common::caller::{Caller, Owner};
+use common::erased::boxed;
 
 use crate::proposal::Proposal;
 use crate::sessions::ownership::check_name;
@@ -18,6 +19,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the session or point does not exist, the head is not `if_heap`, or the write fails.
+    #[boxed]
     pub async fn reset(
         &self,
         caller: &Caller,
@@ -52,6 +54,7 @@ impl Sessions {
     /// # Errors
     /// Fails if the session does not exist, the write fails, or the new name is invalid. A name that is taken is an
     /// error unless `replace` is set.
+    #[boxed]
     pub async fn rename(
         &self,
         caller: &Caller,
@@ -77,6 +80,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the session does not exist, the new owner already has a session of that name, or the write fails.
+    #[boxed]
     pub async fn hand_over(
         &self,
         caller: &Caller,
@@ -99,6 +103,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the session does not exist or the write fails.
+    #[boxed]
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<Option<HeapId>, Error> {
         let (name, deadline) = (caller.name(name), caller.deadline());
         let record = self.record_of_name(&name, deadline).await?;

@@ -1,6 +1,7 @@
 //! Resolves abbreviated heap ids (hash prefixes) to full ids.
 
 use common::caller::Caller;
+use common::erased::boxed;
 use common::util::hex;
 
 use crate::sessions::{Error, Sessions};
@@ -15,6 +16,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the prefix matches no heap or more than one, or if the cluster state cannot be read.
+    #[boxed]
     pub async fn complete(&self, caller: &Caller, heap: &mut String) -> Result<(), Error> {
         if !is_heap_prefix(heap) {
             return Ok(());
@@ -48,6 +50,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the prefix matches no heap or more than one, or if the cluster state cannot be read.
+    #[boxed]
     pub async fn complete_point(&self, caller: &Caller, point: &mut String) -> Result<(), Error> {
         match point.bytes().all(|byte| byte.is_ascii_digit()) {
             true => Ok(()),

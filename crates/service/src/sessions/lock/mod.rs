@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 
 use cluster::node::{DiskLevel, ProposeError};
 use common::caller::{Owner, Principal};
+use common::erased::TrackerExt as _;
 use supervisor::session::{CommitRefusal, SessionError};
 use supervisor::{FinishedRun, Outcome, RunHost, RunRequest};
 use tokio_util::sync::CancellationToken;
@@ -207,7 +208,7 @@ impl SessionLock {
                         ..
                     } => {
                         inner.warm.mapped.forget(&live.session);
-                        inner.tasks.spawn(live.into_session().close());
+                        inner.tasks.spawn_boxed(live.into_session().close());
                     }
                     _ => state.live = Some(live),
                 }
@@ -357,7 +358,7 @@ impl SessionLock {
                 SlotState {
                     live: Some(live), ..
                 },
-            ) => drop(inner.tasks.spawn(live.into_session().close())),
+            ) => drop(inner.tasks.spawn_boxed(live.into_session().close())),
             _ => {}
         }
         inner.evict_excess(0);

@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use cluster::node::{Cluster, DiskLevel};
+use common::erased::{self, spawn_blocking};
 use common::util::error_chain::error_chain;
 use lru::LruCache;
 use process_image::layout::PAGE;
 use supervisor::session::{Session, SessionError};
-use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::mapped::LocalHeap;
@@ -69,7 +69,7 @@ impl HeapCache {
             stop: CancellationToken::new(),
         });
         let looks = disk_check_loop(Arc::downgrade(&cache), cluster, metrics);
-        tokio::spawn(cache.stop.clone().run_until_cancelled_owned(looks));
+        erased::spawn(cache.stop.clone().run_until_cancelled_owned(looks));
         cache
     }
 

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use cluster::node::DiskLevel;
 use cluster::proto::command::Kind;
 use cluster::proto::{CommitRecord, PutImage};
+use common::erased::{TrackerExt as _, spawn_blocking};
 use common::util::error_chain::error_chain;
 use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -23,7 +24,6 @@ use process_image::{Delta, DeltaLimits, Extents};
 use storage::BlobId;
 use supervisor::session::{HeapFile, Origin, Session, SessionError};
 use supervisor::{Engine, EngineId};
-use tokio::task::spawn_blocking;
 
 use self::memory_budget::HeapSizeLimit;
 use super::warm::{Chain, WarmProcess};
@@ -142,7 +142,7 @@ impl Inner {
             let is_mapped = self.warm.mapped.get(HeapId(session.state().0)).is_some();
             let is_roomy = self.cluster.disk_level() == DiskLevel::Roomy;
             let cache = Arc::clone(&self.heap_cache);
-            self.tasks.spawn(async move {
+            self.tasks.spawn_boxed(async move {
                 if is_roomy && !is_mapped {
                     cache.put(&session, chain).await;
                 }
@@ -240,7 +240,7 @@ impl Sessions {
         }
         let (sessions, image) = (self.clone(), Arc::clone(image));
         let (deltas, delta_bytes) = (chain.deltas, chain.bytes);
-        self.inner.tasks.spawn(async move {
+        self.inner.tasks.spawn_boxed(async move {
             let made = sessions.inner.make_image(heap).await;
             // Reset the counters even on failure, so that the next attempt waits as long as it would after an image.
             image.deltas.store(deltas, Ordering::Relaxed);

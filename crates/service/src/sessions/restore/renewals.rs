@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use common::erased::{self, TrackerExt as _};
 use common::util::error_chain::error_chain;
 use process_image::layout::PAGE;
 use process_image::{Extents, StateId};
@@ -47,7 +48,7 @@ impl Renewals {
         let renewals = &inner.warm.renewals;
         let (news, stop) = (Arc::clone(&renewals.news), renewals.stop.clone());
         let task = stop.run_until_cancelled_owned(renew_loop(Arc::downgrade(inner), news));
-        *lock(&renewals.task) = Some(tokio::spawn(async {
+        *lock(&renewals.task) = Some(erased::spawn(async {
             task.await;
         }));
     }
@@ -117,7 +118,7 @@ impl Inner {
         match live.session.move_to(file).await {
             Ok(previous) => {
                 self.warm.opened(live);
-                self.tasks.spawn(previous.close());
+                self.tasks.spawn_boxed(previous.close());
             }
             Err(error) => tracing::warn!(error = error_chain(&error), "failed to remap a heap"),
         }

@@ -18,6 +18,7 @@ use cluster::proto::{
 use cluster::state::CONTRIBUTORS;
 use common::caller::Caller;
 use common::config::HostEntry;
+use common::erased::boxed;
 use common::util::record_file::FileError;
 use futures::{Stream, StreamExt as _};
 use storage::BlobId;
@@ -103,6 +104,7 @@ impl Sessions {
     ///
     /// # Errors
     /// Fails if the session does not exist or its history or engine cannot be read. Later errors end the stream.
+    #[boxed]
     pub async fn export(
         &self,
         caller: &Caller,

@@ -6,6 +6,7 @@ use cluster::node::Cluster;
 use cluster::proto::PinImport;
 use cluster::proto::command::Kind;
 use cluster::state::IMPORT_PINS;
+use common::erased;
 
 use crate::proposal::Proposal;
 use crate::sessions::Error;
@@ -85,7 +86,7 @@ impl Drop for ImportPin {
         let cluster = self.cluster.clone();
         self.command.release = true;
         let kind = Kind::PinImport(self.command.clone());
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let deadline = Instant::now() + WRITE_TIMEOUT;
             if let Err(error) = Proposal::internal(&cluster, kind, deadline).send().await {
                 tracing::debug!(%error, "cannot release an import's pin; it will expire");

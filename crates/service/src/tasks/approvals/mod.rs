@@ -18,6 +18,7 @@ use cluster::state::{
 };
 use common::caller::{Caller, Owner, Principal, Role};
 use common::config::Config;
+use common::erased::boxed;
 
 use self::contributors::ContributorLookup;
 pub use self::types::{
@@ -109,6 +110,7 @@ impl Approvals {
     ///
     /// # Errors
     /// Fails if `limit` is out of range, or if the state or a task's step cannot be read.
+    #[boxed]
     pub async fn list(
         &self,
         caller: &Caller,

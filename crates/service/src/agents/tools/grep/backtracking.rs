@@ -1,5 +1,6 @@
 //! Evaluates a pattern with V8, in a fresh worker that has run no other code and is killed at the time limit.
 
+use common::erased;
 use serde_json::json;
 use supervisor::{Language, NullHost, Outcome, RunAction, RunLimits, RunRequest};
 use tokio::runtime::Handle;
@@ -39,7 +40,8 @@ pub(super) fn search(
     };
     let workers = context.workers.clone();
     let cancel = context.cancel.clone();
-    let task = tokio::spawn(async move { Box::pin(workers.run(request, &NullHost, cancel)).await });
+    let task =
+        erased::spawn(async move { Box::pin(workers.run(request, &NullHost, cancel)).await });
     let run = Handle::current()
         .block_on(task)
         .map_err(|_| ToolError::Cancelled)?;

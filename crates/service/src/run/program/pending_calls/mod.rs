@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use cluster::state::CAPABILITIES_MAX;
 use common::config::ProgramsConfig;
+use common::erased;
 use common::util::clock::now_ms;
 use egress::{CallFactory, CallLog, CallShape, FailureCode, REQUEST_BYTES_MAX, SingleCall};
 use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
@@ -318,7 +319,7 @@ impl PendingCallTable {
             config: self.config,
             from_code,
         };
-        let task = AbortOnDropHandle::new(tokio::spawn(work(carrier).in_current_span()));
+        let task = AbortOnDropHandle::new(erased::spawn(work(carrier).in_current_span()));
         self.open
             .entry(id)
             .and_modify(|it| it.carried = Some((sender, task)));

@@ -19,6 +19,7 @@ use boon::{
     CompileError, Compiler, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
 };
 use common::caller::Owner;
+use common::erased::spawn_blocking;
 use serde_json::{Map, Value, json};
 
 pub(super) use self::patterns::Matcher;
@@ -92,7 +93,7 @@ pub(super) async fn mismatch(
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = spawn_blocking(work).await;
     done.map_err(|error| Error::Unavailable {
         reason: format!("the signal could not be checked against its schema: {error}").into(),
     })

@@ -5,7 +5,9 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use common::erased;
 use common::util::{json_text, text};
 use rmcp::RoleServer;
@@ -23,19 +25,21 @@ use super::envelope::{Envelope, is_batch, not_a_message};
 const LINE_BYTES_MAX: u64 = 16 << 20;
 /// Maximum number of messages queued for the handler.
 const MESSAGES_MAX: usize = 32;
+/// How long closing waits for the client to read the rest of a line.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The connection to one client over a pair of streams.
-pub(super) struct LineTransport<W> {
+pub(super) struct LineTransport {
     messages: mpsc::Receiver<ClientJsonRpcMessage>,
-    writer: Arc<Mutex<W>>,
+    writer: Arc<Mutex<LineWriter>>,
     reader: JoinHandle<()>,
 }
 
-impl<W: AsyncWrite + Send + Unpin + 'static> LineTransport<W> {
+impl LineTransport {
     /// Starts a task that reads lines until the stream ends or the transport is dropped.
-    pub fn new(reader: impl AsyncRead + Send + Unpin + 'static, writer: W) -> Self {
+    pub fn new(reader: impl AsyncRead + Send + Unpin + 'static, writer: impl AsyncWrite + Send + Unpin + 'static) -> Self {
         let (taken, messages) = mpsc::channel(MESSAGES_MAX);
-        let writer = Arc::new(Mutex::new(writer));
+        let writer = Arc::new(Mutex::new(LineWriter { stream: Box::new(writer), unsent: Bytes::new() }));
         let reader = erased::spawn(read(BufReader::new(reader), taken, Arc::clone(&writer)));
         Self {
             messages,
@@ -45,7 +49,7 @@ impl<W: AsyncWrite + Send + Unpin + 'static> LineTransport<W> {
     }
 }
 
-impl<W: AsyncWrite + Send + Unpin + 'static> Transport<RoleServer> for LineTransport<W> {
+impl Transport<RoleServer> for LineTransport {
     type Error = io::Error;
 
     fn send(
@@ -65,21 +69,24 @@ impl<W: AsyncWrite + Send + Unpin + 'static> Transport<RoleServer> for LineTrans
 
     async fn close(&mut self) -> io::Result<()> {
         self.reader.abort();
+        let mut writer = self.writer.lock().await;
+        // A client that no longer reads must not delay the shutdown.
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, writer.finish_line()).await;
         // Shut down the writer so that the client sees the end of the stream immediately.
-        self.writer.lock().await.shutdown().await
+        writer.stream.shutdown().await
     }
 }
 
-impl<W> Drop for LineTransport<W> {
+impl Drop for LineTransport {
     fn drop(&mut self) {
         self.reader.abort();
     }
 }
 
-async fn read<W: AsyncWrite + Unpin>(
+async fn read(
     mut reader: impl AsyncBufRead + Unpin,
     taken: mpsc::Sender<ClientJsonRpcMessage>,
-    writer: Arc<Mutex<W>>,
+    writer: Arc<Mutex<LineWriter>>,
 ) {
     let mut line = Vec::new();
     loop {
@@ -160,27 +167,59 @@ fn messages(line: &[u8]) -> Result<Vec<ClientJsonRpcMessage>, (Option<RequestId>
     }
 }
 
-async fn refuse<W: AsyncWrite + Unpin>(
-    writer: &Mutex<W>,
+async fn refuse(
+    writer: &Mutex<LineWriter>,
     id: Option<RequestId>,
     error: ErrorData,
 ) -> io::Result<()> {
     write(writer, serde_json::to_vec(&JsonRpcError::new(id, error))?).await
 }
 
-async fn write<W: AsyncWrite + Unpin>(writer: &Mutex<W>, mut line: Vec<u8>) -> io::Result<()> {
+async fn write(writer: &Mutex<LineWriter>, mut line: Vec<u8>) -> io::Result<()> {
     line.push(b'\n');
     let mut writer = writer.lock().await;
-    writer.write_all(&line).await?;
-    writer.flush().await
+    writer.finish_line().await?;
+    writer.unsent = line.into();
+    writer.finish_line().await?;
+    writer.stream.flush().await
+}
+
+/// Writes whole lines, although the SDK drops a pending write when the client cancels its request.
+struct LineWriter {
+    /// Boxed, because the SDK's service loop is compiled once per transport type.
+    stream: Box<dyn AsyncWrite + Send + Unpin>,
+    /// The part of the current line that has not been written.
+    unsent: Bytes,
+}
+
+impl LineWriter {
+    async fn finish_line(&mut self) -> io::Result<()> {
+        self.stream.write_all_buf(&mut self.unsent).await
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
     use serde_json::Value;
     use tokio::io::duplex;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_dropped_write_leaves_no_partial_line() {
+        let (mut client, server) = duplex(4);
+        let mut transport = LineTransport::new(tokio::io::empty(), server);
+        let dropped = write(&transport.writer, b"first line".to_vec()).now_or_never();
+        assert!(dropped.is_none());
+        let mut received = String::new();
+        let sending = async {
+            write(&transport.writer, b"second".to_vec()).await?;
+            transport.close().await
+        };
+        tokio::try_join!(sending, client.read_to_string(&mut received)).unwrap();
+        assert_eq!(received, "first line\nsecond\n");
+    }
 
     #[tokio::test]
     async fn every_line_but_a_notification_gets_an_answer() {

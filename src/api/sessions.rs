@@ -468,7 +468,7 @@ pub async fn import(
     Path(name): Path<String>,
     file: Body,
 ) -> Result<(StatusCode, Json<SessionBody>), Problem> {
-    let file = file.into_data_stream();
+    let file = Box::pin(file.into_data_stream().map_err(std::io::Error::other));
     let info = sessions(&state)?.import(&caller, name, file).await?;
     Ok((StatusCode::CREATED, Json(info.into())))
 }

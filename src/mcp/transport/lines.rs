@@ -37,9 +37,15 @@ pub(super) struct LineTransport {
 
 impl LineTransport {
     /// Starts a task that reads lines until the stream ends or the transport is dropped.
-    pub fn new(reader: impl AsyncRead + Send + Unpin + 'static, writer: impl AsyncWrite + Send + Unpin + 'static) -> Self {
+    pub fn new(
+        reader: impl AsyncRead + Send + Unpin + 'static,
+        writer: impl AsyncWrite + Send + Unpin + 'static,
+    ) -> Self {
         let (taken, messages) = mpsc::channel(MESSAGES_MAX);
-        let writer = Arc::new(Mutex::new(LineWriter { stream: Box::new(writer), unsent: Bytes::new() }));
+        let writer = Arc::new(Mutex::new(LineWriter {
+            stream: Box::new(writer),
+            unsent: Bytes::new(),
+        }));
         let reader = erased::spawn(read(BufReader::new(reader), taken, Arc::clone(&writer)));
         Self {
             messages,

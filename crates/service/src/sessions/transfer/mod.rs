@@ -20,6 +20,7 @@ use common::caller::Caller;
 use common::config::HostEntry;
 use common::erased::boxed;
 use common::util::record_file::FileError;
+use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 use storage::BlobId;
 use supervisor::{EngineId, EngineMetadata};
@@ -208,11 +209,12 @@ impl Sessions {
     /// # Errors
     /// Fails if the name is invalid or taken, the file is damaged, its engine is unavailable, or a write fails. Data
     /// imported before the failure is garbage collected.
-    pub async fn import<E>(
+    #[boxed]
+    pub async fn import(
         &self,
         caller: &Caller,
         name: String,
-        file: impl Stream<Item = Result<Bytes, E>> + Send,
+        mut file: BoxStream<'static, std::io::Result<Bytes>>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
         let inner = &self.inner;
@@ -223,7 +225,6 @@ impl Sessions {
             .expect("the semaphore is never closed");
         let delta = usize::try_from(inner.limits.delta_bytes_max).unwrap_or(usize::MAX);
         let mut decoder = SessionDecoder::new(delta.max(ENGINE_BYTES_MAX) + RECORD_OVERHEAD_MAX);
-        let mut file = std::pin::pin!(file);
         let mut header: Option<(SessionFileHeader, EngineId)> = None;
         let mut pin = ImportPin::new(inner.cluster.clone());
         let mut allowlists: Option<Allowlists> = None;

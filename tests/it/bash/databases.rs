@@ -101,7 +101,7 @@ async fn every_copy_of_an_open_database_is_complete() {
     let (stale_tag, _) = download(&shell).await;
     shell.js("s", "add(1)").await;
     let (tag, _) = download(&shell).await;
-    for (tag, status) in [(first_tag, 412), (stale_tag, 412), (tag, 200)] {
+    for (tag, status) in [(first_tag, 412), (stale_tag, 412), (tag, 204)] {
         let upload = reqwest::Client::new()
             .put(shell.node.url(FILE))
             .header("if-match", tag)

@@ -76,7 +76,8 @@ exports.RemoteCommand = class {
     this.#command = {
       program: text(file),
       args: args.map(text),
-      cwd: text(directory.startsWith("/") ? directory : `${cwd()}/${directory}`),
+      // The sandbox sets PWD to this text, so it must not contain `.` components.
+      cwd: text(directory.startsWith("/") ? directory : `${cwd()}/${directory}`).replace(/\/\.?(?=\/|$)/g, "") || "/",
       env: Object.entries(env).map((variable) => variable.map(text)),
     };
   }

@@ -168,7 +168,10 @@ impl<'s> Evaluator<'_, 's, '_> {
         let first_line = lines.find(|line| !line.is_empty() && !line.starts_with(['/', '*']));
         let is_literal =
             first_line.is_some_and(|line| line.starts_with("async") || line.starts_with('('));
-        is_literal || (self.is_last_run && value.is_async_function())
+        let has_entry_point = code
+            .lines()
+            .any(|line| line.starts_with("async (") || line.starts_with("export default "));
+        is_literal || has_entry_point || (self.is_last_run && value.is_async_function())
     }
 
     fn render(

@@ -85,6 +85,7 @@ await check("malformed tools", async () => {
     assert.deepEqual(await tools.malformed[name]({ a: 1 }), { a: 1 });
   }
 });
+await check("approval errors", () => assert.rejects(tools.json.guarded(), { cause: { code: "approval_required" } }));
 await check("lookups", async () => {
   /** @param {number} count @param {() => boolean} lookUp @returns {number} the fastest of five tries, in milliseconds */
   const measure = (count, lookUp) => Math.min(...Array.from({ length: 5 }, () => {

@@ -10,6 +10,8 @@ const TOOL = 4;
 // The node's limit for a request, less room for the tool's name.
 const ARGUMENTS_BYTES_MAX = 4 * 1024 * 1024 - 4096;
 const NAME_CHARS_MAX = 512;
+// Programs handle these in the same way for `fetch` and for tools, by `cause.code`.
+const SHARED_CODES = ["approval_denied", "approval_required", "outcome_unknown"];
 
 /** @typedef {{ code: string, message: string, data?: string }} Failure */
 /** @typedef {{ signal?: AbortSignal, raw?: boolean }} Options */
@@ -22,8 +24,8 @@ const NAME_CHARS_MAX = 512;
 const toolError = ({ code, message, data }, tool) => {
   const isDenied = code === "approval_denied";
   const error = isDenied ? new DOMException(message, "NotAllowedError") : new Error(message);
-  if (isDenied) define(error, "cause", { code });
-  else define(error, "name", "ToolError");
+  if (SHARED_CODES.includes(code)) define(error, "cause", { code });
+  if (!isDenied) define(error, "name", "ToolError");
   define(error, "code", code, true);
   if (tool !== undefined) define(error, "tool", tool, true);
   if (data !== undefined) define(error, "data", parse(data), true);

@@ -6,7 +6,7 @@ use std::io::Read as _;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, openat, statat};
+use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, fstatfs, openat, readlinkat, statat};
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Signal, pidfd_send_signal};
 
@@ -100,13 +100,24 @@ impl ProcessTable {
             let descriptors = self.numbered_entries(&format!("{pid}/fd"));
             descriptors.map(move |descriptor| format!("{pid}/fd/{descriptor}"))
         });
-        let stat = |path: String| statat(&self.directory, path, AtFlags::empty()).ok();
         let mut seen = HashSet::new();
-        let files = paths.take(descriptors_max).filter_map(stat).filter(|file| {
+        let files = paths.take(descriptors_max).filter_map(|path| {
+            let file = statat(&self.directory, path.as_str(), AtFlags::empty()).ok()?;
             let is_regular = FileType::from_raw_mode(file.st_mode) == FileType::RegularFile;
-            is_regular && file.st_nlink == 0 && seen.insert((file.st_dev, file.st_ino))
+            let is_unlinked = is_regular && (file.st_nlink == 0 || self.is_deleted_on_fuse(&path));
+            (is_unlinked && seen.insert((file.st_dev, file.st_ino))).then_some(file)
         });
         files.collect()
+    }
+
+    /// fuse-overlayfs, a storage driver for containers, still reports one link for a deleted file.
+    fn is_deleted_on_fuse(&self, path: &str) -> bool {
+        let flags = OFlags::PATH | OFlags::CLOEXEC;
+        readlinkat(&self.directory, path, Vec::new())
+            .is_ok_and(|target| target.as_bytes().ends_with(b" (deleted)"))
+            && openat(&self.directory, path, flags, Mode::empty())
+                .and_then(fstatfs)
+                .is_ok_and(|file_system| file_system.f_type == libc::FUSE_SUPER_MAGIC)
     }
 
     fn numbered_entries(&self, path: &str) -> impl Iterator<Item = u64> + use<> {

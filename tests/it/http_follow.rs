@@ -94,16 +94,14 @@ async fn disconnect() {
         let mut body =
             json!({"code": "console.log('on'); await new Promise(r => setTimeout(r, 3000)); 1"});
         body["idempotency_key"] = json!(key);
-        let gone = server
-            .post("/api/exec")
-            .json(&body)
-            .timeout(Duration::from_millis(800));
-        assert!(
-            gone.send()
-                .await
-                .expect_err("the request times out")
-                .is_timeout()
-        );
+        let request = tokio::spawn(server.post("/api/exec").json(&body).send());
+        wait_until("the execution to start", SOON, async || {
+            server.get_json("/api/executions?limit=1").await["executions"][0]["status"] == "running"
+        })
+        .await;
+        request.abort();
+        let aborted = request.await.expect_err("the response is still pending");
+        assert!(aborted.is_cancelled());
         let mut list = Value::Null;
         wait_until("the execution to finish", SOON, async || {
             list = server.get_json("/api/executions?limit=1").await["executions"][0].take();

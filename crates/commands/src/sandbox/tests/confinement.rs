@@ -74,7 +74,6 @@ async fn seccomp_denies_dangerous_system_calls() {
         ),
         (libc::SYS_clone3, "0, 0".to_owned(), libc::ENOSYS),
         (libc::SYS_io_uring_setup, "0, 0".to_owned(), libc::ENOSYS),
-        (libc::SYS_getpid | 0x4000_0000, "0".to_owned(), libc::ENOSYS),
         (libc::SYS_fallocate, "-1".to_owned(), libc::EOPNOTSUPP),
         (libc::SYS_socket, socket(libc::AF_INET, 0), 0),
         (
@@ -92,6 +91,21 @@ async fn seccomp_denies_dangerous_system_calls() {
         fixture.stdout(&format!("perl -e '{program}'")).await,
         expected
     );
+
+    // A container's own filter may kill a process for an x32 call, which takes precedence over the sandbox's error.
+    let x32_call = statement(&(libc::SYS_getpid | 0x4000_0000, "0".to_owned(), 0));
+    let script = format!("ulimit -c 0; perl -e '{x32_call}'; echo $?");
+    let outside = std::process::Command::new("bash")
+        .args(["-c", &script])
+        .output()
+        .unwrap();
+    let killed = format!("{}\n", 128 + libc::SIGSYS);
+    let expected = if outside.stdout == killed.as_bytes() {
+        killed
+    } else {
+        format!("{} 0\n", libc::ENOSYS)
+    };
+    assert_eq!(fixture.stdout(&script).await, expected);
 }
 
 #[tokio::test]

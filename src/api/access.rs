@@ -51,7 +51,7 @@ pub async fn check(State(access): State<Access>, mut request: Request, next: Nex
     };
     let caller = request.extensions().get::<Caller>().cloned();
     let caller = caller
-        .unwrap_or_default()
+        .unwrap_or_else(Caller::anonymous_admin)
         .with_identity(known.identity.clone());
     let caller = caller.with_auth_method(known.proof.as_str());
     let directed = apply_owner_param(caller.clone(), &mut request);
@@ -316,7 +316,7 @@ mod tests {
             .uri(uri)
             .body(Body::empty())
             .expect("a valid request");
-        let caller = Caller::default().with_identity(Identity {
+        let caller = Caller::anonymous_admin().with_identity(Identity {
             owner: "eve".parse().expect("a name"),
             role,
             ..Identity::default()

@@ -143,7 +143,7 @@ async fn local(
         input,
         options: run_options,
         files: (!files.given.is_empty()).then(|| Arc::new(files)),
-        ..ExecutionRequest::new(&Caller::default())
+        ..ExecutionRequest::new(&Caller::anonymous_admin())
     };
     let taken = runs.run(request, None, Some(Duration::ZERO)).await?;
     let id = taken.id;

@@ -153,7 +153,7 @@ fn session_of(context: &RequestContext<RoleServer>) -> Result<Option<String>, Er
 /// Returns the caller of an HTTP request, or a new default caller on other transports.
 pub fn caller_of(context: &RequestContext<RoleServer>) -> Caller {
     let parts = context.extensions.get::<axum::http::request::Parts>();
-    parts.map(Caller::of_request).unwrap_or_default()
+    parts.map_or_else(Caller::anonymous_admin, Caller::of_request)
 }
 
 impl McpHandler {

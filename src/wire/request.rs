@@ -267,14 +267,14 @@ mod tests {
     fn accepts_limit_aliases() {
         let body = parse(r#"{"code":"1","heap_memory_max_mb":32,"execution_timeout_secs":7}"#)
             .expect("well formed");
-        let request = body.into_request(&Caller::default()).expect("valid");
+        let request = body.into_request(&Caller::anonymous_admin()).expect("valid");
         assert_eq!(request.options.limits.heap_mb, Some(32));
         assert_eq!(request.options.limits.timeout_ms, Some(7000));
         assert!(parse(r#"{"code":"1","heap_memory_max_mb":32,"heap_mb":32}"#).is_err());
         let both = parse(r#"{"code":"1","timeout_ms":1,"execution_timeout_secs":1}"#);
         assert!(
             both.expect("well formed")
-                .into_request(&Caller::default())
+                .into_request(&Caller::anonymous_admin())
                 .is_err()
         );
     }

@@ -118,7 +118,7 @@ mod tests {
             .flat_map(|owner| (0..500).map(move |it| Name::new(owner, &format!("é{it}"))))
             .collect();
         for prefix in ["", "a", "é", "é0", "é25", "é499", "é4990", "ü"] {
-            let mut ranges = NameRange::of(&Caller::default(), prefix, None);
+            let mut ranges = NameRange::of(&Caller::anonymous_admin(), prefix, None);
             let mut range = ranges.pop().expect("the range of other owners");
             let (mut found, mut misses) = (Vec::new(), 0);
             for name in &names {
@@ -139,14 +139,14 @@ mod tests {
 
     #[test]
     fn owners_see_their_own_names_and_admins_all() {
-        let eve = Caller::default().with_identity(Identity {
+        let eve = Caller::anonymous_admin().with_identity(Identity {
             owner: "eve".parse().expect("a valid owner"),
             role: Role::User,
             ..Identity::default()
         });
         assert_eq!(listed(&eve, "", None), ["a"]);
         assert_eq!(listed(&eve, "", Some("a")), [""; 0]);
-        let admin = Caller::default();
+        let admin = Caller::anonymous_admin();
         let bobs = Name::new("bob", "ab").as_stored().to_owned();
         let eves = Name::new("eve", "a").as_stored().to_owned();
         let all = listed(&admin, "", None);

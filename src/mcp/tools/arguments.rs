@@ -276,7 +276,7 @@ mod tests {
     use super::*;
 
     fn arguments(value: Value) -> Arguments {
-        Arguments::new(&Caller::default(), value.as_object().cloned())
+        Arguments::new(&Caller::anonymous_admin(), value.as_object().cloned())
     }
 
     #[test]

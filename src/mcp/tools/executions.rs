@@ -214,7 +214,7 @@ mod tests {
 
     fn query(value: Value) -> Result<OutputQuery, ArgumentError> {
         output_query(&mut Arguments::new(
-            &Caller::default(),
+            &Caller::anonymous_admin(),
             value.as_object().cloned(),
         ))
     }

@@ -199,7 +199,7 @@ mod tests {
     use crate::mcp::tools::definitions;
 
     fn parse(value: Value) -> Result<ExecutionRequest, String> {
-        let mut arguments = Arguments::new(&Caller::default(), value.as_object().cloned());
+        let mut arguments = Arguments::new(&Caller::anonymous_admin(), value.as_object().cloned());
         request_with_files(&mut arguments).map_err(|error| error.text)
     }
 

@@ -56,14 +56,12 @@ pub struct Caller {
     cluster_timeout: Duration,
 }
 
-impl Default for Caller {
-    /// The anonymous admin, with a new request id and no trace.
-    fn default() -> Self {
+impl Caller {
+    /// The caller of the node's own work and of local clients, with a new request id and no trace.
+    pub fn anonymous_admin() -> Self {
         Self::new(None, opentelemetry::Context::new())
     }
-}
 
-impl Caller {
     fn new(id: Option<RequestId>, trace: opentelemetry::Context) -> Self {
         let anonymous = Identity::default();
         Self {
@@ -198,7 +196,7 @@ impl Caller {
 
     /// Returns the caller that the middleware attached to a request, or the default caller.
     pub fn of_request(request: &Parts) -> Self {
-        request.extensions.get().cloned().unwrap_or_default()
+        request.extensions.get().cloned().unwrap_or_else(Self::anonymous_admin)
     }
 
     /// Sets how long the caller waits for the cluster.
@@ -297,7 +295,7 @@ mod tests {
 
     #[test]
     fn trusts_identity_headers_only_from_peers() {
-        let asks = Caller::default().with_identity(Identity {
+        let asks = Caller::anonymous_admin().with_identity(Identity {
             principal: Principal::of_record("zoë"),
             owner: "team:données".parse().expect("a name"),
             role: Role::Viewer,

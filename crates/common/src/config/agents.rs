@@ -176,7 +176,7 @@ mod tests {
     }
 
     fn caller(owner: &str, role: Role) -> Caller {
-        Caller::default().with_identity(Identity {
+        Caller::anonymous_admin().with_identity(Identity {
             owner: owner.parse().unwrap(),
             role,
             ..Identity::default()
@@ -187,7 +187,7 @@ mod tests {
     fn grants_rights_only_to_admins_and_listed_owners() {
         let (ann, bob) = (caller("ann", Role::User), caller("bob", Role::User));
         let none = read("").unwrap();
-        assert!(none.may_start(&Caller::default()) && !none.may_start(&ann));
+        assert!(none.may_start(&Caller::anonymous_admin()) && !none.may_start(&ann));
         let some = read("[agents]\nowners = ['*']\n[agents.projects]\nshop = ['ann']").unwrap();
         assert!(some.may_start(&bob) && !some.may_start(&caller("bob", Role::Viewer)));
         assert!(some.may_apply(&ann, "shop"));

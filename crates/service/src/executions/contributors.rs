@@ -39,7 +39,7 @@ impl Executions {
                     principal,
                     owner: "",
                 };
-                Proposal::new(&self.cluster, command, writer, Caller::default().deadline())
+                Proposal::new(&self.cluster, command, writer, Caller::anonymous_admin().deadline())
                     .send()
                     .await?;
             }

@@ -122,7 +122,7 @@ mod tests {
     fn requests_that_differ_have_digests_that_differ() {
         let plain = ExecutionRequest {
             code: "1".into(),
-            ..ExecutionRequest::new(&Caller::default())
+            ..ExecutionRequest::new(&Caller::anonymous_admin())
         };
         let input = |json: &str| {
             let json = RawValue::from_string(json.to_owned()).expect("valid JSON");
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_keys() {
-        let request = ExecutionRequest::new(&Caller::default());
+        let request = ExecutionRequest::new(&Caller::anonymous_admin());
         assert!(of("", None, &request).is_err());
         assert!(of(&"k".repeat(KEY_BYTES_MAX), None, &request).is_ok());
         assert!(of(&"k".repeat(KEY_BYTES_MAX + 1), None, &request).is_err());

@@ -39,7 +39,7 @@ impl Inner {
             if !cluster.state().all_members_support(EGRESS_LEVEL) {
                 return Ok(());
             }
-            let caller = Caller::default();
+            let caller = Caller::anonymous_admin();
             let proposed = Proposal::internal(&cluster, command, caller.deadline()).send();
             let why = match proposed.await.map(|committed| committed.result) {
                 Ok(Err(_)) => "the task has moved to another node".to_owned(),

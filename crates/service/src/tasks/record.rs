@@ -331,7 +331,7 @@ mod tests {
                     timeout_ms: Some(7),
                     ..LimitOverrides::default()
                 }),
-                ..ExecutionRequest::new(&Caller::default())
+                ..ExecutionRequest::new(&Caller::anonymous_admin())
             },
             when: When::Now,
             retries: 2,

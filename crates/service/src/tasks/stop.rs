@@ -49,7 +49,7 @@ impl Tasks {
         let state = self
             .inner
             .cluster
-            .linearizable(Caller::default().deadline())
+            .linearizable(Caller::anonymous_admin().deadline())
             .await?;
         let (mut found, mut after) = (BTreeMap::<_, Vec<_>>::new(), None);
         loop {
@@ -87,7 +87,7 @@ impl Tasks {
                 report: report.clone(),
             });
             match self
-                .change(&Caller::default(), &id, kind, StateConflict::CancelFinished)
+                .change(&Caller::anonymous_admin(), &id, kind, StateConflict::CancelFinished)
                 .await
             {
                 Ok(()) | Err(Error::WrongState(_) | Error::NotFound { .. }) => {}

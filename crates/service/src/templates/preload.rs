@@ -62,7 +62,7 @@ fn import_statements(entry: &str) -> String {
 
 impl Templates {
     async fn preload(&self, packages: &[String]) -> Result<(), Error> {
-        let (caller, list) = (Caller::default(), packages.join(","));
+        let (caller, list) = (Caller::anonymous_admin(), packages.join(","));
         let engine = self.executions.sessions()?.current_engine().await?;
         let index = self.index(&caller).await?;
         let version = match index.owned("", DEFAULT_TEMPLATE) {

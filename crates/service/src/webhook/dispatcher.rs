@@ -92,7 +92,7 @@ async fn deliver_batch(
 
 /// Commits a change of a queue, and waits until this node can read it.
 pub(crate) async fn commit(cluster: &Cluster, command: Kind) -> QueueResult<()> {
-    let deadline = Caller::default().deadline();
+    let deadline = Caller::anonymous_admin().deadline();
     let committed = Proposal::internal(cluster, command, deadline)
         .send()
         .await?;

@@ -203,7 +203,7 @@ fn approval_overrides_safe() {
 #[test]
 fn author_never_approves() {
     let caller = |name: &str, owner: &str, role| {
-        Caller::default().with_identity(Identity {
+        Caller::anonymous_admin().with_identity(Identity {
             principal: Principal::of_record(name),
             owner: owner.parse().unwrap(),
             role,
@@ -214,7 +214,7 @@ fn author_never_approves() {
     assert!(default.may_approve(&caller("root", "admin", Role::Admin), &author));
     assert!(!default.may_approve(&caller("bot", "admin", Role::Admin), &author));
     assert!(!default.may_approve(&caller("ada", "ada", Role::User), &author));
-    assert!(default.may_approve(&Caller::default(), &Principal::default()));
+    assert!(default.may_approve(&Caller::anonymous_admin(), &Principal::default()));
 
     let listed = load("[tools]\napprovers = ['ada', 'owner:ops']", "").unwrap();
     assert!(listed.may_approve(&caller("ada", "ada", Role::User), &author));

@@ -137,12 +137,12 @@ mod tests {
                 .iter()
                 .map(|(key, it)| (key.clone(), example(it)))
                 .collect();
-            action(&Caller::default(), &spec.name, &input).unwrap();
+            action(&Caller::anonymous_admin(), &spec.name, &input).unwrap();
             let required = spec.input_schema["required"].as_array().unwrap();
             for field in properties.keys() {
                 let mut input = input.clone();
                 input.as_object_mut().unwrap().remove(field);
-                let is_refused = action(&Caller::default(), &spec.name, &input)
+                let is_refused = action(&Caller::anonymous_admin(), &spec.name, &input)
                     .is_err_and(|it| it.contains(field));
                 assert_eq!(
                     is_refused,
@@ -170,7 +170,7 @@ mod tests {
                 "length 2",
             ),
         ] {
-            let error = action(&Caller::default(), name, &input).unwrap_err();
+            let error = action(&Caller::anonymous_admin(), name, &input).unwrap_err();
             assert!(error.contains(expected), "{error}");
         }
     }

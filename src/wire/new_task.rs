@@ -198,7 +198,8 @@ mod tests {
     fn when(json: &str) -> Result<When, ValidationError> {
         let text = format!("{{\"code\":\"1\"{json}}}");
         let body: NewTaskBody = serde_json::from_str(&text).expect("valid JSON");
-        body.into_task(&Caller::anonymous_admin()).map(|task| task.when)
+        body.into_task(&Caller::anonymous_admin())
+            .map(|task| task.when)
     }
 
     #[test]

@@ -267,7 +267,9 @@ mod tests {
     fn accepts_limit_aliases() {
         let body = parse(r#"{"code":"1","heap_memory_max_mb":32,"execution_timeout_secs":7}"#)
             .expect("well formed");
-        let request = body.into_request(&Caller::anonymous_admin()).expect("valid");
+        let request = body
+            .into_request(&Caller::anonymous_admin())
+            .expect("valid");
         assert_eq!(request.options.limits.heap_mb, Some(32));
         assert_eq!(request.options.limits.timeout_ms, Some(7000));
         assert!(parse(r#"{"code":"1","heap_memory_max_mb":32,"heap_mb":32}"#).is_err());

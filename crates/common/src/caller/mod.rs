@@ -196,7 +196,11 @@ impl Caller {
 
     /// Returns the caller that the middleware attached to a request, or the default caller.
     pub fn of_request(request: &Parts) -> Self {
-        request.extensions.get().cloned().unwrap_or_else(Self::anonymous_admin)
+        request
+            .extensions
+            .get()
+            .cloned()
+            .unwrap_or_else(Self::anonymous_admin)
     }
 
     /// Sets how long the caller waits for the cluster.

@@ -126,7 +126,8 @@ impl Agents {
         agent_id: String,
         operation: Operation,
     ) -> Result<ChangedPaths, Error> {
-        self.record_change(editor, &Caller::anonymous_admin()).await?;
+        self.record_change(editor, &Caller::anonymous_admin())
+            .await?;
         // The previous holder of the lock may have changed the record.
         let record = self.visible_record(caller, &agent_id).await?;
         let workspace = self.workspace_of(&record).await?;
@@ -192,7 +193,9 @@ impl Agents {
             let Some(mut editor) = self.0.projects.edit_if_abandoned(project).await? else {
                 return Ok(());
             };
-            let recorded = self.record_change(&mut editor, &Caller::anonymous_admin()).await;
+            let recorded = self
+                .record_change(&mut editor, &Caller::anonymous_admin())
+                .await;
             editor.close().await;
             recorded
         }

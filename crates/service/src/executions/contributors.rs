@@ -39,9 +39,14 @@ impl Executions {
                     principal,
                     owner: "",
                 };
-                Proposal::new(&self.cluster, command, writer, Caller::anonymous_admin().deadline())
-                    .send()
-                    .await?;
+                Proposal::new(
+                    &self.cluster,
+                    command,
+                    writer,
+                    Caller::anonymous_admin().deadline(),
+                )
+                .send()
+                .await?;
             }
             Ok(())
         };

@@ -87,7 +87,12 @@ impl Tasks {
                 report: report.clone(),
             });
             match self
-                .change(&Caller::anonymous_admin(), &id, kind, StateConflict::CancelFinished)
+                .change(
+                    &Caller::anonymous_admin(),
+                    &id,
+                    kind,
+                    StateConflict::CancelFinished,
+                )
                 .await
             {
                 Ok(()) | Err(Error::WrongState(_) | Error::NotFound { .. }) => {}

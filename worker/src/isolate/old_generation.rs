@@ -5,12 +5,21 @@
 //! turns the next young-generation collection into a full one once the heap is a sizeable part of the run's memory.
 
 use core::ffi::{c_int, c_void};
+use std::cell::Cell;
 
 use super::young_generation;
 
 /// Regardless of V8's limit, the old generation may grow to this many times the semi-space size, which is a quarter of
 /// the run's memory. Otherwise a heap that only grows would be collected to no effect each time it doubled.
 const UNCOLLECTED_SEMI_SPACES: usize = 8;
+
+/// V8's limit is a multiple of the live heap, including the built-ins, so it always allows about this much garbage.
+const V8_GARBAGE_BYTES_MIN: usize = 12 << 20;
+
+thread_local! {
+    /// The old generation's size that makes the next collection a full one, even below V8's limit.
+    static OLD_BYTES_MAX: Cell<Option<usize>> = const { Cell::new(None) };
+}
 
 /// Values of V8's `AllocationSpace`.
 const NEW_SPACE: c_int = 1;
@@ -53,6 +62,11 @@ core::arch::global_asm!(
     ".popsection",
 );
 
+/// Forgets the threshold of the previous run, whose memory limit may have been different.
+pub fn begin() {
+    OLD_BYTES_MAX.set(None);
+}
+
 /// Wraps `Heap::CollectGarbage`, and upgrades a young-generation collection to a full one when that is due.
 #[unsafe(export_name = "__wrap__ZN2v88internal4Heap14CollectGarbageENS0_15AllocationSpaceENS0_23GarbageCollectionReasonENS_15GCCallbackFlagsENS_4base11StrongAliasINS0_24PerformHeapLimitCheckTagEbEENS6_INS0_37PerformIneffectiveMarkCompactCheckTagEbEE")]
 #[unsafe(link_section = ".wrap.collect")]
@@ -71,10 +85,15 @@ unsafe extern "C" fn collect(
             is_over_bound,
             old_bytes,
         } = WORKER_HEAP_QUERIES;
-        let is_due = space == NEW_SPACE
-            && is_over_bound.is_some_and(|query| query(heap, 0))
-            && old_bytes.is_some_and(|query| query(heap) >= bytes_min);
+        let has_reached = |bytes| old_bytes.is_some_and(|query| query(heap) >= bytes);
+        let is_over_limit = is_over_bound.is_some_and(|query| query(heap, 0))
+            || OLD_BYTES_MAX.get().is_some_and(has_reached);
+        let is_due = space == NEW_SPACE && is_over_limit && has_reached(bytes_min);
         let space = if is_due { OLD_SPACE } else { space };
         real_collect(heap, space, reason, flags, checks_limit, checks_effect);
+        // A run with little memory cannot afford the garbage that V8 allows.
+        if is_due && (1..V8_GARBAGE_BYTES_MIN).contains(&bytes_min) {
+            OLD_BYTES_MAX.set(old_bytes.map(|query| query(heap) + bytes_min));
+        }
     }
 }

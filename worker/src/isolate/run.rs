@@ -5,7 +5,7 @@ use worker_protocol::{Done, ErrorKind, Language, Run, RunAction};
 use super::drain::DrainOutcome;
 use super::errors::{Failure, Thrown};
 use super::repl::Evaluation;
-use super::{Isolate, deadline, limits, young_generation};
+use super::{Isolate, deadline, limits, old_generation, young_generation};
 use crate::address_space::{clock, fresh_pages};
 use crate::positions::with_source_positions;
 use crate::prelude::Prelude;
@@ -52,6 +52,7 @@ impl Isolate<'_, '_, '_> {
         if let Some(bounds) = &run.limits {
             limits::apply(self.scope, bounds);
             young_generation::begin(bounds.young_bytes as usize, self.collected.objects_bytes);
+            old_generation::begin();
         }
         fresh_pages::begin_run();
         self.state

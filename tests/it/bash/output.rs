@@ -44,6 +44,10 @@ async fn random_output_passes_through_a_command() {
             bytes.extend(FRAGMENTS[random.below(12) as usize].repeat(count as usize));
         }
         bytes.truncate(600_000);
+        // Every second cycle of the six routes ends inside a character.
+        if round % 12 >= 6 {
+            bytes.extend(b"\xf0\x9f");
+        }
         // The pauses end chunks at arbitrary bytes, also inside characters.
         let sizes = [9, 99, 99_999]
             .map(|max| random.below(max).to_string())

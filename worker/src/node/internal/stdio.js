@@ -26,6 +26,13 @@ const upon = (print, fd) => {
     if (text !== "") print(text);
   };
   flushes.push(flush);
+  const level = fd === 1 ? LOG_LEVEL : ERROR_LEVEL;
+  let hasEndHook = false;
+  /** A character that the output cuts off appears as U+FFFD in this run, and not in the next. */
+  const endChunks = () => {
+    hasEndHook = false;
+    host.print(level, decoder.end(), true);
+  };
   const stream = new Writable({
     decodeStrings: false,
     write(chunk, encoding, callback) {
@@ -33,10 +40,12 @@ const upon = (print, fd) => {
       // A command's output arrives in arbitrary chunks, so a pause between two writes must not end the line.
       if (commandActivity.lastRun === host.shared[internal.RUN]) {
         rest = "";
+        if (!hasEndHook) internal.onRunEnd(endChunks);
+        hasEndHook = true;
         for (let start = 0, end = 0; start < text.length; start = end) {
           end = start + CHUNK_CHARS_MAX;
           if (text.codePointAt(end - 1) > 0xffff) end++;
-          host.print(fd === 1 ? LOG_LEVEL : ERROR_LEVEL, text.slice(start, end), true);
+          host.print(level, text.slice(start, end), true);
         }
         return void callback();
       }

@@ -186,7 +186,7 @@ async fn sigterm_drains_active_runs() {
     let request = server.post("/api/exec").json(&body).send();
     let request = tokio::spawn(request);
     wait_until("the run", SOON, async || {
-        server.execution_stats().await["running"] == 1
+        server.get_json("/api/executions?status=running").await["executions"][0].is_object()
     })
     .await;
     // Open a connection now for the readiness checks, because a stopping server accepts no new ones.

@@ -8,10 +8,12 @@ use serde_json::json;
 
 use crate::support::{Node, PATIENCE, wait_until};
 
-/// Waits until exactly `count` executions are running.
-async fn running(node: &Node, count: u64) {
+/// Waits until exactly `count` executions are running. `/health` does not count one that waits for a timer.
+async fn running(node: &Node, count: usize) {
     wait_until("executions run", async || {
-        node.health().await["executions"]["running"] == count
+        let response = node.get("/api/executions?status=running").await;
+        let list: serde_json::Value = response.json().await.expect("JSON");
+        list["executions"].as_array().map(Vec::len) == Some(count)
     })
     .await;
 }

@@ -16,7 +16,7 @@ sys.path.append(SHARED)
 import run as shared  # noqa: E402  how a script runs on the product and on Node, and what it reports
 
 PASS, END = 0, "(comes to its end)"
-HTTP_PORT, WEBSOCKET_PORT = 18790, 18791
+HTTP_PORT, WEBSOCKET_PORT = 18770, 18771
 ALLOWED = f"127.0.0.1:{HTTP_PORT},127.0.0.1:{WEBSOCKET_PORT},localhost:{HTTP_PORT}"
 # Node has these behind flags; it is compared with what it can do.
 os.environ["NODE_OPTIONS"] = "--experimental-websocket --experimental-eventsource"

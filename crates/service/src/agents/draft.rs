@@ -97,6 +97,8 @@ impl Agents {
         model: &Model,
     ) -> Result<Draft, Error> {
         let (parts, config, session) = (&self.0.parts, &self.0.config.agents, workspace_name(id));
+        // What the model must know about this workspace.
+        let notes: Vec<String> = Vec::new();
         if let Some(project) = &new.project {
             let sessions = parts.executions.sessions()?;
             settings.template_heap = sessions.info(caller, &session).await?.heap;
@@ -128,7 +130,7 @@ impl Agents {
             usd: config.budget_usd.filter(|_| model.has_prices()),
         });
         let event = StoredEvent::Start {
-            system: prompt::system(new.project.as_deref(), instructions.as_deref()),
+            system: prompt::system(new.project.as_deref(), instructions.as_deref(), &notes),
             tools: tools::specs(self.may_run_commands(caller)),
             budget: self.capped(budget),
         };

@@ -23,13 +23,20 @@ Include the user's requests and constraints in their own words, the decisions ma
 the results of commands and tests, and what remains to be done.";
 
 /// Builds the system prompt. `instructions` is the content of the workspace's `AGENTS.md`.
-pub(super) fn system(project: Option<&str>, instructions: Option<&str>) -> String {
+pub(super) fn system(
+    project: Option<&str>,
+    instructions: Option<&str>,
+    notes: &[String],
+) -> String {
     let mut prompt = ROLE.to_owned();
     if let Some(project) = project {
         let _ = write!(
             prompt,
             "\n\n/workspace is a copy of the project {project:?}."
         );
+    }
+    for note in notes {
+        let _ = write!(prompt, "\n- {note}");
     }
     if let Some(text) = instructions {
         let _ = write!(

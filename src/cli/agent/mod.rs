@@ -82,6 +82,7 @@ impl AgentClient {
                     ..options.to_options().into()
                 };
                 let agent = self.post("/api/agents", &new).await?;
+                text::write_warnings(&agent, &mut io::stderr())?;
                 self.watch(&agent, 0, start.detach).await
             }
             AgentCommand::Send {

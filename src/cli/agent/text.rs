@@ -295,6 +295,17 @@ pub fn write_details(agent: &Agent, out: &mut dyn Write) -> io::Result<()> {
             writeln!(out, "{name:<8} {}", printable(&value))?;
         }
     }
+    write_warnings(agent, out)
+}
+
+/// Writes the problems that were found when the agent was created.
+pub fn write_warnings(agent: &Agent, out: &mut dyn Write) -> io::Result<()> {
+    for warning in &agent.warnings {
+        writeln!(out, "warning  {}", printable(&warning.message))?;
+        for line in warning.configuration.iter().flat_map(|text| text.lines()) {
+            writeln!(out, "           {}", printable(line))?;
+        }
+    }
     Ok(())
 }
 

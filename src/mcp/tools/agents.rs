@@ -101,7 +101,12 @@ pub(super) async fn call(
         "agent_list" => return Box::pin(list(agents, arguments)).await,
         _ => unreachable!("every listed tool has a handler"),
     };
-    Ok(reply::of_body(describe(&agent), &agent))
+    let mut lines = vec![describe(&agent)];
+    if name == "agent_start" {
+        let warnings = agent.warnings.iter();
+        lines.extend(warnings.map(|warning| format!("[warning: {}]", warning.message)));
+    }
+    Ok(reply::of_body(lines.join("\n"), &agent))
 }
 
 async fn start(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolError> {

@@ -53,6 +53,7 @@ impl Agents {
             template_heap: None,
             records_applies: self.state().member_below(PROJECT_GUARDS).is_none(),
             run_options,
+            warnings: Vec::new(),
         };
         let key = RequestKey::new(new.idempotency_key.as_ref(), &new)?;
         if let Some(created) = self.created_before(caller, &key).await? {

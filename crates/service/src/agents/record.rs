@@ -11,11 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use super::events::StoredEvent;
 use super::transcript::Spending;
-use super::{Agent, AgentStatus, AgentWait, Budget, Error, ForkOrigin};
+use super::{Agent, AgentStatus, AgentWait, AgentWarning, Budget, Error, ForkOrigin};
 use crate::sessions::HeapId;
 
 /// Maximum length of a text in the summary. Even with every byte escaped, the summary fits its record.
 const TEXT_BYTES_MAX: usize = 4096;
+/// Maximum size of an agent's warnings as JSON, which leaves space for its other settings.
+const WARNINGS_BYTES_MAX: usize = 16 << 10;
 
 /// What an agent was created with. It never changes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,6 +37,20 @@ pub(super) struct AgentSettings {
     /// The options of the agent's code and commands, except the allowlists, which its workspace holds.
     #[serde(default, skip_serializing_if = "RunOptions::is_default")]
     pub run_options: RunOptions,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<AgentWarning>,
+}
+
+impl AgentSettings {
+    /// Adds a warning for the caller. One that does not fit the record is only logged.
+    pub fn warn(&mut self, mut warning: AgentWarning) {
+        warning.message = excerpt(&warning.message);
+        if encode(&self.warnings).len() + encode(&warning).len() <= WARNINGS_BYTES_MAX {
+            self.warnings.push(warning);
+        } else {
+            tracing::warn!(?warning, "an agent has too many warnings");
+        }
+    }
 }
 
 /// What a reader needs to know without loading the conversation. Every checkpoint replaces it.
@@ -169,6 +185,7 @@ pub(super) fn render(record: &AgentRecord) -> Result<Agent, Error> {
         answer,
         waiting,
         error,
+        warnings: settings.warnings,
         task_id: Some(record.task.clone()).filter(|id| !id.is_empty()),
         created_at: rfc3339(record.created_ms),
         updated_at: rfc3339(record.changed_ms),

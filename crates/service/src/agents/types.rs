@@ -160,6 +160,29 @@ pub struct ForkOrigin {
     pub turn: u64,
 }
 
+/// A problem in an agent's environment that does not prevent it from starting.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct AgentWarning {
+    /// A stable name for the kind of problem, such as `toolchain_hidden`.
+    pub code: String,
+    /// The problem and its remedy.
+    pub message: String,
+    /// The settings that fix the problem, as TOML for the server's configuration file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configuration: Option<String>,
+}
+
+impl AgentWarning {
+    /// A warning without settings.
+    pub fn new(code: &str, message: impl Into<String>) -> Self {
+        Self {
+            code: code.to_owned(),
+            message: message.into(),
+            configuration: None,
+        }
+    }
+}
+
 /// A snapshot of an agent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema, ToSchema)]
 pub struct Agent {
@@ -202,6 +225,9 @@ pub struct Agent {
     /// Set if the status is `failed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The problems that were found when the agent was created.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<AgentWarning>,
     /// The task that runs the agent's loop, while it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task_id: Option<String>,

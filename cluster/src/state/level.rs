@@ -125,7 +125,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::CancelTask(command) if command.grace_ms > 0 || !command.report.is_empty() => PROGRAMS,
         Kind::CommitHeap(command) if !command.packs.is_empty() => PACKS,
         Kind::PinImport(_) => IMPORT_PINS,
-        Kind::RecordApply(_) => PROJECT_GUARDS,
+        Kind::RecordApply(_) | Kind::RefreshAgent(_) => PROJECT_GUARDS,
         Kind::PutPackage(_) => PACKS,
         Kind::ClaimSession(command) if command.lapsed_fence > 0 => LAPSED_CLAIMS_LEVEL,
         Kind::PutKey(_) | Kind::DeleteKey(_) | Kind::HandOver(_) => OWNERS,

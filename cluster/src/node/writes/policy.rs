@@ -86,6 +86,7 @@ fn requires_archiving(kind: &Kind) -> bool {
             | Kind::MessageAgent(_)
             | Kind::AdvanceAgent(_)
             | Kind::RecordApply(_)
+            | Kind::RefreshAgent(_)
             | Kind::CancelAgent(_)
             | Kind::DeleteAgent(_)
     )

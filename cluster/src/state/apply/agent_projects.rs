@@ -1,13 +1,17 @@
-//! Records what an agent has applied to its project.
+//! Records what an agent has applied to its project, and what it has received from there.
 //!
 //! | command | state | effect |
 //! |---|---|---|
 //! | RecordApply | the number follows the agent's | replaces the agent's apply history |
 //! | | otherwise | no change, because a node that recovers an apply may repeat the command |
+//! | RefreshAgent | the agent has a task, or its workspace or apply history has changed | CONFLICT |
+//! | | otherwise | moves the workspace and the base, replaces the apply history, and appends the event |
 
 use super::agent_rows::{self, require_agent};
 use super::owners::{self, Charge};
-use super::{Abort, Context, Outcome, Transaction, View, blobs, done, limits, require};
+use super::{
+    Abort, Context, Outcome, Transaction, View, blobs, done, garbage, limits, require, sessions,
+};
 use crate::proto::{self, Reason};
 use crate::state::table;
 
@@ -37,4 +41,36 @@ pub(super) fn record_apply<V: View>(
     agent.apply_history_blob = command.blob;
     rows.put(table::agent(&agent.id), &agent)?;
     Ok(done())
+}
+
+pub(super) fn refresh<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    command: proto::RefreshAgent,
+) -> Result<Outcome, Abort> {
+    require(
+        command.base_heap.len() <= limits::ID_BYTES_MAX,
+        Reason::Invalid,
+    )?;
+    let history = command.history.unwrap_or_default();
+    let mut agent = require_agent(rows, &history.id)?;
+    require(
+        agent.state() != proto::AgentState::Deleting,
+        Reason::NotFound,
+    )?;
+    let is_current = agent.task.is_empty() && history.number == agent.applies.saturating_add(1);
+    require(is_current, Reason::Conflict)?;
+    let advance = proto::MoveSession {
+        session_id: agent.session_id.clone(),
+        heap_id: command.heap_id,
+        if_heap: Some(command.if_heap),
+        ..proto::MoveSession::default()
+    };
+    sessions::move_to(rows, context, advance)?;
+    garbage::hold(rows, &command.base_heap)?;
+    garbage::release(rows, &agent.base_heap, context.time_ms)?;
+    agent.base_heap = command.base_heap;
+    agent_rows::append(rows, context, &mut agent, command.event.unwrap_or_default())?;
+    agent_rows::write(rows, context, &mut agent)?;
+    record_apply(rows, context, history)
 }

@@ -288,6 +288,7 @@ fn dispatch<V: View>(
             templates::mark(rows, &command.heap_id, command.memory_bytes).map(|_| done())
         }
         Kind::PinImport(command) => import_pins::pin(rows, context, command),
+        Kind::RefreshAgent(command) => agent_projects::refresh(rows, context, command),
         Kind::RecordApply(command) => agent_projects::record_apply(rows, context, command),
         Kind::AddContributors(command) => contributors::add(rows, context, &command),
         Kind::AcknowledgeNotifications(command) => notifications::acknowledge(rows, command),

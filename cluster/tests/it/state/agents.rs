@@ -332,3 +332,49 @@ async fn a_reserved_workspace_ends_with_its_node_unless_it_has_an_agent() {
     state.apply(up(2, 2)).await;
     assert!(!exists(21).await && exists(NUMBER).await);
 }
+
+fn refresh(number: u64, if_heap: Vec<u8>, heap_id: Vec<u8>) -> Kind {
+    Kind::RefreshAgent(proto::RefreshAgent {
+        history: Some(proto::RecordApply {
+            id: AGENT.to_owned(),
+            number,
+            blob: Vec::new(),
+        }),
+        if_heap,
+        base_heap: heap_id.clone(),
+        heap_id,
+        event: Some(proto::AgentEvent {
+            data: vec![9],
+            blob: Vec::new(),
+        }),
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refresh_moves_the_workspace_and_the_base_together() {
+    let mut bytes = Vec::new();
+    refresh(1, vec![7], vec![8]).encode(&mut bytes);
+    assert_eq!(
+        bytes,
+        b"\xca\x07\x19\x0a\x09\x0a\x05agent\x10\x01\x12\x01\x07\x1a\x01\x08\x22\x01\x08\x2a\x03\x0a\x01\x09"
+    );
+
+    let mut state = Fixture::new().await;
+    state.apply(refresh(1, id(1), Vec::new())).await;
+    assert_eq!(state.agent().await.applies, 0, "the agent is running");
+    state.apply(cancel_agent()).await;
+    let before = state.agent().await;
+    for stale in [
+        refresh(2, id(1), Vec::new()),
+        refresh(1, id(2), Vec::new()),
+        refresh(1, id(1), id(99)),
+    ] {
+        state.apply(stale).await;
+        assert_eq!(state.agent().await, before);
+    }
+    state.apply(refresh(1, id(1), Vec::new())).await;
+    let after = state.agent().await;
+    let session = state.0.reader.session(&id(NUMBER)).await.unwrap().unwrap();
+    assert!(after.base_heap.is_empty() && session.heap_id.is_empty());
+    assert_eq!((after.applies, after.events), (1, before.events + 1));
+}

@@ -1,6 +1,7 @@
 //! The `[agents]` table: who may start agents and read or change projects, and the limits of budgets.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -23,6 +24,10 @@ pub struct AgentsConfig {
     pub readers: BTreeMap<String, Vec<String>>,
     /// Maximum size of the files that are copied from a project, in MiB.
     pub project_mb: u64,
+    /// Maximum size of the git history that is copied from a project, in MiB. With 0, none is copied.
+    pub history_mb: u64,
+    /// Directories outside the projects directory from which worktrees and alternates may take their git history.
+    pub git_directories: Vec<PathBuf>,
     /// The default number of model calls per message.
     pub budget_turns: u64,
     /// The default number of tokens per message.
@@ -53,6 +58,8 @@ impl Default for AgentsConfig {
             projects: BTreeMap::new(),
             readers: BTreeMap::new(),
             project_mb: 256,
+            history_mb: 512,
+            git_directories: Vec::new(),
             budget_turns: 200,
             budget_tokens: 20_000_000,
             budget_usd: None,
@@ -89,6 +96,12 @@ impl AgentsConfig {
                 "project-mb",
                 "1 to 16384",
                 (1..=16_384).contains(&config.project_mb),
+            ),
+            ("history-mb", "0 to 16384", config.history_mb <= 16_384),
+            (
+                "git-directories",
+                "a list of absolute paths",
+                config.git_directories.iter().all(|path| path.is_absolute()),
             ),
             ("budget-turns", positive, config.budget_turns > 0),
             ("budget-tokens", positive, config.budget_tokens > 0),
@@ -199,6 +212,8 @@ mod tests {
         for line in [
             "owners = ['']",
             "budget-turns = 0",
+            "history-mb = 20000",
+            "git-directories = ['src']",
             "budget-usd = nan",
             "budget-turns-max = 0",
             "budget-usd-max = nan",

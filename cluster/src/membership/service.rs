@@ -264,6 +264,9 @@ impl Peer for PeerService {
         let liveness = &self.core.liveness;
         let now = Instant::now();
         liveness.report(node, incarnation, load, report.sessions, now);
+        if let Some(capacity) = report.capacity {
+            liveness.capacities.record(capacity, now);
+        }
         let elsewhere = liveness.exchange(node, incarnation, report.uses, now);
         let standing = match self.core.state.known_node(report.node) {
             None => report_reply::Standing::Removed,
@@ -280,6 +283,7 @@ impl Peer for PeerService {
             standing: standing.into(),
             seen: seen.collect(),
             elsewhere,
+            capacities: liveness.capacities.current(now),
         }))
     }
 }

@@ -153,7 +153,10 @@ async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
         });
     }
     let channel = core.peers.channel(leader, Purpose::Forward).ok()?;
+    let capacities = &core.liveness.capacities;
+    let mut known = capacities.current(Instant::now()).into_iter();
     let request = ReportRequest {
+        capacity: known.find(|capacity| capacity.node == member.node),
         node: member.node,
         incarnation: core.incarnation,
         applied_index: core.state.applied().map_or(0, |log_id| log_id.index),
@@ -172,6 +175,11 @@ async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
             let reply = reply.into_inner();
             for seen in &reply.seen {
                 core.peers.seen().note(seen.node, seen.index);
+            }
+            for capacity in &reply.capacities {
+                if capacity.node != member.node {
+                    capacities.record(*capacity, Instant::now());
+                }
             }
             let standing = reply.standing();
             sharing.merge_remote(reply.elsewhere);

@@ -57,6 +57,9 @@ pub const PROJECT_GUARDS: u32 = 10;
 /// calls share their agent's quota and lifetime.
 pub const AGENT_RESOURCES: u32 = 10;
 
+/// First level at which nodes hand runs over to less loaded nodes.
+pub const HANDOVERS: u32 = 10;
+
 /// First level at which an import pins its heaps and blobs.
 pub const IMPORT_PINS: u32 = 10;
 

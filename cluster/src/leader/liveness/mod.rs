@@ -3,12 +3,14 @@
 //! Only durations on the leader's own clock are used. A new leader has no reports yet, so it grants every node a full
 //! lease before declaring it dead. A leader that was paused or partitioned for a while does the same.
 
+mod capacities;
 mod uses;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use self::capacities::CapacityTable;
 use self::uses::UsageExchange;
 use crate::node::DiskLevel;
 use crate::proto::{NodeRecord, OwnerUse, OwnerUses};
@@ -23,6 +25,8 @@ pub(crate) struct Liveness {
     reports: Arc<Mutex<ReportTable>>,
     /// The callbacks through which this node sends and receives quota usage.
     pub sharing: UsageExchange,
+    /// The run capacity of all nodes. Followers have it too.
+    pub capacities: CapacityTable,
 }
 
 #[derive(Debug, Default)]
@@ -67,6 +71,7 @@ impl Liveness {
             lease,
             reports: Arc::default(),
             sharing: UsageExchange::default(),
+            capacities: CapacityTable::default(),
         }
     }
 

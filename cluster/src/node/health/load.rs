@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::leader::Load;
 use crate::node::cluster::Cluster;
 use crate::node::disk::DiskLevel;
-use crate::proto::OwnerUse;
+use crate::proto::{OwnerUse, RunCapacity};
 
 impl Cluster {
     /// Sets this node's capacity and load, which the next report sends to the leader.
@@ -19,6 +19,16 @@ impl Cluster {
             *known = load;
             other
         });
+    }
+
+    /// Sets this node's run capacity for its next report, and returns the capacities of the other nodes.
+    pub fn exchange_capacity(&self, own: RunCapacity) -> Vec<RunCapacity> {
+        let table = &self.0.core.liveness.capacities;
+        let now = Instant::now();
+        table.record(own, now);
+        let mut others = table.current(now);
+        others.retain(|capacity| capacity.node != own.node);
+        others
     }
 
     /// Registers a callback that lists the ids of sessions with a running or queued run. These sessions never count as

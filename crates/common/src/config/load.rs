@@ -57,6 +57,7 @@ impl Config {
             backup: BackupConfig::new(&settings)?,
             state: StateConfig::new(&settings)?,
             cluster: ClusterConfig::new(&settings)?,
+            placement: settings.placement.unwrap_or_default(),
             http,
             mcp: McpConfig::new(&settings)?,
             models: super::ModelsConfig::new(&settings),

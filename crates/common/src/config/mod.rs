@@ -16,6 +16,7 @@ mod mcp;
 mod models;
 mod net;
 mod packages;
+mod placement;
 mod project_access;
 mod range;
 mod run_options;
@@ -63,6 +64,7 @@ pub use net::secret::{SecretConfig, SecretLocation, SecretSource, SecretText};
 pub use net::{NetConfig, NetLimits, NetRule};
 pub use packages::npmrc::Credential;
 pub use packages::{PackagesConfig, PackagesError, is_package_name};
+pub use placement::PlacementConfig;
 pub use project_access::ProjectAccess;
 pub use run_options::RunOptions;
 use serde::Deserialize;
@@ -96,6 +98,8 @@ pub struct Config {
     pub state: StateConfig,
     /// Cluster membership, addresses and timing.
     pub cluster: ClusterConfig,
+    /// How the nodes of a cluster share their load.
+    pub placement: PlacementConfig,
     /// The HTTP listeners.
     pub http: HttpConfig,
     /// Authentication, quotas and the audit log.

@@ -24,6 +24,7 @@ pub fn table_schemas() -> Value {
         "mcp_servers": generator.subschema_for::<BTreeMap<String, ServerTable>>(),
         "models": generator.subschema_for::<ModelsConfig>(),
         "net": generator.subschema_for::<BTreeMap<String, NetTable>>(),
+        "placement": generator.subschema_for::<super::PlacementConfig>(),
         "quotas": generator.subschema_for::<BTreeMap<String, OwnerQuota>>(),
         "secrets": generator.subschema_for::<BTreeMap<String, SecretTable>>(),
         "templates": generator.subschema_for::<TemplatesTable>(),

@@ -522,6 +522,9 @@ settings! {
     /// Runs then start with the packages already evaluated. The packages are also allowed.
     #[arg(long, value_name = "PACKAGES", value_delimiter = ',', help_heading = "Packages")]
     preload: Vec<String>,
+    /// The `[placement]` table of the configuration file.
+    #[arg(skip)]
+    placement: crate::config::PlacementConfig,
     /// The `[templates]` table of the configuration file.
     #[arg(skip)]
     templates: crate::config::TemplatesTable,

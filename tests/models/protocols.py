@@ -187,7 +187,7 @@ class Gemini(Protocol):
                     entry.calls.append(part["functionCall"]["name"])
                 elif result := part.get("functionResponse"):
                     entry.results.append((result["name"], str(next(iter(result["response"].values())))))
-                elif not entry.is_model:
+                elif not entry.is_model and "inlineData" not in part:
                     entry.texts.append(part["text"])
                 if part.get("thoughtSignature") not in (None, "skip_thought_signature_validator"):
                     entry.signature = part["thoughtSignature"]
@@ -267,7 +267,7 @@ class Responses(OpenAi):
             elif kind == "function_call_output":
                 entry.results.append((item["call_id"], item["output"]))
             elif not is_model:
-                entry.texts += [block["text"] for block in blocks(item["content"])]
+                entry.texts += [block["text"] for block in blocks(item["content"]) if block["type"] != "input_image"]
             entry.require_signature()
         return [body.get("instructions"), body.get("tools")], entries
 
@@ -339,7 +339,7 @@ class Chat(OpenAi):
             if message["role"] == "tool":
                 entry.results.append((message["tool_call_id"], message["content"]))
             elif message["role"] == "user":
-                entry.texts += [block["text"] for block in blocks(message["content"])]
+                entry.texts += [block["text"] for block in blocks(message["content"]) if block["type"] != "image_url"]
             entry.require_signature()
             if message["role"] != "system":
                 entries.append(entry)

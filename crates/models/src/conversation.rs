@@ -31,6 +31,23 @@ pub enum Message {
     Assistant(AssistantMessage),
     /// The result of one tool call of the preceding assistant message.
     Tool(ToolResult),
+    /// An image that belongs to the preceding user message or tool result.
+    Image(Image),
+}
+
+/// An image for the model.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Image {
+    /// `image/png`, `image/jpeg`, `image/gif` or `image/webp`.
+    pub media_type: String,
+    /// The file's bytes in base64.
+    pub base64: String,
+}
+
+impl Image {
+    pub(crate) fn data_url(&self) -> String {
+        format!("data:{};base64,{}", self.media_type, self.base64)
+    }
 }
 
 /// One turn of the model.

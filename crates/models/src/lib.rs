@@ -24,8 +24,8 @@ mod transport;
 
 pub use client::{Models, StartError};
 pub use conversation::{
-    AssistantMessage, Delta, Message, NativeTurn, RawJson, Reply, Request, StopReason, ToolCall,
-    ToolResult, ToolSpec, Usage,
+    AssistantMessage, Delta, Image, Message, NativeTurn, RawJson, Reply, Request, StopReason,
+    ToolCall, ToolResult, ToolSpec, Usage,
 };
 pub use error::ModelError;
 pub use model::Model;

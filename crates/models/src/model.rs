@@ -46,6 +46,16 @@ impl Model {
         }
     }
 
+    /// Whether the model accepts images of this type. Requests have a short text in place of any other image.
+    pub fn accepts_image(&self, media_type: &str) -> bool {
+        let protocol = self.provider.protocol;
+        let has_vision = self
+            .options
+            .vision
+            .unwrap_or(!matches!(protocol, Protocol::Chat));
+        has_vision && !matches!((protocol, media_type), (Protocol::Gemini, "image/gif"))
+    }
+
     /// Whether prices are configured.
     pub fn has_prices(&self) -> bool {
         self.options.prices.is_some()

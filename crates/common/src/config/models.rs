@@ -64,6 +64,8 @@ pub struct ModelOptions {
     pub output_tokens: Option<NonZeroU32>,
     /// Whether requests ask for thinking. Default: true, except for older models that reject it.
     pub thinking: Option<bool>,
+    /// Whether the model accepts images. Default: true; for `chat/`, false.
+    pub vision: Option<bool>,
     /// The reasoning effort, in the provider's terms.
     pub effort: Option<String>,
     /// The prices, without which no cost is reported.

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::json::{Json, object};
-use super::turns::{Turn, non_blank, turns};
+use super::turns::{Part, Turn, non_blank, turns};
 use super::{Block, Content, Decoder, Progress, append, cut_off, parse_arguments, reply, text};
 use crate::{Delta, Model, ModelError, OnDelta, Reply, Request, StopReason, ToolCall, Usage};
 
@@ -35,21 +35,39 @@ pub(super) fn request<'a>(model: &'a Model, request: &Request<'a>) -> Json<'a> {
     }
 }
 
+fn user_block(part: Part<'_>) -> Json<'_> {
+    match part {
+        Part::Text(text) => object! {"type": "text", "text": text},
+        Part::Image(image) => object! {
+            "type": "image",
+            "source": object! {"type": "base64", "media_type": image.media_type.as_str(), "data": image.base64.as_str()},
+        },
+    }
+}
+
 fn message(turn: Turn<'_>) -> Json<'_> {
     let text_block = |text| object! {"type": "text", "text": Json::Text(text)};
     let (role, content): (_, Json) = match turn {
-        Turn::User { results, texts } => {
+        Turn::User { results, parts } => {
             let results = results.into_iter().map(|result| {
+                let content: Json = if result.images.is_empty() {
+                    Json::Text(result.text)
+                } else {
+                    std::iter::once(Part::Text(result.text))
+                        .chain(result.images)
+                        .map(user_block)
+                        .collect()
+                };
                 object! {
                     "type": "tool_result",
                     "tool_use_id": result.id,
-                    "content": result.text,
+                    "content": content,
                     "is_error": result.is_error.then_some(true),
                 }
             });
             (
                 "user",
-                results.chain(texts.into_iter().map(text_block)).collect(),
+                results.chain(parts.into_iter().map(user_block)).collect(),
             )
         }
         Turn::Native(blocks) => ("assistant", blocks.iter().map(Json::Raw).collect()),

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use serde_json::{Map, Value, json};
 
 use super::json::{Json, object};
-use super::turns::{Turn, non_blank, turns};
+use super::turns::{Part, Turn, non_blank, turns, with_result_images};
 use super::{
     Decoder, Progress, REPLY_BYTES_MAX, append, cut_off, items, local_id, openai_usage,
     parse_arguments, text, too_large,
@@ -44,15 +44,34 @@ pub(super) fn request<'a>(model: &'a Model, request: &Request<'a>) -> Json<'a> {
     }
 }
 
+/// A string unless there is an image, because some servers accept no list.
+fn user_content(parts: Vec<Part<'_>>) -> Json<'_> {
+    let texts = parts.iter().map(|part| match part {
+        Part::Text(text) => Some(*text),
+        Part::Image(_) => None,
+    });
+    if let Some(texts) = texts.collect::<Option<Vec<_>>>() {
+        return texts.join("\n\n").into();
+    }
+    let parts = parts.into_iter().map(|part| match part {
+        Part::Text(text) => object! {"type": "text", "text": text},
+        Part::Image(image) => {
+            object! {"type": "image_url", "image_url": object! {"url": image.data_url()}}
+        }
+    });
+    parts.collect()
+}
+
 fn messages(turn: Turn<'_>) -> Vec<Json<'_>> {
     match turn {
-        Turn::User { results, texts } => {
+        Turn::User { results, parts } => {
+            let parts = with_result_images(&results, parts);
             let results = results.into_iter().map(|result| {
                 object! {"role": "tool", "tool_call_id": result.id, "content": result.text}
             });
             // Many chat templates reject consecutive user messages.
-            let text = (!texts.is_empty())
-                .then(|| object! {"role": "user", "content": texts.join("\n\n")});
+            let text = (!parts.is_empty())
+                .then(|| object! {"role": "user", "content": user_content(parts)});
             results.chain(text).collect()
         }
         Turn::Native(messages) => messages.iter().map(Json::Raw).collect(),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
 use super::json::{Json, object};
-use super::turns::{Turn, non_blank, turns};
+use super::turns::{Part, Turn, non_blank, turns, with_result_images};
 use super::{
     Block, Content, Decoder, LOCAL_ID_PREFIX, Progress, append, count, cut_off, items, local_id,
     reply, text,
@@ -48,7 +48,8 @@ fn text_part(text: &str) -> Json<'_> {
 
 fn contents(turn: Turn<'_>) -> impl Iterator<Item = Json<'_>> {
     let (role, groups): (_, Vec<Vec<Json>>) = match turn {
-        Turn::User { results, texts } => {
+        Turn::User { results, parts } => {
+            let parts = with_result_images(&results, parts);
             let results = results.into_iter().map(|result| {
                 let response = match result.is_error {
                     true => object! {"error": result.text},
@@ -58,8 +59,13 @@ fn contents(turn: Turn<'_>) -> impl Iterator<Item = Json<'_>> {
                 object! {"functionResponse": object! {"id": id, "name": result.name, "response": response}}
             });
             // The content after function calls must consist of their responses alone.
-            let texts = texts.into_iter().map(text_part);
-            ("user", vec![results.collect(), texts.collect()])
+            let parts = parts.into_iter().map(|part| match part {
+                Part::Text(text) => text_part(text),
+                Part::Image(image) => object! {
+                    "inlineData": object! {"mimeType": image.media_type.as_str(), "data": image.base64.as_str()},
+                },
+            });
+            ("user", vec![results.collect(), parts.collect()])
         }
         Turn::Native(parts) => ("model", vec![parts.iter().map(Json::Raw).collect()]),
         Turn::Foreign { text, calls } => {

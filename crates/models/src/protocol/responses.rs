@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use serde_json::Value;
 
 use super::json::{Json, object};
-use super::turns::{Turn, non_blank, turns};
+use super::turns::{Part, Turn, non_blank, turns, with_result_images};
 use super::{
     Block, Content, Decoder, Progress, cut_off, items, openai_usage, parse_arguments, reply, text,
 };
@@ -41,14 +41,19 @@ pub(super) fn request<'a>(model: &'a Model, request: &Request<'a>) -> Json<'a> {
 
 fn input_items(turn: Turn<'_>) -> Vec<Json<'_>> {
     match turn {
-        Turn::User { results, texts } => {
+        Turn::User { results, parts } => {
+            let parts = with_result_images(&results, parts);
             let results = results.into_iter().map(|result| {
                 object! {"type": "function_call_output", "call_id": result.id, "output": result.text}
             });
-            let texts = texts
-                .into_iter()
-                .map(|text| object! {"role": "user", "content": text});
-            results.chain(texts).collect()
+            let parts = parts.into_iter().map(|part| match part {
+                Part::Text(text) => object! {"role": "user", "content": text},
+                Part::Image(image) => object! {
+                    "role": "user",
+                    "content": vec![object! {"type": "input_image", "image_url": image.data_url(), "detail": "auto"}],
+                },
+            });
+            results.chain(parts).collect()
         }
         Turn::Native(items) => items.iter().map(Json::Raw).collect(),
         Turn::Foreign { text, calls } => {

@@ -5,17 +5,19 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::json::Json;
-use crate::{AssistantMessage, Message, Model, RawJson, ToolCall};
+use crate::{AssistantMessage, Image, Message, Model, RawJson, ToolCall};
 
 const NO_RESULT: &str = "The call was not completed.";
 /// Replaces empty text, which providers reject.
 const EMPTY: &str = "(empty)";
+const NO_VISION: &str = "[An image is omitted, because this model does not accept it.]";
+const RESULT_IMAGES: &str = "The images of the tool results above, in order:";
 
 pub(super) enum Turn<'a> {
-    /// A result for each call of the previous turn, in the order of the calls, and then the user's texts.
+    /// A result for each call of the previous turn, in the order of the calls, and then the user's content.
     User {
         results: Vec<CallResult<'a>>,
-        texts: Vec<&'a str>,
+        parts: Vec<Part<'a>>,
     },
     /// A turn of the same model, which is sent back unchanged.
     Native(&'a [RawJson]),
@@ -38,6 +40,31 @@ pub(super) struct CallResult<'a> {
     pub name: &'a str,
     pub text: &'a str,
     pub is_error: bool,
+    pub images: Vec<Part<'a>>,
+}
+
+/// A part of the user's content.
+#[derive(Clone, Copy)]
+pub(super) enum Part<'a> {
+    Text(&'a str),
+    Image(&'a Image),
+}
+
+/// Puts the results' images before the user's content, for the protocols in which not every server accepts an image in
+/// a tool result.
+pub(super) fn with_result_images<'a>(
+    results: &[CallResult<'a>],
+    parts: Vec<Part<'a>>,
+) -> Vec<Part<'a>> {
+    let mut all: Vec<_> = results
+        .iter()
+        .flat_map(|result| result.images.iter().copied())
+        .collect();
+    if !all.is_empty() {
+        all.insert(0, Part::Text(RESULT_IMAGES));
+    }
+    all.extend(parts);
+    all
 }
 
 impl<'a> Call<'a> {
@@ -70,7 +97,7 @@ pub(super) fn turns<'a>(model: &Model, messages: &'a [Arc<Message>]) -> Vec<Turn
         if message.is_empty() {
             continue;
         }
-        turns.extend(user_turn(&calls, &messages[start..index]));
+        turns.extend(user_turn(model, &calls, &messages[start..index]));
         start = index + 1;
         let native = message.native.as_ref().filter(|it| it.model == model.name);
         calls = (message.tool_calls.iter().enumerate())
@@ -93,29 +120,53 @@ pub(super) fn turns<'a>(model: &Model, messages: &'a [Arc<Message>]) -> Vec<Turn
             },
         });
     }
-    turns.extend(user_turn(&calls, &messages[start..]));
+    turns.extend(user_turn(model, &calls, &messages[start..]));
     turns
 }
 
-fn user_turn<'a>(calls: &[Call<'a>], messages: &'a [Arc<Message>]) -> Option<Turn<'a>> {
+fn user_turn<'a>(
+    model: &Model,
+    calls: &[Call<'a>],
+    messages: &'a [Arc<Message>],
+) -> Option<Turn<'a>> {
     let results = calls.iter().map(|call| {
-        let result = messages.iter().find_map(|message| match &**message {
-            Message::Tool(result) if result.call_id == call.call.id => Some(result),
-            _ => None,
-        });
+        let found = messages
+            .iter()
+            .enumerate()
+            .find_map(|(index, message)| match &**message {
+                Message::Tool(result) if result.call_id == call.call.id => Some((index, result)),
+                _ => None,
+            });
         CallResult {
             id: call.id.clone(),
             name: call.name(),
-            text: result.map_or(NO_RESULT, |it| non_blank(&it.text).unwrap_or(EMPTY)),
-            is_error: result.is_none_or(|it| it.is_error),
+            text: found.map_or(NO_RESULT, |(_, result)| {
+                non_blank(&result.text).unwrap_or(EMPTY)
+            }),
+            is_error: found.is_none_or(|(_, result)| result.is_error),
+            images: found.map_or_else(Vec::new, |(index, _)| {
+                leading_images(model, &messages[index + 1..])
+            }),
         }
     });
-    let texts = messages.iter().filter_map(|message| match &**message {
-        Message::User { text } => Some(non_blank(text).unwrap_or(EMPTY)),
+    let results: Vec<_> = results.collect();
+    let mut parts = Vec::new();
+    for (index, message) in messages.iter().enumerate() {
+        if let Message::User { text } = &**message {
+            parts.push(Part::Text(non_blank(text).unwrap_or(EMPTY)));
+            parts.extend(leading_images(model, &messages[index + 1..]));
+        }
+    }
+    (!results.is_empty() || !parts.is_empty()).then_some(Turn::User { results, parts })
+}
+
+fn leading_images<'a>(model: &Model, messages: &'a [Arc<Message>]) -> Vec<Part<'a>> {
+    let images = messages.iter().map_while(|message| match &**message {
+        Message::Image(image) if model.accepts_image(&image.media_type) => Some(Part::Image(image)),
+        Message::Image(_) => Some(Part::Text(NO_VISION)),
         _ => None,
     });
-    let (results, texts): (Vec<_>, Vec<_>) = (results.collect(), texts.collect());
-    (!results.is_empty() || !texts.is_empty()).then_some(Turn::User { results, texts })
+    images.collect()
 }
 
 pub(super) fn non_blank(text: &str) -> Option<&str> {

@@ -62,6 +62,7 @@ pub(super) fn plain_text(messages: &[Arc<Message>]) -> String {
         let _ = match &**message {
             Message::User { text: said } => writeln!(text, "[user] {said}"),
             Message::Tool(result) => writeln!(text, "[tool result] {}", result.text),
+            Message::Image(_) => writeln!(text, "[image]"),
             Message::Assistant(turn) => {
                 let _ = writeln!(text, "[assistant] {}", turn.text);
                 (turn.tool_calls.iter())

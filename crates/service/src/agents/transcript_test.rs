@@ -44,6 +44,7 @@ fn texts(transcript: &Transcript) -> Vec<String> {
     let text = |message: Arc<Message>| match &*message {
         Message::User { text } => text.clone(),
         Message::Assistant(turn) => turn.text.clone(),
+        Message::Image(image) => image.media_type.clone(),
         Message::Tool(result) => result.text.clone(),
     };
     transcript.request().into_iter().map(text).collect()

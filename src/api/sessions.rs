@@ -134,7 +134,7 @@ pub async fn create(
         entry.target.heap.clone_from(&wanted.heap);
     });
     let point = wanted.point()?;
-    let allowlists = Some(wanted.allowlists());
+    let options = Some(wanted.options());
     let sessions = sessions(&state)?;
     let made = match (&wanted.from, point) {
         (Some(ForkedFrom::Step { task, step }), None) => {
@@ -142,7 +142,7 @@ pub async fn create(
             Ok(Box::pin(
                 state
                     .tasks
-                    .fork(&caller, (&id, *step), wanted.name, allowlists),
+                    .fork(&caller, (&id, *step), wanted.name, options),
             )
             .await?)
         }
@@ -155,12 +155,10 @@ pub async fn create(
         (Some(ForkedFrom::Session(from)), point) => {
             let point = point.unwrap_or(Point::Head);
             let from = Some((&from[..], point));
-            sessions
-                .create(&caller, wanted.name, from, allowlists)
-                .await
+            sessions.create(&caller, wanted.name, from, options).await
         }
         (None, Some(Point::Heap(heap))) => {
-            let made = sessions.create_from_heap(&caller, wanted.name, heap, allowlists);
+            let made = sessions.create_from_heap(&caller, wanted.name, heap, options);
             made.await
         }
         (None, Some(_)) => {
@@ -172,7 +170,7 @@ pub async fn create(
                 &caller,
                 wanted.name,
                 wanted.template.as_deref(),
-                allowlists,
+                options,
             );
             made.await
         }

@@ -38,6 +38,19 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
     let client = Sessions { server };
     match command {
         SessionCommand::List { prefix } => client.list(&prefix).await,
+        SessionCommand::Create {
+            name,
+            template,
+            persist_tmp,
+        } => {
+            let body = CreateSessionBody {
+                name,
+                template,
+                persist_tmp,
+                ..CreateSessionBody::default()
+            };
+            client.post("/api/sessions", &body).await
+        }
         SessionCommand::Show { session } => {
             client.show(Method::GET, &path(&session, ""), None).await
         }
@@ -60,6 +73,7 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
             session,
             name,
             point: PointArgs { commit, heap },
+            persist_tmp,
         } => {
             let from = heap
                 .is_none()
@@ -72,6 +86,7 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
                 allow_net: None,
                 template: None,
                 allow_tools: None,
+                persist_tmp,
             };
             client.post("/api/sessions", &body).await
         }

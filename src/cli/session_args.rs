@@ -24,6 +24,17 @@ pub enum SessionCommand {
         #[arg(value_name = "PREFIX", default_value = "")]
         prefix: String,
     },
+    /// Create a session with options; a run or an upload creates its session with the defaults
+    Create {
+        #[arg(value_name = "SESSION")]
+        name: String,
+        /// Start from this template
+        #[arg(long, value_name = "NAME")]
+        template: Option<String>,
+        /// Store /tmp and the home directory of shell commands with the session's files [default: the server's setting]
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        persist_tmp: Option<bool>,
+    },
     /// Show a session's current status
     Show {
         #[arg(value_name = "SESSION")]
@@ -73,6 +84,10 @@ pub enum SessionCommand {
         name: String,
         #[command(flatten)]
         point: PointArgs,
+        /// Store /tmp and the home directory of shell commands with the session's files [default: as in SESSION; with
+        /// --heap, the server's setting]
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        persist_tmp: Option<bool>,
     },
     /// Resume the paused durable program in a session created by `task fork`, and print the id of its task
     Resume {

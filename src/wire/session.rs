@@ -11,7 +11,9 @@ use serde_json::value::RawValue;
 use service::run::Allowlists;
 use service::run::{LimitOverrides, Status, StoredReply};
 use service::sessions;
-use service::sessions::{Commit, CommitPage, HeapId, Point, SessionInfo, SessionPage};
+use service::sessions::{
+    Commit, CommitPage, HeapId, Point, SessionInfo, SessionOptions, SessionPage,
+};
 use service::workspace::Picture;
 use utoipa::ToSchema;
 
@@ -62,6 +64,9 @@ pub struct SessionBody {
     /// Tool allowlists; the code can call only tools that are in every list. With `allow_net` alone, it can call none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allow_tools: Vec<Vec<String>>,
+    /// Whether `/tmp` and the home directory of commands persist. Absent if the node's default applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub persist_tmp: Option<bool>,
     /// When it was created (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub created_at: String,
@@ -181,6 +186,10 @@ pub struct CreateSessionBody {
     /// none if `allow_net` is set. Permanent, and inherited by forks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_tools: Option<Vec<String>>,
+    /// Store `/tmp` and the home directory of shell commands with the session's files. Defaults to the value of the
+    /// session in `from`, and otherwise to `persist-tmp` of the node's `[commands]` table. Permanent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub persist_tmp: Option<bool>,
 }
 
 /// The target of a reset. Set `heap` or `commit`.
@@ -248,9 +257,12 @@ impl CreateSessionBody {
         point(self.heap.as_deref(), self.commit)
     }
 
-    /// The restrictions that the request adds.
-    pub fn allowlists(&self) -> Allowlists {
-        Allowlists::of(self.allow_net.clone(), self.allow_tools.clone())
+    /// The options that the request sets.
+    pub fn options(&self) -> SessionOptions {
+        SessionOptions {
+            allowlists: Allowlists::of(self.allow_net.clone(), self.allow_tools.clone()),
+            persist_tmp: self.persist_tmp,
+        }
     }
 }
 
@@ -295,6 +307,7 @@ impl From<SessionInfo> for SessionBody {
             left: info.left.map(|heap| heap.to_string()),
             allow_net: info.allow_net,
             allow_tools: info.allow_tools,
+            persist_tmp: info.persist_tmp,
             created_at: rfc3339(info.created_ms),
         }
     }

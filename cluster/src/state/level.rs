@@ -60,6 +60,9 @@ pub const AGENT_RESOURCES: u32 = 10;
 /// First level at which nodes hand runs over to less loaded nodes.
 pub const HANDOVERS: u32 = 10;
 
+/// First level with the session option `persist_tmp`, file requests for `/tmp`, and the options of `bash` runs.
+pub const COMMAND_OPTIONS: u32 = 10;
+
 /// First level at which an import pins its heaps and blobs.
 pub const IMPORT_PINS: u32 = 10;
 
@@ -113,6 +116,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         {
             APPROVALS
         }
+        Kind::CreateSession(command) if command.persist_tmp.is_some() => COMMAND_OPTIONS,
         Kind::CreateSession(command) if !command.allow_tools.is_empty() => TOOLS,
         Kind::TaskStep(_) | Kind::TellTask(_) => PROGRAMS,
         Kind::ReserveWorkspace(_) | Kind::DiscardWorkspace(_) => AGENT_RESOURCES,

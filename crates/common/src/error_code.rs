@@ -281,6 +281,11 @@ pub trait CallerError: std::error::Error {
         None
     }
 
+    /// The name of the `errno` value, such as `EISDIR`, if a file operation failed.
+    fn errno(&self) -> Option<&'static str> {
+        None
+    }
+
     /// The suggested delay before a retry, for transient errors.
     fn retry_after_ms(&self) -> Option<u64> {
         self.code().retryable().then_some(1000)

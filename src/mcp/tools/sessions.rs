@@ -262,13 +262,14 @@ async fn fork(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolR
         commit: None,
         allow_net: arguments.texts("allow_net")?,
         allow_tools: arguments.texts("allow_tools")?,
+        persist_tmp: arguments.collection("persist_tmp")?,
     };
     arguments.finish()?;
     (wanted.commit, _) = run_number(sessions, &arguments.caller, &session, commit).await?;
     let point = wanted.point()?.unwrap_or(Point::Head);
     let from = Some((&session[..], point));
-    let allowlists = Some(wanted.allowlists());
-    let made = sessions.create(&arguments.caller, wanted.name, from, allowlists);
+    let options = Some(wanted.options());
+    let made = sessions.create(&arguments.caller, wanted.name, from, options);
     session_reply("was created with", SessionBody::from(made.await?))
 }
 

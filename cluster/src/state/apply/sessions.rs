@@ -136,6 +136,7 @@ pub(super) fn create<V: View>(
         principal: context.principal.to_owned(),
         allow_net: command.allow_net,
         allow_tools: command.allow_tools,
+        persist_tmp: command.persist_tmp,
         ..SessionRecord::default()
     };
     rows.put(key, &record)?;

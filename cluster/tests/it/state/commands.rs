@@ -87,6 +87,7 @@ pub fn create_session(session: u64, heap: u64) -> proto::CreateSession {
         engine_id: id(0),
         allow_net: Vec::new(),
         allow_tools: Vec::new(),
+        persist_tmp: None,
     }
 }
 

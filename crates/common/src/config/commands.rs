@@ -30,6 +30,9 @@ pub struct CommandsTable {
     mounts: Vec<String>,
     /// Names of directories that stay in the checkout and are never committed. Default: `["__pycache__"]`.
     caches: Option<Vec<String>>,
+    /// Store `/tmp` and the home directory with the files of every session that does not set `persist_tmp` itself.
+    /// Default: false.
+    persist_tmp: bool,
     /// Maximum total size of the node's idle checkouts, in MiB. Default: 4096.
     checkout_cache_mb: Option<u64>,
     /// The hosts that commands can reach, in the syntax of `--allow-net`.
@@ -42,9 +45,10 @@ pub struct CommandsTable {
     memory_mb: Option<u64>,
     /// Maximum processes and threads of a command. Default: 512.
     processes: Option<u64>,
-    /// Maximum size of `/workspace` including caches, in MiB. Default: twice `--workspace-mb`.
+    /// Maximum size of a session's files on disk including caches, in MiB. Default: twice `--workspace-mb`.
     disk_mb: Option<u64>,
-    /// Maximum total size of `/tmp`, `/dev/shm` and the home directory, in MiB. Default: 1024.
+    /// Maximum total size of `/dev/shm` and, unless they persist, `/tmp` and the home directory, in MiB.
+    /// Default: 1024.
     tmp_mb: Option<u64>,
     /// Maximum total size of standard output and standard error, in MiB. Default: 16.
     output_mb: Option<u64>,
@@ -71,6 +75,8 @@ pub struct CommandsConfig {
     pub mounts: Vec<Mount>,
     /// Names of directories, at any depth, that stay in the checkout and are never committed.
     pub caches: Vec<String>,
+    /// The default of the session option `persist_tmp`.
+    pub persist_tmp: bool,
     /// Maximum total size of this node's idle checkouts.
     pub checkout_cache_bytes: u64,
     /// The hosts that commands may reach through the proxy.
@@ -171,6 +177,23 @@ impl CommandsConfig {
         Ok((settings.allow_commands == Some(true)).then_some(config))
     }
 
+    /// A sentence for tool descriptions that lists the mounts that commands see.
+    pub fn describe_mounts(&self) -> String {
+        if self.mounts.is_empty() {
+            return "No mounts under /mnt are visible.".to_owned();
+        }
+        let describe = |mount: &Mount| {
+            let access = if mount.is_writable {
+                "writable"
+            } else {
+                "read-only"
+            };
+            format!("/mnt/{} ({access})", mount.name)
+        };
+        let mounts: Vec<_> = self.mounts.iter().map(describe).collect();
+        format!("The only visible mounts are {}.", mounts.join(", "))
+    }
+
     /// Whether commands can change a host directory, which makes them unsafe to repeat.
     pub fn has_writable_mount(&self) -> bool {
         self.mounts.iter().any(|mount| mount.is_writable)
@@ -206,6 +229,7 @@ impl CommandsTable {
             caches: self
                 .caches
                 .unwrap_or_else(|| vec!["__pycache__".to_owned()]),
+            persist_tmp: self.persist_tmp,
             checkout_cache_bytes: bytes("checkout-cache-mb", self.checkout_cache_mb, 4096, 0)?,
             allow_net: HostEntry::list(&self.allow_net)?,
             timeout: Duration::from_secs(timeout_secs),

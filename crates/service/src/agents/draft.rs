@@ -12,7 +12,7 @@ use super::reservation::workspace_name;
 use super::{Agents, Budget, Error, NewAgent, prompt, tools};
 use crate::allowlists::Allowlists;
 use crate::run::{ExecutionRequest, Language};
-use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, Target};
+use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, SessionOptions, Target};
 use crate::workspace::{EntryKind, FilePath};
 
 /// How much of `AGENTS.md` goes into the system prompt.
@@ -46,22 +46,21 @@ impl Agents {
         self.reserve_workspace(caller, id).await?;
         let sessions = self.0.parts.executions.sessions()?;
         let name = workspace_name(id);
+        let options = SessionOptions {
+            allowlists,
+            persist_tmp: sessions.supports_persist_tmp().then_some(true),
+        };
         match new.session.as_deref() {
             Some(source) => {
-                Box::pin(sessions.create(
-                    caller,
-                    name,
-                    Some((source, Point::Head)),
-                    Some(allowlists),
-                ))
-                .await?
+                Box::pin(sessions.create(caller, name, Some((source, Point::Head)), Some(options)))
+                    .await?
             }
             None => {
                 Box::pin(sessions.create_from_template(
                     caller,
                     name,
                     new.template.as_deref(),
-                    Some(allowlists),
+                    Some(options),
                 ))
                 .await?
             }

@@ -47,6 +47,7 @@ use tokio_util::task::TaskTracker;
 pub use self::commit::attempt::{Attempt, AttemptOutcome};
 pub use self::error::{DISK_FULL_HINT, Error, QUOTA_HINT, hint};
 pub use self::history::compare::{Comparison, Difference, Excerpt, ValuePreview};
+pub use self::history::create::SessionOptions;
 pub use self::history::forks::{ForkNode, ForkTree};
 pub use self::history::inspect::HeapInspection;
 pub use self::history::reflog::SessionReflogEntry;

@@ -12,11 +12,10 @@ use supervisor::{EngineId, RunLimits};
 use worker_protocol::Language;
 
 use super::commit::language_of;
-use super::history::create::InitialState;
+use super::history::create::{InitialState, SessionOptions};
 use super::ownership::check_name;
 use super::warm::{Chain, WarmProcess};
 use super::{CLAIM_TIMEOUT, Error, HeapId, Inner, SessionInfo, Sessions, Target};
-use crate::allowlists::Allowlists;
 use crate::proposal::Proposal;
 
 /// The template of requests that name none.
@@ -143,8 +142,13 @@ impl Sessions {
             && let Some(template) = self.template_of(request).await?
         {
             let caller = Caller::on_behalf_of(request.principal.clone(), request.owner.clone(), "");
-            match Box::pin(self.create_on(&caller, name.plain(), template, Allowlists::default()))
-                .await
+            match Box::pin(self.create_on(
+                &caller,
+                name.plain(),
+                template,
+                SessionOptions::default(),
+            ))
+            .await
             {
                 Ok(_) | Err(Error::Exists { .. }) => {}
                 Err(error) => return Err(error),
@@ -163,15 +167,15 @@ impl Sessions {
         caller: &Caller,
         name: String,
         template: Option<&str>,
-        allowlists: Option<Allowlists>,
+        options: Option<SessionOptions>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
         match self.resolve_template(&caller.owner, template).await? {
             Some(template) => {
-                self.create_on(caller, &name, template, allowlists.unwrap_or_default())
+                self.create_on(caller, &name, template, options.unwrap_or_default())
                     .await
             }
-            None => self.create(caller, name, None, allowlists).await,
+            None => self.create(caller, name, None, options).await,
         }
     }
 
@@ -180,12 +184,12 @@ impl Sessions {
         caller: &Caller,
         name: &str,
         template: TemplateHeap,
-        allowlists: Allowlists,
+        options: SessionOptions,
     ) -> Result<SessionInfo, Error> {
         let initial = InitialState {
             heap: Some(template.heap),
             engine_id: template.engine.0.to_vec(),
-            allowlists,
+            options,
         };
         self.create_at(caller, name, initial, caller.deadline())
             .await

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{CreatedTask, Error, NewTask, TaskId, Tasks, record};
 use crate::run::program::{CommittedStep, ProgramStart, load_step, output_page};
 use crate::run::{Allowlists, ExecutionId, ExecutionRequest, OutputPage, OutputQuery, Status};
-use crate::sessions::{HeapId, SessionInfo, Target};
+use crate::sessions::{HeapId, SessionInfo, SessionOptions, Target};
 
 /// Maximum number of steps per page. `PAGE_BYTES_MAX` limits the size of their output and pending calls.
 const PAGE_MAX: usize = 1000;
@@ -118,16 +118,17 @@ impl Tasks {
         caller: &Caller,
         (id, step): (&TaskId, u64),
         name: String,
-        allowlists: Option<Allowlists>,
+        options: Option<SessionOptions>,
     ) -> Result<SessionInfo, Error> {
         let task = self.require_visible(caller, id).await?;
         let heap = self.heap_of(&task, step).await?;
-        let lists = std::iter::once(record::allowlists(&task)?).chain(allowlists);
+        let mut options = options.unwrap_or_default();
+        options.allowlists = record::allowlists(&task)?.and(options.allowlists);
         Ok(self
             .inner
             .executions
             .sessions()?
-            .create_from_heap(caller, name, heap, lists)
+            .create_from_heap(caller, name, heap, Some(options))
             .await?)
     }
 

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use cluster::proto::command::Kind;
 use cluster::proto::{CreateSession, HostList, SessionRecord};
+use cluster::state::COMMAND_OPTIONS;
 use common::caller::Caller;
 use common::erased::boxed;
 
@@ -11,11 +12,20 @@ use crate::allowlists::Allowlists;
 use crate::sessions::ownership::check_name;
 use crate::sessions::{Error, HeapId, Point, SessionInfo, Sessions};
 
-/// The initial heap, engine and restrictions of a new session.
+/// The options of a new session. They are permanent, and forks inherit them.
+#[derive(Clone, Debug, Default)]
+pub struct SessionOptions {
+    /// The restrictions of hosts and tools.
+    pub allowlists: Allowlists,
+    /// Whether `/tmp` and the home directory of commands are session files. `None` leaves that to the node.
+    pub persist_tmp: Option<bool>,
+}
+
+/// The initial heap, engine and options of a new session.
 pub(in crate::sessions) struct InitialState {
     pub heap: Option<HeapId>,
     pub engine_id: Vec<u8>,
-    pub allowlists: Allowlists,
+    pub options: SessionOptions,
 }
 
 /// Converts the host allowlists of a record to plain lists.
@@ -36,6 +46,15 @@ fn stored(lists: Vec<Vec<String>>) -> Vec<HostList> {
 }
 
 impl Sessions {
+    /// Whether all members of the cluster know [`SessionOptions::persist_tmp`].
+    pub(crate) fn supports_persist_tmp(&self) -> bool {
+        self.inner
+            .cluster
+            .state()
+            .member_below(COMMAND_OPTIONS)
+            .is_none()
+    }
+
     /// Creates a session, either empty or forked from a point in another session's history.
     ///
     /// # Errors
@@ -46,17 +65,18 @@ impl Sessions {
         caller: &Caller,
         name: String,
         from: Option<(&str, Point)>,
-        allowlists: Option<Allowlists>,
+        options: Option<SessionOptions>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
         let deadline = caller.deadline();
         let inner = &self.inner;
-        let mut allowlists = allowlists.unwrap_or_default();
+        let mut options = options.unwrap_or_default();
         let (heap, engine_id) = match from {
             Some((source, point)) => {
                 let record = self.record(caller, source).await?;
                 // A fork inherits the restrictions of its source.
-                allowlists = allowlists.and(allowlists_of(&record));
+                options.allowlists = options.allowlists.and(allowlists_of(&record));
+                options.persist_tmp = options.persist_tmp.or(record.persist_tmp);
                 match self.heap_at(caller, &record, point).await? {
                     // The heap may belong to another session, and therefore to another engine.
                     Some(heap) => (Some(heap), self.commit_at(heap).await?.engine_id),
@@ -71,7 +91,7 @@ impl Sessions {
         let begins = InitialState {
             heap,
             engine_id,
-            allowlists,
+            options,
         };
         self.create_at(caller, &name, begins, deadline).await
     }
@@ -85,7 +105,7 @@ impl Sessions {
         caller: &Caller,
         name: String,
         heap: HeapId,
-        allowlists: impl IntoIterator<Item = Allowlists>,
+        options: Option<SessionOptions>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
         let deadline = caller.deadline();
@@ -94,9 +114,7 @@ impl Sessions {
         let begins = InitialState {
             heap: Some(heap),
             engine_id: self.commit_at(heap).await?.engine_id,
-            allowlists: allowlists
-                .into_iter()
-                .fold(Allowlists::default(), Allowlists::and),
+            options: options.unwrap_or_default(),
         };
         self.create_at(caller, &name, begins, deadline).await
     }
@@ -111,7 +129,7 @@ impl Sessions {
         let InitialState {
             heap,
             engine_id,
-            allowlists,
+            options,
         } = begins;
         let name = caller.name(name);
         let mut session_id = vec![0; 16];
@@ -121,8 +139,9 @@ impl Sessions {
             name: name.as_stored().to_owned(),
             heap_id: HeapId::to_record(heap),
             engine_id,
-            allow_net: stored(allowlists.net),
-            allow_tools: stored(allowlists.tools),
+            allow_net: stored(options.allowlists.net),
+            allow_tools: stored(options.allowlists.tools),
+            persist_tmp: options.persist_tmp,
         });
         self.write(caller, create, &name, heap, deadline).await?;
         self.info_after_write(&name, None, deadline).await

@@ -52,6 +52,8 @@ pub struct SessionInfo {
     pub allow_net: Vec<Vec<String>>,
     /// The tool allowlists. A tool must be allowed by every list.
     pub allow_tools: Vec<Vec<String>>,
+    /// Whether `/tmp` and the home directory of commands persist. `None` leaves that to the node.
+    pub persist_tmp: Option<bool>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_ms: u64,
 }
@@ -347,6 +349,7 @@ impl Sessions {
             restore_bytes: None,
             allow_net: hosts(record.allow_net),
             allow_tools: hosts(record.allow_tools),
+            persist_tmp: record.persist_tmp,
             created_ms: record.created_ms,
         })
     }

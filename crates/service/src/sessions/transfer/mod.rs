@@ -122,6 +122,7 @@ impl Sessions {
             heaps.push((heap, commit.packs));
         }
         let header = SessionFileHeader {
+            persist_tmp: record.persist_tmp,
             name: Name::from_stored(&record.name).plain().to_owned(),
             engine_id: record.engine_id.clone(),
             commits: heaps.len() as u64,
@@ -279,7 +280,7 @@ impl Sessions {
                 }
             }
         }
-        let (_, id) = header
+        let (header, id) = header
             .filter(|_| ended && decoder.is_empty())
             .ok_or(FileError::Damaged)?;
         if heap.is_none() {
@@ -290,7 +291,10 @@ impl Sessions {
         let begins = InitialState {
             heap,
             engine_id: id.0.to_vec(),
-            allowlists: allowlists.unwrap_or_default(),
+            options: super::SessionOptions {
+                allowlists: allowlists.unwrap_or_default(),
+                persist_tmp: header.persist_tmp,
+            },
         };
         self.create_at(caller, &name, begins, deadline).await
     }

@@ -27,19 +27,22 @@ const FIRST_FREE_CODE: i32 = 250;
 fn attempt(layers: u32, kind: ProbeKind) -> ProbeOutcome {
     // SAFETY: `getpid` takes no arguments.
     let node_pid = unsafe { libc::syscall(libc::SYS_getpid) } as u32;
+    let start = Start {
+        node_pid,
+        layers,
+        layers_required: true,
+        ..Start::default()
+    };
+    outcome_of_child(|| in_child(&start, kind))
+}
+
+/// Runs `body` in a child process. It returns an exit code as [`in_child`] does.
+fn outcome_of_child(body: impl FnOnce() -> i32) -> ProbeOutcome {
     // Other tests allocate concurrently, and a child that inherited a lock from one of them would deadlock.
     // SAFETY: no other thread is in the allocator, no other lock is used, and the child ends with `_exit`.
     let child = heap::with_allocator_locked(|| unsafe { libc::fork() });
     if child == 0 {
-        let code = in_child(
-            &Start {
-                node_pid,
-                layers,
-                layers_required: true,
-                ..Start::default()
-            },
-            kind,
-        );
+        let code = body();
         // SAFETY: exits immediately, so that the test harness does not run in the child.
         unsafe { libc::_exit(code) };
     }
@@ -102,6 +105,15 @@ fn seccomp_kills_unlisted_calls() {
 
 #[test]
 fn a_run_cannot_fork() {
+    assert_eq!(
+        attempt(layer::SECCOMP, ProbeKind::Fork),
+        ProbeOutcome::Killed
+    );
+}
+
+/// The zygote's filter kills the probe for calling from the wrong address, so the ban is tested without that filter.
+#[test]
+fn the_clone_ban_alone_prevents_forks() {
     // SAFETY: `getuid` takes no arguments and cannot fail.
     let root = unsafe { libc::getuid() } == 0;
     let expected = if root {
@@ -109,7 +121,19 @@ fn a_run_cannot_fork() {
     } else {
         ProbeOutcome::Refused(libc::EAGAIN)
     };
-    assert_eq!(attempt(layer::SECCOMP, ProbeKind::Fork), expected);
+    let outcome = outcome_of_child(|| {
+        let is_banned = match clone_ban::CloneBan::detect() {
+            clone_ban::CloneBan::ProcessLimit => clone_ban::enter().is_ok(),
+            clone_ban::CloneBan::Filter => {
+                process::no_new_privs().is_ok() && seccomp::forbid_clone().is_ok()
+            }
+        };
+        if !is_banned {
+            return FIRST_FREE_CODE;
+        }
+        probe(ProbeKind::Fork, 0).min(0).unsigned_abs() as i32
+    });
+    assert_eq!(outcome, expected);
 }
 
 #[test]

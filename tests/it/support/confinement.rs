@@ -13,9 +13,9 @@ const PROBES: [(&str, &str, &str); 2] = [
         "--user --map-root-user --mount true",
     ),
     (
-        "a working bubblewrap 0.8 or later",
+        "a working bubblewrap 0.6 or later",
         "bwrap",
-        "--unshare-all --unshare-user --disable-userns --ro-bind / / --proc /proc true",
+        "--unshare-all --unshare-user --ro-bind / / --proc /proc true",
     ),
 ];
 

@@ -11,7 +11,7 @@ use supervisor::namespaces::{NamespaceError, Step};
 pub enum StartError {
     /// Bubblewrap is not installed.
     #[error(
-        "--allow-commands needs bubblewrap, but {searched} was not found: install the package `bubblewrap` (0.8 or \
+        "--allow-commands needs bubblewrap, but {searched} was not found: install the package `bubblewrap` (0.6 or \
          later), or set `bubblewrap` in [commands] to the path of `bwrap`"
     )]
     BubblewrapMissing {
@@ -142,8 +142,8 @@ pub(super) const TOO_LONG: &str =
 
 const BLOCKED_NAMESPACES: &str = "Allow unprivileged user namespaces. In Docker, use the options in \
     docker-compose.commands.yml. On a host, set the sysctls user.max_user_namespaces to more than 0 and, where it \
-    exists, kernel.unprivileged_userns_clone to 1. With AppArmor (Ubuntu 23.10 and later), give mcp-v8 a profile that \
-    allows `userns`, or set kernel.apparmor_restrict_unprivileged_userns to 0. Under systemd, remove \
+    exists, kernel.unprivileged_userns_clone to 1. With AppArmor (Ubuntu 23.10 and later), load the profile \
+    mcp-v8.apparmor from the release, which allows `userns`. Under systemd, remove \
     RestrictNamespaces. See docs/commands-setup.md";
 const MASKED_PROC: &str = "The kernel refuses a new /proc while parts of the existing one are hidden. In Docker, add \
     `--security-opt systempaths=unconfined`, as docker-compose.commands.yml does. Under systemd, remove \
@@ -151,7 +151,7 @@ const MASKED_PROC: &str = "The kernel refuses a new /proc while parts of the exi
 const UNMAPPED_USER: &str = "A node that runs as root runs commands as `user-id` and `group-id` of [commands]. Those ids \
     must exist in the node's user namespace, and the node needs CAP_SETUID and CAP_SETGID. Running the node as \
     another user avoids both requirements. See docs/commands-setup.md";
-const OTHER: &str = "Commands need Linux 5.14 or later, bubblewrap 0.8 or later without the setuid bit, and unprivileged \
+const OTHER: &str = "Commands need Linux 5.14 or later, bubblewrap 0.6 or later without the setuid bit, and unprivileged \
     user namespaces. The user of commands must be able to reach bubblewrap and all `read-only-paths`. See \
     docs/commands-setup.md";
 

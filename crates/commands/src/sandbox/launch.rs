@@ -15,6 +15,7 @@ use supervisor::namespaces::{self, Plan, Started};
 
 use super::cgroup::Cgroup;
 use super::error::{SpawnError, TOO_LONG};
+use super::etc::tool_settings;
 use super::layout::{HOME, generated_files};
 use super::types::{CommandSpec, ExtraMount, WORKSPACE};
 use super::{BUBBLEWRAP_PROCESSES, Shared, proxy};
@@ -37,7 +38,6 @@ const STRING_BYTES_MAX: usize = 128 << 10;
 /// The options that confine the command. The network namespace already exists.
 const CONFINEMENT: &[&str] = &[
     "--unshare-user",
-    "--disable-userns",
     "--unshare-pid",
     "--unshare-ipc",
     "--unshare-uts",
@@ -106,7 +106,7 @@ pub(super) fn launch(
         directories: &builder.directories,
         binds: &builder.binds,
         listen_port: (!shared.config.allow_net.is_empty()).then_some(proxy::PORT),
-        rlimits: &rlimits(limits, cgroup.is_some()),
+        rlimits: &rlimits(limits),
         nice: NICE,
     })?;
     drop(builder.descriptors);
@@ -164,18 +164,13 @@ fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
 const NUL: &str = "an argument, a path or an environment variable contains a NUL character";
 
 /// The kernel's limits are slightly above the configured ones, so that the watchdog sees the excess and can name it.
-fn rlimits(limits: &CommandLimits, has_cgroup: bool) -> Vec<(Resource, u64)> {
-    let mut rlimits = vec![
+fn rlimits(limits: &CommandLimits) -> Vec<(Resource, u64)> {
+    vec![
         (Resource::Nproc, limits.processes + BUBBLEWRAP_PROCESSES + 1),
         (Resource::Fsize, limits.disk_bytes + (1 << 20)),
         (Resource::Nofile, OPEN_FILES_MAX),
         (Resource::Core, 0),
-    ];
-    if !has_cgroup {
-        // This also counts memory that is reserved but never used, such as thread stacks, so it needs a wide margin.
-        rlimits.push((Resource::Data, 2 * limits.memory_bytes + (2 << 30)));
-    }
-    rlimits
+    ]
 }
 
 /// Collects bubblewrap's options, and the descriptors and staged directories that they refer to.
@@ -210,6 +205,10 @@ impl Builder {
         let (status, status_writer) = pipe()?;
         let descriptor = self.pass(status_writer);
         self.add(["--json-status-fd", &descriptor]);
+        // The seccomp filters deny new namespaces too, so an older bubblewrap can do without this.
+        if !shared.lacks_disable_userns {
+            self.add(["--disable-userns"]);
+        }
         for filter in &shared.seccomp_filters {
             let descriptor = self.pass(memory_file(filter)?);
             self.add(["--add-seccomp-fd", &descriptor]);
@@ -219,11 +218,17 @@ impl Builder {
             let staged = self.stage()?;
             self.add(["--bind", &staged, directory]);
         }
-        for (path, contents) in generated_files() {
+        for (path, contents) in generated_files()
+            .into_iter()
+            .chain(tool_settings(&shared.config))
+        {
             let descriptor = self.pass(memory_file(contents.as_bytes())?);
             self.add(["--perms", "0644", "--file", &descriptor, path]);
         }
         self.add(&shared.layout.options);
+        for mount in &shared.layout.staged {
+            self.add_mount(mount)?;
+        }
         let workspace = ExtraMount {
             host: spec.workspace.canonicalize()?,
             guest: WORKSPACE.to_owned(),

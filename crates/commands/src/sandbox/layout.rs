@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
 
 use common::config::CommandsConfig;
 use supervisor::namespaces::INNER_ID;
 
 use super::error::StartError;
+use super::etc;
 use super::types::ExtraMount;
 
 /// The home directory. It is empty when a command starts.
@@ -16,7 +19,7 @@ pub(super) const HOME: &str = "/home/user";
 
 /// The system's programs, and the parts of `/etc` that they need. Missing entries are skipped. The rest of `/etc`
 /// stays hidden, because it holds the host's configuration and credentials.
-const SYSTEM_PATHS: &[&str] = &[
+pub(super) const SYSTEM_PATHS: &[&str] = &[
     "/usr",
     "/bin",
     "/sbin",
@@ -37,6 +40,11 @@ const SYSTEM_PATHS: &[&str] = &[
     "/etc/pki/ca-trust",
     "/etc/pki/tls/certs",
     "/etc/pki/tls/cert.pem",
+    "/etc/pki/java/cacerts",
+    "/etc/crypto-policies/back-ends",
+    "/etc/m2.conf",
+    "/etc/maven/m2.conf",
+    "/etc/maven/logging",
 ];
 
 /// Symbolic links and their targets. Commands use UTC, like JavaScript.
@@ -48,11 +56,15 @@ const LINKS: [(&str, &str); 2] = [
 /// The kernel's views of the host. The sandbox has its own `/proc` and `/dev`, and no `/sys`.
 const KERNEL_PATHS: [&str; 2] = ["/proc", "/sys"];
 
+const HELP_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The part of the file system that is the same for all commands.
 #[derive(Debug)]
 pub(super) struct Layout {
     /// Bubblewrap's options for the read-only paths.
     pub options: Vec<OsString>,
+    /// The read-only directories that the node must open for bubblewrap, which cannot reach them.
+    pub staged: Vec<ExtraMount>,
     /// The directories under `/mnt`.
     pub mounts: Vec<ExtraMount>,
 }
@@ -70,6 +82,18 @@ impl Layout {
                 options.extend(["--ro-bind".into(), private.check(path)?.into(), path.into()]);
             }
         }
+        for path in etc::java_directories() {
+            let secrets = etc::java_secrets(&path);
+            options.extend([
+                "--ro-bind".into(),
+                private.check(&path)?.into(),
+                path.into(),
+            ]);
+            for secret in secrets {
+                options.extend(["--tmpfs".into(), secret.clone().into()]);
+                options.extend(["--remount-ro".into(), secret.into()]);
+            }
+        }
         for (path, target) in LINKS {
             let is_configured = config
                 .read_only_paths
@@ -79,8 +103,18 @@ impl Layout {
                 options.extend(["--symlink".into(), target.into(), path.into()]);
             }
         }
+        let mut staged = Vec::new();
         for path in &config.read_only_paths {
-            options.extend(["--ro-bind".into(), private.check(path)?.into(), path.into()]);
+            let host = private.check(path)?;
+            if host.is_dir() && is_reachable_only_by_root(&host) {
+                staged.push(ExtraMount {
+                    host,
+                    guest: path.to_string_lossy().into_owned(),
+                    is_writable: false,
+                });
+            } else {
+                options.extend(["--ro-bind".into(), host.into(), path.into()]);
+            }
         }
         let mounts = config.mounts.iter().map(|mount| {
             Ok(ExtraMount {
@@ -90,8 +124,18 @@ impl Layout {
             })
         });
         let mounts = mounts.collect::<Result<_, StartError>>()?;
-        Ok(Self { options, mounts })
+        Ok(Self {
+            options,
+            staged,
+            mounts,
+        })
     }
+}
+
+/// Whether `path` is beneath a directory such as `/root`.
+fn is_reachable_only_by_root(path: &Path) -> bool {
+    let mut parents = path.ancestors().skip(1).flat_map(Path::metadata);
+    parents.any(|parent| parent.uid() == 0 && parent.mode() & 0o011 == 0)
 }
 
 /// The resolved paths that commands must not see, each with a description for the error.
@@ -130,7 +174,7 @@ impl PrivatePaths {
 }
 
 /// Resolves the longest part of `path` that exists. A backup directory, for example, is created later.
-fn resolve(path: &Path) -> PathBuf {
+pub(super) fn resolve(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let resolved = path.ancestors().find_map(|ancestor| {
         let rest = path.strip_prefix(ancestor).ok()?.components();
@@ -177,6 +221,8 @@ pub(super) fn base_environment(config: &CommandsConfig) -> BTreeMap<String, Stri
         ("USER", "user"),
         ("LANG", "C.UTF-8"),
         ("TERM", "dumb"),
+        // The leak check needs `ptrace`, so every program built with AddressSanitizer would fail when it exits.
+        ("LSAN_OPTIONS", "detect_leaks=0"),
     ];
     let proxy = format!("http://127.0.0.1:{}", super::proxy::PORT);
     if !config.allow_net.is_empty() {
@@ -189,6 +235,21 @@ pub(super) fn base_environment(config: &CommandsConfig) -> BTreeMap<String, Stri
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value.to_owned()));
     owned.chain(config.env.clone()).collect()
+}
+
+/// Whether this is a bubblewrap before 0.8, which has no `--disable-userns`. In case of doubt, it is not.
+pub(super) async fn lacks_disable_userns(bubblewrap: &Path) -> bool {
+    let mut command = tokio::process::Command::new(bubblewrap);
+    command
+        .arg("--help")
+        .env_clear()
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    let Ok(Ok(output)) = tokio::time::timeout(HELP_TIMEOUT, command.output()).await else {
+        return false;
+    };
+    let help = String::from_utf8_lossy(&output.stdout);
+    help.contains("--add-seccomp-fd") && !help.contains("--disable-userns")
 }
 
 /// Returns the absolute path of bubblewrap.

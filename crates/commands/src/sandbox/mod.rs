@@ -1,6 +1,6 @@
 //! Confines shell commands with bubblewrap. `DESIGN.md` explains the mechanism.
 //!
-//! * `layout`: the visible paths and the environment. `seccomp`: the system call filters.
+//! * `layout`, `etc`: the visible paths and the environment. `seccomp`: the system call filters.
 //! * `launch`: bubblewrap's command line. `running`: a command's thread and handle.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
 //! * `proxy`: the only way out of the network namespace.
@@ -9,6 +9,7 @@
 mod cgroup;
 mod disk;
 mod error;
+mod etc;
 mod launch;
 mod layout;
 mod processes;
@@ -54,6 +55,7 @@ pub struct Sandbox(Arc<Shared>);
 struct Shared {
     config: CommandsConfig,
     bubblewrap: PathBuf,
+    lacks_disable_userns: bool,
     /// The user and group of commands, if the node is root.
     host_ids: Option<(u32, u32)>,
     layout: Layout,
@@ -76,6 +78,7 @@ impl Sandbox {
         egress: Egress,
     ) -> Result<Self, StartError> {
         let bubblewrap = layout::find_bubblewrap(config.bubblewrap.as_deref())?;
+        let lacks_disable_userns = layout::lacks_disable_userns(&bubblewrap).await;
         let layout = Layout::new(&config, data_directory)?;
         let cgroups = CgroupTree::find(config.cgroup.as_deref())?;
         let seccomp_filters = seccomp::compile(cgroups.is_some());
@@ -86,6 +89,7 @@ impl Sandbox {
         let is_root = rustix::process::geteuid().is_root();
         let sandbox = Self(Arc::new(Shared {
             bubblewrap,
+            lacks_disable_userns,
             host_ids: is_root.then_some((config.user_id, config.group_id)),
             layout,
             base_environment: layout::base_environment(&config),

@@ -35,7 +35,7 @@ async fn the_environment_has_nothing_of_the_node() {
     }
     let fixture = Fixture::new(|_| {}).await;
     let names = fixture.stdout("echo $(compgen -e)").await;
-    assert_eq!(names, "HOME LANG PATH PWD SHLVL TERM USER\n");
+    assert_eq!(names, "HOME LANG LSAN_OPTIONS PATH PWD SHLVL TERM USER\n");
     let data = fixture.data.path().to_str().unwrap();
     assert!(
         !fixture
@@ -197,7 +197,7 @@ async fn refuses_to_start_without_a_working_sandbox() {
         // A program that exits with 0 without running the command.
         (
             |config| config.bubblewrap = Some("/bin/true".into()),
-            "bubblewrap 0.8 or later",
+            "bubblewrap 0.6 or later",
         ),
         (
             |config| config.read_only_paths.push("/missing".into()),

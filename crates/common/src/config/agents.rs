@@ -24,6 +24,10 @@ pub struct AgentsConfig {
     pub readers: BTreeMap<String, Vec<String>>,
     /// Maximum size of the files that are copied from a project, in MiB.
     pub project_mb: u64,
+    /// Maximum size of the installed dependencies that are copied from a project, in MiB. Larger ones are linked.
+    pub dependencies_mb: u64,
+    /// For each project, how its workspaces are prepared.
+    pub environments: BTreeMap<String, ProjectEnvironment>,
     /// Maximum size of the git history that is copied from a project, in MiB. With 0, none is copied.
     pub history_mb: u64,
     /// Directories outside the projects directory from which worktrees and alternates may take their git history.
@@ -48,6 +52,26 @@ pub struct AgentsConfig {
     pub webhook_secret: Option<WebhookSecret>,
 }
 
+/// How the workspaces of one project are prepared, as written in an `[agents.environments.NAME]` table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct ProjectEnvironment {
+    /// A bash script that runs in each new workspace before the agent starts.
+    pub setup: Option<String>,
+    /// The time limit of `setup`, up to `timeout-secs-max` of `[commands]`. Default: 600.
+    pub setup_timeout_secs: Option<u64>,
+    /// The ignored files to copy, as patterns in the syntax of `.gitignore`. They never enter a diff or a bundle.
+    pub copy_ignored: Vec<String>,
+}
+
+/// Whether a pattern of `copy-ignored` can match a path in a project.
+fn is_project_pattern(pattern: &str) -> bool {
+    let path = pattern.trim_start_matches('!');
+    !path.trim().is_empty()
+        && !path.contains(['\n', '\0'])
+        && !path.split('/').any(|name| matches!(name, "." | ".." | "~"))
+}
+
 // `Settings` must be `Eq`. A float is rejected at startup if it is NaN.
 impl Eq for AgentsConfig {}
 
@@ -58,6 +82,8 @@ impl Default for AgentsConfig {
             projects: BTreeMap::new(),
             readers: BTreeMap::new(),
             project_mb: 256,
+            dependencies_mb: 1024,
+            environments: BTreeMap::new(),
             history_mb: 512,
             git_directories: Vec::new(),
             budget_turns: 200,
@@ -102,6 +128,36 @@ impl AgentsConfig {
                 "git-directories",
                 "a list of absolute paths",
                 config.git_directories.iter().all(|path| path.is_absolute()),
+            ),
+            (
+                "dependencies-mb",
+                "0 to 16384",
+                config.dependencies_mb <= 16_384,
+            ),
+            (
+                "environments",
+                "keyed by project names, without paths or patterns",
+                config
+                    .environments
+                    .keys()
+                    .all(|name| !name.contains(['/', '*'])),
+            ),
+            (
+                "environments.NAME.setup-timeout-secs",
+                positive,
+                config
+                    .environments
+                    .values()
+                    .all(|project| project.setup_timeout_secs != Some(0)),
+            ),
+            (
+                "environments.NAME.copy-ignored",
+                "a list of .gitignore patterns inside the project, such as \".env\" or \"/build/*.h\"",
+                config
+                    .environments
+                    .values()
+                    .flat_map(|project| &project.copy_ignored)
+                    .all(|pattern| is_project_pattern(pattern)),
             ),
             ("budget-turns", positive, config.budget_turns > 0),
             ("budget-tokens", positive, config.budget_tokens > 0),
@@ -211,6 +267,10 @@ mod tests {
     fn names_the_invalid_key() {
         for line in [
             "owners = ['']",
+            "dependencies-mb = 20000",
+            "environments = { 'a/b' = {} }",
+            "environments = { shop = { setup-timeout-secs = 0 } }",
+            "environments = { shop = { copy-ignored = ['../.env'] } }",
             "budget-turns = 0",
             "history-mb = 20000",
             "git-directories = ['src']",

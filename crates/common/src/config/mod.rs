@@ -30,7 +30,7 @@ mod webhook;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use agents::{AgentsConfig, AgentsError};
+pub use agents::{AgentsConfig, AgentsError, ProjectEnvironment};
 pub use auth::access::{AccessConfig, AuditConfig, AuthMethod};
 pub use auth::credentials::{CredentialSource, CredentialsError};
 pub use auth::quotas::{OwnerQuota, QuotasConfig, QuotasError};

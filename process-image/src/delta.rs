@@ -245,6 +245,23 @@ impl TableChange {
 }
 
 impl Delta {
+    /// Makes an encoded delta apply to `parent`, which must be another id for the same state.
+    ///
+    /// # Errors
+    /// Fails if the delta is damaged.
+    pub fn set_parent(encoded: &mut [u8], parent: StateId) -> Result<(), DeltaError> {
+        if encoded.len() < HEADER_BYTES + DIGEST_BYTES || !encoded.starts_with(&MAGIC) {
+            return Err(DeltaError::Magic);
+        }
+        let (contents, digest) = encoded.split_at_mut(encoded.len() - DIGEST_BYTES);
+        if Sha256::digest(&*contents)[..] != *digest {
+            return Err(DeltaError::Checksum);
+        }
+        contents[BODY_LENGTH_AT - parent.0.len()..BODY_LENGTH_AT].copy_from_slice(&parent.0);
+        digest.copy_from_slice(&Sha256::digest(&*contents));
+        Ok(())
+    }
+
     /// Encodes the delta.
     ///
     /// # Panics

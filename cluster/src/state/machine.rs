@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::callers::CallerKeys;
+use super::history_events::HistoryEvents;
 use super::options::StateOptions;
 use super::reader::{Shared, StateReader};
 use super::row_watchers::RowWatchers;
@@ -55,6 +56,7 @@ impl StateMachine {
             templates: watch::Sender::new(Arc::new(TemplateIndex::load(&store)?)),
             scheduling: watch::Sender::new(()),
             watchers: RowWatchers::new(),
+            history: HistoryEvents::new(),
             waiting,
             store,
         });
@@ -127,6 +129,7 @@ impl StateMachine {
             shared.applied.send_replace(shared.store.applied());
             shared.scheduling.send_replace(());
             shared.watchers.notify_all();
+            shared.history.reset();
             Ok(())
         })
         .await
@@ -155,6 +158,8 @@ impl Shared {
         for key in tasks.chain(&touched.agents) {
             self.watchers.notify(key);
         }
+        self.history
+            .publish(&touched.new_commits, &touched.deleted_sessions);
         if affects_scheduling {
             self.scheduling.send_replace(());
         }

@@ -9,6 +9,7 @@ mod apply;
 mod callers;
 mod contributors;
 mod hash;
+mod history_events;
 mod level;
 mod machine;
 mod options;
@@ -23,6 +24,7 @@ mod table;
 mod task_queue;
 mod templates;
 
+pub use self::apply::PACKED_COMMITS_MAX;
 pub use self::apply::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX, NOTIFICATIONS_MAX};
 pub use self::apply::{
     APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, CAPABILITIES_MAX, CODE_BYTES_MAX,
@@ -33,6 +35,8 @@ pub use self::apply::{
 pub use self::apply::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
 pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
+pub use self::history_events::InlineCommit;
+pub use self::level::HISTORY_PACKS;
 pub use self::level::{
     AGENT_NOTIFICATIONS, AGENT_RESOURCES, AGENTS, CONTRIBUTORS, TEMPLATES, TRANSFERRED_TASKS,
 };

@@ -257,6 +257,11 @@ pub(super) fn commit(heap: &[u8]) -> Bytes {
     Table::Commits.key(&[heap])
 }
 
+/// The key that marks a history pack as holding payloads of deleted commits.
+pub(super) fn sparse_pack(hash: &[u8]) -> Bytes {
+    Table::Meta.key(&[b"sparse-pack/", hash])
+}
+
 /// The prefix of the previous heaps of sessions with this name.
 pub(super) fn left_heaps(name: &str) -> Bytes {
     let length = u16::try_from(name.len()).expect("name length is bounded");

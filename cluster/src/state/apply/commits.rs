@@ -49,7 +49,7 @@ pub(super) fn commit<V: View>(
     let known: Option<CommitRecord> = rows.record(&table::commit(&command.heap_id))?;
     if let Some(known) = &known
         && session.heap_id == command.heap_id
-        && known.parent == command.parent
+        && delta_parent(known) == command.parent
         && known.session_id == command.session_id
     {
         return Ok(committed(command.heap_id, known.reply.clone(), true));
@@ -101,7 +101,7 @@ fn branch<V: View>(
     }
     let known: Option<CommitRecord> = rows.record(&table::commit(&command.heap_id))?;
     if let Some(known) = known {
-        require(known.parent == command.parent, Reason::Exists)?;
+        require(delta_parent(&known) == command.parent, Reason::Exists)?;
         finish_task(rows, context, finish_of(&command), &command.heap_id)?;
         return Ok(committed(command.heap_id, known.reply, true));
     }
@@ -169,9 +169,9 @@ fn record<V: View>(
     references: u64,
 ) -> Result<(), Abort> {
     if let Some(known) = known {
-        let same = known.parent == command.parent
+        let same = delta_parent(&known) == command.parent
             && known.engine_id == command.engine_id
-            && known.delta == command.delta
+            && (known.delta == command.delta || known.is_packed())
             && known.delta_blob == command.delta_blob;
         return require(same, Reason::Exists);
     }
@@ -218,7 +218,9 @@ fn record<V: View>(
         principal: context.principal.to_owned(),
         session_id: command.session_id,
         record_blob: command.record_blob,
-        number: number.saturating_add(1),
+        number: number
+            .saturating_add(command.trimmed_runs)
+            .saturating_add(1),
         references,
         loose_ms: 0,
         owner: context.owner.to_owned(),
@@ -226,11 +228,22 @@ fn record<V: View>(
         packs: command.packs,
         contributors: command.contributors,
         template,
+        trimmed_runs: command.trimmed_runs,
+        ..CommitRecord::default()
     };
     if references == 0 {
-        garbage::mark_unreferenced(rows, &mut record, context.time_ms)?;
+        garbage::mark_unreferenced(rows, &key[1..], &mut record, context.time_ms)?;
     }
     Ok(rows.put(key, &record)?)
+}
+
+/// Returns the parent that a commit was created with.
+fn delta_parent(commit: &CommitRecord) -> &[u8] {
+    if commit.requires_image() {
+        &commit.original_parent
+    } else {
+        &commit.parent
+    }
 }
 
 fn replayed<V: View>(rows: &mut Transaction<V>, made: Vec<u8>) -> Result<Outcome, Abort> {

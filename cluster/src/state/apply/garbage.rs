@@ -10,13 +10,15 @@
 //! | CollectGarbage | deletes heaps unreferenced since before the cutoff and their images, and releases their blobs |
 //! | | deletes the records of blobs unreferenced since before the cutoff; nodes then delete the files |
 //! | | deletes sessions' previous-heap records that are older than the heap cutoff |
+//! | | once the state has level 10, continues with the parents that this leaves unreferenced |
 //! | | deletes at most 256 of each kind per command, and replies with the count |
 
 use super::{
-    Abort, Context, Outcome, StoreError, Transaction, View, blobs, import_pins, left_heaps, owners,
-    refuse,
+    Abort, Context, Outcome, StoreError, Transaction, View, blobs, history, import_pins,
+    left_heaps, level_of, owners, refuse,
 };
 use crate::proto::{self, CommitRecord, ImageRecord, Reason};
+use crate::state::HISTORY_PACKS;
 use crate::state::table::{self, Table};
 
 /// Maximum number of items of each kind that one command deletes.
@@ -54,7 +56,7 @@ pub(super) fn release<V: View>(
     };
     record.references = record.references.saturating_sub(1);
     if record.references == 0 {
-        mark_unreferenced(rows, &mut record, since_ms)?;
+        mark_unreferenced(rows, heap, &mut record, since_ms)?;
     }
     rows.put(key, &record)
 }
@@ -62,12 +64,13 @@ pub(super) fn release<V: View>(
 /// Marks a heap as unreferenced. The caller must write the record.
 pub(super) fn mark_unreferenced<V: View>(
     rows: &mut Transaction<V>,
+    heap: &[u8],
     record: &mut CommitRecord,
     since_ms: u64,
 ) -> Result<(), StoreError> {
     // 0 is reserved for heaps that are referenced.
     record.loose_ms = since_ms.max(1);
-    let key = table::unreferenced_heap(record.loose_ms, &record.heap_id);
+    let key = table::unreferenced_heap(record.loose_ms, heap);
     rows.put_bytes(key, bytes::Bytes::new())
 }
 
@@ -81,7 +84,8 @@ pub(super) fn collect<V: View>(
     let (from, to) = before(Table::LooseHeaps, command.heaps_before_ms);
     let mut heaps = rows.keys_before(&from, &to, limit)?;
     let mut blobs_before_ms = command.blobs_before_ms;
-    for pin in import_pins::active(rows, context)? {
+    let pins = import_pins::active(rows, context)?;
+    for pin in &pins {
         heaps.retain(|key| {
             table::time_of(key)
                 .is_none_or(|(_, heap)| pin.heaps.iter().all(|pinned| pinned != heap))
@@ -90,10 +94,23 @@ pub(super) fn collect<V: View>(
     }
     let (from, to) = before(Table::LooseBlobs, blobs_before_ms);
     let loose_blobs = rows.keys_before(&from, &to, limit)?;
-    for key in &heaps {
-        rows.delete(key)?;
-        if let Some((since_ms, heap)) = table::time_of(key) {
-            delete_heap(rows, context, heap, since_ms)?;
+    // With one heap of a chain per command, collection could not keep up with a busy session that is being trimmed.
+    let follows_parents = level_of(rows.get(&table::level())?)? >= HISTORY_PACKS;
+    let mut position = 0;
+    while let Some(key) = heaps.get(position).cloned() {
+        position += 1;
+        rows.delete(&key)?;
+        let Some((since_ms, heap)) = table::time_of(&key) else {
+            continue;
+        };
+        let parent = delete_heap(rows, context, heap, since_ms)?;
+        let parent_key = table::unreferenced_heap(since_ms, &parent);
+        if follows_parents
+            && heaps.len() < limit
+            && pins.iter().all(|pin| !pin.heaps.contains(&parent))
+            && rows.contains(&parent_key)?
+        {
+            heaps.push(parent_key);
         }
     }
     for key in &loose_blobs {
@@ -108,18 +125,19 @@ pub(super) fn collect<V: View>(
     Ok(Outcome::Expired(proto::Expired { count }))
 }
 
+/// Deletes a heap and returns its parent, or an empty id if no parent was released.
 fn delete_heap<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,
     heap: &[u8],
     since_ms: u64,
-) -> Result<(), StoreError> {
+) -> Result<Vec<u8>, StoreError> {
     let key = table::commit(heap);
     let Some(record) = rows.record::<CommitRecord>(&key)? else {
-        return Ok(());
+        return Ok(Vec::new());
     };
     if record.loose_ms != since_ms {
-        return Ok(());
+        return Ok(Vec::new());
     }
     rows.delete(&key)?;
     let share = owners::Charge::bytes(record.stored_bytes);
@@ -134,5 +152,10 @@ fn delete_heap<V: View>(
     for pack in &record.packs {
         blobs::remove_reference(rows, context, pack)?;
     }
-    release(rows, &record.parent, since_ms)
+    if record.is_packed() {
+        blobs::remove_reference(rows, context, &record.history_pack)?;
+        history::mark_sparse(rows, &record.history_pack)?;
+    }
+    release(rows, &record.parent, since_ms)?;
+    Ok(record.parent)
 }

@@ -44,7 +44,7 @@ pub(super) fn pin<V: View>(
         pins.push(ImportPin {
             id: command.id,
             heaps: command.heaps,
-            started_ms,
+            started_ms: if command.all_blobs { 0 } else { started_ms },
             expires_ms: context.time_ms.saturating_add(LEASE_MS),
         });
     }

@@ -18,6 +18,7 @@ mod commits;
 mod contributors;
 mod engines;
 mod garbage;
+mod history;
 mod idempotency;
 mod import_pins;
 mod inbox;
@@ -45,6 +46,7 @@ use prost::Message as _;
 
 pub use self::agent_rows::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX};
 pub use self::approvals::{APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, open_approvals};
+pub use self::history::PACKED_COMMITS_MAX;
 pub use self::limits::{
     CAPABILITIES_MAX, CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX,
     PACKS_MAX, REPLY_BYTES_MAX, REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX,
@@ -261,6 +263,8 @@ fn dispatch<V: View>(
         Kind::ClaimSession(command) => sessions::claim(rows, context, command),
         Kind::CommitHeap(command) => commits::commit(rows, context, command),
         Kind::DeleteSession(command) => sessions::delete(rows, context, &command),
+        Kind::PackHistory(command) => history::pack(rows, context, &command),
+        Kind::TrimHistory(command) => history::trim(rows, command),
         Kind::PutImage(command) => commits::put_image(rows, context, command),
         Kind::CreateSession(command) => sessions::create(rows, context, command),
         Kind::MoveSession(command) => sessions::move_to(rows, context, command),

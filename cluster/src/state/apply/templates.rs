@@ -103,7 +103,7 @@ pub(super) fn mark<V: View>(
     let Some(mut commit) = rows.record::<CommitRecord>(&key)? else {
         return refuse(Reason::NotFound);
     };
-    if commit.own_template_bytes().is_none() {
+    if commit.template_heap() != heap {
         commit.template = Some(TemplateBase {
             heap_id: heap.to_vec(),
             memory_bytes,

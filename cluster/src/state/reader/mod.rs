@@ -2,6 +2,7 @@
 
 mod agents;
 mod architectures;
+mod history;
 mod sessions;
 mod tasks;
 
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 pub use self::tasks::{LiveTask, OpenApproval};
 use super::callers::CallerKeys;
 use super::hash::StateHash;
+use super::history_events::HistoryEvents;
 use super::machine::blocking;
 use super::row_watchers::RowWatchers;
 use super::snapshot;
@@ -51,6 +53,8 @@ pub(super) struct Shared {
     pub scheduling: watch::Sender<()>,
     /// The watchers of individual tasks and agents.
     pub watchers: RowWatchers,
+    /// The subscribers to new commits and deleted sessions.
+    pub history: HistoryEvents,
     /// The scheduling index of queued and running tasks.
     pub waiting: TaskQueue,
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Page, StateReader, decode};
+use super::history::decode_commit;
+use super::{Page, StateReader};
 use crate::erased::boxed;
 use crate::names::Name;
 use crate::proto::{CommitRecord, IdempotencyRecord, ImageRecord, LeftHeapRecord, SessionRecord};
@@ -100,7 +101,9 @@ impl StateReader {
     /// Fails if the database cannot be read or a row is corrupt.
     #[boxed]
     pub async fn commit(&self, heap: &[u8]) -> Result<Option<CommitRecord>, StoreError> {
-        self.record(table::commit(heap)).await
+        let key = table::commit(heap);
+        let value = self.get(key.clone()).await?;
+        value.map(|value| decode_commit(&key, value)).transpose()
     }
 
     /// Returns a heap's commit and its ancestors, newest first, up to `limit`. Stops before the first ancestor that
@@ -121,7 +124,7 @@ impl StateReader {
             while commits.len() < limit
                 && let Some(value) = store.get(&key)?
             {
-                let commit: CommitRecord = decode(&key, value)?;
+                let commit = decode_commit(&key, value)?;
                 let is_last =
                     commit.parent.is_empty() || store.get(&table::image(&commit.parent))?.is_some();
                 key = table::commit(&commit.parent);

@@ -34,7 +34,7 @@ use super::hash::StateHash;
 use super::options::StateOptions;
 use super::snapshot::SnapshotReader;
 use super::snapshots::Snapshots;
-use super::table::{self, HEADER_KEY};
+use super::table::{self, HEADER_KEY, Table};
 use crate::proto::reply::Outcome;
 use crate::proto::{self, Reply};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership};
@@ -100,6 +100,10 @@ pub struct ChangeSummary {
     pub keys: bool,
     /// Whether a template changed.
     pub templates: bool,
+    /// The values of the new commit rows.
+    pub new_commits: Vec<Bytes>,
+    /// The last values of the deleted session rows.
+    pub deleted_sessions: Vec<Bytes>,
     /// The keys of the changed agent rows.
     pub agents: Vec<Bytes>,
     /// The changed task rows with their new values.
@@ -187,6 +191,15 @@ impl Store {
         touched.level |= changes.iter().any(Change::is_of_level);
         touched.keys |= changes.iter().any(Change::is_of_key);
         touched.templates |= changes.iter().any(Change::is_of_template);
+        for change in &changes {
+            match (Table::of(&change.key), &change.old, &change.new) {
+                (Some(Table::Commits), None, Some(row)) => touched.new_commits.push(row.clone()),
+                (Some(Table::Sessions), Some(row), None) => {
+                    touched.deleted_sessions.push(row.clone())
+                }
+                _ => {}
+            }
+        }
         let agents = changes.iter().filter(|change| change.is_of_agent());
         touched
             .agents

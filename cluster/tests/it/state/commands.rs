@@ -63,6 +63,7 @@ pub fn commit(fence: u64, heap: u64, parent: u64) -> proto::CommitHeap {
         packs: Vec::new(),
         step: None,
         contributors: None,
+        trimmed_runs: 0,
     }
 }
 
@@ -264,6 +265,7 @@ pub fn pin_import(import: u64, heaps: &[u64], release: bool) -> Kind {
         id: id(import),
         heaps: heaps.iter().copied().map(id).collect(),
         release,
+        all_blobs: false,
     })
 }
 

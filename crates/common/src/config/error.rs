@@ -168,6 +168,9 @@ pub enum Error {
     /// An invalid `[agents]` table.
     #[error(transparent)]
     Agents(#[from] super::AgentsError),
+    /// An invalid `[history]` table.
+    #[error(transparent)]
+    History(#[from] super::HistoryError),
     /// The template settings are invalid.
     #[error(transparent)]
     Templates(#[from] super::TemplatesError),

@@ -9,6 +9,7 @@ mod auth;
 mod cluster;
 mod commands;
 mod error;
+mod history;
 mod http;
 mod limits;
 mod load;
@@ -43,6 +44,7 @@ pub use cluster::data_directory::{default_directory, is_own_directory, temporary
 pub use cluster::error::ClusterError;
 pub use commands::{CommandLimits, CommandsConfig, CommandsError};
 pub use error::Error;
+pub use history::{HistoryConfig, HistoryError};
 pub use http::HttpConfig;
 pub use limits::hazards::{Hazard, hazards};
 pub use limits::machine::{Machine, MemorySource};

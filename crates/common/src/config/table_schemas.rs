@@ -21,6 +21,7 @@ pub fn table_schemas() -> Value {
     json!({
         "agents": generator.subschema_for::<AgentsConfig>(),
         "commands": generator.subschema_for::<CommandsTable>(),
+        "history": generator.subschema_for::<super::HistoryConfig>(),
         "mcp_servers": generator.subschema_for::<BTreeMap<String, ServerTable>>(),
         "models": generator.subschema_for::<ModelsConfig>(),
         "net": generator.subschema_for::<BTreeMap<String, NetTable>>(),

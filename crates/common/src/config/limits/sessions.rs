@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::config::range::{Range, number};
-use crate::config::{Error, Machine, Settings, TemplatesConfig};
+use crate::config::{Error, HistoryConfig, Machine, Settings, TemplatesConfig};
 
 const DAY_SECS: u64 = 86_400;
 /// By default, warm sessions may use the node's memory divided by this number. Runs use the rest.
@@ -32,6 +32,8 @@ pub struct SessionsConfig {
     pub heap_ttl: Duration,
     /// How long an unused session is retained, or `None` to retain it indefinitely.
     pub idle: Option<Duration>,
+    /// When runs are packed, and how long they are retained.
+    pub history: HistoryConfig,
     /// The limits of templates, and the packages of the default one.
     pub templates: TemplatesConfig,
 }
@@ -48,6 +50,7 @@ impl Default for SessionsConfig {
             waiting_max: 64,
             heap_ttl: Duration::from_secs(7 * DAY_SECS),
             idle: None,
+            history: HistoryConfig::default(),
             templates: TemplatesConfig::default(),
         }
     }
@@ -82,6 +85,7 @@ impl SessionsConfig {
             engines_max,
             memory_bytes: machine.memory_bytes,
             templates: TemplatesConfig::new(settings, share.max(WARM_MB_MIN))?,
+            history: settings.history.unwrap_or_default().validated()?,
             waiting_max,
         })
     }

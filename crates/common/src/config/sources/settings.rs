@@ -554,6 +554,9 @@ settings! {
     #[arg(long, value_name = "MIB", help_heading = "Packages")]
     packages_kept_mb: u64,
 
+    /// The `[history]` table of the configuration file.
+    #[arg(skip)]
+    history: crate::config::HistoryConfig,
     /// Maximum idle session processes to keep warm; the least recently used is evicted first [default: 64]
     ///
     /// An evicted session is restored from its history on its next run.

@@ -220,6 +220,7 @@ impl Inner {
             packs,
             step,
             contributors: wanted.contributors,
+            trimmed_runs: 0,
         };
         Ok((Kind::CommitHeap(command), heap))
     }

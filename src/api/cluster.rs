@@ -45,7 +45,10 @@ pub fn routes() -> OpenApiRouter<Services> {
 #[schema(example = json!({
     "cluster_id": "00112233445566778899aabbccddeeff",
     "answered_by": "n1",
-    "nodes": [{"name": "n2", "address": "10.0.0.2:7000", "voter": true, "draining": false, "version": "0.4.0"}],
+    "failures_tolerated": 0,
+    "nodes": [{
+        "name": "n2", "address": "10.0.0.2:7000", "voter": true, "compute": false, "draining": false, "version": "0.4.0"
+    }],
     "problems": ["no answer from n2 (10.0.0.2:7000)"]
 }))]
 pub struct ClusterBody {
@@ -56,6 +59,8 @@ pub struct ClusterBody {
     /// The leader's name. Absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<String>,
+    /// How many more voters can fail before the cluster stops accepting writes.
+    failures_tolerated: usize,
     /// The members.
     nodes: Vec<MemberBody>,
     /// Descriptions of the cluster's problems, as `mcp-v8 admin status` prints them. Empty if it is healthy.
@@ -74,6 +79,8 @@ struct MemberBody {
     address: String,
     /// Whether it votes in elections.
     voter: bool,
+    /// Whether it is a compute node.
+    compute: bool,
     /// Whether an operator has drained it.
     draining: bool,
     /// The version that it last started with.
@@ -203,6 +210,7 @@ pub async fn cluster_status(
         answered_by: own.name.clone(),
         leader: report.leader().map(|leader| leader.name.clone()),
         nodes,
+        failures_tolerated: report.failures_tolerated(),
         problems: report.problems(&hashes),
         engines,
     }))
@@ -327,6 +335,7 @@ async fn member_body(
         name: member.name.clone(),
         address: member.address.clone(),
         voter: member.voter,
+        compute: member.compute,
         draining: member.draining,
         version: member.version.clone(),
         status,

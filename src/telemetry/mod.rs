@@ -41,6 +41,7 @@ pub fn start(
         .ok()
         .filter(|configured| !configured.is_empty());
     let filter = configured
+        .map(without_raft_retries)
         .and_then(|configured| EnvFilter::try_new(with_current_targets(&configured)).ok())
         .unwrap_or_else(|| {
             EnvFilter::new(format!(
@@ -72,9 +73,33 @@ fn with_current_targets(filter: &str) -> String {
     moves.fold(filter.to_owned(), |text, (old, new)| text.replace(old, new))
 }
 
+/// Limits the Raft library to errors unless the filter names it or asks for debug output. It logs every failed heartbeat
+/// and append to a member that is down, which the node itself reports once.
+fn without_raft_retries(filter: String) -> String {
+    let is_routine = filter
+        .split(',')
+        .any(|directive| matches!(directive.to_lowercase().as_str(), "info" | "warn"));
+    if is_routine && !filter.contains("openraft") {
+        format!("{filter},openraft=error")
+    } else {
+        filter
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn raft_retries_are_logged_only_on_request() {
+        assert_eq!(
+            without_raft_retries("info".to_owned()),
+            "info,openraft=error"
+        );
+        for filter in ["off", "debug", "info,openraft=info", "mcp_v8=info"] {
+            assert_eq!(without_raft_retries(filter.to_owned()), filter);
+        }
+    }
 
     #[test]
     fn filters_of_earlier_releases_keep_their_meaning() {

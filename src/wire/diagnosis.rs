@@ -37,6 +37,24 @@ impl<'a> ClusterReport<'a> {
         self.statuses.iter().copied().find(|it| it.name == name)
     }
 
+    /// How many more voters can fail before the cluster loses its quorum; 0 if it has none.
+    pub fn failures_tolerated(&self) -> usize {
+        let can_commit = |voter: &&AdminMember| {
+            // A node that has lost its disk answers under the voter's name, but not with its id.
+            self.status(&voter.name).is_some_and(|status| {
+                status.node == voter.node
+                    && status.phase == "member"
+                    && !status.isolated
+                    && status.disk != "full"
+            })
+        };
+        let healthy = voters(self.overview).filter(can_commit).count();
+        let all = voters(self.overview).count();
+        // During a change, the set that lacks one of these voters needs a majority too.
+        let changing = usize::from(self.overview.joint);
+        healthy.saturating_sub((all + changing) / 2 + 1)
+    }
+
     /// Describes each problem and its remedy. The list is empty if the cluster is healthy.
     pub fn problems(&self, hashes: &[StateHash]) -> Vec<String> {
         cluster_problems(self, hashes)

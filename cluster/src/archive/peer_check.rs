@@ -22,7 +22,7 @@ pub async fn majority_is_empty(name: &NodeName, peers: &[Peer], credentials: &Cr
     let addresses: Vec<_> = others.map(|peer| peer.address.clone()).collect();
     let request = IdentifyRequest {
         name: name.to_string(),
-        directory_id: Vec::new(),
+        ..IdentifyRequest::default()
     };
     let mut last_logged = None;
     loop {

@@ -5,20 +5,23 @@
 //!   of the peers, including the founder, must report that they are empty. The founder stores its plan, sends it to all
 //!   planned members, and starts only after each has stored it. Until then the founder may revise the plan, and the
 //!   other nodes accept a revision only from the same founder. They start once they see that the cluster exists.
-//! * A node that finds a member of a cluster asks to join, and never forms a cluster.
-//! * A node whose name is registered with another data directory is rejected. That directory was lost or swapped,
-//!   along with the votes and entries that the node had promised to retain.
+//! * A node that finds a member of a cluster asks to join, and never forms a cluster. Neither does a node that `--peers`
+//!   does not list, or one that was removed from a cluster.
+//! * If the node's name is registered with another data directory, that directory was lost or swapped, along with the
+//!   votes and entries that the node had promised to retain. The node never takes over that identity: it either
+//!   replaces the member under a new id (`automatic.rs`), or is rejected.
 
 use std::time::{Duration, Instant};
 
-use super::discover::{IdentifyError, PeerInfo, identify_all};
+use super::discover::{Discovery, PeerInfo, discover, identify_request};
 use super::marker::{Marker, MarkerError, MembershipState, Plan, PlannedMember};
 use super::shared_directory::SharedDirectory;
 use crate::ids::{ClusterId, NodeName};
 use crate::node::{Failure, Options, Phase};
 use crate::peers::Peers;
 use crate::proto::peer_client::PeerClient;
-use crate::proto::{AdoptRequest, IdentifyRequest, JoinRequest};
+use crate::proto::{AdoptRequest, JoinRequest};
+use crate::state::COMPUTE_NODES;
 
 /// Interval between two rounds of contacting the peers.
 const ROUND_INTERVAL: Duration = Duration::from_millis(300);
@@ -54,10 +57,21 @@ pub(crate) struct Bootstrap<'a> {
     pub tell: &'a (dyn Fn(Phase) + Send + Sync),
 }
 
+/// The state that discovery carries from one round to the next.
+#[derive(Default)]
+struct DiscoveryProgress {
+    /// Since when a majority of the configured peers has been empty.
+    majority_since: Option<Instant>,
+    /// The number of rounds that found a member of a cluster.
+    join_attempts: usize,
+    /// Why the last attempt to join failed. Only changes are logged.
+    last_refusal: String,
+}
+
 impl Bootstrap<'_> {
     /// Resumes from the membership state in the data directory, and returns once the node is a member.
     pub async fn complete(&self) -> Result<BootstrapOutcome, Failure> {
-        let mut majority_since = None;
+        let mut progress = DiscoveryProgress::default();
         loop {
             let marker = self.home.marker();
             match marker.standing.clone() {
@@ -92,7 +106,7 @@ impl Bootstrap<'_> {
                         .wait(|marker| marker.standing != MembershipState::Empty)
                         .await;
                 }
-                MembershipState::Empty => self.discover_peers(&marker, &mut majority_since).await?,
+                MembershipState::Empty => self.discover_peers(&marker, &mut progress).await?,
             }
         }
     }
@@ -105,7 +119,7 @@ impl Bootstrap<'_> {
     async fn discover_peers(
         &self,
         marker: &Marker,
-        majority_since: &mut Option<Instant>,
+        progress: &mut DiscoveryProgress,
     ) -> Result<(), Failure> {
         let mut addresses = Vec::new();
         for address in self.others().chain(self.options.join.iter().cloned()) {
@@ -113,12 +127,14 @@ impl Bootstrap<'_> {
                 addresses.push(address);
             }
         }
-        let answers = identify_all(self.peers, &addresses, &self.request(marker)).await;
+        let Discovery {
+            mut found,
+            mut missing,
+        } = discover(self.peers, &addresses, &identify_request(marker)).await;
         if self.home.marker().standing != MembershipState::Empty {
             // Another node adopted this one during the calls, so the peers are expected to know its name.
             return Ok(());
         }
-        let (mut found, mut missing) = split(&addresses, answers);
         let architecture = self.options.facts.architecture();
         let older: Vec<_> = found
             .extract_if(.., |peer| !peer.works_with(architecture))
@@ -126,24 +142,42 @@ impl Bootstrap<'_> {
         missing.extend(older.iter().map(|peer| {
             format!(
                 "{} (its version supports only x86_64: upgrade it)",
-                peer.address
+                peer.route
             )
         }));
+        if self.options.compute {
+            // An older member would admit this node as an ordinary learner.
+            for peer in found.extract_if(.., |peer| peer.level < Some(COMPUTE_NODES)) {
+                missing.push(format!(
+                    "{} (its version does not support compute nodes: upgrade it)",
+                    peer.route
+                ));
+            }
+        }
         (self.tell)(Phase::Waiting {
             answered: found.iter().map(|peer| peer.name.clone()).collect(),
             missing,
         });
-        for peer in &found {
-            refuse_if_known(marker, peer)?;
+        let mut members: Vec<_> = found.iter().filter(|peer| peer.member).collect();
+        members.sort_by_key(|peer| !peer.leads);
+        // Followers may not have applied a removal yet, so the leader's reply takes precedence.
+        for peer in &members {
+            self.refuse_if_known(marker, peer)?;
+            if peer.leads {
+                break;
+            }
         }
         if !older.is_empty() {
             // Neither join nor form a cluster until those peers have been upgraded.
-            *majority_since = None;
-        } else if let Some(peer) = found.iter().find(|peer| peer.member) {
-            if self.join(marker, peer).await? {
+            progress.majority_since = None;
+        } else if !members.is_empty() {
+            // Rotate, because a member that answers may be cut off from the leader.
+            let peer = members[progress.join_attempts % members.len()];
+            progress.join_attempts += 1;
+            if self.join(marker, peer, &mut progress.last_refusal).await? {
                 return Ok(());
             }
-        } else if self.is_founder() {
+        } else if self.is_founder() && progress.join_attempts == 0 && !marker.removed {
             if let Some(peer) = found.iter().find(|peer| peer.cluster_id.is_some()) {
                 // Only the founder assigns a cluster id, so this node has lost its record of doing so.
                 return Err(Failure::Forgotten {
@@ -154,8 +188,8 @@ impl Bootstrap<'_> {
             let members = self.candidates(marker, &found);
             let enough = members.len() > self.options.peers.len() / 2;
             let all = members.len() == self.options.peers.len();
-            let since = enough.then(|| *majority_since.get_or_insert_with(Instant::now));
-            *majority_since = since;
+            let since = enough.then(|| *progress.majority_since.get_or_insert_with(Instant::now));
+            progress.majority_since = since;
             if all || since.is_some_and(|since| since.elapsed() >= GRACE) {
                 return self.plan(members, Vec::new()).await;
             }
@@ -184,10 +218,22 @@ impl Bootstrap<'_> {
         others.map(|peer| peer.address.clone())
     }
 
-    fn request(&self, marker: &Marker) -> IdentifyRequest {
-        IdentifyRequest {
-            name: marker.name.to_string(),
-            directory_id: marker.directory_id.to_vec(),
+    /// Whether this node may replace a voter of its name that has lost its data directory.
+    fn replaces_voter(&self) -> bool {
+        self.options.voters.is_some() && !self.options.compute
+    }
+
+    fn refuse_if_known(&self, marker: &Marker, peer: &PeerInfo) -> Result<(), Failure> {
+        let can_replace =
+            peer.asker_is_learner || (self.replaces_voter() && peer.level >= Some(COMPUTE_NODES));
+        match peer.asker {
+            Some((node, directory)) if directory != Some(marker.directory_id) && !can_replace => {
+                Err(Failure::Known {
+                    name: marker.name.clone(),
+                    node,
+                })
+            }
+            _ => Ok(()),
         }
     }
 
@@ -312,8 +358,8 @@ impl Bootstrap<'_> {
             .others()
             .chain(self.options.join.iter().cloned())
             .collect();
-        let answers = identify_all(self.peers, &addresses, &self.request(marker)).await;
-        let (found, missing) = split(&addresses, answers);
+        let Discovery { found, missing } =
+            discover(self.peers, &addresses, &identify_request(marker)).await;
         let started = found
             .iter()
             .any(|peer| peer.member && peer.cluster_id == Some(adopted));
@@ -336,22 +382,36 @@ impl Bootstrap<'_> {
         Ok(())
     }
 
-    async fn join(&self, marker: &Marker, through: &PeerInfo) -> Result<bool, Failure> {
+    async fn join(
+        &self,
+        marker: &Marker,
+        through: &PeerInfo,
+        last_refusal: &mut String,
+    ) -> Result<bool, Failure> {
         let request = JoinRequest {
             name: marker.name.to_string(),
             address: self.address.to_owned(),
             directory_id: marker.directory_id.to_vec(),
             cluster_id: Vec::new(),
             forwarded: false,
+            replaces_voter: self.replaces_voter(),
         };
-        let Ok(channel) = self.peers.connect(&through.address) else {
+        let Ok(channel) = self.peers.connect_through(&through.route) else {
             return Ok(false);
         };
         let mut client = PeerClient::new(channel);
         let reply = match tokio::time::timeout(JOIN_TIMEOUT, client.join(request)).await {
             Ok(Ok(reply)) => reply.into_inner(),
             Ok(Err(status)) => {
-                tracing::warn!(through = through.name, %status, "cannot join the cluster yet; will retry");
+                let reason = status.message();
+                if last_refusal.as_str() != reason {
+                    tracing::warn!(
+                        through = through.name,
+                        reason,
+                        "cannot join the cluster yet; will retry"
+                    );
+                    reason.clone_into(last_refusal);
+                }
                 return Ok(false);
             }
             Err(_) => return Ok(false),
@@ -360,7 +420,7 @@ impl Bootstrap<'_> {
             return Ok(false);
         };
         let node = reply.node;
-        let wants_vote = !self.options.stay_learner;
+        let wants_vote = !self.options.stay_learner && !self.options.compute;
         self.home
             .set_wants_vote(wants_vote)
             .await
@@ -396,36 +456,6 @@ async fn adopt(peers: &Peers, member: &PlannedMember, plan: &Plan, from: &NodeNa
             false
         }
         Err(_) => false,
-    }
-}
-
-fn split(
-    addresses: &[String],
-    answers: Vec<Result<PeerInfo, IdentifyError>>,
-) -> (Vec<PeerInfo>, Vec<String>) {
-    let mut found = Vec::new();
-    let mut missing = Vec::new();
-    for (address, answer) in addresses.iter().zip(answers) {
-        match answer {
-            Ok(answer) => found.push(answer),
-            Err(IdentifyError::Silent) => missing.push(address.clone()),
-            Err(IdentifyError::Refuses) => {
-                missing.push(format!(
-                    "{address} (it refuses this node's secret or certificate)"
-                ));
-            }
-        }
-    }
-    (found, missing)
-}
-
-fn refuse_if_known(marker: &Marker, peer: &PeerInfo) -> Result<(), Failure> {
-    match peer.asker {
-        Some((node, directory)) if directory != Some(marker.directory_id) => Err(Failure::Known {
-            name: marker.name.clone(),
-            node,
-        }),
-        _ => Ok(()),
     }
 }
 

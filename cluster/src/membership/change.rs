@@ -2,27 +2,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ServerState};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::change_error::ChangeError;
-use super::discover::{PeerInfo, identify};
+use super::discover::{PeerInfo, identify, identify_request};
 use super::{copies, joiner_level};
 use crate::erased::TrackerExt as _;
 use crate::ids::DirectoryId;
 use crate::node::{Core, MemberParts, Writer};
-use crate::peers::Purpose;
+use crate::peers::{Purpose, Route};
 use crate::proto::command::Kind;
 use crate::proto::peer_client::PeerClient;
 use crate::proto::reply::Outcome;
-use crate::proto::{AdoptRequest, IdentifyRequest, Reason, RegisterNode, RemoveNode};
+use crate::proto::{AdoptRequest, Reason, RegisterNode, RemoveNode};
 use crate::types::{Member, RaftMetrics, TypeConfig};
 
 /// Maximum number of entries that a learner may lag behind the leader to be promoted. Sending that many is quick.
 const LAG_MAX: u64 = 1000;
+/// Maximum time that a change waits for earlier changes.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node that was added to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +55,7 @@ impl Members {
         deadline: Instant,
     ) -> Result<AddedMember, ChangeError> {
         let leader = self.require_leader()?;
-        let found = self.identify_peer(address).await?;
+        let found = self.identify_peer(Route::to(address)).await?;
         if let Some(cluster_id) = found.cluster_id {
             let own = self.0.home.marker().cluster_id();
             if Some(cluster_id) != own {
@@ -67,7 +70,7 @@ impl Members {
                 address: address.to_owned(),
             });
         };
-        let node = self.admit(&found, directory_id, deadline).await?;
+        let node = self.admit(&found, directory_id, false, deadline).await?;
         let cluster_id = self
             .0
             .home
@@ -107,18 +110,24 @@ impl Members {
         &self,
         joiner: &PeerInfo,
         directory_id: DirectoryId,
+        replaces_voter: bool,
         deadline: Instant,
     ) -> Result<u64, ChangeError> {
         // Followers check this too, because the leader that they would forward to may be the older member.
         joiner_level::check_architecture(&self.0, joiner.architecture)?;
+        if joiner.compute {
+            joiner_level::check_compute(&self.0, deadline).await?;
+        }
         let member = self.require_leader()?.parts;
-        let (name, address) = (joiner.name.as_str(), joiner.address.as_str());
+        let (name, address) = (joiner.name.as_str(), joiner.route.address.as_str());
         let level = joiner_level::check(&self.0, joiner).await?;
+        Box::pin(self.vacate_name(joiner, replaces_voter, deadline)).await?;
         let register = Kind::RegisterNode(RegisterNode {
             name: name.to_owned(),
             address: address.to_owned(),
             directory_id: directory_id.to_vec(),
             node: None,
+            compute: joiner.compute,
         });
         let node = match self
             .0
@@ -153,7 +162,8 @@ impl Members {
                 address: address.to_owned(),
             };
             let change = ChangeMembers::AddNodes(BTreeMap::from([(node, entry)]));
-            self.change(member, change, true, deadline).await?;
+            let permit = self.begin_change().await?;
+            self.change(member, permit, change, true, deadline).await?;
         }
         Ok(node)
     }
@@ -161,12 +171,33 @@ impl Members {
     /// Promotes a learner to voter if it has caught up with the log.
     ///
     /// # Errors
-    /// This node is not the leader, the member is unknown, or the change is not confirmed.
+    /// This node is not the leader, the member is unknown or a compute node, or the change is not confirmed.
     /// [`ChangeError::NotCaughtUp`] and [`ChangeError::InProgress`] are temporary.
     pub async fn promote(&self, node: u64, deadline: Instant) -> Result<(), ChangeError> {
+        self.promote_within(node, None, deadline).await
+    }
+
+    /// Like [`Self::promote`], unless the cluster would exceed `target` voters.
+    pub(super) async fn promote_within(
+        &self,
+        node: u64,
+        target: Option<usize>,
+        deadline: Instant,
+    ) -> Result<(), ChangeError> {
+        // A new leader may not have applied the node's record yet.
+        self.require_current_leader(deadline).await?;
         let member = self.require_leader()?.parts;
+        let permit = self.begin_change().await?;
         let metrics = member.raft.metrics().borrow_watched().clone();
         self.require_member(&metrics, node)?;
+        if let Some(record) = self
+            .0
+            .state
+            .known_node(node)
+            .filter(|record| record.compute)
+        {
+            return Err(ChangeError::ComputeNode { name: record.name });
+        }
         // During joint consensus the voters include nodes that are about to be demoted.
         if metrics
             .membership_config
@@ -180,6 +211,9 @@ impl Members {
         let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
         if voters.contains(&node) {
             return Ok(());
+        }
+        if let Some(target) = target.filter(|target| !self.0.has_voter_vacancy(node, *target)) {
+            return Err(ChangeError::NoVacancy { target });
         }
         let last = metrics.last_log_index.unwrap_or(0);
         let matched = metrics
@@ -196,6 +230,7 @@ impl Members {
         }
         self.change(
             member,
+            permit,
             ChangeMembers::AddVoterIds(BTreeSet::from([node])),
             true,
             deadline,
@@ -215,6 +250,7 @@ impl Members {
         deadline: Instant,
     ) -> Result<(), ChangeError> {
         let member = self.require_leader()?.parts;
+        let permit = self.begin_change().await?;
         let metrics = member.raft.metrics().borrow_watched().clone();
         self.require_member(&metrics, node)?;
         if !metrics
@@ -229,7 +265,7 @@ impl Members {
             return self.hand_over(deadline).await;
         }
         let change = ChangeMembers::RemoveVoters(BTreeSet::from([node]));
-        self.change(member, change, true, deadline).await
+        self.change(member, permit, change, true, deadline).await
     }
 
     /// Permanently removes a member: its vote, its Raft membership and its record. Its id is never reused.
@@ -243,19 +279,35 @@ impl Members {
         force: bool,
         deadline: Instant,
     ) -> Result<(), ChangeError> {
+        if self.0.voters().contains(&node) {
+            self.demote(node, force, deadline).await?;
+        }
+        self.remove_learner(node, force, deadline).await
+    }
+
+    /// Removes a member that has no vote. Raft rejects the change if the member has been promoted meanwhile.
+    pub(super) async fn remove_learner(
+        &self,
+        node: u64,
+        force: bool,
+        deadline: Instant,
+    ) -> Result<(), ChangeError> {
         let member = self.require_leader()?.parts;
         let metrics = member.raft.metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         if membership.get_node(&node).is_some() {
-            if membership.voter_ids().any(|voter| voter == node) {
-                self.demote(node, force, deadline).await?;
-            }
-            if !force {
+            let is_compute = self
+                .0
+                .state
+                .known_node(node)
+                .is_some_and(|record| record.compute);
+            if !force && !is_compute {
                 // Check after the demotion, because from then on new blobs go to a majority of the remaining voters.
                 copies::require_replicated(&self.0, node, deadline).await?;
             }
             let change = ChangeMembers::RemoveNodes(BTreeSet::from([node]));
-            self.change(member, change, false, deadline).await?;
+            let permit = self.begin_change().await?;
+            self.change(member, permit, change, false, deadline).await?;
         } else {
             self.0
                 .state
@@ -349,16 +401,29 @@ impl Members {
         Ok(())
     }
 
+    /// Waits for earlier changes, so that checks of the membership still hold when the change is appended.
+    async fn begin_change(&self) -> Result<OwnedSemaphorePermit, ChangeError> {
+        let permit = Arc::clone(&self.0.membership_changes).acquire_owned();
+        match tokio::time::timeout(QUEUE_TIMEOUT, permit).await {
+            Ok(Ok(permit)) => Ok(permit),
+            Ok(Err(_)) | Err(_) => Err(ChangeError::InProgress),
+        }
+    }
+
     async fn change(
         &self,
         member: &MemberParts,
+        permit: OwnedSemaphorePermit,
         change: ChangeMembers<u64, Member>,
         retain: bool,
         deadline: Instant,
     ) -> Result<(), ChangeError> {
         // Spawned because the change takes two steps, and the caller may stop waiting before the second.
         let raft = member.raft.clone();
-        let changed = async move { raft.change_membership(change, retain).await };
+        let changed = async move {
+            let _permit = permit;
+            raft.change_membership(change, retain).await
+        };
         let changed = self.0.tasks.spawn_boxed(changed);
         match tokio::time::timeout_at(deadline.into(), changed).await {
             Ok(Ok(Ok(_))) => Ok(()),
@@ -367,22 +432,17 @@ impl Members {
         }
     }
 
-    pub(super) async fn identify_peer(&self, address: &str) -> Result<PeerInfo, ChangeError> {
-        let marker = self.0.home.marker();
-        let request = IdentifyRequest {
-            name: marker.name.to_string(),
-            directory_id: marker.directory_id.to_vec(),
-        };
-        identify(&self.0.peers, address, request)
+    pub(super) async fn identify_peer(&self, route: Route) -> Result<PeerInfo, ChangeError> {
+        let address = route.address.clone();
+        let request = identify_request(&self.0.home.marker());
+        identify(&self.0.peers, route, request)
             .await
-            .map_err(|_| ChangeError::NotThere {
-                address: address.to_owned(),
-            })
+            .map_err(|_| ChangeError::NotThere { address })
     }
 
     /// Identifies a node that asks to join. Returns `None` unless that node answers at the address that it gave.
     pub(crate) async fn find(&self, address: &str, directory: DirectoryId) -> Option<PeerInfo> {
-        let found = self.identify_peer(address).await.ok()?;
+        let found = self.identify_peer(Route::to(address)).await.ok()?;
         (found.directory_id == Some(directory)).then_some(found)
     }
 
@@ -429,7 +489,9 @@ impl From<&ChangeError> for tonic::Status {
             | ChangeError::NotHandedOver { .. } => Self::unavailable(text),
             ChangeError::CopiesNeeded { .. } => Self::aborted(text),
             ChangeError::NoSuchMember { .. } => Self::not_found(text),
-            ChangeError::NameTaken { .. } | ChangeError::Taken { .. } => Self::already_exists(text),
+            ChangeError::NameTaken { .. }
+            | ChangeError::NameInUse { .. }
+            | ChangeError::Taken { .. } => Self::already_exists(text),
             ChangeError::NotThere { .. }
             | ChangeError::NotCaughtUp { .. }
             | ChangeError::WouldLoseQuorum { .. }
@@ -437,6 +499,10 @@ impl From<&ChangeError> for tonic::Status {
             | ChangeError::NoVote { .. }
             | ChangeError::Architecture { .. }
             | ChangeError::TooOld { .. }
+            | ChangeError::ComputeUnsupported { .. }
+            | ChangeError::ComputeNode { .. }
+            | ChangeError::NotCompute { .. }
+            | ChangeError::NoVacancy { .. }
             | ChangeError::LastVoter { .. } => Self::failed_precondition(text),
             ChangeError::Unknown => Self::deadline_exceeded(text),
             ChangeError::Propose(error) => match error {

@@ -59,6 +59,43 @@ pub enum ChangeError {
         /// The id registered for that name.
         node: u64,
     },
+    /// Another node with the joiner's name may still be running.
+    #[error(
+        "a member named {name} is still up: this node replaces it once it is down. If both should run, give each its \
+         own --node-id"
+    )]
+    NameInUse {
+        /// The name of both nodes.
+        name: String,
+    },
+    /// A member does not support compute nodes.
+    #[error(
+        "a compute node cannot join while {member} runs an older version: upgrade all nodes first"
+    )]
+    ComputeUnsupported {
+        /// The older member.
+        member: String,
+    },
+    /// A compute node cannot be promoted.
+    #[error(
+        "{name} is a compute node, which never votes: start a node without --compute to add a voter"
+    )]
+    ComputeNode {
+        /// The compute node.
+        name: String,
+    },
+    /// Only compute nodes leave at their own request.
+    #[error("{name} is not a compute node: remove it with `mcp-v8 admin members remove {name}`")]
+    NotCompute {
+        /// The member that asked to leave.
+        name: String,
+    },
+    /// A learner asked for a promotion that would exceed the target number of voters.
+    #[error("the target of {target} voters leaves no vacancy: raise --voters to add a voter")]
+    NoVacancy {
+        /// The target number of voters.
+        target: usize,
+    },
     /// The joining node does not know commands that the cluster has already applied.
     #[error(
         "{name} is too old to join: it supports feature level {level}, and the cluster already uses level {required}. \

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::marker::{Marker, MarkerError, MembershipState};
-use crate::files::create_directory;
+use crate::files::{create_directory, sync_directory};
 use crate::ids::NodeName;
 
 /// A data directory that this process has locked.
@@ -60,6 +60,18 @@ pub enum DirectoryError {
         path: PathBuf,
         /// The subdirectory that was found.
         entry: &'static str,
+    },
+    /// The directory belongs to a member that joined in the other role.
+    #[error(
+        "{path} belongs to a member that joined with --compute={compute}: start it with that setting, or remove the \
+         member and use an empty directory",
+        path = path.display()
+    )]
+    OtherRole {
+        /// The directory.
+        path: PathBuf,
+        /// Whether the member is a compute node.
+        compute: bool,
     },
     /// `node.json` cannot be read or written.
     #[error(transparent)]
@@ -154,7 +166,46 @@ impl Directory {
     /// # Errors
     /// The marker can't be written.
     pub fn set_membership_state(&mut self, status: MembershipState) -> Result<(), MarkerError> {
-        self.update(|marker| marker.standing = status)
+        self.update(|marker| {
+            marker.removed &= marker.standing != MembershipState::Empty;
+            marker.standing = status;
+        })
+    }
+
+    /// Records that the node's removal from the cluster is committed.
+    pub(crate) fn mark_removed(&mut self) -> Result<(), MarkerError> {
+        self.update(|marker| marker.removed = true)
+    }
+
+    /// Gives the directory of a removed member a new identity, and deletes its log and state. The blobs stay: they are
+    /// addressed by content, and may be the last copies after a forced removal.
+    pub(crate) fn reset_if_removed(&mut self) -> Result<(), DirectoryError> {
+        if !self.marker.removed || self.marker.node().is_none() {
+            return Ok(());
+        }
+        tracing::info!(
+            "this node is no longer a member: discarding its log and state to join again"
+        );
+        for entry in ["raft", "state", "snapshots"] {
+            let path = self.path.join(entry);
+            clear_directory(&path).map_err(|source| DirectoryError::Io { path, source })?;
+        }
+        // The marker changes last, so that an interrupted reset is repeated.
+        let mut fresh = Marker::new(self.marker.name.clone());
+        fresh.incarnation = self.marker.incarnation;
+        fresh.removed = true;
+        Ok(self.update(|marker| *marker = fresh)?)
+    }
+
+    /// Records the role of an empty node, or checks that a member is started in the role that it joined with.
+    pub(crate) fn set_role(&mut self, compute: bool) -> Result<(), DirectoryError> {
+        if self.marker.standing != MembershipState::Empty && self.marker.compute != compute {
+            return Err(DirectoryError::OtherRole {
+                path: self.path.clone(),
+                compute: self.marker.compute,
+            });
+        }
+        Ok(self.update(|marker| marker.compute = compute)?)
     }
 
     /// Stores whether the node should request promotion to voter.
@@ -174,6 +225,22 @@ impl Directory {
         }
         Ok(())
     }
+}
+
+/// Durably deletes the contents of a directory. The directory itself may be a mount point.
+fn clear_directory(path: &Path) -> io::Result<()> {
+    if !path.try_exists()? {
+        return Ok(());
+    }
+    for entry in std::fs::read_dir(path)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            std::fs::remove_dir_all(entry.path())?;
+        } else {
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    sync_directory(path)
 }
 
 fn random_name() -> NodeName {
@@ -217,6 +284,31 @@ mod tests {
         fs::create_dir(root.path().join("raft")).unwrap();
         let error = Directory::open(root.path(), None).unwrap_err();
         assert!(error.to_string().contains("members replace"), "{error}");
+    }
+
+    #[test]
+    fn only_a_removed_member_is_reset() {
+        let root = tempfile::tempdir().unwrap();
+        let mut directory = Directory::open(root.path(), None).unwrap();
+        let member = MembershipState::member(crate::ids::ClusterId::random(), 4);
+        directory.set_membership_state(member.clone()).unwrap();
+        let [log, blob] = ["raft", "blobs"].map(|entry| root.path().join(entry).join("data"));
+        fs::create_dir_all(&log).unwrap();
+        fs::create_dir_all(&blob).unwrap();
+        let before = directory.marker().clone();
+        directory.reset_if_removed().unwrap();
+        assert!(directory.set_role(true).is_err());
+        assert!(log.exists());
+        assert_eq!(directory.marker(), &before);
+
+        directory.mark_removed().unwrap();
+        directory.reset_if_removed().unwrap();
+        directory.set_role(true).unwrap();
+        assert!(!log.exists() && blob.exists());
+        assert_ne!(directory.marker().directory_id, before.directory_id);
+        assert_eq!(directory.marker().standing, MembershipState::Empty);
+        directory.set_membership_state(member).unwrap();
+        assert!(!directory.marker().removed);
     }
 
     #[test]

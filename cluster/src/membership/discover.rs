@@ -5,9 +5,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use tonic::Code;
 
+use super::marker::Marker;
 use crate::architecture::Architecture;
 use crate::ids::{ClusterId, DirectoryId};
-use crate::peers::Peers;
+use crate::peers::{Peers, Route};
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{IdentifyReply, IdentifyRequest};
 
@@ -17,8 +18,12 @@ const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node's reply to `Identify`.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerInfo {
-    /// The address that was contacted.
-    pub address: String,
+    /// The route at which the peer answered.
+    pub route: Route,
+    /// The peer's node id, or 0 if it is not a member.
+    pub node: u64,
+    /// Whether the peer was started as a compute node.
+    pub compute: bool,
     /// The peer's name.
     pub name: String,
     /// The id of the peer's data directory, or `None` if the reply has no valid id.
@@ -31,6 +36,10 @@ pub(crate) struct PeerInfo {
     pub leads: bool,
     /// The node id and directory id that the peer's cluster has registered for the caller's name.
     pub asker: Option<(u64, Option<DirectoryId>)>,
+    /// Whether the member with the caller's name has no vote.
+    pub asker_is_learner: bool,
+    /// Whether the peer has applied the caller's removal; `None` up to release 0.3.0.
+    pub asker_is_removed: Option<bool>,
     /// The highest command level that the node knows; `None` for releases before 0.3.0.
     pub level: Option<u32>,
     /// The peer's architecture.
@@ -38,10 +47,14 @@ pub(crate) struct PeerInfo {
 }
 
 impl PeerInfo {
-    fn new(address: String, reply: IdentifyReply) -> Self {
+    fn new(route: Route, reply: IdentifyReply) -> Self {
         let directory = |bytes: &[u8]| DirectoryId::try_from(bytes).ok();
         Self {
-            address,
+            route,
+            node: reply.node,
+            compute: reply.compute,
+            asker_is_learner: reply.your_node_is_learner,
+            asker_is_removed: reply.you_are_removed,
             name: reply.name,
             directory_id: directory(&reply.directory_id),
             cluster_id: directory(&reply.cluster_id),
@@ -69,18 +82,29 @@ pub(crate) enum IdentifyError {
     Refuses,
 }
 
-/// Identifies the node at `address`.
+/// The request with which the node of `marker` introduces itself.
+pub(crate) fn identify_request(marker: &Marker) -> IdentifyRequest {
+    IdentifyRequest {
+        name: marker.name.to_string(),
+        directory_id: marker.directory_id.to_vec(),
+        node: marker.node().unwrap_or_default(),
+    }
+}
+
+/// Identifies the node at the end of `route`.
 pub(crate) async fn identify(
     peers: &Peers,
-    address: &str,
+    route: Route,
     request: IdentifyRequest,
 ) -> Result<PeerInfo, IdentifyError> {
     let query = async {
-        let channel = peers.connect(address).map_err(|_| IdentifyError::Silent)?;
+        let channel = peers
+            .connect_through(&route)
+            .map_err(|_| IdentifyError::Silent)?;
         match PeerClient::new(channel).identify(request).await {
-            Ok(reply) => Ok(PeerInfo::new(address.to_owned(), reply.into_inner())),
+            Ok(reply) => Ok(PeerInfo::new(route.clone(), reply.into_inner())),
             Err(status) => {
-                tracing::debug!(address, %status, "cannot identify the peer");
+                tracing::debug!(%route, %status, "cannot identify the peer");
                 Err(match status.code() {
                     Code::Unauthenticated | Code::PermissionDenied => IdentifyError::Refuses,
                     _ => IdentifyError::Silent,
@@ -101,7 +125,61 @@ pub(crate) async fn identify_all(
     join_all(
         addresses
             .iter()
-            .map(|address| identify(peers, address, request.clone())),
+            .map(|address| identify(peers, Route::to(address), request.clone())),
     )
     .await
+}
+
+/// The result of [`discover`].
+#[derive(Default)]
+pub(crate) struct Discovery {
+    /// The other nodes that answered, each once.
+    pub found: Vec<PeerInfo>,
+    /// Describes the addresses at which no other node answered.
+    pub missing: Vec<String>,
+}
+
+/// Identifies the nodes at every IP address of every entry in `addresses`.
+pub(crate) async fn discover(
+    peers: &Peers,
+    addresses: &[String],
+    request: &IdentifyRequest,
+) -> Discovery {
+    let mut searches = Vec::new();
+    for address in addresses {
+        searches.push(async move {
+            let mut calls = Vec::new();
+            for route in Route::resolve(address).await {
+                calls.push(identify(peers, route, request.clone()));
+            }
+            (address, join_all(calls).await)
+        });
+    }
+    let own_directory = DirectoryId::try_from(&request.directory_id[..]).ok();
+    let mut discovery = Discovery::default();
+    for (address, replies) in join_all(searches).await {
+        let is_refused = replies
+            .iter()
+            .any(|reply| matches!(reply, Err(IdentifyError::Refuses)));
+        let mut others: Vec<_> = replies.into_iter().flatten().collect();
+        others.retain(|peer| peer.directory_id != own_directory);
+        if others.is_empty() {
+            let reason = if is_refused {
+                " (it refuses this node's secret or certificate)"
+            } else {
+                ""
+            };
+            discovery.missing.push(format!("{address}{reason}"));
+        }
+        for peer in others {
+            if discovery
+                .found
+                .iter()
+                .all(|known| known.directory_id != peer.directory_id)
+            {
+                discovery.found.push(peer);
+            }
+        }
+    }
+    discovery
 }

@@ -15,7 +15,7 @@ use crate::node::{Core, Writer};
 use crate::proto::admin_client::AdminClient;
 use crate::proto::command::Kind;
 use crate::proto::{ListKeysRequest, NodeDown, NodeUp};
-use crate::state::LEVEL;
+use crate::state::{COMPUTE_NODES, LEVEL};
 
 const LEVEL_OF_0_1_0: u32 = 3;
 const LEVEL_OF_0_2_0: u32 = 7;
@@ -30,10 +30,10 @@ const PLACEHOLDER_INCARNATION: u64 = 1;
 pub(super) async fn check(core: &Core, joiner: &PeerInfo) -> Result<u32, ChangeError> {
     let level = match joiner.level {
         Some(level) => level,
-        None => probe(core, &joiner.address)
+        None => probe(core, &joiner.route.address)
             .await
             .ok_or_else(|| ChangeError::NotThere {
-                address: joiner.address.clone(),
+                address: joiner.route.address.clone(),
             })?,
     };
     let required = core.state.applied_level();
@@ -59,6 +59,21 @@ pub(crate) fn check_architecture(
         None => Ok(()),
         Some(node) => Err(ChangeError::Architecture {
             architecture,
+            member: core.peers.name_of(node),
+        }),
+    }
+}
+
+/// Checks that all members support compute nodes.
+///
+/// # Errors
+/// A member is too old, or this node cannot tell because it has no leader.
+pub(super) async fn check_compute(core: &Core, deadline: Instant) -> Result<(), ChangeError> {
+    let caught_up = core.linearizable(deadline).await;
+    caught_up.map_err(|_| ChangeError::Unknown)?;
+    match core.state.member_below(COMPUTE_NODES) {
+        None => Ok(()),
+        Some(node) => Err(ChangeError::ComputeUnsupported {
             member: core.peers.name_of(node),
         }),
     }

@@ -79,10 +79,11 @@ impl Members {
             return Err(ChangeError::NoVote { name });
         }
         // Contact the node, because the state still lists a node that has just died as alive.
-        let address = self.0.peers.find(node).map(|member| member.address);
-        let address = address.unwrap_or_default();
+        let Some(route) = self.0.peers.route(node) else {
+            return Err(ChangeError::Down { name });
+        };
         for _ in 0..CONTACT_ATTEMPTS {
-            if self.identify_peer(&address).await.is_ok() {
+            if self.identify_peer(route.clone()).await.is_ok() {
                 return Ok(());
             }
         }

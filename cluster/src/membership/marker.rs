@@ -28,6 +28,12 @@ pub struct Marker {
     pub standing: MembershipState,
     /// Whether the node, as a learner, requests promotion to voter once it has caught up.
     pub wants_vote: bool,
+    /// Whether the node joined as a compute node. Omitted if false, because older versions reject unknown fields.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compute: bool,
+    /// Whether the node was removed from its cluster and has not joined again yet. Omitted if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub removed: bool,
 }
 
 /// A node's membership state, as stored in its data directory.
@@ -137,6 +143,8 @@ impl Marker {
             incarnation: 0,
             standing: MembershipState::Empty,
             wants_vote: true,
+            compute: false,
+            removed: false,
         }
     }
 

@@ -1,10 +1,12 @@
 //! Cluster membership: how a node forms or joins a cluster, and how members are added and removed.
 
 mod adoption;
+mod automatic;
 mod bootstrap;
 mod change;
 mod change_error;
 mod copies;
+mod departure;
 mod directory;
 mod discover;
 pub(crate) mod joiner_level;
@@ -14,11 +16,12 @@ mod marker;
 mod service;
 mod shared_directory;
 
+pub(crate) use self::automatic::absence_loop;
 pub(crate) use self::bootstrap::{Bootstrap, BootstrapOutcome, marker_failure};
 pub use self::change::{AddedMember, Members};
 pub use self::change_error::ChangeError;
 pub use self::directory::{Directory, DirectoryError};
-pub(crate) use self::discover::{PeerInfo, identify_all};
+pub(crate) use self::discover::{PeerInfo, discover, identify, identify_all, identify_request};
 pub(crate) use self::joint_consensus::finish_joint_consensus_loop;
 pub use self::marker::{Marker, MarkerError, MembershipState, Plan, PlannedMember};
 pub(crate) use self::service::PeerService;

@@ -18,8 +18,9 @@ use crate::node::{Attempt, COMMAND_BYTES_MAX, Core, DiskLevel, WritePolicy};
 use crate::proto::peer_server::Peer;
 use crate::proto::{
     AdoptReply, AdoptRequest, ConnectivityReport, IdentifyReply, IdentifyRequest, JoinReply,
-    JoinRequest, PromoteReply, PromoteRequest, ProposeReply, ProposeRequest, ReadIndexReply,
-    ReadIndexRequest, ReportReply, ReportRequest, SeenLog, report_reply,
+    JoinRequest, LeaveReply, LeaveRequest, PromoteReply, PromoteRequest, ProposeReply,
+    ProposeRequest, ReadIndexReply, ReadIndexRequest, ReportReply, ReportRequest, SeenLog,
+    report_reply,
 };
 
 /// Maximum number of writes in flight from one other node.
@@ -41,21 +42,6 @@ impl PeerService {
         let members = Members::new(Arc::clone(&core));
         Self { core, members }
     }
-
-    /// Looks up the node id and directory id that are registered for `name`.
-    fn known(&self, name: &str) -> Option<(u64, Vec<u8>)> {
-        let records = self.core.state.known_nodes();
-        if let Some(record) = records.into_iter().find(|record| record.name == name) {
-            return Some((record.id, record.directory_id));
-        }
-        // Just after the cluster is formed there are no node records yet, and only the Raft membership has the names.
-        let status = self.core.status();
-        let member = status
-            .members
-            .into_iter()
-            .find(|member| member.name == name)?;
-        Some((member.node, Vec::new()))
-    }
 }
 
 type ProposeReplies = Pin<Box<dyn Stream<Item = Result<ProposeReply, Status>> + Send>>;
@@ -67,9 +53,10 @@ impl Peer for PeerService {
         request: Request<IdentifyRequest>,
     ) -> Result<Response<IdentifyReply>, Status> {
         let asker = request.into_inner();
+        let is_removed = self.core.state.is_removed(asker.node).await;
         let marker = self.core.home.marker();
         let member = self.core.member.get();
-        let known = member.and_then(|_| self.known(&asker.name));
+        let known = member.and_then(|_| self.members.registration(&asker.name));
         let (your_node, your_directory_id) = known.unwrap_or_default();
         let leader = member.and_then(|member| member.leader.known());
         let leader_member = leader.and_then(|leader| self.core.peers.find(leader.node));
@@ -97,10 +84,18 @@ impl Peer for PeerService {
                 .unwrap_or_default(),
             level: crate::state::LEVEL,
             cpu_baseline: self.core.options.facts.cpu_baseline.clone(),
+            compute: self.core.options.compute,
+            your_node_is_learner: your_node != 0 && !self.core.voters().contains(&your_node),
+            you_are_removed: Some(is_removed),
         }))
     }
 
     async fn adopt(&self, request: Request<AdoptRequest>) -> Result<Response<AdoptReply>, Status> {
+        if self.core.options.compute {
+            return Err(Status::failed_precondition(
+                "a compute node joins by itself: it cannot be added or listed in --peers",
+            ));
+        }
         // An older sender has not checked that its cluster can take this node.
         let architecture = self.core.options.facts.architecture();
         if request.get_ref().level < architecture.required_level() {
@@ -140,7 +135,11 @@ impl Peer for PeerService {
             )));
         };
         let deadline = Instant::now() + CHANGE_TIMEOUT;
-        match self.members.admit(&joiner, directory_id, deadline).await {
+        match self
+            .members
+            .admit(&joiner, directory_id, join.replaces_voter, deadline)
+            .await
+        {
             Ok(node) => {
                 let cluster_id = self.core.home.marker().cluster_id();
                 let cluster_id = cluster_id.ok_or_else(|| Status::from(&ChangeError::NotMember))?;
@@ -171,9 +170,13 @@ impl Peer for PeerService {
         request: Request<PromoteRequest>,
     ) -> Result<Response<PromoteReply>, Status> {
         let promote = request.into_inner();
+        let requested = usize::try_from(promote.voters_max)
+            .ok()
+            .filter(|target| *target > 0);
+        let target = requested.into_iter().chain(self.core.options.voters).min();
         match self
             .members
-            .promote(promote.node, Instant::now() + CHANGE_TIMEOUT)
+            .promote_within(promote.node, target, Instant::now() + CHANGE_TIMEOUT)
             .await
         {
             Ok(()) => Ok(Response::new(PromoteReply {})),
@@ -192,6 +195,16 @@ impl Peer for PeerService {
             }
             Err(error) => Err(Status::from(&error)),
         }
+    }
+
+    async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveReply>, Status> {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        let released = self
+            .members
+            .release(request.into_inner().node, deadline)
+            .await;
+        released.map_err(|error| Status::from(&error))?;
+        Ok(Response::new(LeaveReply {}))
     }
 
     type ProposeStream = ProposeReplies;
@@ -235,6 +248,9 @@ impl Peer for PeerService {
         &self,
         request: Request<ConnectivityReport>,
     ) -> Result<Response<ConnectivityReport>, Status> {
+        self.core
+            .probe_origins
+            .record(request.get_ref(), request.remote_addr());
         let connectivity = &self.core.connectivity;
         connectivity.probe_received(request.into_inner(), Instant::now());
         Ok(Response::new(self.core.connectivity_report()))
@@ -269,7 +285,14 @@ impl Peer for PeerService {
         }
         let elsewhere = liveness.exchange(node, incarnation, report.uses, now);
         let standing = match self.core.state.known_node(report.node) {
-            None => report_reply::Standing::Removed,
+            None => {
+                // A new or deposed leader may not have applied the node's registration.
+                if self.core.state.is_removed(node).await {
+                    report_reply::Standing::Removed
+                } else {
+                    report_reply::Standing::Unspecified
+                }
+            }
             Some(record) if record.alive && record.incarnation == report.incarnation => {
                 report_reply::Standing::Alive
             }

@@ -65,6 +65,11 @@ impl SharedDirectory {
             .await
     }
 
+    /// Records that the node's removal from the cluster is committed.
+    pub async fn mark_removed(&self) -> Result<(), MarkerError> {
+        self.change(Directory::mark_removed).await
+    }
+
     async fn change<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Directory) -> Result<T, MarkerError> + Send + 'static,

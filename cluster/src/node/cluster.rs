@@ -192,9 +192,11 @@ impl Cluster {
     }
 
     /// Transfers the leadership if this node has it, stops all background loops, and closes the log and the state.
+    /// A compute node first leaves the cluster.
     #[boxed]
     pub async fn shutdown(&self) {
         let core = &self.0.core;
+        core.leave().await;
         let deadline = Instant::now() + LEADER_TRANSFER_TIMEOUT;
         let leads = core
             .member

@@ -2,18 +2,20 @@
 
 use std::future::pending;
 use std::pin::pin;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use openraft::async_runtime::{Instant as _, WatchReceiver as _};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::disk::Disk;
 use super::error::{ProposeError, ReadError};
 use super::health::connectivity::Connectivity;
+use super::health::locator::ProbeOrigins;
 use super::leadership::leader::{Leader, LeaderWatch};
 use super::options::Options;
 use super::phase::{Failure, Phase};
@@ -49,6 +51,11 @@ pub(crate) struct Core {
     pub last_contact: LeaderContact,
     pub vacancy: Vacancy,
     pub connectivity: Connectivity,
+    pub probe_origins: ProbeOrigins,
+    /// Has one permit, which serializes the membership changes of a leader.
+    pub membership_changes: Arc<Semaphore>,
+    /// Set once this node has asked to leave, after which its removal is not a failure.
+    pub is_leaving: AtomicBool,
     pub member: OnceLock<MemberParts>,
     pub proposer: Proposer,
     pub liveness: Liveness,
@@ -285,6 +292,7 @@ impl Core {
                         record.address
                     },
                     voter: voters.contains(&node),
+                    compute: record.compute,
                     incarnation: record.incarnation,
                     alive: record.alive,
                     draining: record.draining,

@@ -25,12 +25,6 @@ pub enum StartError {
     /// The Raft timings are invalid.
     #[error(transparent)]
     Timings(#[from] crate::raft::TimingsError),
-    /// `--peers` does not list this node.
-    #[error("--peers does not list this node, {name}: add it with the address of its cluster port")]
-    NotAmongPeers {
-        /// This node.
-        name: crate::ids::NodeName,
-    },
     /// The node listens on a wildcard address and has no address to advertise.
     #[error(
         "other nodes cannot connect to the wildcard address {address}: set --advertise-addr HOST:PORT"

@@ -9,6 +9,7 @@ use tokio::time::MissedTickBehavior;
 use super::core::{Core, MemberParts};
 use super::disk::monitor::disk_loop;
 use super::disk::snapshots::snapshot_loop;
+use super::health::locator::locator_loop;
 use super::health::membership_check::membership_check_loop;
 use super::health::probe::probe_loop;
 use super::leadership::succession::succession_loop;
@@ -19,7 +20,7 @@ use super::task_loop::task_loop;
 use super::writes::propose::{Writer, now_ms};
 use crate::erased::spawn_blocking;
 use crate::leader::{IdleSessions, Retention};
-use crate::membership::finish_joint_consensus_loop;
+use crate::membership::{absence_loop, finish_joint_consensus_loop};
 use crate::peers::Purpose;
 use crate::proto::command::Kind;
 use crate::proto::peer_client::PeerClient;
@@ -56,6 +57,8 @@ pub(super) fn spawn_all(core: &Arc<Core>) {
         core.spawn("idle", idle_loop(Arc::clone(core), idle));
     }
     core.spawn("lookout", membership_check_loop(Arc::clone(core)));
+    core.spawn("locator", locator_loop(Arc::clone(core)));
+    core.spawn("absence", absence_loop(Arc::clone(core)));
     core.spawn("probes", probe_loop(Arc::clone(core)));
     core.spawn("succession", succession_loop(Arc::clone(core)));
     core.spawn("promotion", promotion_loop(Arc::clone(core)));
@@ -93,7 +96,7 @@ async fn report_loop(core: Arc<Core>) {
             }
             Some(Standing::Removed) => {
                 let name = core.home.marker().name;
-                return core.fail(Failure::Removed { name });
+                return core.stop_as_removed(Failure::Removed { name }).await;
             }
             Some(Standing::Alive | Standing::Unspecified) | None => {}
         }
@@ -104,6 +107,11 @@ async fn report_loop(core: Arc<Core>) {
 async fn save_watermarks(core: &Core) {
     if let Some(cluster_id) = core.peers.identity().cluster_id() {
         let seen = core.peers.seen().clone();
+        for node in seen.all().into_keys() {
+            if core.state.known_node(node).is_none() && core.state.is_removed(node).await {
+                seen.forget(node);
+            }
+        }
         let saved = spawn_blocking(move || seen.save(cluster_id));
         saved.await.expect("writing a file does not panic");
     }
@@ -359,6 +367,7 @@ async fn fatal_loop(core: Arc<Core>) {
 async fn promotion_loop(core: Arc<Core>) {
     let member = core.member.get().expect("the node is a member");
     let mut metrics = member.raft.server_metrics();
+    let target = core.options.voter_target(&core.home.marker().name);
     while core.home.marker().wants_vote {
         let membership = metrics.borrow_watched().membership_config.clone();
         let voters: Vec<u64> = membership.voter_ids().collect();
@@ -369,12 +378,14 @@ async fn promotion_loop(core: Arc<Core>) {
             }
             return;
         }
-        if let Some(leader) = member.leader.known()
+        if may_request_promotion(&core, member.node, target).await
+            && let Some(leader) = member.leader.known()
             && let Ok(channel) = core.peers.channel(leader.node, Purpose::Forward)
         {
             let request = PromoteRequest {
                 node: member.node,
                 forwarded: true,
+                voters_max: target.unwrap_or_default() as u64,
             };
             if let Err(status) = PeerClient::new(channel).promote(request).await {
                 tracing::debug!(%status, "not promoted to voter yet");
@@ -383,4 +394,18 @@ async fn promotion_loop(core: Arc<Core>) {
         // The promotion arrives as a log entry, which changes the metrics.
         let _ = tokio::time::timeout(RETRY, metrics.changed()).await;
     }
+}
+
+/// Checks the voter target on the learner too, because a leader of release 0.3.0 ignores it.
+async fn may_request_promotion(core: &Core, node: u64, target: Option<usize>) -> bool {
+    let Some(target) = target else {
+        return true;
+    };
+    // A node that is still catching up sees an outdated membership.
+    core.has_voter_vacancy(node, target)
+        && core
+            .linearizable(Instant::now() + PROPOSAL_TIMEOUT)
+            .await
+            .is_ok()
+        && core.has_voter_vacancy(node, target)
 }

@@ -22,12 +22,18 @@ pub struct Options {
     pub listen: Option<SocketAddr>,
     /// The host:port at which other nodes reach this node. Defaults to its entry in `peers`, then to `listen`.
     pub advertise: Option<String>,
-    /// The initial members, including this node. Empty for a single-node cluster.
+    /// The initial members. A node that is not among them joins through them. Empty for a single-node cluster.
     pub peers: Vec<Peer>,
     /// Addresses of members of an existing cluster to join.
     pub join: Vec<String>,
     /// Remain a learner until an operator promotes the node.
     pub stay_learner: bool,
+    /// Join as a compute node, which never votes and leaves the cluster at shutdown.
+    pub compute: bool,
+    /// The target number of voters. Setting it also enables the automatic replacement and removal of members.
+    pub voters: Option<usize>,
+    /// How long a member that can be removed automatically may be down.
+    pub remove_after: Duration,
     /// Wait for `members add` instead of forming or joining a cluster.
     pub standby: bool,
     /// The credentials that the node presents to its peers and requires from them.
@@ -89,6 +95,19 @@ impl NodeDetails {
 }
 
 impl Options {
+    /// Whether the node joins again as a new member after it was removed.
+    pub(crate) fn rejoins(&self) -> bool {
+        (self.compute || self.voters.is_some()) && !(self.peers.is_empty() && self.join.is_empty())
+    }
+
+    /// The number of voters up to which the node `name` asks for promotion. By default, a node that joins through
+    /// `peers` adds no voter to them.
+    pub(crate) fn voter_target(&self, name: &NodeName) -> Option<usize> {
+        let is_unlisted =
+            !self.peers.is_empty() && self.peers.iter().all(|peer| peer.name != *name);
+        self.voters.or(is_unlisted.then_some(self.peers.len()))
+    }
+
     /// Default options for a single-node cluster in `directory`.
     pub fn single(directory: PathBuf) -> Self {
         Self {
@@ -99,6 +118,9 @@ impl Options {
             peers: Vec::new(),
             join: Vec::new(),
             stay_learner: false,
+            compute: false,
+            voters: None,
+            remove_after: Duration::from_secs(300),
             standby: false,
             credentials: Credentials::default(),
             timings: RaftTimings::default(),

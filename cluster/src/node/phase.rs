@@ -89,6 +89,14 @@ pub enum Failure {
         /// This node.
         name: NodeName,
     },
+    /// A node with automatic membership was removed.
+    #[error(
+        "node {name} was removed from the cluster: start it again, and it joins as a new member"
+    )]
+    MustRejoin {
+        /// This node.
+        name: NodeName,
+    },
     /// A peer knows that this node once stored committed entries that are now missing.
     #[error(
         "the data directory of node {name} is an old copy: its log ends at entry {has}, but {witness} saw it reach \

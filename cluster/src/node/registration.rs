@@ -23,6 +23,8 @@ pub(super) async fn register_incarnation(core: Arc<Core>) {
         address: core.address.clone(),
         directory_id: marker.directory_id.to_vec(),
         node: Some(member.node),
+        // The leader recorded the role when it admitted the node.
+        compute: false,
     };
     let facts = &core.options.facts;
     let up = NodeUp {
@@ -53,11 +55,18 @@ pub(super) async fn register_incarnation(core: Arc<Core>) {
                 Ok(Some(Outcome::Refused(refused))) => {
                     let gone = [Reason::NotFound, Reason::WrongState].map(i32::from);
                     if gone.contains(&refused.reason) {
-                        return core.fail(Failure::Removed { name: marker.name });
+                        return core
+                            .stop_as_removed(Failure::Removed { name: marker.name })
+                            .await;
                     }
                     if refused.reason == i32::from(Reason::Exists) {
                         let (name, node) = (marker.name.clone(), refused.actual);
-                        return core.fail(Failure::Known { name, node });
+                        let failure = Failure::Known { name, node };
+                        // A name passes to a later id only after the removal of its previous holder.
+                        if node > member.node {
+                            return core.stop_as_removed(failure).await;
+                        }
+                        return core.fail(failure);
                     }
                     tracing::warn!(
                         reason = refused.reason,

@@ -1,11 +1,12 @@
 //! Starts a node: opens its data, serves its ports, and forms or joins a cluster.
 
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use openraft::errors::{InitializeError, RaftError};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
@@ -15,6 +16,7 @@ use super::core::{Core, MemberParts};
 use super::disk::{Disk, full_below, release_reserve_if_full};
 use super::error::StartError;
 use super::health::connectivity::Connectivity;
+use super::health::locator::ProbeOrigins;
 use super::health::old_copy::{extent, old_copy_loop};
 use super::health::own_log::require_log;
 use super::leadership::leader::LeaderWatch;
@@ -32,7 +34,9 @@ use crate::membership::{
     Bootstrap, BootstrapOutcome, Directory, MembershipState, PeerService, SharedDirectory,
     marker_failure,
 };
-use crate::peers::{Identity, Listeners, LocalSocket, LogWatermarks, Peers, listen, serve};
+use crate::peers::{
+    Identity, Listeners, LocalSocket, LogWatermarks, Peers, host_ip, listen, serve,
+};
 use crate::proto::peer_server::PeerServer;
 use crate::raft::{
     DivergenceDetector, FollowerReadSignal, Followers, LeaderContact, NetworkFactory, RaftService,
@@ -51,7 +55,19 @@ impl Cluster {
     /// The options are inconsistent, the directory, log or state cannot be opened, or an address cannot be bound.
     /// Later failures are reported through [`Cluster::phase`].
     pub async fn start(options: Options) -> Result<Self, StartError> {
-        check(&options)?;
+        let detected_ip = match options.listen {
+            Some(listener)
+                if options.compute
+                    && options.advertise.is_none()
+                    && listener.ip().is_unspecified() =>
+            {
+                host_ip(listener).await
+            }
+            _ => None,
+        };
+        check(&options, detected_ip.is_some())?;
+        let compute = options.compute;
+        let rejoins = options.rejoins();
         let raft_config = options.timings.config()?;
         let (directory, name) = (options.directory.clone(), options.name.clone());
         let segment_bytes = options.log_segment_bytes;
@@ -60,7 +76,11 @@ impl Cluster {
         let on_thread_start = options.on_log_thread_start;
         let opened = spawn_blocking(move || {
             let mut directory = Directory::open(&directory, name.as_ref())?;
+            if rejoins {
+                directory.reset_if_removed()?;
+            }
             release_reserve_if_full(directory.path(), free_min, segment_bytes);
+            directory.set_role(compute)?;
             let incarnation = directory.begin_incarnation(now_ms())?;
             let path = directory.path().to_owned();
             let log = LogStore::open(LogOptions {
@@ -78,9 +98,6 @@ impl Cluster {
             .await
             .expect("opening the data directory does not panic")?;
         let name = directory.marker().name.clone();
-        if !options.peers.is_empty() && options.peers.iter().all(|peer| peer.name != name) {
-            return Err(StartError::NotAmongPeers { name });
-        }
         let cluster = match options.listen {
             Some(address) => Some(listen(address, &options.credentials).await?),
             None => None,
@@ -89,7 +106,9 @@ impl Cluster {
             .as_ref()
             .and_then(|listener| listener.local_addr().ok());
         let local = LocalSocket::bind(&directory.path().join("admin.sock"))?;
-        let address = address(&options, &name, local_address);
+        let reachable = local_address
+            .map(|local| SocketAddr::new(detected_ip.unwrap_or(local.ip()), local.port()));
+        let address = address(&options, &name, reachable);
 
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
@@ -123,6 +142,9 @@ impl Cluster {
             last_contact: LeaderContact::default(),
             vacancy: Vacancy::default(),
             connectivity: Connectivity::new(options.timings),
+            probe_origins: ProbeOrigins::default(),
+            membership_changes: Arc::new(Semaphore::new(1)),
+            is_leaving: AtomicBool::new(false),
             member: OnceLock::new(),
             load: watch::Sender::new(Load::default()),
             adopted_engine: OnceLock::new(),
@@ -197,22 +219,17 @@ impl Cluster {
     }
 }
 
-fn check(options: &Options) -> Result<(), StartError> {
+fn check(options: &Options, has_detected_ip: bool) -> Result<(), StartError> {
     let needs_others = !options.peers.is_empty() || !options.join.is_empty() || options.standby;
     if needs_others && options.listen.is_none() {
         return Err(StartError::NoAddress);
-    }
-    if let Some(name) = &options.name
-        && !options.peers.is_empty()
-        && options.peers.iter().all(|peer| peer.name != *name)
-    {
-        return Err(StartError::NotAmongPeers { name: name.clone() });
     }
     if let Some(address) = options.listen {
         // Check this before anything is created on disk.
         let allowed = options.credentials.allowed_bind(address);
         allowed.map_err(crate::peers::ListenError::from)?;
-        let reachable = !address.ip().is_unspecified() || options.advertise.is_some();
+        let reachable =
+            !address.ip().is_unspecified() || options.advertise.is_some() || has_detected_ip;
         let named = options
             .peers
             .iter()

@@ -90,6 +90,8 @@ pub struct MemberStatus {
     pub address: String,
     /// Whether the member is a voter.
     pub voter: bool,
+    /// Whether the member is a compute node.
+    pub compute: bool,
     /// The member's registered incarnation, or 0 if it has never started.
     pub incarnation: u64,
     /// Whether the cluster considers the member alive.

@@ -21,6 +21,7 @@ use super::limits::{
     TLS_HANDSHAKE_TIMEOUT,
 };
 use super::refusal::Refusal;
+use super::route::Route;
 use super::watermarks::LogWatermarks;
 
 /// The kind of traffic on a connection. Each kind has its own connection, to avoid head-of-line blocking.
@@ -94,7 +95,7 @@ impl PeerChannel {
     /// # Errors
     /// The address is not `host:port`, or its host is not a valid TLS name.
     pub fn connect(address: &str, credentials: &Credentials) -> Result<Self, AddressError> {
-        let channel = open(address, credentials, Purpose::Forward)?;
+        let channel = open(&Route::to(address), credentials, Purpose::Forward)?;
         Ok(Self::new(channel, credentials))
     }
 
@@ -140,10 +141,11 @@ impl PeerChannel {
 
 /// Creates a channel that connects on first use.
 pub(super) fn open(
-    address: &str,
+    route: &Route,
     credentials: &Credentials,
     purpose: Purpose,
 ) -> Result<Channel, AddressError> {
+    let address = route.address.as_str();
     let malformed = || AddressError::Malformed {
         address: address.to_owned(),
     };
@@ -153,7 +155,7 @@ pub(super) fn open(
         return Err(malformed());
     }
     let (ping_period, ping_timeout) = purpose.ping();
-    let endpoint = Endpoint::from_shared(format!("http://{authority}"))
+    let endpoint = Endpoint::from_shared(format!("http://{route}"))
         .map_err(|_| malformed())?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
@@ -166,7 +168,7 @@ pub(super) fn open(
     let Some(tls) = credentials.tls() else {
         return Ok(endpoint.connect_lazy());
     };
-    let connector = Connector::to(tls, authority.as_str(), authority.host());
+    let connector = Connector::to(tls, &route.to_string(), authority.host());
     let connector = connector.ok_or_else(|| AddressError::Tls {
         address: address.to_owned(),
     })?;

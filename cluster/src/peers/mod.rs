@@ -14,6 +14,7 @@ mod limits;
 mod listen;
 mod port;
 mod refusal;
+mod route;
 mod secret;
 mod serve;
 mod tls;
@@ -33,6 +34,7 @@ pub use self::identity::Identity;
 pub use self::limits::MESSAGE_BYTES_MAX;
 pub use self::listen::{ListenError, LocalSocket, listen};
 pub use self::refusal::{Refusal, RefusalKind};
+pub(crate) use self::route::{Route, host_ip};
 pub use self::secret::{ClusterSecret, MalformedSecret};
 pub use self::serve::{Listeners, ServeError, serve};
 pub use self::tls::{TlsError, TlsFiles};
@@ -56,6 +58,8 @@ struct AddressBook {
     recorded: BTreeMap<u64, Member>,
     // Addresses from the Raft membership: the only source until the state has records.
     members: BTreeMap<u64, Member>,
+    // Routes to the nodes that do not answer at their address.
+    detours: BTreeMap<u64, Route>,
     channels: HashMap<(u64, Purpose), CachedChannel>,
     // The peers that currently reject this node, with the reason.
     refusals: BTreeMap<u64, RefusalKind>,
@@ -72,6 +76,12 @@ impl AddressBook {
             .get(&node)
             .filter(|member| !member.address.is_empty())
             .or_else(|| self.members.get(&node))
+    }
+
+    fn route(&self, node: u64) -> Option<Route> {
+        let member = self.find(node)?;
+        let detour = self.detours.get(&node).cloned();
+        Some(detour.unwrap_or_else(|| Route::to(&member.address)))
     }
 }
 
@@ -143,6 +153,7 @@ impl Peers {
         let AddressBook {
             recorded,
             members,
+            detours,
             channels,
             refusals,
         } = &mut *book;
@@ -150,6 +161,13 @@ impl Peers {
             members.remove(node);
             refusals.remove(node);
         }
+        detours.retain(|node, _| {
+            let is_unchanged = recorded.get(node) == nodes.get(node);
+            if !is_unchanged {
+                channels.retain(|(target, _), _| target != node);
+            }
+            is_unchanged
+        });
         *recorded = nodes;
         channels.retain(|(node, _), open| {
             recorded
@@ -170,6 +188,36 @@ impl Peers {
     /// Name and address of a node.
     pub fn find(&self, node: u64) -> Option<Member> {
         self.book().find(node).cloned()
+    }
+
+    /// The route that connections to a node currently take.
+    pub(crate) fn route(&self, node: u64) -> Option<Route> {
+        self.book().route(node)
+    }
+
+    /// Connects to `node` through `route` from now on, unless its address is no longer `address`.
+    pub(crate) fn set_route(&self, node: u64, address: &str, route: Route) {
+        let peer = self.name_of(node);
+        let mut book = self.book_mut();
+        let has_moved = book
+            .find(node)
+            .is_none_or(|member| member.address != address);
+        if has_moved || book.route(node).as_ref() == Some(&route) {
+            return;
+        }
+        book.channels.retain(|(target, _), _| *target != node);
+        if route == Route::to(address) {
+            tracing::info!(peer, address, "peer answers at its recorded address again");
+            book.detours.remove(&node);
+        } else {
+            tracing::info!(peer, address, %route, "peer does not answer at its recorded address: using another route");
+            book.detours.insert(node, route);
+        }
+    }
+
+    /// The nodes that are not reached at their recorded address.
+    pub(crate) fn detoured_nodes(&self) -> Vec<u64> {
+        self.book().detours.keys().copied().collect()
     }
 
     /// The node's name for use in messages, falling back to its id.
@@ -200,8 +248,13 @@ impl Peers {
     /// # Errors
     /// The address is not `host:port`, or its host is not a valid TLS name.
     pub fn connect(&self, address: &str) -> Result<PeerChannel, AddressError> {
-        let channel = PeerChannel::connect(address, &self.0.credentials)?;
-        Ok(channel.from(&self.0.identity))
+        self.connect_through(&Route::to(address))
+    }
+
+    /// Like [`Self::connect`], for a route.
+    pub(crate) fn connect_through(&self, route: &Route) -> Result<PeerChannel, AddressError> {
+        let channel = channel::open(route, &self.0.credentials, Purpose::Forward)?;
+        Ok(PeerChannel::new(channel, &self.0.credentials).from(&self.0.identity))
     }
 
     /// Opens a channel that carries the credentials but names no cluster, as `mcp-v8 admin` does. A node that is not a
@@ -274,7 +327,8 @@ impl Peers {
         {
             return Ok(open.channel.clone());
         }
-        let channel = channel::open(&address, &self.0.credentials, purpose)
+        let route = book.route(node).ok_or(PeerError::Unknown { node })?;
+        let channel = channel::open(&route, &self.0.credentials, purpose)
             .map_err(|source| PeerError::Address { node, source })?;
         let open = CachedChannel {
             address,

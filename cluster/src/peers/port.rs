@@ -13,8 +13,8 @@ use super::Peers;
 impl Peers {
     /// Whether a connection to the node's port is refused within `timeout`.
     pub async fn is_port_closed(&self, node: u64, timeout: Duration) -> bool {
-        match self.find(node) {
-            Some(member) => refuses(&member.address, timeout).await,
+        match self.route(node) {
+            Some(route) => refuses(&route.to_string(), timeout).await,
             None => false,
         }
     }

@@ -108,6 +108,12 @@ impl LogWatermarks {
         }
     }
 
+    /// Drops the watermark of a node that was removed.
+    pub fn forget(&self, node: u64) {
+        let mut known = self.0.known.write().unwrap_or_else(PoisonError::into_inner);
+        known.remove(&node);
+    }
+
     /// The watermark of a node, or 0 if it is unknown.
     pub fn of(&self, node: u64) -> u64 {
         let known = self.0.known.read().unwrap_or_else(PoisonError::into_inner);

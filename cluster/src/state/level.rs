@@ -63,6 +63,9 @@ pub const HANDOVERS: u32 = 10;
 /// First level with the session option `persist_tmp`, file requests for `/tmp`, and the options of `bash` runs.
 pub const COMMAND_OPTIONS: u32 = 10;
 
+/// First level with compute nodes.
+pub(crate) const COMPUTE_NODES: u32 = 10;
+
 /// First level at which an import pins its heaps and blobs.
 pub const IMPORT_PINS: u32 = 10;
 
@@ -158,6 +161,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::AssignTask(command) if command.forgets_heap => HEAP_RELEASE_LEVEL,
         Kind::FinishTask(command) if command.failure.is_some() => ATTEMPT_HISTORY_LEVEL,
         Kind::CommitHeap(command) if records_failed_attempt(command) => ATTEMPT_HISTORY_LEVEL,
+        Kind::RegisterNode(node) if node.compute => COMPUTE_NODES,
         Kind::NodeUp(node) => Architecture::of_baseline(&node.cpu_baseline).required_level(),
         _ => 0,
     }

@@ -45,7 +45,9 @@ pub use self::level::{
     HANDOVERS, IMPORT_PINS, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS, PACKS, PREVIOUS_HEAPS_LEVEL,
     PROGRAMS, PROJECT_ENVIRONMENTS, PROJECT_GUARDS, TOOLS,
 };
-pub(crate) use self::level::{ARCHITECTURES, HEAP_RELEASE_LEVEL, level_of, preferred_level};
+pub(crate) use self::level::{
+    ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, level_of, preferred_level,
+};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
 pub use self::reader::{LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, StateReader};

@@ -9,8 +9,8 @@ use cluster::proto::peer_client::PeerClient;
 use cluster::proto::peer_server::{self, PeerServer};
 use cluster::proto::{
     AdoptReply, AdoptRequest, ConnectivityReport, IdentifyReply, IdentifyRequest, JoinReply,
-    JoinRequest, PromoteReply, PromoteRequest, ProposeReply, ProposeRequest, ReadIndexReply,
-    ReadIndexRequest, ReportReply, ReportRequest,
+    JoinRequest, LeaveReply, LeaveRequest, PromoteReply, PromoteRequest, ProposeReply,
+    ProposeRequest, ReadIndexReply, ReadIndexRequest, ReportReply, ReportRequest,
 };
 use tokio::sync::watch;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -77,6 +77,10 @@ impl peer_server::Peer for Founder {
     }
 
     async fn promote(&self, _: Request<PromoteRequest>) -> Result<Response<PromoteReply>, Status> {
+        unimplemented_reply()
+    }
+
+    async fn leave(&self, _: Request<LeaveRequest>) -> Result<Response<LeaveReply>, Status> {
         unimplemented_reply()
     }
 

@@ -26,6 +26,8 @@ pub struct MemberRow {
     address: String,
     /// leader, voter or learner.
     role: &'static str,
+    /// Whether the learner is a compute node.
+    compute: bool,
     /// up, starting, draining, failed, no answer, or down.
     state: &'static str,
     /// Whether the cluster considers the member alive.
@@ -37,6 +39,13 @@ pub struct MemberRow {
     matched_index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_log_index: Option<u64>,
+}
+
+impl MemberRow {
+    /// Whether this member is a compute node with the id `node`.
+    pub fn is_compute_node(&self, node: u64) -> bool {
+        self.compute && self.node == node
+    }
 }
 
 #[derive(Serialize)]
@@ -64,6 +73,7 @@ pub fn rows(survey: &Survey) -> Vec<MemberRow> {
                 (false, true) => "voter",
                 (false, false) => "learner",
             },
+            compute: member.compute,
             state: state(member, answer),
             alive: member.alive,
             draining: member.draining,
@@ -125,7 +135,11 @@ fn table(members: &[MemberRow]) -> String {
         vec![
             member.node.to_string(),
             member.name.clone(),
-            member.role.to_owned(),
+            String::from(if member.compute {
+                "compute"
+            } else {
+                member.role
+            }),
             member.state.to_owned(),
             member.address.clone(),
             member.http_address.clone(),
@@ -178,7 +192,7 @@ pub async fn wait(
     name: &str,
     learner: bool,
 ) -> Result<Exit, AdminError> {
-    require(connection, name).await?;
+    let learner = require(connection, name).await?.compute || learner;
     let waiting = if learner {
         "the member has not caught up"
     } else {
@@ -195,10 +209,10 @@ pub async fn wait(
     report_change(form, name, if learner { "follows" } else { "has a vote" })
 }
 
-async fn require(connection: &Connection, name: &str) -> Result<(), AdminError> {
+async fn require(connection: &Connection, name: &str) -> Result<AdminMember, AdminError> {
     let status = connection.overview().await?;
     member(&status, name)
-        .map(|_| ())
+        .cloned()
         .ok_or_else(|| AdminError::Refused {
             message: format!("no member is named {name}"),
         })
@@ -239,7 +253,7 @@ pub async fn promote(
                 let near = member
                     .matched_index
                     .is_none_or(|matched| matched + 1000 >= last);
-                (member.voter || near).then_some(())
+                (member.voter || member.compute || near).then_some(())
             },
         )
         .await?;

@@ -20,6 +20,8 @@ struct ClusterStatus {
     leader: Option<Leader>,
     voters: usize,
     voters_answering: usize,
+    /// How many more voters can fail before the cluster loses its quorum.
+    failures_tolerated: usize,
     nodes: Vec<NodeRow>,
     members: Vec<MemberRow>,
     /// Human-readable problem descriptions; empty if the cluster is healthy.
@@ -102,6 +104,7 @@ fn summary(survey: &Survey, hashes: &[StateHash]) -> ClusterStatus {
         }),
         voters: voters.len(),
         voters_answering: answering,
+        failures_tolerated: survey.report().failures_tolerated(),
         nodes: survey.statuses().map(row).collect(),
         members: rows(survey),
         problems: survey.report().problems(hashes),
@@ -163,14 +166,20 @@ fn table(status: &ClusterStatus) -> String {
         .iter()
         .map(|node| {
             let role = if node.role.is_empty() {
-                &node.phase
+                node.phase.as_str()
+            } else if status
+                .members
+                .iter()
+                .any(|member| member.is_compute_node(node.node))
+            {
+                "compute"
             } else {
-                &node.role
+                node.role.as_str()
             };
             vec![
                 node.node.to_string(),
                 node.name.clone(),
-                role.clone(),
+                role.to_owned(),
                 node.term.to_string(),
                 node.last_log_index.to_string(),
                 node.committed_index.to_string(),
@@ -190,9 +199,10 @@ fn table(status: &ClusterStatus) -> String {
         id => id,
     };
     let mut text = format!(
-        "cluster {cluster_id}, leader {leader}, {} of {} voters answer\n\n{}",
+        "cluster {cluster_id}, leader {leader}, {} of {} voters answer\nvoter failures tolerated now: {}\n\n{}",
         status.voters_answering,
         status.voters,
+        status.failures_tolerated,
         columns(&head, &rows)
     );
     for node in &status.nodes {
@@ -255,6 +265,24 @@ mod tests {
         let no_leader =
             problems_for_roles(&[("n1", "follower"), ("n2", "candidate"), ("n3", "follower")]);
         assert!(no_leader[0].contains("has no leader"), "{no_leader:?}");
+    }
+
+    #[tokio::test]
+    async fn only_healthy_voters_add_fault_tolerance() {
+        let tolerated = |change: fn(&mut NodeStatusReply)| {
+            let mut nodes = [1, 2, 3].map(|id| NodeStatusReply {
+                node: id,
+                ..node(&format!("n{id}"), "follower")
+            });
+            nodes[0].role = "leader".to_owned();
+            change(&mut nodes[0]);
+            summary(&Survey::from_statuses(nodes.to_vec()), &[]).failures_tolerated
+        };
+        assert_eq!(tolerated(|_| {}), 1);
+        assert_eq!(tolerated(|status| status.node = 4), 0);
+        assert_eq!(tolerated(|status| status.isolated = true), 0);
+        assert_eq!(tolerated(|status| status.joint = true), 0);
+        assert_eq!(tolerated(|status| status.disk = "full".to_owned()), 0);
     }
 
     #[tokio::test]

@@ -94,6 +94,7 @@ fn member(member: &MemberStatus) -> AdminMember {
         name: member.name.clone(),
         address: member.address.clone(),
         voter: member.voter,
+        compute: member.compute,
         incarnation: member.incarnation,
         alive: member.alive,
         draining: member.draining,

@@ -175,6 +175,7 @@ mod tests {
             incarnation: 1,
             unreachable: unreachable.to_vec(),
             connected: unreachable.is_empty(),
+            address: String::new(),
         }
     }
 

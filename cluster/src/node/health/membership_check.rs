@@ -7,10 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::membership::{PeerInfo, identify_all};
+use crate::membership::{PeerInfo, discover, identify_request};
 use crate::node::core::Core;
 use crate::node::phase::Failure;
-use crate::proto::IdentifyRequest;
 
 /// Interval between checks while there is no leader.
 const PERIOD: Duration = Duration::from_secs(2);
@@ -25,23 +24,26 @@ pub(in crate::node) async fn membership_check_loop(core: Arc<Core>) {
     loop {
         if confirmed {
             tokio::time::sleep(PERIOD).await;
-            if member.leader.known().is_some() {
+            // A learner remembers its last leader forever, so only recent contact counts.
+            if core.leader().is_some() {
                 continue;
             }
         }
-        let marker = core.home.marker();
-        let request = IdentifyRequest {
-            name: marker.name.to_string(),
-            directory_id: marker.directory_id.to_vec(),
-        };
+        let request = identify_request(&core.home.marker());
+        let is_in_doubt = !confirmed || member.leader.known().is_none();
         let addresses: Vec<String> = if confirmed {
             addresses(&core).into_iter().collect()
         } else {
             named.iter().cloned().collect()
         };
-        let answers = identify_all(&core.peers, &addresses, &request).await;
-        for peer in answers.into_iter().flatten().filter(|peer| peer.member) {
-            if let Some(failure) = verdict(&core, member.node, &peer) {
+        for peer in discover(&core.peers, &addresses, &request).await.found {
+            if !peer.member {
+                continue;
+            }
+            if let Some(failure) = proven_removal(&core, &peer) {
+                return core.stop_as_removed(failure).await;
+            }
+            if is_in_doubt && let Some(failure) = verdict(&core, member.node, &peer) {
                 return core.fail(failure);
             }
             confirmed = true;
@@ -64,11 +66,25 @@ fn addresses(core: &Core) -> BTreeSet<String> {
         .status()
         .members
         .into_iter()
+        .filter(|member| !member.compute)
         .map(|member| member.address);
     members
         .chain(configured_peers(core))
         .filter(|address| !address.is_empty() && *address != core.address)
         .collect()
+}
+
+/// Returns the failure, if the peer has applied this node's removal.
+fn proven_removal(core: &Core, peer: &PeerInfo) -> Option<Failure> {
+    let marker = core.home.marker();
+    if peer.cluster_id != marker.cluster_id() || peer.asker_is_removed != Some(true) {
+        return None;
+    }
+    let name = marker.name;
+    Some(match peer.asker {
+        Some((node, _)) => Failure::Known { name, node },
+        None => Failure::Removed { name },
+    })
 }
 
 /// Returns the failure, if a peer's reply proves that this node must stop.
@@ -83,6 +99,10 @@ fn verdict(core: &Core, node: u64, peer: &PeerInfo) -> Option<Failure> {
             found,
         });
     }
+    if peer.asker_is_removed.is_some() {
+        return None;
+    }
+    // Older versions do not report a removal, so it must be inferred.
     match peer.asker {
         // The peer has no record of this node. A follower's state may lag, so trust only the leader.
         None => peer.leads.then_some(Failure::Removed { name: marker.name }),

@@ -2,6 +2,7 @@
 
 pub(super) mod connectivity;
 pub(super) mod load;
+pub(super) mod locator;
 pub(super) mod membership_check;
 pub(super) mod old_copy;
 pub(super) mod own_log;

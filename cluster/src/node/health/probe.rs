@@ -78,6 +78,7 @@ impl Core {
         ConnectivityReport {
             node: member.node,
             incarnation: self.incarnation,
+            address: self.address.clone(),
             connected: !*self.connectivity.isolated.borrow()
                 && self.leader().is_some_and(reaches)
                 && is_majority(&voter_sets(member), reaches)

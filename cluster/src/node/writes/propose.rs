@@ -181,6 +181,10 @@ impl Proposer {
                 };
                 open.under_way = false;
                 match attempt {
+                    // Removing a node deletes its stored replies, so this refusal says nothing about earlier attempts.
+                    Attempt::Done { reply, .. } if open.before && is_from_removed_node(&reply) => {
+                        return Err(ProposeError::Unknown);
+                    }
                     Attempt::Done { reply, index } => return Ok(Committed { reply, index }),
                     Attempt::Overloaded if !open.before => return Err(ProposeError::Overloaded),
                     Attempt::DiskFull if !open.before => return Err(ProposeError::DiskFull),
@@ -234,6 +238,14 @@ impl Proposer {
         });
         lane.clone()
     }
+}
+
+/// Whether a command was refused because its node has no record.
+fn is_from_removed_node(reply: &proto::Reply) -> bool {
+    let Some(proto::reply::Outcome::Refused(refused)) = &reply.outcome else {
+        return false;
+    };
+    refused.reason() == proto::Reason::StaleIncarnation && refused.actual == 0
 }
 
 /// The feature level that a command requires. A command with an owner requires at least `OWNERS`.

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | PutBlob | neither on a majority of the voters nor in the bucket | NOT_DURABLE |
 //! | | no record | creates the record |
-//! | | record with the same size | adds the holders, and drops holders that are no longer registered nodes |
+//! | | record with the same size | adds the holders, and drops those that are removed or compute nodes |
 //! | | same size, with `only` | replaces the holders and the bucket flag |
 //! | | record with a different size | EXISTS |
 //! | DeleteBlob | still referenced | WRONG_STATE, `actual` = the reference count |
@@ -48,7 +48,7 @@ pub(super) fn put<V: View>(
     let named: BTreeSet<u64> = record.holders.into_iter().chain(command.holders).collect();
     record.holders = Vec::with_capacity(named.len());
     for holder in named {
-        if nodes::get(rows, holder)?.is_some() {
+        if nodes::get(rows, holder)?.is_some_and(|node| !node.compute) {
             record.holders.push(holder);
         }
     }

@@ -79,7 +79,8 @@ pub(super) fn register<V: View>(
     let fits = command.name.parse::<NodeName>().is_ok()
         && limits::text(&command.address)
         && limits::random_id(&command.directory_id)
-        && command.node != Some(0);
+        && command.node != Some(0)
+        && !(command.compute && command.node.is_some());
     require(fits, Reason::Invalid)?;
     let registered = |node| Outcome::NodeRegistered(proto::NodeRegistered { node });
 
@@ -139,6 +140,7 @@ pub(super) fn register<V: View>(
         name: command.name,
         address: command.address,
         directory_id: command.directory_id,
+        compute: command.compute,
         changed_ms: context.time_ms,
         principal: context.principal.to_owned(),
         ..NodeRecord::default()

@@ -128,6 +128,24 @@ impl StateReader {
         }
     }
 
+    /// Returns whether the removal of `node` has been applied. Ids are never reused, so `true` is final even if this
+    /// state lags behind. A read error yields `false`.
+    pub async fn is_removed(&self, node: u64) -> bool {
+        // The order of the reads matters: from the entry that assigns an id until its removal, the id has a
+        // membership or a record.
+        if node == 0 || !self.next_node().await.is_ok_and(|next| node < next) {
+            return false;
+        }
+        let Ok(Some(row)) = self.get(table::membership()).await else {
+            return false;
+        };
+        let stored = crate::proto::StoredMembership::decode(row).unwrap_or_default();
+        let has_left = stored
+            .membership
+            .is_some_and(|current| !current.members.contains_key(&node));
+        has_left && matches!(self.get(table::node(node)).await, Ok(None))
+    }
+
     /// Writes the current state to a snapshot file and returns it with its log index. The file is deleted when its last
     /// handle is dropped.
     ///

@@ -17,6 +17,7 @@ pub fn register(node: u64) -> Kind {
         address: format!("h:{node}"),
         directory_id: id(node),
         node: (node <= 3).then_some(node),
+        compute: false,
     })
 }
 

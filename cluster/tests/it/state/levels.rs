@@ -144,6 +144,7 @@ async fn does_not_propose_level_that_a_member_lacks() {
         address: "h:1".to_owned(),
         directory_id: id(1),
         node: None,
+        compute: false,
     });
     let registered = node.propose(register, Writer::default(), deadline).await;
     let Some(Outcome::NodeRegistered(old)) =

@@ -69,7 +69,7 @@ pub(super) async fn maintenance_loop(blobs: Weak<Inner>, period: Duration) {
             continue;
         }
         let voters = Voters::of(&blobs.0.cluster);
-        if *spread_among.get_or_insert_with(|| voters.clone()) == voters {
+        if *spread_among.get_or_insert_with(|| replicated_at_startup(&blobs)) == voters {
             continue;
         }
         match blobs.replicate_all(&mut MaintenanceStats::default()).await {
@@ -83,6 +83,20 @@ pub(super) async fn maintenance_loop(blobs: Weak<Inner>, period: Duration) {
                 look.reset_after(RETRY);
             }
         }
+    }
+}
+
+/// The voters among which the blobs are assumed to be replicated when this node starts. A learner that is down may be a
+/// demoted voter whose removal waits for a replication that the restart interrupted.
+fn replicated_at_startup(blobs: &Blobs) -> Voters {
+    let members = blobs.0.cluster.status().members;
+    let may_be_pending = members
+        .iter()
+        .any(|member| !member.voter && !member.compute && !member.alive);
+    if may_be_pending {
+        Voters(Vec::new())
+    } else {
+        Voters::of(&blobs.0.cluster)
     }
 }
 

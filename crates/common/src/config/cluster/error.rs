@@ -29,9 +29,24 @@ pub enum ClusterError {
         /// The name.
         name: NodeName,
     },
-    /// Both `--peers` and `--join` are set.
-    #[error("--peers forms a new cluster and --join joins an existing one: set only one of them")]
-    PeersAndJoin,
+    /// A compute node has no cluster to join.
+    #[error("--compute needs a cluster to join: set --join or --peers")]
+    ComputeAlone,
+    /// A compute node is one of the initial voters.
+    #[error(
+        "--peers lists this node as a voter, but a compute node never votes: change --node-id or drop --compute"
+    )]
+    ComputeAmongPeers,
+    /// The initial voters exceed the target.
+    #[error(
+        "--voters is {voters}, but --peers lists {peers} voters: raise --voters or list fewer nodes"
+    )]
+    TooFewVoters {
+        /// The target number of voters.
+        voters: usize,
+        /// The number of entries in `--peers`.
+        peers: usize,
+    },
     /// `--standby` is combined with `--peers` or `--join`.
     #[error(
         "--standby waits for an operator to add the node: do not combine it with --peers or --join"

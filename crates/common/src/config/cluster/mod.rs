@@ -36,6 +36,12 @@ pub struct ClusterConfig {
     pub standby: bool,
     /// Whether the node stays a non-voter until an operator promotes it.
     pub learner: bool,
+    /// Whether the node joins as a compute node.
+    pub compute: bool,
+    /// The target number of voters.
+    pub voters: Option<usize>,
+    /// How long a member that can be removed automatically may be down.
+    pub remove_after: Duration,
     /// The credentials that the node presents to its peers.
     pub credentials: CredentialSource,
     /// Raft's heartbeat interval and election timeouts.
@@ -71,14 +77,28 @@ impl ClusterConfig {
             address("advertise-addr", text)?;
         }
         let standby = settings.standby.unwrap_or(false);
-        if !peers.is_empty() && !join.is_empty() {
-            return Err(ClusterError::PeersAndJoin.into());
+        let compute = settings.compute.unwrap_or(false);
+        if compute && peers.is_empty() && join.is_empty() {
+            return Err(ClusterError::ComputeAlone.into());
         }
+        if compute && peers.iter().any(|peer| Some(&peer.name) == name.as_ref()) {
+            return Err(ClusterError::ComputeAmongPeers.into());
+        }
+        let voters = settings
+            .voters
+            .map(|count| Range("voters", 1, 63, "voters").check(count));
+        let voters = voters.transpose()?.map(|count| count as usize);
+        if let Some(voters) = voters.filter(|voters| *voters < peers.len()) {
+            let peers = peers.len();
+            return Err(ClusterError::TooFewVoters { voters, peers }.into());
+        }
+        let remove_after_secs = Range("remove-after-secs", 1, 31_536_000, "seconds")
+            .check(settings.remove_after_secs.unwrap_or(300))?;
         if standby && !(peers.is_empty() && join.is_empty()) {
             return Err(ClusterError::StandbyAlone.into());
         }
         let many = !peers.is_empty() || !join.is_empty() || standby;
-        if many && name.is_none() {
+        if many && name.is_none() && !compute {
             return Err(ClusterError::NoName.into());
         }
         if many && settings.directory_path.is_none() {
@@ -106,6 +126,9 @@ impl ClusterConfig {
             join,
             standby,
             learner: settings.learner.unwrap_or(false),
+            compute,
+            voters,
+            remove_after: Duration::from_secs(remove_after_secs),
             credentials: CredentialSource {
                 secret: settings.cluster_secret.clone(),
                 secret_file: settings.cluster_secret_file.clone(),

@@ -211,10 +211,10 @@ settings! {
     /// Advertise this address to other nodes [default: this node's entry in --peers, otherwise --cluster-addr]
     #[arg(long, value_name = "HOST:PORT", help_heading = "Cluster")]
     advertise_addr: String,
-    /// Form a new cluster from these nodes, including this one, comma-separated
+    /// Form a cluster from these nodes, comma-separated; a node that is not listed joins through them
     #[arg(long, value_name = "NAME=HOST:PORT", value_delimiter = ',', help_heading = "Cluster")]
     peers: Vec<String>,
-    /// Join an existing cluster through these members, comma-separated
+    /// Join an existing cluster through these members, comma-separated; every address of a name is tried
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', help_heading = "Cluster")]
     join: Vec<String>,
     /// Start empty and wait until `mcp-v8 admin members add` adds this node to a cluster
@@ -237,6 +237,25 @@ settings! {
         help_heading = "Cluster"
     )]
     learner: bool,
+    /// Join as a compute node, which never votes, needs no durable disk and leaves the cluster when it stops
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        help_heading = "Cluster"
+    )]
+    compute: bool,
+    /// Promote joining nodes only up to this number of voters, and manage the other members automatically
+    ///
+    /// A voter that returns with an empty directory is replaced, learners that stay down are removed, and a removed
+    /// node joins again when it is restarted. Use the same value on all nodes.
+    #[arg(long, value_name = "COUNT", help_heading = "Cluster")]
+    voters: u64,
+    /// Remove a compute node, or with --voters any learner, after it has been down for this many seconds [default: 300]
+    #[arg(long, value_name = "SECONDS", help_heading = "Cluster")]
+    remove_after_secs: u64,
     /// Authenticate nodes and operators with this shared secret of at least 16 bytes
     ///
     /// Prefer the environment variable or --cluster-secret-file, because other users can see the command line.

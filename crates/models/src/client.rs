@@ -19,7 +19,9 @@ use crate::model::parse_name;
 use crate::protocol::Protocol;
 use crate::provider::Provider;
 use crate::transport::Transport;
-use crate::{Delta, Model, ModelError, OnDelta, Reply, Request};
+use crate::{
+    AssistantMessage, Delta, Model, ModelError, OnDelta, Reply, Request, StopReason, Usage, failure,
+};
 
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(500);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(16);
@@ -27,6 +29,8 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(16);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 /// Maximum requests for one reply that the provider delivers in parts.
 const CONTINUATIONS_MAX: usize = 8;
+/// The fields of a request that `extra-body` must not replace.
+const RESERVED_FIELDS: [&str; 6] = ["contents", "input", "messages", "model", "stream", "tools"];
 
 /// Why the model configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +42,24 @@ pub enum StartError {
         provider: &'static str,
         /// What the value must be.
         expected: &'static str,
+    },
+    /// A provider's table has an invalid header.
+    #[error(
+        "the header {name:?} in [models.{provider}] is malformed or reserved: correct or remove it"
+    )]
+    Header {
+        /// The table's name.
+        provider: &'static str,
+        /// The header's name.
+        name: String,
+    },
+    /// A model's options would replace an essential field of its requests.
+    #[error("`extra-body` in [models.options.{model:?}] must not set `{field}`: remove that field")]
+    ReservedField {
+        /// The model's name.
+        model: String,
+        /// The field.
+        field: &'static str,
     },
     /// A setting has an invalid model name.
     #[error("{setting}: {source}")]
@@ -119,6 +141,15 @@ impl Models {
         }
         for (name, options) in &config.options {
             let model = models.look_up(name).map_err(invalid("[models.options]"))?;
+            if let Some(field) = RESERVED_FIELDS
+                .into_iter()
+                .find(|field| options.extra_body.contains_key(*field))
+            {
+                return Err(StartError::ReservedField {
+                    model: name.clone(),
+                    field,
+                });
+            }
             models.options.insert(model.name, options.clone());
         }
         Ok(models)
@@ -145,7 +176,11 @@ impl Models {
         let name = match name.or(self.default_model.as_deref()) {
             Some(name) => name,
             None => {
-                let first = self.providers.iter().find(|it| it.is_configured());
+                let configured = self
+                    .providers
+                    .iter()
+                    .filter(|provider| provider.is_configured());
+                let first = configured.min_by_key(|provider| provider.has_fallback_key);
                 first.ok_or(ModelError::NotConfigured)?.protocol.prefix()
             }
         };
@@ -158,6 +193,7 @@ impl Models {
         }
         model.provider.base_url()?;
         model.provider.key_header()?;
+        model.provider.headers()?;
         Ok(model)
     }
 
@@ -206,6 +242,14 @@ impl Models {
         loop {
             let error = match self.attempt(model, &body, on_delta).await {
                 Err(error) if error.is_transient() && retries < self.retries_max => error,
+                Err(ModelError::MalformedCall { message }) => {
+                    return Ok(Reply {
+                        message: AssistantMessage::default(),
+                        stop: StopReason::MalformedCall,
+                        stop_detail: Some(message),
+                        usage: Usage::default(),
+                    });
+                }
                 result => return result,
             };
             let delay = error.retry_after().unwrap_or_else(|| backoff(retries));
@@ -235,7 +279,9 @@ impl Models {
                 .await?;
             next = decoder.continuation(body);
         }
-        decoder.finish(model)
+        let mut reply = decoder.finish(model)?;
+        reply.stop_detail = reply.stop_detail.map(|text| failure::quote(model, &text));
+        Ok(reply)
     }
 }
 

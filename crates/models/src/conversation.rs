@@ -128,6 +128,9 @@ pub struct Reply {
     pub message: AssistantMessage,
     /// Why the model stopped.
     pub stop: StopReason,
+    /// The provider's own reason for an incomplete turn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_detail: Option<String>,
     /// The tokens of this call.
     pub usage: Usage,
 }
@@ -136,11 +139,11 @@ pub struct Reply {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StopReason {
-    /// The model has answered.
+    /// The model has ended its turn, which may be empty.
     EndTurn,
     /// The model waits for the results of its tool calls.
     ToolUse,
-    /// The provider paused a long turn. Append the message and call again.
+    /// The provider paused a long turn, or interrupted one, whose message is then empty. Append the message and call again.
     Paused,
     /// The output limit was reached. Append the message, and a user message that asks the model to continue.
     OutputLimit,

@@ -58,13 +58,25 @@ pub enum ModelError {
         /// The provider's message.
         message: String,
     },
-    /// The provider is overloaded, limits the rate or has an internal error. A later call may succeed.
+    /// The provider is overloaded or limits the rate. A later call may succeed.
     #[error("the provider is overloaded: {message}")]
     Overloaded {
         /// The provider's message.
         message: String,
         /// How long the provider asks clients to wait.
         retry_after: Option<Duration>,
+    },
+    /// The provider has an internal error. A later call may succeed, but some servers report every error this way.
+    #[error("the provider failed: {message}")]
+    Internal {
+        /// The provider's message.
+        message: String,
+    },
+    /// The provider could not parse the model's tool call. A call returns this as a reply, so that the model can retry.
+    #[error("the model's tool call is malformed: {message}")]
+    MalformedCall {
+        /// The provider's message.
+        message: String,
     },
     /// The provider cannot be reached, or its stream broke or went silent. A later call may succeed.
     #[error("the connection to the provider failed: {message}")]
@@ -97,7 +109,10 @@ pub enum ModelError {
 impl ModelError {
     /// Whether the same call may succeed later without any change. The client has already retried it.
     pub fn is_transient(&self) -> bool {
-        matches!(self, Self::Overloaded { .. } | Self::Connection { .. })
+        matches!(
+            self,
+            Self::Overloaded { .. } | Self::Internal { .. } | Self::Connection { .. }
+        )
     }
 
     /// How long the provider asks clients to wait.
@@ -119,7 +134,8 @@ impl ModelError {
             Self::KeyRefused { .. } => "key_refused",
             Self::SpendLimit { .. } => "spend_limit",
             Self::ContextExceeded { .. } => "context_exceeded",
-            Self::Overloaded { .. } => "overloaded",
+            Self::Overloaded { .. } | Self::Internal { .. } => "overloaded",
+            Self::MalformedCall { .. } => "malformed_call",
             Self::Connection { .. } => "connection",
             Self::TimedOut { .. } => "timed_out",
             Self::Rejected { .. } => "rejected",

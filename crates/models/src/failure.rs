@@ -12,21 +12,40 @@ use crate::{Model, ModelError};
 const MESSAGE_CHARS_MAX: usize = 1000;
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(86_400);
 
-const SPEND_CODES: [&str; 4] = [
+const SPEND_CODES: [&str; 7] = [
     "billing_error",
     "billing_hard_limit_reached",
     "enforced_spend_limit_reached",
     "insufficient_quota",
+    "credit_balance_exhausted",
+    "organization_spend_limit_exceeded",
+    "project_spend_limit_exceeded",
 ];
 const CONTEXT_CODES: [&str; 2] = ["context_length_exceeded", "exceed_context_size_error"];
-// Anthropic, Google and vLLM report these conditions as a plain 400, so only the text identifies them.
+// Many providers report these conditions as a plain 400 or 500, so only the text identifies them.
 const SPEND_PHRASES: [&str; 2] = ["credit balance is too low", "api usage limits"];
-const CONTEXT_PHRASES: [&str; 4] = [
-    "prompt is too long",
-    "exceed context limit",
+const CONTEXT_PHRASES: [&str; 12] = [
+    "context length",
+    "context limit",
+    "context size",
+    "context window",
     "exceeds the maximum number of tokens",
-    "maximum context length",
+    "input is too long",
+    "input length",
+    "length of the messages",
+    "model token limit",
+    "prompt is too long",
+    "prompt length",
+    "prompt too long",
 ];
+const MALFORMED_CALL_PHRASES: [&str; 4] = [
+    "parsing tool call",
+    "parse tool call",
+    "failed to parse input at pos",
+    "xml syntax error",
+];
+/// llama.cpp answers 500 if it was started without a feature that the request needs.
+const UNSUPPORTED_PHRASES: [&str; 2] = ["requires --", "is not supported"];
 
 /// Interprets a response whose status is not a success.
 pub(crate) fn from_response(
@@ -43,11 +62,14 @@ pub(crate) fn from_response(
 /// Interprets an error that arrived in a stream, after the status 200.
 pub(crate) fn from_event(model: &Model, event: &Value) -> ModelError {
     let error = error_object(event);
-    let numeric = error["code"].as_u64().and_then(|it| it.try_into().ok());
+    let numeric = ["code", "status_code"]
+        .into_iter()
+        .find_map(|key| u16::try_from(error[key].as_u64()?).ok());
     let named = codes(error).find_map(|code| match code {
         "authentication_error" => Some(401),
         "permission_error" => Some(403),
         "rate_limit_error" | "rate_limit_exceeded" => Some(429),
+        "overloaded_error" | "server_is_overloaded" | "slow_down" => Some(503),
         "not_found_error" => Some(404),
         _ if code.starts_with("invalid_") || code.contains("policy") => Some(400),
         _ => None,
@@ -79,27 +101,69 @@ fn details(error: &Value) -> impl Iterator<Item = &Value> {
     error["details"].as_array().into_iter().flatten()
 }
 
-fn classify(model: &Model, status: u16, headers: &HeaderMap, error: &Value) -> ModelError {
-    let provider = &model.provider;
-    let text = match error["message"].as_str().or(error.as_str()) {
-        Some("") => format!("status {status} without a message"),
-        Some(text) => text.to_owned(),
-        None => error.to_string(),
-    };
-    let message: String = provider
-        .redact(&text)
+/// Makes a provider's text fit for storing and showing.
+pub(crate) fn quote(model: &Model, text: &str) -> String {
+    model
+        .provider
+        .redact(text)
         .chars()
         .take(MESSAGE_CHARS_MAX)
-        .collect();
-    let has_code = |wanted: &[&str]| codes(error).any(|code| wanted.contains(&code));
-    let lowercase = message.to_lowercase();
-    let has_phrase =
-        |wanted: &[&str]| status == 400 && wanted.iter().any(|it| lowercase.contains(it));
+        .collect()
+}
 
-    if status == 402 || has_code(&SPEND_CODES) || has_phrase(&SPEND_PHRASES) {
+fn message_of(error: &Value, status: u16) -> String {
+    match error["message"].as_str().or(error.as_str()) {
+        Some("") if codes(error).next().is_none() => format!("status {status} without a message"),
+        Some("") | None => error.to_string(),
+        Some(text) => text.to_owned(),
+    }
+}
+
+/// The error of the provider behind OpenRouter, or null.
+fn upstream_error(error: &Value) -> Value {
+    let raw = &error["metadata"]["raw"];
+    let parsed: Option<Value> = raw.as_str().and_then(|text| json_text::parse(text).ok());
+    error_object(parsed.as_ref().unwrap_or(raw)).clone()
+}
+
+/// Google reports a model that the account's plan lacks as an exceeded quota of 0.
+fn has_zero_quota(message: &str) -> bool {
+    message.split("limit: ").skip(1).any(|rest| {
+        let number = rest.split([',', ' ', '\n']).next();
+        matches!(number, Some("0" | "0."))
+    })
+}
+
+fn classify(model: &Model, status: u16, headers: &HeaderMap, error: &Value) -> ModelError {
+    let provider = &model.provider;
+    let upstream = upstream_error(error);
+    let mut text = message_of(error, status);
+    if !upstream.is_null() {
+        text = format!("{text}: {}", message_of(&upstream, status));
+    }
+    let message = quote(model, &text);
+    let has_code = |wanted: &[&str]| {
+        codes(error)
+            .chain(codes(&upstream))
+            .any(|code| wanted.contains(&code))
+    };
+    let lowercase = text.to_lowercase();
+    let has_phrase = |wanted: &[&str]| {
+        matches!(status, 400 | 422 | 500) && wanted.iter().any(|phrase| lowercase.contains(phrase))
+    };
+
+    // This comes first, because the message quotes the model's output, which can contain any phrase.
+    if has_code(&["tool_use_failed", "output_parse_failed"]) || has_phrase(&MALFORMED_CALL_PHRASES)
+    {
+        return ModelError::MalformedCall { message };
+    }
+    let is_outside_plan = status == 429 && has_zero_quota(&lowercase);
+    if status == 402 || is_outside_plan || has_code(&SPEND_CODES) || has_phrase(&SPEND_PHRASES) {
         return ModelError::SpendLimit { message };
     }
-    if status == 413 || has_code(&CONTEXT_CODES) || has_phrase(&CONTEXT_PHRASES) {
+    // Waiting does not help a request that alone exceeds the tokens per minute.
+    let is_too_large = status == 413 || (status == 429 && lowercase.contains("request too large"));
+    if is_too_large || has_code(&CONTEXT_CODES) || has_phrase(&CONTEXT_PHRASES) {
         return ModelError::ContextExceeded { message };
     }
     if matches!(status, 401 | 403) || has_code(&["API_KEY_INVALID"]) {
@@ -115,15 +179,17 @@ fn classify(model: &Model, status: u16, headers: &HeaderMap, error: &Value) -> M
     let is_transient = match (header(headers, "x-should-retry"), provider.protocol) {
         (Some("true"), _) => true,
         (Some("false"), _) => false,
-        (_, Protocol::Gemini) => matches!(status, 408 | 429 | 500 | 502..=504 | 529),
+        _ if status == 501 || has_phrase(&UNSUPPORTED_PHRASES) => false,
+        (_, Protocol::Gemini) => matches!(status, 408 | 429 | 499 | 500 | 502..=504 | 529),
         _ => matches!(status, 408 | 409 | 429 | 500..),
     };
-    match is_transient {
-        true => ModelError::Overloaded {
+    match retry_after(headers, error) {
+        _ if !is_transient => ModelError::Rejected { status, message },
+        None if status == 500 => ModelError::Internal { message },
+        retry_after => ModelError::Overloaded {
             message,
-            retry_after: retry_after(headers, error),
+            retry_after,
         },
-        false => ModelError::Rejected { status, message },
     }
 }
 

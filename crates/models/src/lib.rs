@@ -4,7 +4,7 @@
 //! crate: they are read from the environment at startup, and are sent only to their provider.
 //!
 //! * `conversation`: the messages, which callers store; `error`: the failures.
-//! * `provider`: keys and addresses; `model`: names, limits and prices.
+//! * `provider`, `headers`: keys and addresses; `model`: names, limits and prices.
 //! * `client`: calls and their retries; `transport`: one HTTP exchange; `failure`: the meaning of a provider's error.
 //! * `protocol`: the request encoder and stream decoder of each protocol.
 //! * `metrics`: metrics and spans.
@@ -13,6 +13,7 @@ mod client;
 mod conversation;
 mod error;
 mod failure;
+mod headers;
 mod metrics;
 mod model;
 mod protocol;

@@ -56,6 +56,37 @@ impl Model {
         has_vision && !matches!((protocol, media_type), (Protocol::Gemini, "image/gif"))
     }
 
+    /// Whether [`Self::context_tokens`] is a guess, because compatible servers have windows of any size.
+    pub fn is_window_unknown(&self) -> bool {
+        self.provider.protocol == Protocol::Chat && self.options.context_tokens.is_none()
+    }
+
+    /// Declares tools as 0.3.0 does, for a conversation whose signatures may cover that form.
+    pub fn buffer_tool_input(&mut self) {
+        self.options.stream_tool_input = Some(false);
+    }
+
+    /// Without this, Anthropic is silent while the model writes a long argument. Some gateways reject the field.
+    pub(crate) fn streams_tool_input(&self) -> bool {
+        self.options
+            .stream_tool_input
+            .unwrap_or(!self.provider.has_custom_url)
+    }
+
+    /// Whether this is one of OpenAI's hosted reasoning models.
+    pub(crate) fn is_openai_reasoner(&self) -> bool {
+        let is_other = ["gpt-3", "gpt-4", "gpt-oss"]
+            .iter()
+            .any(|prefix| self.id().starts_with(prefix));
+        well_known(self.id()) == Some(Protocol::Responses) && !is_other
+    }
+
+    /// Whether the id has the name of a Mistral family, such as Devstral or Mixtral.
+    pub(crate) fn is_mistral(&self) -> bool {
+        let id = self.id().to_lowercase();
+        id.contains("stral") || id.contains("ixtral")
+    }
+
     /// Whether prices are configured.
     pub fn has_prices(&self) -> bool {
         self.options.prices.is_some()

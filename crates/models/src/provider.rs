@@ -1,13 +1,15 @@
 //! The address and key of each provider.
 
 use common::config::{ModelsConfig, ProviderConfig, SecretText};
+use hyper::HeaderMap;
 use hyper::header::HeaderValue;
 use url::Url;
 
 use crate::protocol::Protocol;
-use crate::{ModelError, StartError};
+use crate::{ModelError, StartError, headers};
 
 const URL_SYNTAX: &str = "use an http:// or https:// URL without a user name or password";
+const ANTHROPIC_HEADERS: &str = "ANTHROPIC_CUSTOM_HEADERS";
 
 /// A server that speaks one of the protocols.
 #[derive(Debug)]
@@ -15,10 +17,13 @@ pub(crate) struct Provider {
     pub protocol: Protocol,
     /// An invalid variable fails only this provider's calls, because it may be set for another program.
     base_url: Result<Url, ModelError>,
-    has_custom_url: bool,
+    pub has_custom_url: bool,
+    headers: Result<HeaderMap, ModelError>,
     /// The variable that holds the key, or the setting that would name one.
     pub key_variable: String,
     key: Option<SecretText>,
+    /// Whether the key comes from the SDK's second variable, which is often set for another program.
+    pub has_fallback_key: bool,
     pub default_model: Option<String>,
 }
 
@@ -89,7 +94,33 @@ impl Provider {
         let is_other_server = protocol == Protocol::Chat && table.base_url.is_some();
         let default_variable = (!is_other_server).then_some(defaults.key_variable);
         let key_variable = table.key_env.as_deref().or(default_variable);
+        let fallback = match protocol {
+            _ if table.key_env.is_some() || variable(defaults.key_variable).is_some() => None,
+            Protocol::Anthropic => Some("ANTHROPIC_AUTH_TOKEN"),
+            Protocol::Gemini => Some("GOOGLE_API_KEY"),
+            Protocol::Responses | Protocol::Chat => None,
+        };
+        let fallback = fallback.filter(|name| variable(name).is_some());
+        let key_variable = fallback.or(key_variable);
+        let lines = variable(ANTHROPIC_HEADERS).filter(|_| protocol == Protocol::Anthropic);
+        let mut headers =
+            headers::parse(&lines.unwrap_or_default()).ok_or_else(|| ModelError::InvalidVariable {
+                variable: ANTHROPIC_HEADERS.to_owned(),
+                expected: "write one header on each line, as `name: value`",
+            });
+        if let Ok(headers) = &mut headers {
+            for (name, value) in &table.headers {
+                headers::insert(headers, name, value.reveal()).ok_or_else(|| {
+                    StartError::Header {
+                        provider: protocol.prefix(),
+                        name: name.clone(),
+                    }
+                })?;
+            }
+        }
         Ok(Self {
+            headers,
+            has_fallback_key: fallback.is_some(),
             protocol,
             base_url,
             has_custom_url: table.base_url.is_some() || url_from_environment.is_some(),
@@ -117,6 +148,11 @@ impl Provider {
         self.base_url.as_ref().map_err(Clone::clone)
     }
 
+    /// The operator's headers, which replace the protocol's own.
+    pub fn headers(&self) -> Result<&HeaderMap, ModelError> {
+        self.headers.as_ref().map_err(Clone::clone)
+    }
+
     /// The header that carries the key, if there is a key.
     pub fn key_header(&self) -> Result<Option<(&'static str, HeaderValue)>, ModelError> {
         let Some(key) = &self.key else {
@@ -139,14 +175,19 @@ impl Provider {
         Ok(Some((name, value)))
     }
 
-    /// Removes the key from a provider's message, because some servers quote a key that they refuse.
+    /// Removes the key and header values from a provider's message, because some servers quote a key that they refuse.
     pub fn redact(&self, message: &str) -> String {
         // Local servers are often given a placeholder such as `x`, which would match ordinary text.
         const KEY_BYTES_MIN: usize = 8;
-        match self.key.as_ref().map(SecretText::reveal) {
-            Some(key) if key.len() >= KEY_BYTES_MIN => message.replace(key, "(key)"),
-            _ => message.to_owned(),
-        }
+        let values = self.headers.iter().flat_map(HeaderMap::values);
+        let values = values.filter_map(|value| value.to_str().ok());
+        let values = values.map(|value| (value.trim_start_matches("Bearer "), "(header)"));
+        let key = self.key.iter().map(|key| (key.reveal(), "(key)"));
+        key.chain(values)
+            .filter(|(secret, _)| secret.len() >= KEY_BYTES_MIN)
+            .fold(message.to_owned(), |message, (secret, label)| {
+                message.replace(secret, label)
+            })
     }
 }
 

@@ -47,18 +47,21 @@ impl Transport {
         while let Some(event) = events.next().await {
             let event = event.map_err(stream_error)?;
             let data = match event.data {
-                Some(data) if data == "[DONE]" => break,
+                Some(data) if data == "[DONE]" => {
+                    decoder.done();
+                    break;
+                }
                 Some(data) if !data.is_empty() && event.event.as_deref() != Some("ping") => data,
                 _ => continue,
             };
             for data in joiner.push(data).into_iter().flatten() {
-                if decoder.event(&parse_event(model, &data)?, on_delta)? == Progress::Finished {
+                if feed(model, &data, decoder, on_delta)? == Progress::Finished {
                     return Ok(());
                 }
             }
         }
         if let Some(data) = joiner.finish() {
-            decoder.event(&parse_event(model, &data)?, on_delta)?;
+            feed(model, &data, decoder, on_delta)?;
         }
         Ok(())
     }
@@ -76,9 +79,10 @@ impl Transport {
         if let Some((name, value)) = provider.key_header()? {
             request = request.header(name, value);
         }
-        let request = request
+        let mut request = request
             .body(body.into())
             .map_err(|error| ModelError::connection(error.to_string()))?;
+        request.headers_mut().extend(provider.headers()?.clone());
         let origin = url.origin().ascii_serialization();
         let response = timeout(self.silence_max, self.http.send(request))
             .await
@@ -145,13 +149,21 @@ fn stream_error(error: sse_stream::Error) -> ModelError {
     ModelError::connection(format!("the event stream is malformed: {error}"))
 }
 
-/// Parses an event, and fails if it reports an error.
-fn parse_event(model: &Model, data: &str) -> Result<Value, ModelError> {
+/// Passes an event to the decoder, unless it reports an error.
+fn feed(
+    model: &Model,
+    data: &str,
+    decoder: &mut dyn Decoder,
+    on_delta: &mut OnDelta<'_>,
+) -> Result<Progress, ModelError> {
     let event: Value = json_text::parse(data)
         .map_err(|error| ModelError::invalid_response(format!("an event is not JSON: {error}")))?;
-    let error = event.get(0).unwrap_or(&event).get("error");
-    if event["type"] == "error" || error.is_some_and(|error| !error.is_null()) {
-        return Err(failure::from_event(model, &event));
+    let failed = [&event, &event[0], &event["choices"][0]]
+        .into_iter()
+        .find(|part| part["type"] == "error" || !part["error"].is_null());
+    match failed {
+        // OpenRouter can report the output limit a second time, as an error.
+        Some(part) if !decoder.has_reached_output_limit() => Err(failure::from_event(model, part)),
+        _ => decoder.event(&event, on_delta),
     }
-    Ok(event)
 }

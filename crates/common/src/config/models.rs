@@ -8,7 +8,7 @@ use std::num::NonZeroU32;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::Settings;
+use super::{SecretText, Settings};
 
 /// The language models that agents use. `None` selects the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -50,6 +50,8 @@ pub struct ProviderConfig {
     /// The id of the provider's default model, without a prefix.
     #[serde(alias = "default-model")]
     pub default_model: Option<String>,
+    /// Additional headers of every request, such as `anthropic-workspace-id`.
+    pub headers: BTreeMap<String, SecretText>,
 }
 
 /// The settings of one model.
@@ -68,6 +70,12 @@ pub struct ModelOptions {
     pub vision: Option<bool>,
     /// The reasoning effort, in the provider's terms.
     pub effort: Option<String>,
+    /// Whether Anthropic streams a tool's arguments without buffering them. Default: true, unless the address is set.
+    #[serde(alias = "stream-tool-input")]
+    pub stream_tool_input: Option<bool>,
+    /// Additional fields of every request, in the provider's terms. Tables are merged.
+    #[serde(alias = "extra-body")]
+    pub extra_body: serde_json::Map<String, serde_json::Value>,
     /// The prices, without which no cost is reported.
     pub prices: Option<Prices>,
 }

@@ -14,6 +14,7 @@ pub(super) fn request<'a>(model: &'a Model, request: &Request<'a>) -> Json<'a> {
             "name": tool.name.as_str(),
             "description": tool.description.as_str(),
             "input_schema": &tool.input_schema,
+            "eager_input_streaming": model.streams_tool_input().then_some(true),
         }
     });
     let has_tools = !request.tools.is_empty();
@@ -88,6 +89,7 @@ fn message(turn: Turn<'_>) -> Json<'_> {
 pub(super) struct MessagesDecoder {
     blocks: Vec<PartialBlock>,
     stop_reason: String,
+    stop_details: Value,
     usage: Usage,
     is_complete: bool,
 }
@@ -139,6 +141,7 @@ impl Decoder for MessagesDecoder {
                 self.update_usage(&event["usage"]);
                 if let Some(reason) = event["delta"]["stop_reason"].as_str() {
                     reason.clone_into(&mut self.stop_reason);
+                    self.stop_details = event["delta"]["stop_details"].clone();
                 }
             }
             "message_stop" => {
@@ -163,7 +166,11 @@ impl Decoder for MessagesDecoder {
             _ => StopReason::EndTurn,
         };
         let blocks = self.blocks.into_iter().filter_map(PartialBlock::finish);
-        reply(model, blocks.collect(), stop, self.usage)
+        let reasons = [
+            text(&self.stop_details, "category"),
+            text(&self.stop_details, "explanation"),
+        ];
+        reply(model, blocks.collect(), stop, &reasons, self.usage)
     }
 }
 

@@ -4,15 +4,16 @@ use std::num::NonZeroU32;
 
 use serde_json::{Map, Value, json};
 
+use super::chat_message::PartialMessage;
 use super::json::{Json, object};
 use super::turns::{Part, Turn, non_blank, turns, with_result_images};
 use super::{
-    Decoder, Progress, REPLY_BYTES_MAX, append, cut_off, items, local_id, openai_usage,
-    parse_arguments, text, too_large,
+    Decoder, Progress, REPLY_BYTES_MAX, cut_off, items, local_id, openai_usage, parse_arguments,
+    stop_detail, text, too_large,
 };
 use crate::{
-    AssistantMessage, Delta, Model, ModelError, NativeTurn, OnDelta, RawJson, Reply, Request,
-    StopReason, ToolCall, Usage,
+    AssistantMessage, Model, ModelError, NativeTurn, OnDelta, RawJson, Reply, Request, StopReason,
+    ToolCall, Usage,
 };
 
 const CALLS_MAX: usize = 1024;
@@ -30,13 +31,15 @@ pub(super) fn request<'a>(model: &'a Model, request: &Request<'a>) -> Json<'a> {
     let system = non_blank(request.system).map(|it| object! {"role": "system", "content": it});
     let conversation = turns(model, request.messages)
         .into_iter()
-        .flat_map(messages);
+        .flat_map(|turn| messages(model, turn));
+    let output_tokens = model.options.output_tokens.map(NonZeroU32::get);
     object! {
         "model": model.id(),
         "stream": true,
         "stream_options": object! {"include_usage": true},
-        // More servers understand this field than its successor, `max_completion_tokens`.
-        "max_tokens": model.options.output_tokens.map(NonZeroU32::get),
+        // More servers understand this field than its successor, which OpenAI's reasoning models require.
+        "max_tokens": output_tokens.filter(|_| !model.is_openai_reasoner()),
+        "max_completion_tokens": output_tokens.filter(|_| model.is_openai_reasoner()),
         "reasoning_effort": model.options.effort.as_deref(),
         "tools": has_tools.then(|| tools.collect::<Json>()),
         "tool_choice": (has_tools && request.text_only).then_some("none"),
@@ -62,17 +65,20 @@ fn user_content(parts: Vec<Part<'_>>) -> Json<'_> {
     parts.collect()
 }
 
-fn messages(turn: Turn<'_>) -> Vec<Json<'_>> {
+fn messages<'a>(model: &Model, turn: Turn<'a>) -> Vec<Json<'a>> {
     match turn {
         Turn::User { results, parts } => {
             let parts = with_result_images(&results, parts);
+            // Mistral's templates reject a user message directly after a tool result.
+            let separator = (!results.is_empty() && !parts.is_empty() && model.is_mistral())
+                .then(|| object! {"role": "assistant", "content": "I have the results."});
             let results = results.into_iter().map(|result| {
                 object! {"role": "tool", "tool_call_id": result.id, "content": result.text}
             });
             // Many chat templates reject consecutive user messages.
             let text = (!parts.is_empty())
                 .then(|| object! {"role": "user", "content": user_content(parts)});
-            results.chain(text).collect()
+            results.chain(separator).chain(text).collect()
         }
         Turn::Native(messages) => messages.iter().map(Json::Raw).collect(),
         Turn::Foreign { text, calls } => {
@@ -92,8 +98,7 @@ fn messages(turn: Turn<'_>) -> Vec<Json<'_>> {
 
 #[derive(Default)]
 pub(super) struct ChatDecoder {
-    /// The assistant message without its tool calls.
-    message: Map<String, Value>,
+    message: PartialMessage,
     calls: Vec<PartialCall>,
     finish_reason: Option<String>,
     usage: Usage,
@@ -156,59 +161,57 @@ impl Decoder for ChatDecoder {
     fn event(&mut self, event: &Value, on_delta: &mut OnDelta<'_>) -> Result<Progress, ModelError> {
         let choice = &event["choices"][0];
         for (key, value) in choice["delta"].as_object().into_iter().flatten() {
-            match (key.as_str(), value) {
-                ("role", _) | (_, Value::Null) => {}
-                (_, Value::String(more)) if more.is_empty() => {}
-                ("tool_calls", calls) => {
-                    items(calls).iter().try_for_each(|it| self.apply_call(it))?
-                }
-                ("content" | "refusal", Value::String(more)) => {
-                    append(&mut self.message, key, more);
-                    on_delta(Delta::Text(more));
-                }
-                ("reasoning_content" | "reasoning", Value::String(more)) => {
-                    append(&mut self.message, key, more);
-                    on_delta(Delta::Thinking(more));
-                }
-                _ => match (self.message.get_mut(key), value) {
-                    (Some(Value::Array(all)), Value::Array(more)) => all.extend_from_slice(more),
-                    _ => drop(self.message.insert(key.clone(), value.clone())),
-                },
-            }
+            self.message.apply(key, value, on_delta);
+        }
+        for call in items(&choice["delta"]["tool_calls"]) {
+            self.apply_call(call)?;
         }
         if let Some(reason) = non_blank(text(choice, "finish_reason")) {
             self.finish_reason = Some(reason.to_owned());
         }
-        if let usage @ Value::Object(_) = &event["usage"] {
+        let usages = [&event["usage"], &event["x_groq"]["usage"], &choice["usage"]];
+        if let Some(usage) = usages.into_iter().find(|usage| usage.is_object()) {
             self.usage = openai_usage(
                 &usage["prompt_tokens"],
                 &usage["prompt_tokens_details"],
                 &usage["completion_tokens"],
+                &usage["total_tokens"],
             );
         }
         // The usage follows the finish reason.
         Ok(Progress::Streaming)
     }
 
+    fn done(&mut self) {
+        // Some servers send no finish reason.
+        self.finish_reason.get_or_insert_with(|| "stop".to_owned());
+    }
+
+    fn has_reached_output_limit(&self) -> bool {
+        self.finish_reason.as_deref() == Some("length")
+    }
+
     fn finish(self: Box<Self>, model: &Model) -> Result<Reply, ModelError> {
-        let mut native = Value::Object(self.message);
-        let stop = match self.finish_reason.as_deref().ok_or_else(cut_off)? {
-            "length" => StopReason::OutputLimit,
-            "content_filter" => StopReason::Refusal,
-            "error" => return Err(cut_off()),
+        let (visible, mut native) = self.message.finish();
+        let reason = self.finish_reason.ok_or_else(cut_off)?;
+        let stop = match reason.as_str() {
+            "length" | "max_tokens" | "model_length" | "model_context_window_exceeded" => {
+                StopReason::OutputLimit
+            }
+            "content_filter" | "sensitive" => StopReason::Refusal,
+            "abort" | "aborted" | "error" | "insufficient_system_resource" | "network_error" => {
+                let message = format!("the reply was interrupted with the reason `{reason}`");
+                return Err(ModelError::Internal { message });
+            }
             _ if native["refusal"].is_string() => StopReason::Refusal,
             // Some servers report `stop` despite tool calls.
             _ if !self.calls.is_empty() => StopReason::ToolUse,
             _ => StopReason::EndTurn,
         };
         let mut message = AssistantMessage {
-            text: [text(&native, "content"), text(&native, "refusal")].concat(),
+            text: visible,
             ..AssistantMessage::default()
         };
-        native["role"] = "assistant".into();
-        if native["content"].is_null() {
-            native["content"] = "".into();
-        }
         if stop == StopReason::ToolUse {
             let calls = self.calls.into_iter();
             native["tool_calls"] = calls.map(|it| it.finish(&mut message.tool_calls)).collect();
@@ -224,6 +227,7 @@ impl Decoder for ChatDecoder {
         Ok(Reply {
             message,
             stop,
+            stop_detail: stop_detail(stop, &[reason.as_str()]).filter(|_| reason != "stop"),
             usage: self.usage,
         })
     }

@@ -89,6 +89,7 @@ fn contents(turn: Turn<'_>) -> impl Iterator<Item = Json<'_>> {
 pub(super) struct GeminiDecoder {
     parts: Vec<Map<String, Value>>,
     finish_reason: Option<String>,
+    finish_message: String,
     continuation_token: Option<String>,
     usage: Usage,
     /// The usage of the requests that the current one continues.
@@ -144,8 +145,10 @@ impl Decoder for GeminiDecoder {
         }
         if let Some(reason) = candidate["finishReason"].as_str() {
             self.finish_reason = Some(reason.to_owned());
-        } else if event["promptFeedback"]["blockReason"].is_string() {
-            self.finish_reason = Some("SAFETY".to_owned());
+            text(candidate, "finishMessage").clone_into(&mut self.finish_message);
+        } else if let Some(reason) = event["promptFeedback"]["blockReason"].as_str() {
+            self.finish_reason = Some("PROMPT_BLOCKED".to_owned());
+            reason.clone_into(&mut self.finish_message);
         }
         // The final usage may follow the finish reason.
         Ok(Progress::Streaming)
@@ -165,8 +168,14 @@ impl Decoder for GeminiDecoder {
     }
 
     fn finish(mut self: Box<Self>, model: &Model) -> Result<Reply, ModelError> {
-        let stop = match self.finish_reason.as_deref().ok_or_else(cut_off)? {
-            "STOP" | "OTHER" | "FINISH_REASON_UNSPECIFIED" => StopReason::EndTurn,
+        let reason = self.finish_reason.take().ok_or_else(cut_off)?;
+        let stop = match reason.as_str() {
+            "STOP" => StopReason::EndTurn,
+            "OTHER" | "FINISH_REASON_UNSPECIFIED" => {
+                // The turn was interrupted. Without its parts, the next call repeats it.
+                self.parts.clear();
+                StopReason::Paused
+            }
             "MAX_TOKENS" | "CONTINUATION" => StopReason::OutputLimit,
             "MALFORMED_FUNCTION_CALL"
             | "MALFORMED_RESPONSE"
@@ -184,7 +193,13 @@ impl Decoder for GeminiDecoder {
         };
         self.usage += self.earlier_usage;
         let blocks = self.parts.into_iter().enumerate().map(block);
-        reply(model, blocks.collect(), stop, self.usage)
+        reply(
+            model,
+            blocks.collect(),
+            stop,
+            &[reason.as_str(), self.finish_message.as_str()],
+            self.usage,
+        )
     }
 }
 

@@ -1,7 +1,7 @@
 //! A JSON tree that borrows its content, so that encoding a request copies the conversation only once.
 
 use serde::{Serialize, Serializer};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::RawJson;
 
@@ -11,7 +11,7 @@ pub(super) enum Json<'a> {
     Borrowed(&'a Value),
     Owned(Value),
     Array(Vec<Json<'a>>),
-    Object(Vec<(&'static str, Json<'a>)>),
+    Object(Vec<(&'a str, Json<'a>)>),
     /// Leaves out the field that has this value.
     Omitted,
 }
@@ -23,6 +23,23 @@ macro_rules! object {
     };
 }
 pub(super) use object;
+
+impl<'a> Json<'a> {
+    /// Adds fields to an object. Nested objects are merged, and other values are replaced.
+    pub fn merge(&mut self, extra: &'a Map<String, Value>) {
+        let Self::Object(fields) = self else { return };
+        for (key, value) in extra {
+            let Some((_, field)) = fields.iter_mut().find(|(name, _)| *name == key.as_str()) else {
+                fields.push((key.as_str(), Self::Borrowed(value)));
+                continue;
+            };
+            match value {
+                Value::Object(nested) if matches!(field, Self::Object(_)) => field.merge(nested),
+                _ => *field = Self::Borrowed(value),
+            }
+        }
+    }
+}
 
 impl Serialize for Json<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -2,6 +2,7 @@
 
 mod anthropic;
 mod chat;
+mod chat_message;
 mod gemini;
 mod json;
 mod responses;
@@ -75,12 +76,13 @@ impl Protocol {
     }
 
     pub fn encode(self, model: &Model, request: &Request<'_>) -> Bytes {
-        let body = match self {
+        let mut body = match self {
             Self::Anthropic => anthropic::request(model, request),
             Self::Gemini => gemini::request(model, request),
             Self::Responses => responses::request(model, request),
             Self::Chat => chat::request(model, request),
         };
+        body.merge(&model.options.extra_body);
         serde_json::to_vec(&body)
             .expect("JSON is serializable")
             .into()
@@ -96,9 +98,17 @@ impl Protocol {
     }
 }
 
-/// Assembles a reply from the events of a stream. Unknown events are ignored, and unknown fields are kept.
+/// Assembles a reply from the events of a stream. Unknown events are ignored.
 pub(crate) trait Decoder: Send {
     fn event(&mut self, event: &Value, on_delta: &mut OnDelta<'_>) -> Result<Progress, ModelError>;
+
+    /// Notes that the stream has ended with `[DONE]`.
+    fn done(&mut self) {}
+
+    /// Whether the reply has ended at the output limit although the stream continues.
+    fn has_reached_output_limit(&self) -> bool {
+        false
+    }
 
     /// The request for the next part of the reply, if the provider delivers it in parts.
     fn continuation(&mut self, _first_request: &[u8]) -> Option<Bytes> {
@@ -133,6 +143,7 @@ fn reply(
     model: &Model,
     mut blocks: Vec<Block>,
     stop: StopReason,
+    reasons: &[&str],
     usage: Usage,
 ) -> Result<Reply, ModelError> {
     // The calls of an incomplete turn must not run. Only a suffix is removed, because signatures cover what precedes them.
@@ -172,8 +183,20 @@ fn reply(
     Ok(Reply {
         message,
         stop,
+        stop_detail: stop_detail(stop, reasons),
         usage,
     })
+}
+
+/// Joins the provider's reasons for an incomplete turn.
+fn stop_detail(stop: StopReason, reasons: &[&str]) -> Option<String> {
+    let reasons: Vec<_> = reasons
+        .iter()
+        .copied()
+        .filter_map(turns::non_blank)
+        .collect();
+    let is_complete = matches!(stop, StopReason::EndTurn | StopReason::ToolUse);
+    (!is_complete && !reasons.is_empty()).then(|| reasons.join(": "))
 }
 
 fn too_large() -> ModelError {
@@ -219,7 +242,7 @@ fn append(object: &mut serde_json::Map<String, Value>, key: &str, more: &str) {
 }
 
 /// OpenAI's two protocols count cached tokens as part of the input.
-fn openai_usage(input: &Value, input_details: &Value, output: &Value) -> Usage {
+fn openai_usage(input: &Value, input_details: &Value, output: &Value, total: &Value) -> Usage {
     let cache_read_tokens = count(&input_details["cached_tokens"]);
     let cache_write_tokens = count(&input_details["cache_write_tokens"]);
     Usage {
@@ -228,6 +251,7 @@ fn openai_usage(input: &Value, input_details: &Value, output: &Value) -> Usage {
             .saturating_sub(cache_write_tokens),
         cache_read_tokens,
         cache_write_tokens,
-        output_tokens: count(output),
+        // xAI and Google count reasoning only in the total.
+        output_tokens: count(output).max(count(total).saturating_sub(count(input))),
     }
 }

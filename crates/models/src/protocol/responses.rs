@@ -109,7 +109,8 @@ impl Decoder for ResponsesDecoder {
             false => self.output,
         };
         let mut parts = output.iter().flat_map(|item| items(&item["content"]));
-        let stop = match text(&response["incomplete_details"], "reason") {
+        let reason = text(&response["incomplete_details"], "reason");
+        let stop = match reason {
             "content_filter" => StopReason::Refusal,
             _ if response["status"] == "incomplete" => StopReason::OutputLimit,
             _ if parts.any(|part| part["type"] == "refusal") => StopReason::Refusal,
@@ -120,8 +121,15 @@ impl Decoder for ResponsesDecoder {
             &usage["input_tokens"],
             &usage["input_tokens_details"],
             &usage["output_tokens"],
+            &usage["total_tokens"],
         );
-        reply(model, output.into_iter().map(block).collect(), stop, usage)
+        reply(
+            model,
+            output.into_iter().map(block).collect(),
+            stop,
+            &[reason],
+            usage,
+        )
     }
 }
 

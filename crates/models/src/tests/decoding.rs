@@ -5,7 +5,7 @@ use serde_json::json;
 use super::*;
 use crate::{ModelError, Reply, StopReason};
 
-fn decode(models: &Models, name: &str, events: &[Value]) -> Result<Reply, ModelError> {
+pub(super) fn decode(models: &Models, name: &str, events: &[Value]) -> Result<Reply, ModelError> {
     let model = models.resolve(Some(name)).unwrap();
     let mut decoder = model.provider.protocol.decoder();
     for event in events {
@@ -14,7 +14,7 @@ fn decode(models: &Models, name: &str, events: &[Value]) -> Result<Reply, ModelE
     decoder.finish(&model)
 }
 
-fn offline() -> Models {
+pub(super) fn offline() -> Models {
     models_at("http://127.0.0.1:1", KEY, json!({}))
 }
 

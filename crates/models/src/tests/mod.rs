@@ -3,6 +3,7 @@
 mod calls;
 mod configuration;
 mod decoding;
+mod providers;
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
 //! Packs: the blobs that hold the contents of workspace files.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use storage::BlobId;
 
@@ -27,7 +28,9 @@ impl Pack {
             "the contents exceed the maximum pack size"
         );
         let blob = Bytes::from([MAGIC, contents].concat());
-        let id = BlobId::of(&blob);
+        // This library has vector code for CPUs without SHA instructions, unlike the one behind `BlobId::of`.
+        let hash = digest(&SHA256, &blob);
+        let id = BlobId(hash.as_ref().try_into().expect("a SHA-256 has 32 bytes"));
         Self { id, blob }
     }
 
@@ -73,6 +76,7 @@ mod tests {
     fn checks_prefix_and_clamps_reads() {
         let pack = Pack::new(b"abc");
         assert_eq!(pack.blob(), "mcpv8pakabc");
+        assert_eq!(pack.id(), BlobId::of(pack.blob()));
         assert_eq!(pack.part(1, usize::MAX), "bc");
         assert_eq!(pack.part(usize::MAX, 1), "");
         assert!(Pack::of_blob(pack.id(), "a delta".into()).is_none());

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 
 use common::util::hex;
-use sha2::{Digest as _, Sha256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 use super::{Change, ChangeKind, FileInputs, FilePath};
 use crate::blobs::{PACK_BYTES_MAX, Pack};
@@ -45,7 +45,7 @@ impl<F: FnMut(Pack) -> io::Result<()>> Packer<F> {
         mode: Option<u32>,
         modified_ms: Option<u64>,
     ) -> io::Result<u64> {
-        let (mut parts, mut hash, mut bytes) = (Vec::new(), Sha256::new(), 0);
+        let (mut parts, mut hash, mut bytes) = (Vec::new(), Context::new(&SHA256), 0);
         loop {
             let offset = self.open.len();
             let capacity = PACK_BYTES_MAX - offset;
@@ -61,7 +61,7 @@ impl<F: FnMut(Pack) -> io::Result<()>> Packer<F> {
             }
             parts.push((self.close()?.id(), offset, length));
         }
-        let tag = hex::encode(&hash.finalize()).into();
+        let tag = hex::encode(hash.finish().as_ref()).into();
         self.add(
             path,
             ChangeKind::File {

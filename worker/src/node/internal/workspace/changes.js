@@ -24,6 +24,13 @@ const placeOf = (path, last) => {
 
 /** Makes the directories that lead to a path. @param {string} path */
 const makeWay = (path) => {
+  try {
+    // Usually they exist, and one lookup is enough.
+    const { node, hasSlash } = placeOf(path, NAME);
+    if (!hasSlash || node?.entries) return;
+  } catch {
+    // The loop reports any failure other than a missing directory.
+  }
   for (let end = StringPrototypeIndexOf(path, "/"); end !== -1; end = StringPrototypeIndexOf(path, "/", end + 1)) {
     const directory = StringPrototypeSlice(path, 0, end);
     const { node } = placeOf(directory, FOLLOW);

@@ -277,10 +277,15 @@ const share = (contents, packed) => {
   needRoom(bytes);
   contents.packed = [];
   for (let i = 0; i < packed.length; i++) extents.add(contents.packed, packed[i]);
+  // Most files have one extent, and an array that has grown reserves space for 17.
+  if (contents.packed.length === 1) contents.packed = [contents.packed[0]];
   contents.size = packed.length > 0 ? packed[packed.length - 1].end : 0;
   hold(contents, bytes);
 };
 exports.share = share;
+
+/** Lets consecutive files share one copy of their pack's name. */
+let lastPack = "";
 
 /**
  * Contents that the node has.
@@ -292,7 +297,8 @@ exports.stored = (parts) => {
   let end = 0;
   for (let i = 0; i < parts.length; i++) {
     const { 0: name, 1: offset, 2: length } = parts[i];
-    if (length > 0) append(packed, { start: end, end: (end += length), pack: name, offset });
+    if (name !== lastPack) lastPack = name;
+    if (length > 0) append(packed, { start: end, end: (end += length), pack: lastPack, offset });
   }
   share(contents, packed);
   return contents;

@@ -140,6 +140,7 @@ fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
         .chain(variables)
         .chain(guests)
         .chain(&spec.hidden_directories)
+        .chain(&spec.workspace_links)
         .any(|text| text.contains('\0'))
     {
         NUL
@@ -245,6 +246,9 @@ impl Builder {
         }
         for directory in &spec.hidden_directories {
             self.add(["--remount-ro", directory.as_str()]);
+        }
+        for link in &spec.workspace_links {
+            self.add(["--symlink", WORKSPACE, link.as_str()]);
         }
         // The first two have no size limit. In `/proc`, the command could lower its OOM score.
         for directory in ["/", "/dev", "/proc"] {

@@ -31,6 +31,8 @@ pub struct CommandSpec {
     pub extra_mounts: Vec<ExtraMount>,
     /// Directories in the sandbox that appear empty, except for the extra mounts beneath them.
     pub hidden_directories: Vec<String>,
+    /// Paths in the sandbox that become links to [`WORKSPACE`]. They must lie outside all mounts.
+    pub workspace_links: Vec<String>,
     /// The `allow_net` lists of the session and the request. Each narrows `[commands] allow-net`.
     pub host_lists: Vec<Vec<String>>,
     /// Records that the command is about to use the network.
@@ -50,6 +52,7 @@ impl CommandSpec {
             workspace,
             extra_mounts: Vec::new(),
             hidden_directories: Vec::new(),
+            workspace_links: Vec::new(),
             host_lists: Vec::new(),
             before_connect: None,
             lease: TaskLease::default(),

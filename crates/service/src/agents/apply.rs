@@ -211,6 +211,7 @@ impl Agents {
         Ok(Workspace {
             project: settings.project,
             template: settings.template_heap,
+            excluded: settings.excluded,
             base: HeapId::from_bytes(&record.base_heap),
             head: HeapId::from_bytes(&session.heap_id),
         })

@@ -17,6 +17,7 @@ use super::{
     Agent, AgentFork, AgentMessage, Agents, CreatedAgent, Error, ForkOrigin, LoopInput, NewAgent,
     audit, transcript,
 };
+use crate::projects::ExcludedPaths;
 use crate::run::ExecutionRequest;
 use crate::sessions::Point;
 use crate::tasks::{NewTask, TaskId};
@@ -51,6 +52,7 @@ impl Agents {
             project: new.project.clone(),
             forked_from: None,
             template_heap: None,
+            excluded: ExcludedPaths::default(),
             records_applies: self.state().member_below(PROJECT_GUARDS).is_none(),
             run_options,
             warnings: Vec::new(),

@@ -1,5 +1,6 @@
 //! Prepares a new agent's workspace and first event.
 
+use cluster::state::PROJECT_ENVIRONMENTS;
 use common::caller::Caller;
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
@@ -9,7 +10,7 @@ use models::Model;
 use super::events::{LogEntry, StoredEvent};
 use super::record::AgentSettings;
 use super::reservation::workspace_name;
-use super::{Agents, Budget, Error, NewAgent, prompt, tools};
+use super::{AgentWarning, Agents, Budget, Error, NewAgent, prompt, tools};
 use crate::allowlists::Allowlists;
 use crate::run::{ExecutionRequest, Language};
 use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, SessionOptions, Target};
@@ -71,18 +72,31 @@ impl Agents {
         draft
     }
 
+    /// Returns notes for the model.
     async fn copy_project(
         &self,
         caller: &Caller,
         project: &str,
         session: &str,
-    ) -> Result<(), Error> {
+        settings: &mut AgentSettings,
+    ) -> Result<Vec<String>, Error> {
         self.settle_project(project).await?;
-        Box::pin(self.0.projects.copy_into(caller, project, session)).await?;
+        // An older member would apply changes in the copies of ignored files to the project.
+        let may_copy_ignored = self.state().member_below(PROJECT_ENVIRONMENTS).is_none();
+        let copy = Box::pin(
+            self.0
+                .projects
+                .copy_into(caller, project, session, may_copy_ignored),
+        )
+        .await?;
+        settings.excluded = copy.excluded;
+        for message in copy.warnings {
+            settings.warn(AgentWarning::new("copy_incomplete", message));
+        }
         if self.may_run_commands(caller) {
             Box::pin(self.create_repository(caller, session)).await?;
         }
-        Ok(())
+        Ok(copy.notes)
     }
 
     /// Fills a new workspace and writes the first event.
@@ -97,11 +111,14 @@ impl Agents {
     ) -> Result<Draft, Error> {
         let (parts, config, session) = (&self.0.parts, &self.0.config.agents, workspace_name(id));
         // What the model must know about this workspace.
-        let notes: Vec<String> = Vec::new();
+        let mut notes: Vec<String> = Vec::new();
         if let Some(project) = &new.project {
             let sessions = parts.executions.sessions()?;
             settings.template_heap = sessions.info(caller, &session).await?.heap;
-            match self.copy_project(caller, project, &session).await {
+            match self
+                .copy_project(caller, project, &session, &mut settings)
+                .await
+            {
                 // The original error advises migrating a session that is about to be deleted.
                 Err(error)
                     if error.code() == ErrorCode::EngineUnavailable
@@ -110,15 +127,17 @@ impl Agents {
                     let name = new.template.unwrap_or_else(|| DEFAULT_TEMPLATE.to_owned());
                     return Err(Error::OldTemplate { name });
                 }
-                copied => copied?,
+                copied => notes.extend(copied?),
             }
         }
-        let heap = parts
-            .executions
-            .sessions()?
-            .info(caller, &session)
-            .await?
-            .heap;
+        // The diff starts before the setup command, at the files that the project really has.
+        let sessions = parts.executions.sessions()?;
+        let base_heap = sessions.info(caller, &session).await?.heap;
+        let mut heap = base_heap;
+        if let Some(note) = Box::pin(self.run_setup(caller, &session, &mut settings)).await? {
+            notes.push(note);
+            heap = sessions.info(caller, &session).await?.heap;
+        }
         let instructions = match heap {
             Some(_) => Box::pin(self.instructions(caller, &session)).await?,
             None => None,
@@ -137,7 +156,7 @@ impl Agents {
         Ok(Draft {
             session_id: session_id.to_vec(),
             settings,
-            base_heap: HeapId::to_record(heap),
+            base_heap: HeapId::to_record(base_heap),
             history: vec![LogEntry {
                 time_ms,
                 heap,

@@ -29,6 +29,7 @@ mod record;
 mod report;
 mod reservation;
 mod run_options;
+mod setup;
 mod tool_calls;
 mod tools;
 mod transcript;

@@ -12,12 +12,13 @@ use serde::{Deserialize, Serialize};
 use super::events::StoredEvent;
 use super::transcript::Spending;
 use super::{Agent, AgentStatus, AgentWait, AgentWarning, Budget, Error, ForkOrigin};
+use crate::projects::ExcludedPaths;
 use crate::sessions::HeapId;
 
 /// Maximum length of a text in the summary. Even with every byte escaped, the summary fits its record.
 const TEXT_BYTES_MAX: usize = 4096;
-/// Maximum size of an agent's warnings as JSON, which leaves space for its other settings.
-const WARNINGS_BYTES_MAX: usize = 16 << 10;
+/// Maximum size of an agent's settings with its warnings, which leaves space in the record for a fork's origin.
+const SETTINGS_BYTES_MAX: usize = 27 << 10;
 
 /// What an agent was created with. It never changes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -31,6 +32,9 @@ pub(super) struct AgentSettings {
     /// The workspace's heap before the project was copied into it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template_heap: Option<HeapId>,
+    /// The ignored files that were copied from the project.
+    #[serde(default, skip_serializing_if = "ExcludedPaths::is_empty")]
+    pub excluded: ExcludedPaths,
     /// Whether all nodes recorded their applies when the agent was created.
     #[serde(default)]
     pub records_applies: bool,
@@ -45,7 +49,7 @@ impl AgentSettings {
     /// Adds a warning for the caller. One that does not fit the record is only logged.
     pub fn warn(&mut self, mut warning: AgentWarning) {
         warning.message = excerpt(&warning.message);
-        if encode(&self.warnings).len() + encode(&warning).len() <= WARNINGS_BYTES_MAX {
+        if encode(&*self).len() + encode(&warning).len() <= SETTINGS_BYTES_MAX {
             self.warnings.push(warning);
         } else {
             tracing::warn!(?warning, "an agent has too many warnings");

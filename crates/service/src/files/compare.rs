@@ -171,6 +171,15 @@ impl Files {
 
     /// Lists the files and symbolic links of a heap that the caller is known to have access to.
     pub(crate) async fn listing(&self, heap: Option<HeapId>) -> Result<Listing, Error> {
+        self.listing_without(heap, &[]).await
+    }
+
+    /// Like [`Self::listing`], but may omit the directories in `skipped`: names, or paths with a leading slash.
+    pub(crate) async fn listing_without(
+        &self,
+        heap: Option<HeapId>,
+        skipped: &[String],
+    ) -> Result<Listing, Error> {
         if heap.is_none() {
             return Ok(Listing::new());
         }
@@ -179,7 +188,9 @@ impl Files {
             deep: true,
             all_contents: true,
         };
-        let (look, terms) = self.inspection(query.json());
+        let mut query = serde_json::json!(query);
+        query["skip"] = serde_json::json!(skipped);
+        let (look, terms) = self.inspection(query.to_string());
         let done = self.sessions()?.inspect_at(None, heap, look, Some(terms));
         let found = FileLookup::parse_all(&Box::pin(done).await?)?.pop();
         let entries = match found.ok_or(Refusal::NoFiles)? {

@@ -31,7 +31,7 @@ pub use self::patch_limits::PatchOmission;
 pub use self::upload::{Upload, UploadFormat};
 use super::executions::Executions;
 use super::run::{ExecutionRequest, Language};
-use super::sessions::{self, HeapInspection, Sessions, Target};
+use super::sessions::{self, HeapId, HeapInspection, Sessions, Target};
 use super::workspace::{
     Change, ChangeKind, Conditions, ContentTag, Entry, FileInputs, FileLookup, FilePath, FileQuery,
     Refusal, RunFileRequest, Workspaces,
@@ -91,11 +91,11 @@ impl Files {
         }
     }
 
-    fn sessions(&self) -> Result<&Sessions, Error> {
+    pub(crate) fn sessions(&self) -> Result<&Sessions, Error> {
         Ok(self.sessions.as_ref().ok_or(sessions::Error::Off)?)
     }
 
-    fn workspaces(&self) -> &Workspaces {
+    pub(crate) fn workspaces(&self) -> &Workspaces {
         self.executions.runs().workspaces()
     }
 
@@ -249,6 +249,31 @@ impl Files {
         self.change(caller, target, "remove", brought)
             .await
             .map(drop)
+    }
+
+    /// Applies changes whose packs are already stored, and then runs `code`. Returns the new heap.
+    pub(crate) async fn commit_inputs(
+        &self,
+        caller: &Caller,
+        session: &str,
+        code: String,
+        brought: FileInputs,
+    ) -> Result<Option<HeapId>, Error> {
+        let request = ExecutionRequest {
+            code,
+            language: Language::JavaScript,
+            files: Some(Arc::new(RunFileRequest {
+                brought,
+                ..RunFileRequest::default()
+            })),
+            target: Some(Target::Session(caller.name(session))),
+            ..ExecutionRequest::new(caller)
+        };
+        let execution = Box::pin(self.executions.run(request, None)).await?;
+        match execution.reply.error {
+            None => Ok(execution.position.and_then(|position| position.heap)),
+            Some(error) => Err(Error::of_run(FilePath::workspace(), error)),
+        }
     }
 
     /// Applies changes to the workspace as a run. Returns whether a file was created.

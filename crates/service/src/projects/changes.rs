@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
-use super::copy::DEPENDENCIES;
 use super::directory::{is_git_path, is_plain_path, is_staging_path};
 use super::history::ChangeSet;
 use super::ignore::{PathFilter, WorkspaceRules};
 use super::repository::{self, INDEX_BYTES_MAX, RULES_BYTES_MAX};
 use super::{Error, Projects, Workspace, blocking};
 use crate::diff::{FileChange, FileKind, FileVersion, Listing, differing_entries, is_unchanged};
+use crate::run::DEPENDENCY_DIRECTORIES;
 use crate::workspace::Entry;
 
 /// The result of comparing a workspace with its starting state.
@@ -32,7 +32,7 @@ fn is_linked(start: &Listing, path: &str) -> bool {
         let target = start
             .get(&path[..end])
             .and_then(|entry| entry.target.as_deref());
-        DEPENDENCIES.contains(&file_name(&path[..end]))
+        DEPENDENCY_DIRECTORIES.contains(&file_name(&path[..end]))
             && target.is_some_and(|target| target.starts_with("/mnt/"))
     })
 }
@@ -48,8 +48,9 @@ impl Projects {
         if workspace.head == workspace.base && applied.changes.is_empty() {
             return Ok(Comparison::default());
         }
-        let mut before = Box::pin(self.files.listing(workspace.base)).await?;
-        let after = Box::pin(self.files.listing(workspace.head)).await?;
+        let skipped = workspace.excluded.literals();
+        let mut before = Box::pin(self.files.listing_without(workspace.base, &skipped)).await?;
+        let after = Box::pin(self.files.listing_without(workspace.head, &skipped)).await?;
         // The project never had a template's files. One that the agent changes is therefore a new file.
         let mut template = Box::pin(self.files.listing(workspace.template)).await?;
         template.retain(|path, entry| {
@@ -72,7 +73,10 @@ impl Projects {
             if is_git_path(path) {
                 continue;
             }
-            if is_linked(&before, path) || is_staging_path(path) {
+            if workspace.excluded.contains(path)
+                || is_linked(&before, path)
+                || is_staging_path(path)
+            {
                 omitted.extend(new.map(|_| path.clone()));
             } else if !is_plain_path(path) {
                 // The paths come from a worker, which is not trusted.

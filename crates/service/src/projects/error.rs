@@ -30,6 +30,14 @@ pub enum Error {
         /// The limit.
         bytes_max: u64,
     },
+    /// The ignored files to copy are too many to search for or to record.
+    #[error(
+        "copying the project's ignored files involves {count} separate paths, which is too many"
+    )]
+    TooManyIgnored {
+        /// The number of paths.
+        count: usize,
+    },
     /// The changes overlap with the project's own.
     #[error(
         "nothing was written, because the project has overlapping changes in {} of the files: {:?}",
@@ -86,7 +94,7 @@ impl CallerError for Error {
     fn code(&self) -> ErrorCode {
         match self {
             Self::NotConfigured | Self::NotFound { .. } => ErrorCode::ProjectNotFound,
-            Self::TooLarge { .. } => ErrorCode::ProjectTooLarge,
+            Self::TooLarge { .. } | Self::TooManyIgnored { .. } => ErrorCode::ProjectTooLarge,
             Self::Conflict { .. } | Self::Contested { .. } | Self::Io { .. } => {
                 ErrorCode::ProjectConflict
             }
@@ -102,6 +110,9 @@ impl CallerError for Error {
             Self::NotFound { .. } => "a project is a directory directly under PROJECTS_PATH",
             Self::TooLarge { .. } => {
                 "list large files in .gitignore, or raise `project-mb` in the [agents] table"
+            }
+            Self::TooManyIgnored { .. } => {
+                "in `copy-ignored` of [agents.environments], name whole directories, or exclude files with `!`"
             }
             Self::Conflict { .. } => {
                 "make those lines agree in the project or the workspace, or undo the apply that wrote them"

@@ -29,6 +29,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
+use self::copy::Copies;
+pub(crate) use self::copy::ExcludedPaths;
+pub use self::copy::{CopyPreview, preview_copy};
 use self::directory::ProjectDirectory;
 pub(crate) use self::editor::{ApplyId, ChangedPaths, ProjectEditor};
 pub use self::error::Error;
@@ -50,6 +53,7 @@ pub struct Projects {
     root: Option<PathBuf>,
     bytes_max: u64,
     comparisons: Arc<Semaphore>,
+    copies: Arc<Copies>,
 }
 
 /// A directory that an agent can work on.
@@ -77,6 +81,7 @@ pub(crate) struct Workspace {
     /// The state in which the agent started.
     pub base: Option<HeapId>,
     pub head: Option<HeapId>,
+    pub excluded: ExcludedPaths,
 }
 
 /// Where a diff starts.
@@ -99,6 +104,7 @@ impl Projects {
             root: (mounts.find(|it| it.name == MOUNT)).map(|it| it.directory.clone()),
             bytes_max: config.agents.project_bytes_max(),
             comparisons: Arc::new(Semaphore::new(COMPARISONS_MAX)),
+            copies: Arc::new(Copies::new(config)),
         }
     }
 

@@ -37,6 +37,9 @@ mod template;
 mod types;
 
 pub use self::commands::{Commands, CommandsError};
+pub(crate) use self::commands::{
+    DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER, project_locations,
+};
 pub use crate::allowlists::{Allowlists, ToolListError};
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};

@@ -2,8 +2,8 @@
 
 use std::io::{self, Read};
 
-use common::util::hex;
 use aws_lc_rs::digest::{Context, SHA256};
+use common::util::hex;
 
 use super::{Change, ChangeKind, FileInputs, FilePath};
 use crate::blobs::{PACK_BYTES_MAX, Pack};

@@ -94,7 +94,11 @@ impl Workspaces {
         let (_, blobs) = self.0.node.as_ref().ok_or(sessions::Error::Off)?;
         let references = blobs.reference_guard();
         let kept = packs.try_for_each_concurrent(CONCURRENT_STORES_MAX, |pack| async move {
-            let put = blobs.put_as(pack.id(), pack.blob().clone(), Instant::now() + STORE_TIMEOUT);
+            let put = blobs.put_as(
+                pack.id(),
+                pack.blob().clone(),
+                Instant::now() + STORE_TIMEOUT,
+            );
             put.await.map_err(sessions::Error::not_durable)?;
             self.cache_pack(&pack);
             Ok(())

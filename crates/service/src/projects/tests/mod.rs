@@ -274,24 +274,3 @@ fn only_plain_directories_are_projects() {
         assert!(matches!(opened, Err(Error::NotFound { .. })), "{name}");
     }
 }
-
-#[test]
-fn ignored_dependencies_are_linked_at_any_depth() {
-    let files = tree(&[
-        (".gitignore", "node_modules/\n/build\n"),
-        ("node_modules/a/node_modules/b/index.js", ""),
-        ("packages/web/package.json", ""),
-        ("packages/web/node_modules/c/index.js", ""),
-        ("api/.venv/.gitignore", "*"),
-        ("api/main.py", ""),
-        ("build/node_modules/d/index.js", ""),
-        (".venv/committed.py", ""),
-    ]);
-    let directory = tempfile::tempdir().unwrap();
-    let shop = project(directory.path(), "shop", &files);
-    let paths = copy::tracked_paths(&shop, 1 << 20).unwrap();
-    assert_eq!(
-        copy::linked_dependencies(&shop, &paths).unwrap(),
-        ["node_modules", "api/.venv", "packages/web/node_modules"]
-    );
-}

@@ -273,7 +273,11 @@ impl LiveCommands {
             before_connect: Some(record_side_effect(calls, log_entry)),
             ..CommandSpec::new(command.program, command.args, checkout.workspace())
         };
-        let spec = super::project_mounts::restrict(spec, config, workspace.projects.clone()).await;
+        let project = command
+            .project
+            .and_then(|path| self.node.project_directory(&path, &workspace.projects));
+        let spec =
+            super::project_mounts::arrange(spec, config, workspace.projects.clone(), project).await;
         let spec = spec.map_err(|error| CommandFailure::new("EIO", &error))?;
         match self.node.sandbox.spawn(spec).await {
             Ok(command) => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cluster::node::Cluster;
 use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
 use commands::{ExtraMount, Sandbox};
-use common::config::CommandsConfig;
+use common::config::{CommandsConfig, ProjectAccess};
 use common::erased::{self, spawn_blocking};
 
 use super::CommandsError;
@@ -19,7 +19,16 @@ use crate::workspace::Workspaces;
 /// How often checkouts are compared with their sessions.
 const SWEEP_PERIOD: Duration = Duration::from_secs(2);
 /// The directories of a project that a workspace may link to instead of copying them.
-const DEPENDENCY_DIRECTORIES: [&str; 2] = ["node_modules", ".venv"];
+pub(crate) const DEPENDENCY_DIRECTORIES: [&str; 2] = ["node_modules", ".venv"];
+/// The file that marks a Python virtual environment of any name.
+pub(crate) const VENV_MARKER: &str = "pyvenv.cfg";
+/// In a dependency directory whose packages are links, the link to the project's directory.
+pub(crate) const ORIGINAL_LINK: &str = ".mcp-v8-original";
+const DEPENDENCY_LINKS: [&str; 3] = [
+    DEPENDENCY_DIRECTORIES[0],
+    DEPENDENCY_DIRECTORIES[1],
+    ORIGINAL_LINK,
+];
 const DEPENDENCY_MOUNTS_MAX: usize = 64;
 const PROJECTS_MOUNT: &str = "projects";
 
@@ -29,7 +38,7 @@ pub struct Commands {
     pub(super) checkouts: Checkouts,
     pub(super) workspaces: Workspaces,
     cluster: Option<Cluster>,
-    /// The host directory of the `projects` mount, unless commands see all of it anyway.
+    /// The host directory of the `projects` mount.
     projects: Option<PathBuf>,
     last_run: AtomicU64,
 }
@@ -49,7 +58,7 @@ impl Runs {
             idle_bytes_max: config.checkout_cache_bytes,
         };
         let mut mounts = inner.config.workspace.mounts.iter();
-        let projects = mounts.find(|it| it.name == PROJECTS_MOUNT && !config.mounts.contains(it));
+        let projects = mounts.find(|it| it.name == PROJECTS_MOUNT);
         let commands = Arc::new(Commands {
             checkouts: Checkouts::new(directory, settings)?,
             workspaces: inner.workspaces.clone(),
@@ -116,12 +125,24 @@ impl Commands {
         CheckoutKey::Run(self.last_run.fetch_add(1, Ordering::Relaxed))
     }
 
+    /// Where this node would have the project that a worker names.
+    pub(super) fn project_directory(&self, path: &str, access: &ProjectAccess) -> Option<PathBuf> {
+        let name = Path::new(path).file_name()?.to_str()?;
+        let projects = self.projects.as_ref()?;
+        (cluster::state::is_name(name) && access.allows(name)).then(|| projects.join(name))
+    }
+
     /// The installed dependencies of projects that the checkout links to, as read-only mounts.
     pub(super) async fn dependency_mounts(&self, checkout: &Checkout) -> Vec<ExtraMount> {
-        let Some(projects) = self.projects.clone() else {
+        let sees_all = self
+            .config()
+            .mounts
+            .iter()
+            .any(|mount| mount.name == PROJECTS_MOUNT);
+        let Some(projects) = self.projects.clone().filter(|_| !sees_all) else {
             return Vec::new();
         };
-        let mut targets = checkout.symlink_targets(&DEPENDENCY_DIRECTORIES);
+        let mut targets = checkout.symlink_targets(&DEPENDENCY_LINKS);
         targets.sort_unstable();
         targets.dedup();
         let targets: Vec<_> = targets
@@ -151,7 +172,11 @@ fn dependency_mount(projects: &Path, target: String) -> Option<ExtraMount> {
         .iter()
         .any(|name| relative.ends_with(name));
     let host = projects.canonicalize().ok()?.join(relative);
-    let is_valid = is_plain && is_dependency && host.canonicalize().ok()? == host && host.is_dir();
+    let is_venv = relative.components().count() > 1 && host.join(VENV_MARKER).is_file();
+    let is_valid = is_plain
+        && (is_dependency || is_venv)
+        && host.canonicalize().ok()? == host
+        && host.is_dir();
     is_valid.then_some(ExtraMount {
         host,
         guest: target,

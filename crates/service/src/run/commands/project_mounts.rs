@@ -8,20 +8,24 @@ use common::config::{CommandsConfig, ProjectAccess};
 use common::erased::spawn_blocking;
 
 /// Covers each view of the projects directory, and mounts the readable projects again. A project that is created
-/// while the command runs therefore stays hidden.
-pub(super) async fn restrict(
+/// while the command runs therefore stays hidden. Then redirects the path of the workspace's own `project`.
+pub(super) async fn arrange(
     mut spec: CommandSpec,
     config: &CommandsConfig,
     access: ProjectAccess,
+    project: Option<PathBuf>,
 ) -> io::Result<CommandSpec> {
     let views = host_views(config);
     let restricted = spawn_blocking(move || -> io::Result<CommandSpec> {
         if let Some(root) = access.restricted_root() {
             spec.extra_mounts
                 .retain(|mount| access.allows_path(&root, &mount.host));
-            for view in views {
-                restrict_view(&mut spec, view, &root, &access)?;
+            for view in &views {
+                restrict_view(&mut spec, view.clone(), &root, &access)?;
             }
+        }
+        if let Some(project) = project {
+            super::project_path::redirect(&mut spec, &project, &views)?;
         }
         Ok(spec)
     });

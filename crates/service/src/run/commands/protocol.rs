@@ -51,6 +51,8 @@ pub(super) struct CommandLine {
     pub args: Vec<String>,
     pub cwd: String,
     pub env: Vec<(String, String)>,
+    /// The path of the project that the workspace is a copy of. Code can change it, so only its last name is used.
+    pub project: Option<String>,
 }
 
 /// The events that the worker waits for, besides the end of the command.

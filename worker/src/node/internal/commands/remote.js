@@ -8,6 +8,7 @@ const { currentVersion, describe, isCurrent } = require("internal:commands/descr
 const { cwd } = require("internal:cwd");
 // Creates the standard directories.
 require("internal:workspace");
+const { root } = require("internal:workspace/paths");
 
 /**
  * @typedef {object} CommandOptions
@@ -79,6 +80,8 @@ exports.RemoteCommand = class {
       // The sandbox sets PWD to this text, so it must not contain `.` components.
       cwd: text(directory.startsWith("/") ? directory : `${cwd()}/${directory}`).replace(/\/\.?(?=\/|$)/g, "") || "/",
       env: Object.entries(env).map((variable) => variable.map(text)),
+      // The node creates this link when it copies a project.
+      project: root.entries.get(".project")?.target?.toWellFormed(),
     };
   }
 

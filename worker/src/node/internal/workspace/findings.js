@@ -75,7 +75,7 @@ const entryOf = (itself, path, name, withContents) => {
 
 /**
  * Returns, as JSON, the entry at each path and its children or, with `deep`, its descendants. Directories with a name
- * in `skip` are listed but not entered.
+ * in `skip` are listed but not entered. There, a leading slash marks a path below the listed directory.
  * @param {{ paths: string[], deep: boolean, all_contents: boolean, skip?: string[] }} query
  */
 exports.find = (query) => {
@@ -92,7 +92,7 @@ exports.find = (query) => {
       for (let i = 0; i < children.length; i++) {
         const { 0: name, 1: node } = children[i];
         below[below.length] = entryOf(node, `${top}/${before}${name}`, before + name, allContents);
-        if (deep && node.entries !== null && !isSkipped[name]) walk(`${before}${name}/`);
+        if (deep && node.entries !== null && !isSkipped[name] && !isSkipped[`/${before}${name}`]) walk(`${before}${name}/`);
       }
     };
     try {

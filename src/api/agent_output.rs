@@ -51,7 +51,8 @@ pub struct EventsQuery {
 /// Sends server-sent events, until the agent is deleted. Stored events are named after their `type` and have their
 /// `seq` as id, so `Last-Event-ID` resumes the stream on any node. A `status` event follows once the stream has caught
 /// up, and at each change of status. `delta` events carry the model's text while it streams; only the node that runs
-/// the agent sends them, and the `turn` event repeats the whole text.
+/// the agent sends them, and the `turn` event repeats the whole text. `output` events carry the lines that a running
+/// `bash` or `run_js` call prints, on any node.
 #[utoipa::path(
     get,
     path = "/api/agents/{id}/events",
@@ -64,7 +65,8 @@ pub struct EventsQuery {
     ),
     responses(
         (status = 200, description =
-            "An event stream. The data is an Agent for `status`, an AgentDelta for `delta`, and otherwise an AgentEvent",
+            "An event stream. The data is an Agent for `status`, an AgentDelta for `delta`, an AgentOutput for `output`, \
+             and otherwise an AgentEvent",
             content_type = "text/event-stream", body = String,
             example = "event: delta\ndata: {\"turn\":1,\"kind\":\"text\",\"text\":\"Looking\"}\n\n"),
         ReadProblems,
@@ -100,6 +102,7 @@ fn to_sse_event(update: AgentUpdate) -> SseEvent {
             .id(event.seq.to_string())
             .json_data(event),
         AgentUpdate::Status(agent) => sse.event("status").json_data(agent),
+        AgentUpdate::Output(output) => sse.event("output").json_data(output),
         AgentUpdate::Delta(delta) => sse.event("delta").json_data(delta),
     };
     sse.expect("event bodies always serialize to JSON")

@@ -72,6 +72,9 @@ pub const IMPORT_PINS: u32 = 10;
 /// The level at which members apply the run options in an agent's settings.
 pub const AGENT_RUN_OPTIONS: u32 = 10;
 
+/// The level at which members read the images, interrupts and retained messages in an agent's events.
+pub const AGENT_INPUTS: u32 = 10;
+
 /// The level from which every node keeps a workspace's copies of ignored files out of diffs and applies.
 pub const PROJECT_ENVIRONMENTS: u32 = 10;
 

@@ -177,6 +177,7 @@ impl Services {
             Files::new(executions.clone(), sessions.clone()),
         );
         let parts = AgentParts {
+            quotas: quotas.clone(),
             audit: audit.clone(),
             cluster: cluster.clone(),
             blobs: blobs.clone(),

@@ -1,5 +1,7 @@
 //! The arguments of `mcp-v8 agent`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 use service::agents::Budget;
 
@@ -33,6 +35,9 @@ pub enum AgentCommand {
     Run {
         /// What the agent should do, or `-` for standard input
         prompt: String,
+        /// Attach a PNG, JPEG, GIF or WebP image; repeat for more
+        #[arg(long, value_name = "FILE")]
+        image: Vec<PathBuf>,
         /// Work on a copy of this project [default: start without files]
         #[arg(long, value_name = "NAME")]
         project: Option<String>,
@@ -61,6 +66,12 @@ pub enum AgentCommand {
         agent: String,
         /// The message, or `-` for standard input
         text: String,
+        /// Attach a PNG, JPEG, GIF or WebP image; repeat for more
+        #[arg(long, value_name = "FILE")]
+        image: Vec<PathBuf>,
+        /// Stop the running command, so that the agent reads the message at once
+        #[arg(long)]
+        interrupt: bool,
         #[command(flatten)]
         budget: BudgetArgs,
         #[command(flatten)]
@@ -121,7 +132,7 @@ pub enum AgentCommand {
 /// The options of the commands that set an agent to work.
 #[derive(Debug, Args)]
 pub struct StartArgs {
-    /// Print the agent's id and exit without waiting
+    /// Print the agent's id and exit without following its work
     #[arg(long, short)]
     pub detach: bool,
     /// Make the command safe to retry: the server acts only once for this key

@@ -78,6 +78,7 @@ async fn read(
             };
             match name {
                 "delta" => transcript.delta(&serde_json::from_str(data)?)?,
+                "output" => transcript.output(&serde_json::from_str(data)?)?,
                 "status" => {
                     let agent: Agent = serde_json::from_str(data)?;
                     match &agent.waiting {

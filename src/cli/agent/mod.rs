@@ -4,15 +4,17 @@ mod args;
 mod follow;
 mod text;
 
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
+use std::path::PathBuf;
 
 use anyhow::Context as _;
 use axum::http::Method;
 use serde::Serialize;
 use service::agents::{
-    Agent, AgentFork, AgentList, AgentLog, AgentMessage, AgentReport, AgentStatus, AppliedChanges,
-    NewAgent,
+    Agent, AgentFork, AgentImage, AgentList, AgentLog, AgentMessage, AgentReport, AgentStatus,
+    AppliedChanges, NewAgent,
 };
+use service::workspace::Base64;
 
 pub use self::args::AgentArgs;
 use self::args::AgentCommand;
@@ -51,6 +53,17 @@ fn text_or_stdin(text: String) -> anyhow::Result<String> {
     }
 }
 
+fn read_images(paths: &[PathBuf]) -> anyhow::Result<Vec<AgentImage>> {
+    let images = paths.iter().map(|path| {
+        let bytes =
+            std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;
+        Ok(AgentImage {
+            base64: Base64(bytes.into()),
+        })
+    });
+    images.collect()
+}
+
 /// A client for a server's agent routes.
 struct AgentClient {
     server: Server,
@@ -61,6 +74,7 @@ impl AgentClient {
         match command {
             AgentCommand::Run {
                 prompt,
+                image,
                 project,
                 session,
                 template,
@@ -72,6 +86,7 @@ impl AgentClient {
             } => {
                 let new = NewAgent {
                     prompt: text_or_stdin(prompt)?,
+                    images: read_images(&image)?,
                     project,
                     session,
                     template,
@@ -81,6 +96,9 @@ impl AgentClient {
                     idempotency_key: start.idempotency_key,
                     ..options.to_options().into()
                 };
+                if let Some(project) = new.project.as_ref().filter(|_| io::stderr().is_terminal()) {
+                    eprintln!("Preparing a copy of {project}…");
+                }
                 let agent = self.post("/api/agents", &new).await?;
                 text::write_warnings(&agent, &mut io::stderr())?;
                 self.watch(&agent, 0, start.detach).await
@@ -88,11 +106,15 @@ impl AgentClient {
             AgentCommand::Send {
                 agent,
                 text,
+                image,
+                interrupt,
                 budget,
                 start,
             } => {
                 let message = AgentMessage {
                     text: text_or_stdin(text)?,
+                    images: read_images(&image)?,
+                    interrupt,
                     budget: budget.budget(),
                     idempotency_key: start.idempotency_key,
                 };
@@ -208,6 +230,12 @@ impl AgentClient {
         let style = Style::of(&io::stdout());
         self.server
             .print(&json, |_, out| text::write_diff(&patch, style, out))?;
+        // The patch is complete without this note.
+        if let Ok(reply) = self.send(Method::GET, &path(id, "/report")).await
+            && let Ok(report) = parse::<AgentReport>(&reply)
+        {
+            text::write_omitted(&report.files_omitted, &mut io::stderr())?;
+        }
         Ok(!patch.is_empty())
     }
 
@@ -248,6 +276,10 @@ impl AgentClient {
                 .iter()
                 .try_for_each(|event| transcript.event(event))?;
             next = page.next_after;
+        }
+        let agent: Agent = parse(&self.send(Method::GET, &path(id, "")).await?)?;
+        if let Some(output) = &agent.output {
+            transcript.output(output)?;
         }
         io::stdout().flush()?;
         Ok(Exit::Completed)

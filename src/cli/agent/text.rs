@@ -4,11 +4,14 @@ use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
 
 use service::agents::{
-    Agent, AgentDelta, AgentEvent, AgentEventKind, AgentToolCall, AppliedChanges, DeltaKind,
+    Agent, AgentDelta, AgentEvent, AgentEventKind, AgentOutput, AgentToolCall, AppliedChanges,
+    DeltaKind,
 };
 
 const RESULT_LINES_MAX: usize = 6;
 const LINE_CHARS_MAX: usize = 160;
+/// A tool result is never longer than this, so it cannot repeat more of the live output.
+const LIVE_BYTES_MAX: usize = 128 << 10;
 
 const BOLD: &str = "1";
 const DIM: &str = "2";
@@ -69,6 +72,9 @@ pub struct Transcript<W> {
     pub is_json: bool,
     /// The text of the current turn that deltas have already shown.
     streamed: String,
+    /// The start of the running call's output as it was shown, and the position after the last part.
+    live: String,
+    live_offset: u64,
 }
 
 impl<W: Write> Transcript<W> {
@@ -80,6 +86,8 @@ impl<W: Write> Transcript<W> {
             is_full,
             is_json: false,
             streamed: String::new(),
+            live: String::new(),
+            live_offset: 0,
         }
     }
 
@@ -113,6 +121,28 @@ impl<W: Write> Transcript<W> {
         }
     }
 
+    /// Writes output of the running call. A new connection repeats the latest output, which is shown only once.
+    pub fn output(&mut self, output: &AgentOutput) -> io::Result<()> {
+        let repeated = self.live_offset.saturating_sub(output.offset) as usize;
+        let Some(text) = output.text.get(repeated..) else {
+            return Ok(());
+        };
+        if output.offset > self.live_offset {
+            self.remark(&format!(
+                "    … {} skipped",
+                count(output.offset - self.live_offset, "byte")
+            ))?;
+        }
+        self.live_offset = output.offset + output.text.len() as u64;
+        if self.live.len() < LIVE_BYTES_MAX {
+            self.live.push_str(text);
+        }
+        for line in text.lines() {
+            self.remark(&format!("    {}", self.shorten(line)))?;
+        }
+        Ok(())
+    }
+
     fn stream(&mut self, turn: u64, text: &str) -> io::Result<()> {
         if self.streamed.is_empty() && !text.is_empty() {
             write!(
@@ -132,9 +162,16 @@ impl<W: Write> Transcript<W> {
             return writeln!(self.out, "{}", serde_json::to_string(event)?);
         }
         match &event.kind {
-            AgentEventKind::Message { text, sender } => {
+            AgentEventKind::Message {
+                text,
+                sender,
+                image_types,
+            } => {
                 let sender = sender.as_deref().unwrap_or_default();
-                self.line(BOLD, &format!("{sender}> {}", text.trim_end()))
+                self.line(BOLD, &format!("{sender}> {}", text.trim_end()))?;
+                image_types
+                    .iter()
+                    .try_for_each(|media_type| self.remark(&format!("    [{media_type}]")))
             }
             AgentEventKind::Turn {
                 turn,
@@ -154,7 +191,20 @@ impl<W: Write> Transcript<W> {
                 })
             }
             AgentEventKind::ToolResult { text, is_error, .. } => {
-                let shown = if self.is_full {
+                let live = std::mem::take(&mut self.live);
+                // Output that was shown live is completed, because its end matters most.
+                let is_live = std::mem::take(&mut self.live_offset) > 0;
+                let text = match text.strip_prefix(live.trim_end()) {
+                    Some(rest) if is_live => rest.trim_start_matches('\n'),
+                    None if !self.is_full => {
+                        self.remark("    … the result ends with:")?;
+                        text.rmatch_indices('\n')
+                            .nth(RESULT_LINES_MAX - 1)
+                            .map_or(text.as_str(), |(end, _)| &text[end + 1..])
+                    }
+                    _ => text.as_str(),
+                };
+                let shown = if self.is_full || is_live {
                     usize::MAX
                 } else {
                     RESULT_LINES_MAX
@@ -256,6 +306,21 @@ pub fn write_diff(patch: &[u8], style: Style, out: &mut dyn Write) -> io::Result
     Ok(())
 }
 
+/// Names the first of the new files that a diff leaves out.
+pub fn write_omitted(paths: &[String], out: &mut dyn Write) -> io::Result<()> {
+    const SHOWN_MAX: usize = 5;
+    if paths.is_empty() {
+        return Ok(());
+    }
+    let names = paths[..paths.len().min(SHOWN_MAX)].join(", ");
+    let more = if paths.len() > SHOWN_MAX { ", …" } else { "" };
+    writeln!(
+        out,
+        "The diff leaves out new files that the project ignores: {}{more}",
+        printable(&names)
+    )
+}
+
 /// Writes an agent as a row of a list.
 pub fn write_line(agent: &Agent, out: &mut dyn Write) -> io::Result<()> {
     let project = agent.project.as_deref().unwrap_or("-");
@@ -289,6 +354,13 @@ pub fn write_details(agent: &Agent, out: &mut dyn Write) -> io::Result<()> {
             agent.waiting.as_ref().map(|it| it.message.clone()),
         ),
         ("error", agent.error.clone()),
+        (
+            "output",
+            agent
+                .output
+                .as_ref()
+                .map(|output| output.text.trim_end().to_owned()),
+        ),
         ("answer", agent.answer.clone()),
     ] {
         if let Some(value) = value {
@@ -361,6 +433,23 @@ mod tests {
                 .unwrap();
             assert_eq!(String::from_utf8(transcript.out).unwrap(), expected);
         }
+    }
+
+    #[test]
+    fn live_output_is_shown_once() {
+        let mut transcript = Transcript::new(Vec::new(), PLAIN, false);
+        for text in ["a\n", "a\nb\n"] {
+            let output = json!({"turn": 1, "call_id": "c", "offset": 0, "text": text});
+            transcript
+                .output(&serde_json::from_value(output).unwrap())
+                .unwrap();
+        }
+        let result = json!({"seq": 1, "time": "", "type": "tool_result", "turn": 1, "call_id": "c", "name": "bash",
+            "text": "a\nb\nc", "is_error": false});
+        transcript
+            .event(&serde_json::from_value(result).unwrap())
+            .unwrap();
+        assert_eq!(transcript.out, b"    a\n    b\n    c\n");
     }
 
     #[test]

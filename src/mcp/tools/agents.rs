@@ -23,6 +23,8 @@ pub(super) fn definitions() -> Vec<Definition> {
     let wait_ms = || json!({ "type": "integer", "maximum": WAIT_MS_MAX, "description": "Wait up to this long for it to stop" });
     let budget =
         || json!({ "type": "object", "description": "Limits per message: {turns, tokens, usd}" });
+    let images =
+        || json!({ "type": "array", "items": { "type": "object" }, "description": "[{base64}]" });
     vec![
         tool::<Agent>(
             "agent_start",
@@ -32,7 +34,7 @@ pub(super) fn definitions() -> Vec<Definition> {
             input(
                 json!({
                     "prompt": text(), "project": text(), "session": text(), "model": text(), "title": text(),
-                    "budget": budget(), "idempotency_key": text(), "wait_ms": wait_ms(),
+                    "images": images(), "budget": budget(), "idempotency_key": text(), "wait_ms": wait_ms(),
                 }),
                 &["prompt"],
             ),
@@ -43,7 +45,11 @@ pub(super) fn definitions() -> Vec<Definition> {
             "Send a message to an agent",
             "Gives an agent further instructions, or answers its question. An agent that has stopped continues.",
             input(
-                json!({ "agent_id": text(), "text": text(), "budget": budget(), "idempotency_key": text(), "wait_ms": wait_ms() }),
+                json!({
+                    "agent_id": text(), "text": text(), "images": images(), "budget": budget(),
+                    "interrupt": { "type": "boolean", "description": "Stop its running command" },
+                    "idempotency_key": text(), "wait_ms": wait_ms(),
+                }),
                 &["agent_id", "text"],
             ),
             additive_annotations(),
@@ -51,7 +57,7 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<Agent>(
             "agent_get",
             "Get an agent",
-            "Returns an agent's status and its answer, question or error.",
+            "Returns an agent's status and its answer, question, error or latest output.",
             input(
                 json!({ "agent_id": text(), "wait_ms": wait_ms() }),
                 &["agent_id"],
@@ -112,6 +118,7 @@ pub(super) async fn call(
 async fn start(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolError> {
     let new = NewAgent {
         prompt: arguments.required_text("prompt")?,
+        images: arguments.collection("images")?,
         project: arguments.text("project")?,
         session: arguments.text("session")?,
         template: arguments.text("template")?,
@@ -130,6 +137,8 @@ async fn send(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolEr
     let id = arguments.required_text("agent_id")?;
     let message = AgentMessage {
         text: arguments.required_text("text")?,
+        images: arguments.collection("images")?,
+        interrupt: arguments.flag("interrupt")?,
         budget: arguments.collection::<Option<Budget>>("budget")?,
         idempotency_key: arguments.text("idempotency_key")?,
     };
@@ -201,7 +210,8 @@ fn describe(agent: &Agent) -> String {
         .answer
         .as_deref()
         .or(agent.error.as_deref())
-        .or(waiting);
+        .or(waiting)
+        .or(agent.output.as_ref().map(|output| output.text.trim_end()));
     let next = match agent.status {
         AgentStatus::Running => "Call agent_get with `wait_ms` to wait for it.".to_owned(),
         _ => format!(

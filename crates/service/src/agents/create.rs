@@ -45,6 +45,7 @@ impl Agents {
         let model = self.0.models.resolve(new.model.as_deref())?;
         check_budget(new.budget, &model)?;
         self.check_caps(new.budget, &model)?;
+        let images = self.message_images(&new.images, &model)?;
         let (allowlists, run_options) = self.split_run_options(caller, &new)?;
         let settings = AgentSettings {
             title: title(&new)?,
@@ -71,6 +72,7 @@ impl Agents {
         detached(async move {
             let draft =
                 Box::pin(agents.draft(&caller, &id, new, settings, allowlists, &model)).await;
+            let draft = draft.map(|draft| Draft { images, ..draft });
             Box::pin(agents.register(&caller, &id, draft, key)).await
         })
         .await
@@ -127,6 +129,7 @@ impl Agents {
                 base_heap: record.base_heap,
                 history,
                 message: fork.text,
+                images: Vec::new(),
             });
             Box::pin(agents.register(&caller, &id, draft, key)).await
         })
@@ -187,7 +190,7 @@ impl Agents {
         let message = match draft.message {
             None => None,
             Some(text) => {
-                let event = StoredEvent::message(caller, text, None);
+                let event = StoredEvent::message(caller, text, draft.images, None, false);
                 Some(self.message(caller, id, &draft.settings, &event).await?)
             }
         };
@@ -213,7 +216,8 @@ impl Agents {
         }
     }
 
-    /// Sends a message. A running agent reads it between two tool calls; any other agent starts.
+    /// Sends a message. A running agent reads it between two tool calls, or stops its call for an interrupt. Any other
+    /// agent starts.
     ///
     /// # Errors
     /// Fails if the agent does not exist for this caller, and otherwise like [`Self::create`].
@@ -231,16 +235,31 @@ impl Agents {
         let model = self.0.models.resolve(Some(&settings.model))?;
         check_budget(message.budget, &model)?;
         self.check_caps(message.budget, &model)?;
+        let images = self.message_images(&message.images, &model)?;
+        if message.interrupt {
+            self.require_input_support()?;
+        }
         let key = RequestKey::new(message.idempotency_key.as_ref(), &message)?;
         let caller = caller.clone().for_owner(Owner::of_record(&record.owner));
         let _references = self.0.parts.blobs.reference_guard();
-        let event = StoredEvent::message(&caller, message.text, message.budget);
+        let event = StoredEvent::message(
+            &caller,
+            message.text,
+            images,
+            message.budget,
+            message.interrupt,
+        );
         let command = MessageAgent {
             idempotency_key: key.key,
             request_digest: key.digest,
             ..self.message(&caller, id, &settings, &event).await?
         };
         (self.propose(&caller, id, Kind::MessageAgent(command))).await?;
+        if message.interrupt {
+            Box::pin(self.deliver_interrupt(&caller, id))
+                .await
+                .map_err(Error::after_commit)?;
+        }
         self.local(id).await.map_err(Error::after_commit)
     }
 

@@ -71,7 +71,7 @@ pub(super) struct PendingCall {
     pub repeats: u32,
     /// Whether the agent was cancelled, forked or paused for a question after the model made the call.
     pub is_stale: bool,
-    /// Whether the call follows another of its turn, and is known not to have started.
+    /// Whether the call follows another of its turn or is interrupted, and is known not to have started.
     pub is_skippable: bool,
 }
 

@@ -31,6 +31,8 @@ pub(super) struct Draft {
     pub base_heap: Vec<u8>,
     pub history: Vec<LogEntry>,
     pub message: Option<String>,
+    /// The images of `message`.
+    pub images: Vec<models::Image>,
 }
 
 impl Agents {
@@ -163,6 +165,7 @@ impl Agents {
                 event,
             }],
             message: Some(new.prompt),
+            images: Vec::new(),
         })
     }
 

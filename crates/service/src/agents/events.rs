@@ -4,7 +4,7 @@ use cluster::proto::{self, AgentRecord};
 use cluster::state::AGENT_EVENT_BYTES_MAX;
 use common::caller::Caller;
 use common::util::clock::rfc3339;
-use models::{Reply, ToolResult, ToolSpec, Usage};
+use models::{Image, Reply, ToolResult, ToolSpec, Usage};
 use serde::{Deserialize, Serialize};
 use storage::BlobId;
 
@@ -30,6 +30,11 @@ pub(super) enum StoredEvent {
         /// Missing without authentication, and in the messages of 0.3.0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sender: Option<String>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        images: Vec<Image>,
+        /// Whether the message stops the running call.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        interrupts: bool,
     },
     Turn {
         turn: u64,
@@ -38,6 +43,9 @@ pub(super) enum StoredEvent {
         /// The only task that may run the turn's tool calls.
         task: String,
         reply: Reply,
+        /// Whether the provider accepted the request only without the images since the previous turn.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        omits_images: bool,
         cost_usd: Option<f64>,
     },
     ToolResult {
@@ -50,12 +58,20 @@ pub(super) enum StoredEvent {
         /// Whether the call was rejected before it could start.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_skipped: bool,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        images: Vec<Image>,
+        /// The directories whose instructions the result includes.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        instructed: Vec<String>,
     },
     Note {
         text: String,
     },
     Compaction {
         text: String,
+        /// The message that precedes the summary, and repeats the user's messages.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        retained: Option<String>,
         usage: Usage,
         cost_usd: Option<f64>,
     },
@@ -63,12 +79,20 @@ pub(super) enum StoredEvent {
 
 impl StoredEvent {
     /// A message from `caller`.
-    pub fn message(caller: &Caller, text: String, budget: Option<Budget>) -> Self {
+    pub fn message(
+        caller: &Caller,
+        text: String,
+        images: Vec<Image>,
+        budget: Option<Budget>,
+        interrupts: bool,
+    ) -> Self {
         let sender = (!caller.principal.is_empty()).then(|| caller.principal.to_string());
         Self::Message {
             text,
             budget,
             sender,
+            images,
+            interrupts,
         }
     }
 
@@ -99,7 +123,16 @@ impl LogEntry {
     pub fn render(self, seq: u64) -> Option<AgentEvent> {
         let kind = match self.event {
             StoredEvent::Start { .. } => return None,
-            StoredEvent::Message { text, sender, .. } => AgentEventKind::Message { text, sender },
+            StoredEvent::Message {
+                text,
+                sender,
+                images,
+                ..
+            } => AgentEventKind::Message {
+                text,
+                sender,
+                image_types: images.into_iter().map(|image| image.media_type).collect(),
+            },
             StoredEvent::Note { text } => AgentEventKind::Note { text },
             StoredEvent::Compaction { text, .. } => AgentEventKind::Compaction { text },
             StoredEvent::Turn { turn, reply, .. } => {

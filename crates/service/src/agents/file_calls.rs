@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 impl LoopHost {
     /// Runs a file tool. Dropping the future stops it.
     pub(super) async fn run_file_tool(
-        &self,
+        &mut self,
         call: FileCall,
         key: &str,
     ) -> Result<ToolOutput, Error> {
@@ -45,10 +45,7 @@ impl LoopHost {
             Err(ToolError::Service(error)) => return Err((*error).into()),
             Err(ToolError::Cancelled) => return Err(Error::Draining),
         };
-        let output = ToolOutput {
-            text: plan.text,
-            is_error: false,
-        };
+        let output = plan.output;
         let Some(write) = plan.write else {
             return Ok(output);
         };
@@ -85,18 +82,20 @@ impl LoopHost {
             limits: default_limits(&config.run),
             cancel,
         };
-        Ok(
-            match spawn_blocking(move || call.plan(&mut context)).await {
-                Ok(plan) => plan,
-                Err(error) if error.is_cancelled() => Err(ToolError::Cancelled),
-                Err(error) => Err(ToolError::Failed(format!("The tool failed: {error}."))),
-            },
-        )
+        let instructed = self.transcript.instructed.clone();
+        let quotas = parts.quotas.clone();
+        let owner = self.caller.owner.clone();
+        let plan = move || quotas.charge_thread(&owner, || call.plan(&mut context, &instructed));
+        Ok(match spawn_blocking(plan).await {
+            Ok(plan) => plan.map_err(crate::run::Error::from)?,
+            Err(error) if error.is_cancelled() => Err(ToolError::Cancelled),
+            Err(error) => Err(ToolError::Failed(format!("The tool failed: {error}."))),
+        })
     }
 
     /// Performs a write. Returns the result that replaces `output` if the write fails.
     async fn write_file(
-        &self,
+        &mut self,
         write: PlannedWrite,
         output: &ToolOutput,
         key: &str,
@@ -133,7 +132,7 @@ impl LoopHost {
 
     /// Commits changes together with the call's result. Returns another result if the run fails.
     async fn commit_write(
-        &self,
+        &mut self,
         path: &str,
         inputs: FileInputs,
         output: &ToolOutput,
@@ -156,7 +155,8 @@ impl LoopHost {
             })),
             ..ExecutionRequest::new(&self.caller)
         };
-        match Box::pin(self.run(self.in_workspace(request), key, true))
+        let request = self.in_workspace(request);
+        match Box::pin(self.run(request, key, true))
             .await?
             .map(|reply| reply.error)
         {

@@ -1,20 +1,28 @@
-//! Follows an agent: its stored events from any node, and the model's streaming text on the node that runs it.
+//! Follows an agent: its events and its calls' output from any node, and the model's streaming text on the node that runs it.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use common::caller::Caller;
 use common::erased::boxed;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use tokio::sync::{broadcast, watch};
+use tokio::time::{Instant, sleep_until};
 
+use super::running_call::RunningCall;
 use super::{AgentDelta, AgentStatus, AgentUpdate, AgentWait, Agents, Error, record};
 
 /// Maximum number of deltas buffered for a follower. A slower follower misses some.
 const DELTAS_MAX: usize = 1024;
 /// Maximum number of events that a follower reads at once.
 const BATCH_MAX: usize = 64;
+/// Maximum output in one update. A follower skips what a call prints beyond that between two polls.
+const OUTPUT_BYTES_MAX: u64 = 64 << 10;
+/// The delay between two polls for output. It doubles while a call prints nothing.
+const POLL_DELAY_MIN: Duration = Duration::from_millis(200);
+const POLL_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// A delta, with the number of the event that it follows.
 type PositionedDelta = (u64, AgentDelta);
@@ -41,7 +49,17 @@ impl DeltaChannels {
     }
 }
 
+/// A follower's position in the output of a call.
+struct OutputCursor {
+    call: RunningCall,
+    offset: u64,
+    delay: Duration,
+    due: Instant,
+}
+
 struct Follower {
+    caller: Caller,
+    output: Option<OutputCursor>,
     agents: Agents,
     id: String,
     /// The number of the last event sent.
@@ -71,12 +89,31 @@ impl Follower {
             if !is_current || !self.ready.is_empty() {
                 continue;
             }
+            let due = self.output.as_ref().map(|output| output.due);
             tokio::select! {
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.poll_output().await,
                 changed = self.changed.changed() => changed.ok()?,
                 delta = self.deltas.recv() => self.early.extend(delta.ok()),
             }
         }
         self.ready.pop_front()
+    }
+
+    async fn poll_output(&mut self) {
+        let Some(cursor) = &mut self.output else {
+            return;
+        };
+        let output = self
+            .agents
+            .latest_output(&self.caller, &cursor.call, cursor.offset, OUTPUT_BYTES_MAX)
+            .await;
+        cursor.delay = (cursor.delay * 2).min(POLL_DELAY_MAX);
+        if let Some(output) = output {
+            cursor.offset = output.offset + output.text.len() as u64;
+            cursor.delay = POLL_DELAY_MIN;
+            self.ready.push_back(AgentUpdate::Output(output));
+        }
+        cursor.due = Instant::now() + cursor.delay;
     }
 
     /// Queues what has happened since the last call. Returns false if more events remain.
@@ -97,6 +134,15 @@ impl Follower {
             return Ok(false);
         }
         let agent = record::render(&record)?;
+        let call = RunningCall::of(&record).filter(|_| agent.status == AgentStatus::Running);
+        if call.as_ref() != self.output.as_ref().map(|output| &output.call) {
+            self.output = call.map(|call| OutputCursor {
+                call,
+                offset: 0,
+                delay: POLL_DELAY_MIN,
+                due: Instant::now() + POLL_DELAY_MIN,
+            });
+        }
         // An agent may run and stop again between two reads.
         let stopped_at = (agent.status != AgentStatus::Running).then_some(record.checkpoints);
         let status = Some((agent.status, agent.waiting.clone(), stopped_at));
@@ -131,6 +177,8 @@ impl Agents {
     ) -> Result<BoxStream<'static, AgentUpdate>, Error> {
         let record = self.visible_record(caller, id).await?;
         let follower = Follower {
+            caller: caller.clone(),
+            output: None,
             agents: self.clone(),
             id: record.id,
             cursor: after.min(record.events),

@@ -15,18 +15,23 @@ use super::decision::{Action, LoopState, PendingCall};
 use super::events::StoredEvent;
 use super::model_calls::Failure;
 use super::record::{AgentSettings, Stop, Summary, decode, encode, excerpt};
+use super::running_call::{OutputSource, RunningCall};
 use super::tools::ToolOutput;
 use super::transcript::{Spending, Transcript};
 use super::{AgentWait, Agents, Error, LoopInput, WaitReason};
+use crate::run::ExecutionId;
 use crate::run::program::LOSSES_MAX;
 
 /// Delay before another attempt to commit a checkpoint.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+const CALL_ID_BYTES_MAX: usize = 256;
 
 /// What a checkpoint changes.
 pub(super) enum Checkpoint {
     Event(Box<StoredEvent>),
     ToolTask(Box<CreateTask>),
+    /// Records the execution of the pending command, so that any node can read its output.
+    Execution(ExecutionId),
     /// Records that the pending command has not started, before the agent leaves this node.
     HandOver,
     /// Changes only the summary.
@@ -150,17 +155,17 @@ impl LoopHost {
                 Err(wait) => Checkpoint::Suspend(wait, u64::MAX),
             },
             Action::Answer => {
-                let output = ToolOutput {
-                    text: Vec::from(self.transcript.unread.clone()).join("\n\n"),
-                    is_error: false,
-                };
+                let texts: Vec<_> = self
+                    .transcript
+                    .unread
+                    .iter()
+                    .map(|message| message.text.as_str())
+                    .collect();
+                let output = ToolOutput::succeeded(texts.join("\n\n"));
                 self.tool_result(output, Some(self.transcript.messages_total()), false)?
             }
             Action::Reject(text) => {
-                let output = ToolOutput {
-                    text: text.to_owned(),
-                    is_error: true,
-                };
+                let output = ToolOutput::failed(self.abandoned_output().await + text);
                 let is_skipped = !self.is_resumed;
                 self.tool_result(output, None, is_skipped)?
             }
@@ -196,11 +201,26 @@ impl LoopHost {
 
     fn tool_result(
         &self,
-        output: ToolOutput,
+        mut output: ToolOutput,
         messages_read: Option<u64>,
         is_skipped: bool,
     ) -> Result<Checkpoint, Error> {
         let call = self.transcript.pending.front().ok_or(Error::Record)?;
+        let mut images = Vec::new();
+        if let Some(bytes) = &output.image {
+            output.text += &match self.result_image(bytes, &self.model()?) {
+                Ok((image, description)) => {
+                    images.push(image);
+                    format!("\n[The image is attached: {description}.]")
+                }
+                Err(error) => format!("\n[You cannot see the image: {error}.]"),
+            };
+        }
+        let mut instructed = Vec::new();
+        for instructions in output.instructions {
+            output.text.extend(["\n\n", instructions.text.as_str()]);
+            instructed.push(instructions.directory);
+        }
         Ok(Checkpoint::Event(Box::new(StoredEvent::ToolResult {
             turn: self.transcript.turn,
             name: call.name.clone(),
@@ -211,7 +231,20 @@ impl LoopHost {
             },
             messages_read,
             is_skipped,
+            images,
+            instructed,
         })))
+    }
+
+    fn running_call(&self, source: OutputSource) -> Option<RunningCall> {
+        let id = &self.transcript.pending.front()?.id;
+        // The provider chooses the id, and the summary must fit its record.
+        let call_id = id[..id.floor_char_boundary(CALL_ID_BYTES_MAX)].to_owned();
+        Some(RunningCall {
+            turn: self.transcript.turn,
+            call_id,
+            source,
+        })
     }
 
     pub fn state(&self, failure: Option<Failure>) -> LoopState {
@@ -221,7 +254,7 @@ impl LoopHost {
             question: call.input["question"].as_str().map(excerpt),
             repeats: transcript.repeats(),
             is_stale: transcript.turn_task != self.task_id,
-            is_skippable: transcript.resolved > 0
+            is_skippable: (transcript.resolved > 0 || transcript.is_interrupted())
                 && !self.is_resumed
                 && self.record.tool_task.is_empty(),
         });
@@ -230,7 +263,11 @@ impl LoopHost {
             call,
             has_unread: !transcript.unread.is_empty(),
             stop: transcript.stop,
-            context_used: transcript.context_tokens as f64 / window.max(1) as f64,
+            context_used: if transcript.has_too_many_images() {
+                1.0
+            } else {
+                transcript.context_tokens as f64 / window.max(1) as f64
+            },
             is_compactable: transcript.is_compactable,
             overloads: self.summary.overloads,
             failure,
@@ -238,7 +275,7 @@ impl LoopHost {
     }
 
     /// Applies the events that this node has and the transcript lacks.
-    async fn catch_up(&mut self) -> Result<(), Error> {
+    pub async fn catch_up(&mut self) -> Result<(), Error> {
         self.record = self.agents.local_record(&self.record.id).await?;
         if self.record.task != self.task_id {
             return Err(Error::TaskOver);
@@ -274,9 +311,13 @@ impl LoopHost {
                 command.event = Some(self.agents.store_event(&self.caller, &event).await?);
             }
             Checkpoint::ToolTask(task) => {
+                summary.running_call = self.running_call(OutputSource::Task(task.id.clone()));
                 command.tool_task = Some(*task);
                 command.shares_task_quota =
                     self.agents.state().all_members_support(AGENT_RESOURCES);
+            }
+            Checkpoint::Execution(id) => {
+                summary.running_call = self.running_call(OutputSource::Execution(id))
             }
             Checkpoint::HandOver => summary.is_command_unstarted = true,
             Checkpoint::Summary => {}

@@ -7,6 +7,7 @@
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
 //! * `agent_loop`: runs an agent; `decision`: chooses its next action; `host`: performs and commits that, with
 //!   `model_calls` and `tool_calls`.
+//! * `running_call`: live output and interrupts; `images`: checks and limits of images.
 //! * `guards`: caps on budgets and readers of projects; `audit`: entries of the audit log.
 //! * `tools`, `prompt`: what the model is offered and told.
 
@@ -22,6 +23,7 @@ mod file_calls;
 mod follow;
 mod guards;
 mod host;
+mod images;
 mod model_calls;
 mod notify;
 mod prompt;
@@ -29,6 +31,7 @@ mod record;
 mod report;
 mod reservation;
 mod run_options;
+mod running_call;
 mod setup;
 mod tool_calls;
 mod tools;
@@ -60,16 +63,20 @@ pub use self::apply::ProjectRecovery;
 pub use self::error::Error;
 use self::follow::DeltaChannels;
 use self::notify::LocalEvents;
+use self::running_call::RunningCall;
 pub use self::types::*;
 use crate::blobs::Blobs;
 use crate::executions::Executions;
 use crate::files::Files;
 use crate::projects::Projects;
 use crate::proposal::Proposal;
+use crate::quotas::Quotas;
 use crate::tasks::Tasks;
 
 /// Maximum number of agents scanned for one page, however few match the filter.
 const SCANNED_MAX: usize = 10_000;
+/// How much of a running call's output a snapshot of the agent has.
+const OUTPUT_TAIL_BYTES: u64 = 4096;
 
 /// The agents of the cluster. Cheap to clone.
 #[derive(Clone)]
@@ -84,6 +91,7 @@ pub(crate) struct AgentParts {
     pub executions: Executions,
     pub tasks: Tasks,
     pub files: Files,
+    pub quotas: Quotas,
     /// Cancelled when the node stops.
     pub streams: CancellationToken,
 }
@@ -161,12 +169,18 @@ impl Agents {
         while record.state() == AgentState::Running {
             let changed = tokio::time::timeout_at(until.into(), changed.changed());
             let changed = self.0.parts.streams.run_until_cancelled(changed).await;
-            if !matches!(changed, Some(Ok(Ok(())))) || Instant::now() >= until {
-                return self.local(id).await;
-            }
             record = self.local_record(id).await?;
+            if !matches!(changed, Some(Ok(Ok(())))) || Instant::now() >= until {
+                break;
+            }
         }
-        record::render(&record)
+        let mut agent = record::render(&record)?;
+        if let Some(call) = RunningCall::of(&record) {
+            agent.output = self
+                .latest_output(caller, &call, 0, OUTPUT_TAIL_BYTES)
+                .await;
+        }
+        Ok(agent)
     }
 
     /// Lists agents, newest first. A page with a `status` filter may be short even if more follow.

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use cluster::state::AGENT_INPUTS;
 use models::{Delta, Message, Model, ModelError, Reply, Request, StopReason};
 
 use super::events::StoredEvent;
 use super::host::LoopHost;
-use super::{AgentDelta, DeltaKind, prompt};
+use super::{AgentDelta, DeltaKind, images, prompt};
 
 /// How often the excerpt of an oversized conversation is halved before compaction fails.
 const HALVINGS_MAX: u32 = 6;
@@ -69,13 +70,30 @@ impl LoopHost {
     }
 
     pub async fn take_turn(&mut self) -> Result<StoredEvent, Failure> {
-        let messages = self.transcript.request();
-        let (reply, cost_usd) = self.call(&messages, false).await?;
+        let mut messages = self.transcript.request();
+        let mut called = self.call(&messages, false).await;
+        // One damaged image would otherwise fail every later request of the conversation.
+        let is_final = called.as_ref().is_err_and(|failure| {
+            failure.kind == FailureKind::Fatal
+                || (failure.kind == FailureKind::Context && !self.transcript.is_compactable)
+        });
+        let omits_images = is_final && images::omit_unseen(&mut messages, images::REJECTED);
+        if omits_images {
+            let reason = called.err().map(|failure| failure.message);
+            tracing::warn!(
+                agent_id = self.record.id,
+                reason,
+                "repeating a model call without its new images"
+            );
+            called = self.call(&messages, false).await;
+        }
+        let (reply, cost_usd) = called?;
         let transcript = &self.transcript;
         Ok(StoredEvent::Turn {
             turn: transcript.turn + 1,
             messages_read: transcript.messages_total(),
             task: self.task_id().to_owned(),
+            omits_images,
             reply,
             cost_usd,
         })
@@ -85,6 +103,14 @@ impl LoopHost {
     pub async fn compact(&mut self) -> Result<StoredEvent, Failure> {
         let user = |text| Arc::new(Message::User { text });
         let mut messages = self.transcript.messages.clone();
+        images::omit_unseen(&mut messages, images::POSTPONED);
+        // About a tenth of the window, at three or four bytes for each token.
+        let retained_bytes = (self.model()?.context_tokens() / 3) as usize;
+        let retained = self
+            .agents
+            .state()
+            .all_members_support(AGENT_INPUTS)
+            .then(|| prompt::retained_messages(&self.transcript.read_texts, retained_bytes));
         let text = prompt::plain_text(&messages);
         messages.push(user(prompt::SUMMARIZE.to_owned()));
         for halvings in 1..=HALVINGS_MAX + 1 {
@@ -92,6 +118,7 @@ impl LoopHost {
                 Ok((reply, cost_usd)) if is_summary(&reply) => {
                     return Ok(StoredEvent::Compaction {
                         text: reply.message.text,
+                        retained,
                         usage: reply.usage,
                         cost_usd,
                     });

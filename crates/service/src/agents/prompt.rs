@@ -47,6 +47,38 @@ pub(super) fn system(
     prompt
 }
 
+/// Repeats the user's messages after a compaction, in about `bytes_max`. The longest ones lose their middle first. If
+/// there are too many even for that, the first and the latest ones remain.
+pub(super) fn retained_messages(messages: &[String], bytes_max: usize) -> String {
+    const SHARE_BYTES_MIN: usize = 64;
+    let mut retained: Vec<_> = messages.iter().zip(1_usize..).collect();
+    let excess = retained
+        .len()
+        .saturating_sub((bytes_max / SHARE_BYTES_MIN).max(2));
+    retained.retain(|(_, number)| *number == 1 || *number > 1 + excess);
+    let mut lengths: Vec<_> = retained.iter().map(|(text, _)| text.len()).collect();
+    lengths.sort_unstable();
+    let mut bytes_left = bytes_max;
+    let mut share = 0;
+    for (index, length) in lengths.iter().enumerate() {
+        share = bytes_left / (lengths.len() - index);
+        bytes_left -= share.min(*length);
+    }
+    let mut result =
+        "These are the user's messages so far. Their constraints still apply.".to_owned();
+    for (text, number) in retained {
+        let _ = write!(result, "\n\n[Message {number}]\n");
+        if text.len() <= share {
+            result.push_str(text);
+        } else {
+            let head = &text[..text.floor_char_boundary(share / 2)];
+            let tail = &text[text.ceil_char_boundary(text.len() - share / 2)..];
+            let _ = write!(result, "{head}\n[… omitted …]\n{tail}");
+        }
+    }
+    result
+}
+
 /// The message that replaces a compacted conversation.
 pub(super) fn after_compaction(summary: &str) -> String {
     format!(
@@ -82,4 +114,32 @@ pub(super) fn summarize_excerpt(text: &str, bytes: usize) -> String {
         &text[..head],
         &text[tail..]
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_messages_survive_beside_a_huge_one() {
+        let messages = [
+            "Never use tabs.".to_owned(),
+            format!("Log: {} Fix it.", "é".repeat(9000)),
+            "x".repeat(400),
+        ];
+        assert!(retained_messages(&messages, 20_000).contains(&messages[1]));
+        let text = retained_messages(&messages, 1000);
+        for part in [
+            messages[0].as_str(),
+            "Log: é",
+            "é Fix it.",
+            messages[2].as_str(),
+        ] {
+            assert!(text.contains(part) && text.len() < 1200, "{text}");
+        }
+        let text = retained_messages(&vec!["a".repeat(100); 5000], 1000);
+        assert!(
+            text.contains("[Message 1]") && text.contains("[Message 5000]") && text.len() < 2000
+        );
+    }
 }

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::events::StoredEvent;
+use super::running_call::RunningCall;
 use super::transcript::Spending;
 use super::{Agent, AgentStatus, AgentWait, AgentWarning, Budget, Error, ForkOrigin};
 use crate::projects::ExcludedPaths;
@@ -71,6 +72,9 @@ pub(super) struct Summary {
     pub stop: Option<Stop>,
     /// Whether the pending `bash` call is known not to have started.
     pub is_command_unstarted: bool,
+    /// Where the output of the pending call is. It outlasts a cancellation, so that the model still gets that output.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub running_call: Option<RunningCall>,
     /// The replies that have no event but count towards the budget of message number `discarded_at_message`.
     pub discarded: Spending,
     pub discarded_at_message: u64,
@@ -106,6 +110,7 @@ impl Summary {
                 ..
             } => self.budget = budget.or(self.budget),
             StoredEvent::Turn { turn, .. } => self.turns = *turn,
+            StoredEvent::ToolResult { .. } => self.running_call = None,
             _ => {}
         }
     }
@@ -190,6 +195,7 @@ pub(super) fn render(record: &AgentRecord) -> Result<Agent, Error> {
         waiting,
         error,
         warnings: settings.warnings,
+        output: None,
         task_id: Some(record.task.clone()).filter(|id| !id.is_empty()),
         created_at: rfc3339(record.created_ms),
         updated_at: rfc3339(record.changed_ms),

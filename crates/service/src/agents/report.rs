@@ -7,7 +7,7 @@ use common::erased::boxed;
 
 use super::apply::OMITTED_PATHS_MAX;
 use super::events::StoredEvent;
-use super::{AgentReport, Agents, Error, ReportedCommand, record};
+use super::{AgentReport, Agents, Error, ReportedCommand, ReportedExchange, record};
 use crate::projects::{DiffBase, Project, ProjectList};
 
 impl Agents {
@@ -62,6 +62,7 @@ impl Agents {
             agent: record::render(&record)?,
             request: String::new(),
             summary: String::new(),
+            exchanges: Vec::new(),
             files_changed: paths.changed,
             files_omitted: paths.omitted.into_iter().take(OMITTED_PATHS_MAX).collect(),
             commands: Vec::new(),
@@ -70,11 +71,27 @@ impl Agents {
         let mut calls = Vec::new().into_iter();
         for entry in self.entries(&record, 0, usize::MAX).await? {
             match entry.event {
-                StoredEvent::Message { text, .. } if report.request.is_empty() => {
-                    report.request = text;
+                StoredEvent::Message { text, .. } => {
+                    if report.request.is_empty() {
+                        report.request.clone_from(&text);
+                    }
+                    report.exchanges.push(ReportedExchange {
+                        request: text,
+                        summary: String::new(),
+                    });
                 }
-                StoredEvent::Turn { reply, .. } => {
+                StoredEvent::Turn {
+                    reply,
+                    messages_read,
+                    ..
+                } => {
                     if !reply.message.text.is_empty() {
+                        if let Some(exchange) = report
+                            .exchanges
+                            .get_mut((messages_read as usize).saturating_sub(1))
+                        {
+                            exchange.summary.clone_from(&reply.message.text);
+                        }
                         report.summary = reply.message.text;
                     }
                     calls = reply.message.tool_calls.into_iter();
@@ -135,9 +152,20 @@ impl AgentReport {
             false => format!("$ {}  # failed", it.command),
         });
         let waiting = agent.waiting.as_ref().map(|it| it.message.clone());
-        for (heading, body) in [
+        // A 0.3.0 server sends no exchanges.
+        let first_summary = self
+            .exchanges
+            .first()
+            .map_or(&self.summary, |first| &first.summary);
+        let mut sections = vec![
             ("Request", self.request.clone()),
-            ("Summary", self.summary.clone()),
+            ("Summary", first_summary.clone()),
+        ];
+        for exchange in self.exchanges.iter().skip(1) {
+            sections.push(("Follow-up", exchange.request.clone()));
+            sections.push(("Summary", exchange.summary.clone()));
+        }
+        sections.extend([
             ("Waiting", waiting.unwrap_or_default()),
             ("Error", agent.error.clone().unwrap_or_default()),
             ("Files changed", code_block(self.files_changed.clone())),
@@ -146,7 +174,8 @@ impl AgentReport {
                 code_block(omitted_summary(&self.files_omitted)),
             ),
             ("Commands", code_block(commands.collect())),
-        ] {
+        ]);
+        for (heading, body) in sections {
             if !body.is_empty() {
                 let _ = write!(text, "\n## {heading}\n\n{}\n", body.trim_end());
             }

@@ -16,11 +16,19 @@ use super::host::{Checkpoint, LoopHost};
 use super::record::{AgentSettings, decode, excerpt};
 use super::tools::{self, ToolAction, ToolOutput};
 use super::{AgentWait, Error, WaitReason};
-use crate::run::{self, ExecutionRequest, StoredReply};
+use crate::run::{self, ExecutionRequest, Status, StoredReply};
 use crate::sessions::Target;
 use crate::tasks::{NewTask, TaskId};
 
 const INTERRUPTED: &str = "interrupted, outcome unknown, workspace unchanged";
+const STOPPED_COMMAND: &str =
+    "Interrupted by the user. The command's changes to the workspace were discarded.";
+const STOPPED_CODE: &str =
+    "Interrupted by the user. Check the workspace before you repeat this call.";
+/// How much the model gets of the output of a call that has no reply.
+const ABANDONED_OUTPUT_BYTES: u64 = 28_000;
+/// A command that takes longer is worth the checkpoint that makes its output visible.
+const LIVE_OUTPUT_DELAY: Duration = Duration::from_millis(300);
 /// Timeout of one long poll for the end of a run.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a run is retried on this node before the agent's task is given back.
@@ -78,11 +86,10 @@ impl LoopHost {
                     _ => self.run(request, &key, false).await,
                 };
                 is_replayable |= matches!(&reply, Ok(Some(reply)) if reply.exit_code.is_some());
-                reply.map(|reply| {
-                    reply
-                        .as_ref()
-                        .map_or_else(|| ToolOutput::failed(INTERRUPTED), tools::result)
-                })
+                match reply {
+                    Ok(reply) => Ok(self.render_reply(&call.name, reply).await),
+                    Err(error) => Err(error),
+                }
             }
         };
         let mut output = match output {
@@ -93,7 +100,7 @@ impl LoopHost {
             Err(error) => return Err(error),
         };
         let path = format!("/tmp/output/turn-{turn}-call-{index}.txt");
-        if let Some((text, save)) = tools::cut(&output.text, &path) {
+        if let Some((text, save)) = tools::cut(&output, &path) {
             let problem = match Box::pin(self.run_file_tool(save, &format!("{key}:output"))).await {
                 Ok(saved) => saved.is_error.then_some(saved.text),
                 // The next node saves the output.
@@ -110,6 +117,45 @@ impl LoopHost {
         Ok(Ok(output))
     }
 
+    async fn render_reply(&self, tool: &str, reply: Option<StoredReply>) -> ToolOutput {
+        let Some(reply) = reply else {
+            return ToolOutput::failed(INTERRUPTED);
+        };
+        let is_cancelled = reply.status == Status::Cancelled
+            || reply
+                .error
+                .as_ref()
+                .is_some_and(|error| error.code == ErrorCode::Cancelled);
+        if !is_cancelled || !self.transcript.is_interrupted() {
+            return tools::result(&reply);
+        }
+        if tool != "bash" {
+            return ToolOutput::failed(self.abandoned_output().await + STOPPED_CODE);
+        }
+        ToolOutput {
+            is_truncated: reply.is_output_truncated(),
+            ..ToolOutput::failed(format!("{}{STOPPED_COMMAND}", reply.output))
+        }
+    }
+
+    /// The last lines that the pending call printed before it was stopped, if its node still has them.
+    pub(super) async fn abandoned_output(&self) -> String {
+        let Some(call) = &self.summary.running_call else {
+            return String::new();
+        };
+        match self
+            .agents
+            .latest_output(&self.caller, call, 0, ABANDONED_OUTPUT_BYTES)
+            .await
+        {
+            Some(output) if output.offset > 0 => {
+                format!("[{} bytes are omitted]\n{}", output.offset, output.text)
+            }
+            Some(output) => output.text,
+            None => String::new(),
+        }
+    }
+
     pub(super) fn in_workspace(&self, request: ExecutionRequest) -> ExecutionRequest {
         ExecutionRequest {
             target: Some(Target::Session(Name::from_stored(&self.record.session))),
@@ -119,7 +165,7 @@ impl LoopHost {
 
     /// Runs a request with an idempotency key. Returns `None` if it was lost and must not be repeated.
     pub(super) async fn run(
-        &self,
+        &mut self,
         mut request: ExecutionRequest,
         key: &str,
         is_repeatable: bool,
@@ -129,7 +175,7 @@ impl LoopHost {
         request.only_found = self.is_resumed && !is_repeatable;
         let mut first_failure = None;
         loop {
-            let error = match Box::pin(self.run_once(request.clone())).await {
+            let error = match Box::pin(self.run_once(request.clone(), !is_repeatable)).await? {
                 Ok(reply) => match &reply.error {
                     Some(error) if reply.is_not_run() || is_lost(error.code) => {
                         run::Error::Remote {
@@ -161,23 +207,47 @@ impl LoopHost {
         }
     }
 
-    /// Waits for one execution. Dropping the future stops it.
-    async fn run_once(&self, request: ExecutionRequest) -> Result<StoredReply, run::Error> {
-        let executions = &self.agents.0.parts.executions;
-        let mut execution = executions.run(request, Some(Duration::ZERO)).await?;
-        let guard = executions.cancel_on_drop(&self.caller, execution.id);
-        while !execution.reply.status.is_final() {
-            let id = execution.id;
-            execution = match executions.get(&self.caller, &id, LONG_POLL_TIMEOUT).await {
-                Ok(execution) => execution,
-                Err(error) => {
-                    guard.disarm();
-                    return Err(error);
-                }
+    /// Waits for one execution. Dropping the future stops it. The outer error is one of the loop itself.
+    async fn run_once(
+        &mut self,
+        request: ExecutionRequest,
+        is_command: bool,
+    ) -> Result<Result<StoredReply, run::Error>, Error> {
+        let executions = self.agents.0.parts.executions.clone();
+        let mut changed = self.agents.state().watch_agent(&self.record.id);
+        let mut polled = executions.run(request, Some(Duration::ZERO)).await;
+        let id = match polled {
+            Ok(ref execution) if !execution.reply.status.is_final() => execution.id,
+            ended => return Ok(ended.map(|execution| execution.reply)),
+        };
+        let guard = executions.cancel_on_drop(&self.caller, id);
+        let is_running = |execution: &run::Execution| !execution.reply.status.is_final();
+        polled = executions.get(&self.caller, &id, LIVE_OUTPUT_DELAY).await;
+        if is_command && polled.as_ref().is_ok_and(is_running) {
+            // Unlike other checkpoints, this one does not settle whether an earlier attempt started the command.
+            let is_resumed = self.is_resumed;
+            Box::pin(self.commit(Checkpoint::Execution(id))).await?;
+            self.is_resumed = is_resumed;
+        }
+        while polled.as_ref().is_ok_and(is_running) {
+            if is_command
+                && self.transcript.is_interrupted()
+                && let Err(error) = executions.cancel(&self.caller, &id, Duration::ZERO).await
+            {
+                polled = Err(error);
+                break;
+            }
+            let next = tokio::select! {
+                next = executions.get(&self.caller, &id, LONG_POLL_TIMEOUT) => Some(next),
+                Ok(()) = changed.changed(), if is_command => None,
             };
+            match next {
+                Some(next) => polled = next,
+                None => self.catch_up().await?,
+            }
         }
         guard.disarm();
-        Ok(execution.reply)
+        Ok(polled.map(|execution| execution.reply))
     }
 
     /// Runs a request as the agent's tool task, unless an earlier attempt has created that task.
@@ -198,7 +268,13 @@ impl LoopHost {
         let id: TaskId = self.record.tool_task.parse().map_err(|_| Error::Record)?;
         let mut changed = agents.state().watch_task(id.as_str());
         while let Some(task) = agents.state().task(id.as_str()).await? {
+            self.catch_up().await?;
             match (task.state(), wait_for_person(&task)) {
+                (TaskState::Queued | TaskState::Running | TaskState::Waiting, _)
+                    if self.transcript.is_interrupted() =>
+                {
+                    agents.cancel_tool_task(&self.caller, id.as_str()).await?;
+                }
                 (TaskState::Waiting, Some(wait)) => return Ok(Err(wait)),
                 (TaskState::Queued | TaskState::Running | TaskState::Waiting, _) => {}
                 _ => break,

@@ -1,16 +1,35 @@
 //! Derives the model's view of a conversation, and what remains to be done, from the stored events.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
-use models::{Message, StopReason, ToolCall, ToolSpec, Usage};
+use models::{Image, Message, StopReason, ToolCall, ToolSpec, Usage};
 use serde::{Deserialize, Serialize};
 
-use super::Budget;
 use super::events::{LogEntry, StoredEvent};
+use super::{Budget, images};
 
 /// A low estimate of the bytes per token, for text that the provider has not counted yet.
 const BYTES_PER_TOKEN: u64 = 3;
+/// An estimate for an image that the provider has not counted yet.
+const IMAGE_TOKENS: u64 = 1600;
+
+/// A person's message.
+#[derive(Debug)]
+pub(super) struct UserMessage {
+    pub text: String,
+    images: Vec<Arc<Message>>,
+    interrupts: bool,
+}
+
+impl UserMessage {
+    fn parts(&self) -> impl Iterator<Item = Arc<Message>> {
+        let text = Arc::new(Message::User {
+            text: self.text.clone(),
+        });
+        std::iter::once(text).chain(self.images.iter().cloned())
+    }
+}
 
 /// The state of a conversation after some of its events.
 #[derive(Debug, Default)]
@@ -20,7 +39,13 @@ pub(super) struct Transcript {
     /// What the model has seen or will see next, without the unread messages.
     pub messages: Vec<Arc<Message>>,
     /// The messages that have not reached the model. They follow the results of the pending calls.
-    pub unread: VecDeque<String>,
+    pub unread: VecDeque<UserMessage>,
+    /// The texts of the other messages, which a compaction retains.
+    pub read_texts: Vec<String>,
+    /// The directories whose instructions are in `messages`.
+    pub instructed: HashSet<String>,
+    /// The size of the images of all events, in base64.
+    pub stored_image_bytes: usize,
     messages_read: u64,
     /// The number of events applied.
     pub events: u64,
@@ -79,22 +104,39 @@ impl Transcript {
                 tools,
                 budget,
             } => (self.system, self.tools, self.budget) = (system, tools, budget),
-            StoredEvent::Message { text, budget, .. } => {
+            StoredEvent::Message {
+                text,
+                budget,
+                images,
+                interrupts,
+                ..
+            } => {
                 self.budget = budget.unwrap_or_default().or(self.budget);
                 self.spent = Spending::default();
                 self.last_call = None;
                 self.grow(&text);
-                self.unread.push_back(text);
+                let images = self.count_images(images);
+                self.unread.push_back(UserMessage {
+                    text,
+                    images,
+                    interrupts,
+                });
             }
             StoredEvent::Turn {
                 turn,
                 messages_read,
                 task,
                 reply,
+                omits_images,
                 ..
             } => {
-                let read = self.read_messages(messages_read).into_iter();
-                (self.messages).extend(read.map(|text| Arc::new(Message::User { text })));
+                for message in self.read_messages(messages_read) {
+                    self.messages.extend(message.parts());
+                    self.read_texts.push(message.text);
+                }
+                if omits_images {
+                    images::omit_unseen(&mut self.messages, images::REJECTED);
+                }
                 (self.turn, self.turn_task) = (turn, task);
                 self.pending = reply.message.tool_calls.iter().cloned().collect();
                 self.resolved = 0;
@@ -111,22 +153,41 @@ impl Transcript {
             StoredEvent::ToolResult {
                 result,
                 messages_read,
+                images,
+                instructed,
                 ..
             } => {
-                self.read_messages(messages_read.unwrap_or_default());
+                let mut images = self.count_images(images);
+                for answer in self.read_messages(messages_read.unwrap_or_default()) {
+                    let question = self
+                        .pending
+                        .front()
+                        .and_then(|call| call.input["question"].as_str());
+                    let question = question.unwrap_or_default();
+                    self.read_texts
+                        .push(format!("[You asked: {question}]\n{}", answer.text));
+                    images.extend(answer.images);
+                }
+                self.instructed.extend(instructed);
                 let repeats = self.repeats();
                 self.last_call = self.pending.pop_front().map(|call| (call, repeats + 1));
                 self.resolved += 1;
                 self.grow(&result.text);
                 self.push(Message::Tool(result));
+                self.messages.extend(images);
             }
             StoredEvent::Note { text } => {
                 self.grow(&text);
                 self.push(Message::User { text });
             }
-            StoredEvent::Compaction { text, .. } => {
+            StoredEvent::Compaction { text, retained, .. } => {
                 self.messages.clear();
                 (self.context_tokens, self.is_compactable) = (0, false);
+                self.instructed.clear();
+                if let Some(text) = retained {
+                    self.grow(&text);
+                    self.push(Message::User { text });
+                }
                 self.grow(&text);
                 let text = super::prompt::after_compaction(&text);
                 self.push(Message::User { text });
@@ -144,8 +205,31 @@ impl Transcript {
         self.context_tokens = self.context_tokens.saturating_add(tokens);
     }
 
+    fn count_images(&mut self, images: Vec<Image>) -> Vec<Arc<Message>> {
+        self.context_tokens = self
+            .context_tokens
+            .saturating_add(IMAGE_TOKENS * images.len() as u64);
+        self.stored_image_bytes += images.iter().map(|image| image.base64.len()).sum::<usize>();
+        images
+            .into_iter()
+            .map(Message::Image)
+            .map(Arc::new)
+            .collect()
+    }
+
+    /// Whether the next request would have more images than providers accept.
+    pub fn has_too_many_images(&self) -> bool {
+        self.stored_image_bytes > 0
+            && images::ImageLoad::of(&self.request()).exceeds(images::REQUEST_MAX)
+    }
+
+    /// Whether an unread message asks to stop the pending calls.
+    pub fn is_interrupted(&self) -> bool {
+        self.unread.iter().any(|message| message.interrupts)
+    }
+
     /// Removes unread messages until `total` have been read.
-    fn read_messages(&mut self, total: u64) -> Vec<String> {
+    fn read_messages(&mut self, total: u64) -> Vec<UserMessage> {
         let count = (total.saturating_sub(self.messages_read) as usize).min(self.unread.len());
         self.messages_read += count as u64;
         self.unread.drain(..count).collect()
@@ -158,8 +242,7 @@ impl Transcript {
 
     /// The conversation for the next turn.
     pub fn request(&self) -> Vec<Arc<Message>> {
-        let unread = self.unread.iter().cloned();
-        let unread = unread.map(|text| Arc::new(Message::User { text }));
+        let unread = self.unread.iter().flat_map(UserMessage::parts);
         self.messages.iter().cloned().chain(unread).collect()
     }
 

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::workspace::Base64;
+
 with_run_options! {
     json
     /// A request to start an agent. The limits and allowlists apply to each of its `run_js` and `bash` calls.
@@ -15,6 +17,9 @@ with_run_options! {
     pub struct NewAgent {
         /// What the agent should do.
         pub prompt: String,
+        /// At most 8 images that the model sees after the text.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub images: Vec<AgentImage>,
         /// The project of which the agent gets a copy.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub project: Option<String>,
@@ -45,12 +50,28 @@ with_run_options! {
 pub struct AgentMessage {
     /// Further instructions, or the answer to the agent's question.
     pub text: String,
+    /// At most 8 images that the model sees after the text.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<AgentImage>,
+    /// Stops the running `bash` or `run_js` call, so that the model reads the message at once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupt: bool,
     /// Changes the budget for this message and later ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<Budget>,
     /// Makes retries safe: a repeated message is delivered once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idempotency_key: Option<String>,
+}
+
+/// An image in a message: PNG, JPEG, GIF or WebP, with at most 3,750,000 bytes and 8,000 pixels on each side.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AgentImage {
+    /// The file's bytes in base64.
+    #[schemars(with = "String")]
+    #[schema(value_type = String)]
+    pub base64: Base64,
 }
 
 /// A request to fork an agent.
@@ -228,6 +249,9 @@ pub struct Agent {
     /// The problems that were found when the agent was created.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<AgentWarning>,
+    /// The last 4 KiB of the running call's output. Only a request that gets one agent returns it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<AgentOutput>,
     /// The task that runs the agent's loop, while it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task_id: Option<String>,
@@ -282,6 +306,9 @@ pub enum AgentEventKind {
         /// Who sent it; omitted without authentication.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sender: Option<String>,
+        /// The media types of the attached images.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        image_types: Vec<String>,
     },
     /// One response of the model.
     Turn {
@@ -364,6 +391,19 @@ pub struct AgentDelta {
     pub text: String,
 }
 
+/// Output of a `bash` or `run_js` call that is still running.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct AgentOutput {
+    /// The turn that made the call.
+    pub turn: u64,
+    /// The call's `id`.
+    pub call_id: String,
+    /// The position of `text` in the call's output, in bytes.
+    pub offset: u64,
+    /// The text.
+    pub text: String,
+}
+
 /// The kind of a delta.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -385,6 +425,8 @@ pub enum AgentUpdate {
     Status(Box<Agent>),
     /// Streaming text. Only the node that runs the agent sends it.
     Delta(AgentDelta),
+    /// Output of the running call. Every node sends it.
+    Output(AgentOutput),
 }
 
 /// What an agent was asked, and what it did.
@@ -397,6 +439,9 @@ pub struct AgentReport {
     pub request: String,
     /// The model's latest text.
     pub summary: String,
+    /// Every message with the model's answer to it, in order.
+    #[serde(default)]
+    pub exchanges: Vec<ReportedExchange>,
     /// The paths that differ from the starting state.
     pub files_changed: Vec<String>,
     /// The new files that are left out because the project ignores them: at most 1000, those nearest to the root first.
@@ -406,6 +451,15 @@ pub struct AgentReport {
     pub commands: Vec<ReportedCommand>,
     /// The number of calls of all tools.
     pub tool_calls: u64,
+}
+
+/// A message and its answer in a report.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct ReportedExchange {
+    /// The message.
+    pub request: String,
+    /// The model's last text before it read the next message. It may be empty.
+    pub summary: String,
 }
 
 /// A shell command in a report.

@@ -63,7 +63,9 @@ pub(super) fn title(new: &NewAgent) -> Result<String, Error> {
             let printable = line
                 .chars()
                 .map(|it| if it.is_control() { ' ' } else { it });
-            Ok(printable.take(DEFAULT_TITLE_CHARS_MAX).collect())
+            Ok(shorten_title(
+                printable.take(DEFAULT_TITLE_CHARS_MAX + 1).collect(),
+            ))
         }
         Some(title)
             if (1..=TITLE_CHARS_MAX).contains(&title.chars().count())
@@ -75,5 +77,31 @@ pub(super) fn title(new: &NewAgent) -> Result<String, Error> {
             let reason = format!("a title must be one line of 1 to {TITLE_CHARS_MAX} characters");
             Err(Error::invalid("title", reason))
         }
+    }
+}
+
+/// Cuts a long title after a word, unless that would lose more than half of it.
+fn shorten_title(line: String) -> String {
+    if line.chars().count() <= DEFAULT_TITLE_CHARS_MAX {
+        return line;
+    }
+    let mut title: String = line.chars().take(DEFAULT_TITLE_CHARS_MAX).collect();
+    let space = title.rfind(' ').filter(|space| *space >= title.len() / 2);
+    title.truncate(space.unwrap_or_else(|| title.floor_char_boundary(title.len() - 1)));
+    format!("{}…", title.trim_end())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_title_ends_after_a_word() {
+        assert_eq!(shorten_title("é".repeat(80)), "é".repeat(80));
+        assert_eq!(shorten_title("é".repeat(81)), "é".repeat(79) + "…");
+        assert_eq!(
+            shorten_title("sixsix ".repeat(12)),
+            "sixsix ".repeat(10) + "sixsix…"
+        );
     }
 }

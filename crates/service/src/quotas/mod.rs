@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 use cluster::proto::OwnerUse;
 use common::caller::Owner;
 use common::config::{OwnerQuota, QuotasConfig};
+use rustix::time::{ClockId, clock_gettime};
 
 use self::account::Account;
 pub use self::error::{Quota, QuotaError};
@@ -96,6 +97,25 @@ impl Quotas {
             cpu_us: AtomicU64::new(0),
             has_ended: AtomicBool::new(false),
         })
+    }
+
+    /// Runs blocking work outside any run, and charges the thread's CPU time to an owner.
+    ///
+    /// # Errors
+    /// The owner has used up its hourly CPU time, so the work was not started.
+    pub fn charge_thread<T>(
+        &self,
+        owner: &Owner,
+        work: impl FnOnce() -> T,
+    ) -> Result<T, QuotaError> {
+        let thread_time =
+            || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        let account = self.inner.account(owner, self.inner.now());
+        account.has_cpu(self.inner.now())?;
+        let before = thread_time();
+        let result = work();
+        account.add_cpu(thread_time().saturating_sub(before).as_micros() as u64);
+        Ok(result)
     }
 
     /// An owner's usage on all nodes.

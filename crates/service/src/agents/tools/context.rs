@@ -6,6 +6,7 @@ use bytes::Bytes;
 use supervisor::{RunLimits, Workers};
 use tokio_util::sync::CancellationToken;
 
+use super::ToolOutput;
 use crate::files;
 use crate::files::view::{FileView, Inode, ResolvedPath, ViewError, WriteTarget, join};
 use crate::workspace::{Failure, Refusal};
@@ -74,8 +75,17 @@ pub(super) fn if_accessible<T>(result: Result<T, ViewError>) -> Result<Option<T>
 
 /// The result of a file tool. The text is true only once the write has been performed.
 pub struct ToolPlan {
-    pub text: String,
+    pub output: ToolOutput,
     pub write: Option<PlannedWrite>,
+}
+
+impl From<ToolOutput> for ToolPlan {
+    fn from(output: ToolOutput) -> Self {
+        Self {
+            output,
+            write: None,
+        }
+    }
 }
 
 /// The new contents of one file.
@@ -147,6 +157,15 @@ impl ToolContext {
         path: &str,
         file: &ResolvedPath,
     ) -> Result<Vec<u8>, ToolError> {
+        require_text(path, self.read_file(path, file)?)
+    }
+
+    /// Reads a file that is not very large.
+    pub(super) fn read_file(
+        &mut self,
+        path: &str,
+        file: &ResolvedPath,
+    ) -> Result<Vec<u8>, ToolError> {
         let name = display(path);
         let bytes = match file.inode {
             Some(Inode::File { bytes }) => bytes,
@@ -163,20 +182,14 @@ impl ToolContext {
             ));
         }
         let contents = self.view.read(&file.real, bytes, FILE_BYTES_MAX);
-        let contents = contents.map_err(|error| ToolError::at(path, error))?;
-        if is_binary(&contents) {
-            return fail(format!(
-                "{name} is a binary file of {bytes} bytes. Use run_js."
-            ));
-        }
-        Ok(contents)
+        contents.map_err(|error| ToolError::at(path, error))
     }
 
     pub(super) fn plan_write(
         &mut self,
         path: String,
         file: &ResolvedPath,
-        contents: String,
+        contents: Vec<u8>,
     ) -> Result<PlannedWrite, ToolError> {
         let target = self
             .view
@@ -198,6 +211,17 @@ pub(super) fn absolute(path: &str) -> String {
 /// Shortens an absolute path for the model.
 pub(super) fn display(path: &str) -> &str {
     path.strip_prefix("/workspace/").unwrap_or(path)
+}
+
+pub(super) fn require_text(path: &str, contents: Vec<u8>) -> Result<Vec<u8>, ToolError> {
+    if is_binary(&contents) {
+        return fail(format!(
+            "{} is a binary file of {} bytes. Use run_js.",
+            display(path),
+            contents.len()
+        ));
+    }
+    Ok(contents)
 }
 
 pub(super) fn is_binary(contents: &[u8]) -> bool {

@@ -9,16 +9,19 @@ mod context;
 mod edit;
 mod glob;
 mod grep;
+mod instructions;
 mod output;
 mod read;
 mod specs;
 mod write;
 
+use std::collections::HashSet;
+
 use common::caller::Caller;
 pub use context::{PlannedWrite, ToolContext, ToolError, ToolPlan, describe_failure};
 pub use output::{ToolOutput, cut, result};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 pub use specs::specs;
 use worker_protocol::Language;
@@ -48,16 +51,35 @@ impl FileCall {
         matches!(self, Self::Write(_) | Self::Edit(_))
     }
 
-    /// Computes the call's result and the file to write. Blocks.
-    pub fn plan(self, context: &mut ToolContext) -> Result<ToolPlan, ToolError> {
-        let text = match self {
-            Self::Write(input) => return write::plan(context, input),
-            Self::Edit(input) => return edit::plan(context, &input),
-            Self::Read(input) => read::run(context, &input)?,
-            Self::Glob(input) => glob::run(context, &input)?,
-            Self::Grep(input) => grep::run(context, &input)?,
+    /// Computes the call's result and the file to write. The model has the instructions of the `instructed`
+    /// directories already. Blocks.
+    pub fn plan(
+        self,
+        context: &mut ToolContext,
+        instructed: &HashSet<String>,
+    ) -> Result<ToolPlan, ToolError> {
+        let (path, mut plan) = match self {
+            Self::Write(input) => (
+                context::absolute(&input.file_path),
+                write::plan(context, input)?,
+            ),
+            Self::Edit(input) => (
+                context::absolute(&input.file_path),
+                edit::plan(context, &input)?,
+            ),
+            Self::Read(input) => (
+                context::absolute(&input.file_path),
+                ToolPlan::from(read::run(context, &input)?),
+            ),
+            Self::Glob(input) => {
+                return Ok(ToolOutput::succeeded(glob::run(context, &input)?).into());
+            }
+            Self::Grep(input) => {
+                return Ok(ToolOutput::succeeded(grep::run(context, &input)?).into());
+            }
         };
-        Ok(ToolPlan { text, write: None })
+        plan.output.instructions = instructions::above(&mut context.view, &path, instructed)?;
+        Ok(plan)
     }
 }
 
@@ -68,11 +90,14 @@ struct CodeInput {
     timeout_ms: Option<u64>,
 }
 
-/// Other fields are ignored here, because models add a `description` out of habit.
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct BashInput {
     command: String,
     timeout_ms: Option<u64>,
+    /// Models add this out of habit, and expect no effect.
+    #[serde(rename = "description")]
+    _description: Option<IgnoredAny>,
 }
 
 /// Parses a call of any tool but `ask_user`.
@@ -103,6 +128,7 @@ pub fn action(caller: &Caller, name: &str, input: &Value) -> Result<ToolAction, 
             let BashInput {
                 command,
                 timeout_ms,
+                ..
             } = parse(input)?;
             source(command, Language::Bash, timeout_ms)
         }
@@ -157,6 +183,11 @@ mod tests {
     #[test]
     fn explains_bad_calls() {
         for (name, input, expected) in [
+            (
+                "bash",
+                json!({"command": "a", "description": "b", "timeout": 5}),
+                "unknown field `timeout`",
+            ),
             ("cat", json!({}), "no tool named \"cat\""),
             ("read", json!("{\"file_pa"), "not a valid JSON object"),
             (

@@ -1,8 +1,10 @@
 //! Turns the reply of a tool's run into text for the model.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::FileCall;
+use super::instructions::Instructions;
 use super::write::WriteInput;
 use crate::run::{ExecutionError, Status, StoredReply};
 
@@ -10,20 +12,38 @@ use crate::run::{ExecutionError, Status, StoredReply};
 const OUTPUT_CHARS_MAX: usize = 30_000;
 
 /// The result of a tool call, before it is cut.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ToolOutput {
     /// The output or the error message.
     pub text: String,
     /// Whether the call failed.
     pub is_error: bool,
+    /// Whether the run printed more than it retained.
+    #[serde(skip)]
+    pub is_truncated: bool,
+    /// An image file, which has not been validated.
+    #[serde(skip)]
+    pub image: Option<Bytes>,
+    /// The instructions that apply to the call's file and are new to the model.
+    #[serde(skip)]
+    pub instructions: Vec<Instructions>,
 }
 
 impl ToolOutput {
+    /// The result of a call that succeeded.
+    pub fn succeeded(text: String) -> Self {
+        Self {
+            text,
+            ..Self::default()
+        }
+    }
+
     /// The result of a call that failed.
     pub fn failed(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
             is_error: true,
+            ..Self::default()
         }
     }
 }
@@ -49,7 +69,16 @@ pub fn result(reply: &StoredReply) -> ToolOutput {
         true => "(no output)".to_owned(),
         false => parts.join("\n"),
     };
-    ToolOutput { text, is_error }
+    let picture = reply
+        .delivered
+        .as_deref()
+        .and_then(|files| files.picture_png.as_ref().or(files.picture.as_ref()));
+    ToolOutput {
+        is_error,
+        is_truncated: reply.is_output_truncated(),
+        image: picture.map(|picture| picture.base64.0.clone()),
+        ..ToolOutput::succeeded(text)
+    }
 }
 
 fn describe(error: &ExecutionError) -> String {
@@ -66,7 +95,8 @@ fn describe(error: &ExecutionError) -> String {
 }
 
 /// Removes the middle of a long text. Returns the rest, and the call that saves the whole text at `path`.
-pub fn cut(text: &str, path: &str) -> Option<(String, FileCall)> {
+pub fn cut(output: &ToolOutput, path: &str) -> Option<(String, FileCall)> {
+    let text = output.text.as_str();
     text.chars().nth(OUTPUT_CHARS_MAX)?;
     let (head_end, _) = text.char_indices().nth(OUTPUT_CHARS_MAX / 2)?;
     let (tail_start, _) = text.char_indices().nth_back(OUTPUT_CHARS_MAX / 2 - 1)?;
@@ -77,9 +107,14 @@ pub fn cut(text: &str, path: &str) -> Option<(String, FileCall)> {
     );
     let first_line = 1 + head.matches('\n').count();
     let last_line = first_line + middle.matches('\n').count();
+    let saved = if output.is_truncated {
+        "The output exceeded its limit, so write it to a file if you need all of it. Its start and end are"
+    } else {
+        "The whole output is"
+    };
     let rest = format!(
-        "{head}\n[{} characters are omitted here, in lines {first_line} to {last_line}. The whole output is in {path}. \
-         Use read or grep on it, because bash has a separate /tmp.]\n{tail}",
+        "{head}\n[{} characters are omitted here, in lines {first_line} to {last_line}. {saved} in {path}. \
+         Use read or grep on it.]\n{tail}",
         middle.chars().count()
     );
     let file = WriteInput {
@@ -97,12 +132,18 @@ mod tests {
 
     #[test]
     fn cuts_the_middle_at_character_boundaries() {
-        assert!(cut(&"é".repeat(OUTPUT_CHARS_MAX), "/tmp/a").is_none());
+        assert!(
+            cut(
+                &ToolOutput::succeeded("é".repeat(OUTPUT_CHARS_MAX)),
+                "/tmp/a"
+            )
+            .is_none()
+        );
         let half = "é".repeat(OUTPUT_CHARS_MAX / 2);
         let text = format!("{half}x\ny{half}");
-        let (rest, save) = cut(&text, "/tmp/a").unwrap();
+        let (rest, save) = cut(&ToolOutput::succeeded(text.clone()), "/tmp/a").unwrap();
         let note = "[3 characters are omitted here, in lines 1 to 2. The whole output is in /tmp/a. \
-                    Use read or grep on it, because bash has a separate /tmp.]";
+                    Use read or grep on it.]";
         assert_eq!(rest, format!("{half}\n{note}\n{half}"));
         assert!(
             matches!(save, FileCall::Write(file) if file.file_path == "/tmp/a" && file.content == text)
@@ -113,7 +154,7 @@ mod tests {
     fn renders_replies() {
         for (reply, text, is_error) in [
             (
-                json!({"status": "completed", "output": "a\n", "result_text": "2"}),
+                json!({"status": "completed", "output": "a\n", "output_bytes": 2, "result_text": "2"}),
                 "a\n2",
                 false,
             ),
@@ -123,12 +164,12 @@ mod tests {
                 false,
             ),
             (
-                json!({"status": "completed", "output": "a\n", "exit_code": 0}),
+                json!({"status": "completed", "output": "a\n", "output_bytes": 2, "exit_code": 0}),
                 "a",
                 false,
             ),
             (
-                json!({"status": "failed", "output": "a\n", "exit_code": 2}),
+                json!({"status": "failed", "output": "a\n", "output_bytes": 2, "exit_code": 2}),
                 "a\nExit code 2",
                 true,
             ),
@@ -138,7 +179,8 @@ mod tests {
                 result(&reply),
                 ToolOutput {
                     text: text.to_owned(),
-                    is_error
+                    is_error,
+                    ..ToolOutput::default()
                 }
             );
         }

@@ -2,7 +2,11 @@
 
 use serde::Deserialize;
 
-use super::context::{ToolContext, ToolError, absolute, decode, fail};
+use super::ToolOutput;
+use super::context::{
+    ToolContext, ToolError, absolute, decode, display, fail, is_binary, require_text,
+};
+use crate::agents::images::raster_type;
 
 /// A page is small enough that it is never cut.
 const PAGE_CHARS_MAX: usize = 28_000;
@@ -11,15 +15,30 @@ const LINE_CHARS_MAX: usize = 2000;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReadInput {
-    file_path: String,
+    pub file_path: String,
     view_range: Option<[i32; 2]>,
 }
 
-/// Returns one page of numbered lines.
-pub(super) fn run(context: &mut ToolContext, input: &ReadInput) -> Result<String, ToolError> {
+/// Returns an image, or one page of numbered lines.
+pub(super) fn run(context: &mut ToolContext, input: &ReadInput) -> Result<ToolOutput, ToolError> {
     let path = absolute(&input.file_path);
     let file = context.resolve(&path)?;
-    let text = decode(context.read_text(&path, &file)?);
+    let contents = context.read_file(&path, &file)?;
+    if is_binary(&contents) && raster_type(&contents).is_some() {
+        let text = format!(
+            "{} is an image of {} bytes.",
+            display(&path),
+            contents.len()
+        );
+        return Ok(ToolOutput {
+            image: Some(contents.into()),
+            ..ToolOutput::succeeded(text)
+        });
+    }
+    numbered_page(&decode(require_text(&path, contents)?), input).map(ToolOutput::succeeded)
+}
+
+fn numbered_page(text: &str, input: &ReadInput) -> Result<String, ToolError> {
     if text.is_empty() {
         return Ok("(the file is empty)".to_owned());
     }

@@ -11,6 +11,7 @@ mod tests;
 
 use serde::Deserialize;
 
+use super::ToolOutput;
 use super::context::{
     FILE_BYTES_MAX, TimeLimit, ToolContext, ToolError, ToolPlan, absolute, display, fail,
 };
@@ -22,14 +23,14 @@ const NAMED_LINES_MAX: usize = 10;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EditInput {
-    file_path: String,
+    pub file_path: String,
     old_string: String,
     new_string: String,
     replace_all: Option<bool>,
 }
 
 struct EditedFile {
-    contents: String,
+    contents: Vec<u8>,
     /// The summary and the diff.
     report: String,
 }
@@ -47,7 +48,7 @@ pub(super) fn plan(context: &mut ToolContext, input: &EditInput) -> Result<ToolP
     let contents = context.read_text(&path, &file)?;
     let edited = edit(display(&path), &contents, input, &context.time_limit())?;
     Ok(ToolPlan {
-        text: edited.report,
+        output: ToolOutput::succeeded(edited.report),
         write: Some(context.plan_write(path, &file, edited.contents)?),
     })
 }
@@ -58,17 +59,35 @@ fn edit(
     input: &EditInput,
     limit: &TimeLimit,
 ) -> Result<EditedFile, ToolError> {
-    let Ok(text) = str::from_utf8(contents) else {
-        return fail(format!(
-            "{name} is not UTF-8, so an edit would damage it. Use run_js."
-        ));
+    // Latin-1 maps every byte to one character and back, so it preserves text in any encoding.
+    let latin1: String;
+    let (text, is_utf8) = match str::from_utf8(contents) {
+        Ok(text) => (text, true),
+        Err(_) if input.old_string.is_ascii() && input.new_string.is_ascii() => {
+            latin1 = contents.iter().copied().map(char::from).collect();
+            (latin1.as_str(), false)
+        }
+        Err(_) => {
+            return fail(format!(
+                "{name} is not UTF-8, so old_string and new_string must be ASCII. Use run_js for other changes."
+            ));
+        }
     };
     let replaces_all = input.replace_all == Some(true);
     // Overlapping matches make a single replacement ambiguous.
     let mut matches = find::exact(text, &input.old_string, !replaces_all, limit)?;
-    let is_loose = matches.is_empty() && !replaces_all;
+    let is_loose = matches.is_empty() && !replaces_all && is_utf8;
     if is_loose {
         matches = find::similar_lines(text, &input.old_string, limit)?;
+    }
+    if !is_utf8
+        && matches
+            .iter()
+            .any(|range| may_split_character(text, range.start))
+    {
+        return fail(format!(
+            "{name} is not UTF-8, and old_string may start inside a character. Start it at a blank or a line's start."
+        ));
     }
     let count = matches.len();
     if count == 0 {
@@ -121,7 +140,18 @@ fn edit(
     };
     let hunks = replacement_hunks(text, &replacements);
     let report = format!("Replaced {count} occurrence{plural} in {name}{note}.\n{hunks}");
+    let contents = if is_utf8 {
+        contents.into_bytes()
+    } else {
+        contents.chars().map(|character| character as u8).collect()
+    };
     Ok(EditedFile { contents, report })
+}
+
+/// In Shift JIS, GB 18030 and Big5, the second byte of a character can look like ASCII from `0` upwards.
+fn may_split_character(text: &str, position: usize) -> bool {
+    text[..position].ends_with(|before: char| !before.is_ascii())
+        && text[position..].starts_with(|first: char| first >= '0')
 }
 
 fn with_line_feeds(text: &str) -> String {

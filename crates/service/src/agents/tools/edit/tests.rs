@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 
 /// The file after the edit, or `None` if the edit is refused.
-fn edited(contents: &[u8], old: &str, new: &str, replace_all: bool) -> Option<String> {
+fn edited(contents: &[u8], old: &str, new: &str, replace_all: bool) -> Option<Vec<u8>> {
     let input = EditInput {
         file_path: "a".to_owned(),
         old_string: old.to_owned(),
@@ -22,7 +22,8 @@ fn edited(contents: &[u8], old: &str, new: &str, replace_all: bool) -> Option<St
 
 #[track_caller]
 fn check(text: &str, old: &str, new: &str, expected: Option<&str>, replace_all: bool) {
-    let actual = edited(text.as_bytes(), old, new, replace_all);
+    let actual = edited(text.as_bytes(), old, new, replace_all)
+        .map(|bytes| String::from_utf8(bytes).unwrap());
     assert_eq!(
         actual.as_deref(),
         expected,
@@ -39,7 +40,9 @@ fn refuses_text_that_is_absent_or_ambiguous() {
         check("a\nb", " \n", "", None, all);
         check("-\n", "—", "", None, all);
         check("it's", "’", "", None, all);
-        assert_eq!(edited(b"a\xe9", "a", "b", all), None);
+        assert_eq!(edited(b"a\xe9", "a", "b", all).unwrap(), b"b\xe9");
+        assert_eq!(edited(b"a\xe9", "a", "é", all), None);
+        assert_eq!(edited(b"\x83A", "A", "b", all), None);
     }
     check("a - b\n", "a — b", "c", None, true);
     check("aaa", "aa", "b", None, false);

@@ -76,6 +76,7 @@ impl ForwardService {
             Call::Execute(execute) => self.run(&execute, None).await?,
             Call::Submit(submit) => self.run(&submit, Some(wait(submit.wait_ms))).await?,
             Call::AwaitApplied(entry) => json(&self.executions.await_applied(entry.index).await),
+            Call::Offer(offer) => json(&self.executions.accept_offer(offer).await),
             Call::Ping(_) => Vec::new(),
             Call::TakeBack(taken) => {
                 let calls = self.executions.client_calls();

@@ -152,6 +152,13 @@ impl Pool {
         });
     }
 
+    /// Whether a server of this session is running or starting.
+    pub fn has_session(&self, session: &str) -> bool {
+        lock(&self.0).iter().any(|(key, slot)| {
+            key.session.as_deref() == Some(session) && (slot.is_leased() || slot.is_open())
+        })
+    }
+
     /// Returns the number of a server's open connections, and whether another is being established.
     pub fn count(&self, server: &str) -> (usize, bool) {
         let slots = lock(&self.0);

@@ -149,6 +149,11 @@ impl McpServers {
         &self.0.host.metrics
     }
 
+    /// Whether a server with `per = "session"` is live for this [`ToolCaller::session`].
+    pub fn has_session_server(&self, session: &str) -> bool {
+        self.0.pool.has_session(session)
+    }
+
     /// Closes all connections, and waits until all processes have ended.
     pub async fn close(&self) {
         let host = &self.0.host;

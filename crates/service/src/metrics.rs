@@ -14,6 +14,8 @@ struct Metrics {
     registry: Registry,
     finished: [IntCounter; 6],
     refused: IntCounter,
+    handovers: IntCounterVec,
+    placement_peers: IntGauge,
     queued: IntGauge,
     running: IntGauge,
     away: IntGauge,
@@ -60,7 +62,22 @@ impl Metrics {
             "Finished executions, by status.",
             &["status"],
         );
+        let handovers = counters(
+            &registry,
+            "mcp_v8_placement_handovers_total",
+            "Runs handed over to a less loaded node, by reason: queue_full, cold, imbalance.",
+            &["reason"],
+        );
+        for reason in ["queue_full", "cold", "imbalance"] {
+            handovers.with_label_values(&[reason]).reset();
+        }
         Self {
+            handovers,
+            placement_peers: gauge(
+                &registry,
+                "mcp_v8_placement_peers",
+                "Other nodes that are ready and configured alike, and can therefore take this node's runs.",
+            ),
             finished: FINAL.map(|status| finished.with_label_values(&[status])),
             refused: counter(
                 &registry,
@@ -243,6 +260,18 @@ pub fn run_totals() -> (u64, u64) {
 /// Records a request that was rejected because the queue was full.
 pub fn execution_refused() {
     METRICS.refused.inc();
+}
+
+/// Records a run that was handed over to another node.
+pub fn run_handed_over(reason: &'static str) {
+    METRICS.handovers.with_label_values(&[reason]).inc();
+}
+
+/// Sets the number of nodes that can take this node's runs.
+pub fn set_placement_peers(peers: usize) {
+    METRICS
+        .placement_peers
+        .set(i64::try_from(peers).unwrap_or(i64::MAX));
 }
 
 /// Records how long an execution waited for a run slot.

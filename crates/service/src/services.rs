@@ -164,7 +164,9 @@ impl Services {
             incarnation,
         );
         let tools = Tools::register(&runs, mcp_servers.clone());
-        let executions = Executions::new(runs, cluster.clone(), sessions.clone());
+        let ready = Readiness::new();
+        let executions = Executions::new(runs, cluster.clone(), sessions.clone())
+            .with_placement(&config, &ready);
         let tasks = Tasks::new(
             cluster.clone(),
             executions.clone(),
@@ -190,7 +192,7 @@ impl Services {
         let agents = Agents::new(Arc::clone(&config), parts)?;
         Ok(Self {
             approvals: Approvals::new(tasks.clone(), Arc::clone(&config)),
-            ready: Readiness::new(),
+            ready,
             streams,
             kept_in: is_kept.then(|| directory.to_owned()),
             tags: Tags::new(cluster.clone(), sessions.clone()),

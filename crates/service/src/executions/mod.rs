@@ -4,12 +4,15 @@
 //! that has it. Remote calls are rare and their futures are large, so they are boxed.
 
 mod contributors;
+mod handover;
 mod location;
 mod peer_activity;
+mod placement;
 mod remote;
 mod routing;
 mod templates;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::node::Cluster;
@@ -21,6 +24,7 @@ use futures::{Stream, StreamExt as _};
 
 use self::location::ExecutionLocation;
 use self::peer_activity::PeerActivity;
+use self::placement::Placement;
 use self::remote::Remote;
 use super::client_calls::ClientCalls;
 use super::run::{
@@ -38,6 +42,8 @@ pub struct Executions {
     sessions: Option<Sessions>,
     client_calls: ClientCalls,
     answers: PeerActivity,
+    /// `None` if this node exchanges no runs with its peers.
+    placement: Option<Arc<Placement>>,
 }
 
 impl Executions {
@@ -49,6 +55,7 @@ impl Executions {
             cluster,
             sessions,
             answers: PeerActivity::default(),
+            placement: None,
         }
     }
 

@@ -10,7 +10,7 @@ use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::forward_request::Call;
 use cluster::proto::{
     CancelExecution, ExecuteInSession, FollowRequest, ForwardRequest, GetExecution, GetOutput,
-    ListExecutions, Ping,
+    ListExecutions, Ping, RunOffer,
 };
 use common::caller::Caller;
 use common::error_code::ErrorCode;
@@ -30,6 +30,8 @@ use crate::run::{
 const PING_MAX: Duration = Duration::from_millis(500);
 /// Maximum number of such waits for a node that still answers probes.
 const PING_WAITS_MAX: u32 = 4;
+/// Time limit for the answer to an offer.
+const OFFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time limit for a forwarded run, including its wait for the session lock.
 const RUN_MAX: Duration = Duration::from_secs(3600);
 /// Time limit for the other node to admit a run to its queue.
@@ -72,6 +74,19 @@ impl Remote {
             }
         }
         None
+    }
+
+    /// Returns whether the node accepts an offer, or `None` if it does not answer in time.
+    pub async fn offer(mut self, offer: RunOffer) -> Option<bool> {
+        let reply = self.client.call(ForwardRequest {
+            execution_id: String::new(),
+            call: Some(Call::Offer(offer)),
+        });
+        let reply = tokio::time::timeout(OFFER_TIMEOUT, reply)
+            .await
+            .ok()?
+            .ok()?;
+        serde_json::from_slice(&reply.into_inner().json).ok()
     }
 
     /// Runs a request in a session on the remote node, using messages that the first release understands. With

@@ -82,7 +82,7 @@ impl Executions {
             return Box::pin(self.run_on(architecture, &request, wait)).await;
         }
         if request.program.is_none() {
-            return self.runs.run_from(template, request, None, wait).await;
+            return self.run_or_forward(template, request, None, wait).await;
         }
         let heap = step.or(template.map(|it| it.template.heap));
         let lock = self.sessions()?.program_lock(heap).await?;
@@ -110,7 +110,19 @@ impl Executions {
         let key = request.idempotency_key.as_deref().unwrap_or_default();
         let task = request.task.as_ref().map(|task| &task.id[..]);
         let lock = sessions.enter(target, key, task).await?;
-        self.runs.run(request, Some(lock), wait).await
+        if !lock.is_of_session() {
+            return Box::pin(self.run_or_forward(None, request, Some(lock), wait)).await;
+        }
+        if wait.is_some() || !lock.is_waiting() || self.placement_for(&request).is_none() {
+            return self.run_or_move(request, lock, wait).await;
+        }
+        // The session cannot move before its earlier runs have ended. Only then does this run ask for a slot.
+        match self.runs.run(request.clone(), Some(lock), None).await {
+            Err(Error::QueueFull { .. }) => {}
+            answer => return answer,
+        }
+        let lock = sessions.enter(target, key, task).await?;
+        self.run_or_move(request, lock, None).await
     }
 
     /// Routes a run on behalf of a node that is isolated or has the wrong architecture.
@@ -145,7 +157,7 @@ impl Executions {
     }
 
     /// Forwards a run to another node. Returns `None`, without sending the run, if that node does not answer a ping.
-    async fn run_there(
+    pub(super) async fn run_there(
         &self,
         node: u64,
         request: &ExecutionRequest,
@@ -238,7 +250,7 @@ impl Executions {
             sessions.require_heap_access(&request.owner, *heap).await?;
         }
         let give_up = Instant::now() + ROUTING_MAX;
-        let first = Box::pin(self.deliver(&request, &target, wait, origin, give_up)).await;
+        let first = Box::pin(self.deliver(&mut request, &target, wait, origin, give_up)).await;
         let broke_off = match first {
             Err(error @ Error::BrokeOff { .. }) if request.idempotency_key.is_some() => error,
             answer => return answer,
@@ -249,7 +261,10 @@ impl Executions {
         let retries = async {
             loop {
                 tokio::time::sleep(PAUSE).await;
-                match self.deliver(&request, &target, None, origin, give_up).await {
+                match self
+                    .deliver(&mut request, &target, None, origin, give_up)
+                    .await
+                {
                     Err(Error::BrokeOff { .. }) if Instant::now() < give_up => {}
                     answer => return answer,
                 }
@@ -267,7 +282,7 @@ impl Executions {
     /// Hands a run to the session's owner. Retries only after errors which prove that nothing was committed.
     async fn deliver(
         &self,
-        request: &ExecutionRequest,
+        request: &mut ExecutionRequest,
         target: &Target,
         wait: Option<Duration>,
         origin: Origin,
@@ -325,7 +340,13 @@ impl Executions {
                     code: ErrorCode::NoLeader,
                     ..
                 } if cluster.is_connected() => {}
-                error if error.code() == ErrorCode::SessionMoved => sessions.refresh().await?,
+                error if error.code() == ErrorCode::SessionMoved => {
+                    sessions.refresh().await?;
+                    // A run follows its session at once, and does not make it move a second time.
+                    if !std::mem::replace(&mut request.is_handed_over, true) {
+                        continue;
+                    }
+                }
                 // The owner's disk is full, so take the session over. If no node has space, the claim is refused.
                 Error::Remote {
                     code: ErrorCode::DiskFull,

@@ -10,7 +10,7 @@ use supervisor::{RunAction, RunRequest};
 use tokio::time::Instant;
 use tracing::{Instrument as _, field};
 
-use super::admission::{Admitted, RequestBytes};
+use super::admission::{Admitted, ExpectedRun, RequestBytes};
 use super::context::RunContext;
 use super::drive::{ExecutionFuture, FinishGuard, drive_inline, run_stateless};
 use super::key::Digest;
@@ -30,7 +30,7 @@ enum FirstWait {
     /// A run slot.
     Slot(Admitted),
     /// The lock of its session or heap. The execution holds no run slot while it waits.
-    SessionLock(SessionLock),
+    SessionLock(SessionLock, Option<ExpectedRun>),
 }
 
 /// What an admitted execution holds.
@@ -57,22 +57,23 @@ impl Runs {
         lock: Option<SessionLock>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
-        self.run_from(None, request, lock, wait).await
+        self.run_from(None, request, lock, None, wait).await
     }
 
-    /// Like [`Self::run`]. Without a `lock`, the run starts from `template`.
+    /// Like [`Self::run`]. Without a `lock`, the run starts from `template`. `expected` is dropped at admission.
     pub(crate) async fn run_from(
         &self,
         template: Option<TemplateStart>,
         request: ExecutionRequest,
         lock: Option<SessionLock>,
+        expected: Option<ExpectedRun>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
         let retention = match wait {
             None => Retention::Answered,
             Some(_) => Retention::Awaited,
         };
-        let (record, drive) = self.accept(template, request, lock, retention)?;
+        let (record, drive) = self.accept(template, request, lock, expected, retention)?;
         let is_known = drive.is_none();
         match drive {
             // Poll inline, so that no other tokio task has to be woken before the reply is sent.
@@ -104,6 +105,7 @@ impl Runs {
         template: Option<TemplateStart>,
         request: ExecutionRequest,
         lock: Option<SessionLock>,
+        expected: Option<ExpectedRun>,
         retention: Retention,
     ) -> Result<(Arc<ExecutionRecord>, Option<ExecutionFuture>), Error> {
         let inner = &self.inner;
@@ -136,7 +138,18 @@ impl Runs {
         {
             return Ok((record, None));
         }
-        let admit = || self.admit(&request, lock);
+        let follows_redirects = !request.is_handed_over && !request.only_found;
+        let redirectable = key
+            .as_ref()
+            .filter(|_| follows_redirects)
+            .map(|(key, _)| key.clone());
+        let admit = || {
+            // A concurrent request with the same key has just been handed over. A retry follows it.
+            if redirectable.is_some_and(|key| self.redirects().contains(&key)) {
+                return Err(inner.admission.reject());
+            }
+            self.admit(&request, lock, expected)
+        };
         let inserted = inner.registry.insert(key, admit, |admitted, order, key| {
             let (summary, meter) = (RequestSummary::of(&request), Arc::clone(&admitted.meter));
             ExecutionRecord::new(id, summary, order, context, meter, retention, key)
@@ -160,6 +173,7 @@ impl Runs {
         &self,
         request: &ExecutionRequest,
         lock: Option<SessionLock>,
+        expected: Option<ExpectedRun>,
     ) -> Result<Reservation, Error> {
         let inner = &self.inner;
         if inner.draining() {
@@ -172,7 +186,7 @@ impl Runs {
             meter: Arc::new(inner.quotas.begin(&request.owner)?),
             request_bytes: inner.admission.hold(bytes)?,
             first_wait: match lock {
-                Some(lock) => FirstWait::SessionLock(lock),
+                Some(lock) => FirstWait::SessionLock(lock, expected),
                 None => FirstWait::Slot(
                     inner
                         .admission
@@ -220,7 +234,7 @@ impl Runs {
             FirstWait::Slot(admitted) => {
                 Box::pin(run_stateless(guard, admitted, template, run, limits).instrument(span))
             }
-            FirstWait::SessionLock(lock) => {
+            FirstWait::SessionLock(lock, expected) => {
                 let run = StatefulRun {
                     request: run,
                     principal: request.principal,
@@ -230,7 +244,8 @@ impl Runs {
                     only_found: request.only_found,
                 };
                 Box::pin(
-                    run_stateful(guard, lock, run, given, limits, request.program).instrument(span),
+                    run_stateful(guard, lock, expected, run, given, limits, request.program)
+                        .instrument(span),
                 )
             }
         }

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use worker_protocol::Operation;
 
 use super::{Allowlists, Error, ExecutionRequest, Runs};
-use crate::sessions::SessionLock;
+use crate::sessions::{SessionId, SessionLock};
 use crate::workspace::Workspace;
 
 /// Adds an optional feature to the runs that may use it.
@@ -28,6 +28,11 @@ pub trait FeatureProvider: Send + Sync {
     /// What this node can do thanks to the feature, such as `mcp:github`. The leader assigns tasks by these names.
     fn capabilities(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Whether the feature has state for the session that exists only on this node. Load never moves such a session.
+    fn pins(&self, _session: &SessionId) -> bool {
+        false
     }
 }
 
@@ -116,6 +121,13 @@ impl Runs {
         let providers = self.inner.feature_providers.0.read();
         let providers = providers.unwrap_or_else(PoisonError::into_inner);
         providers.iter().any(|it| it.may_call_out())
+    }
+
+    /// Whether any optional feature ties the session to this node.
+    pub(super) fn features_pin(&self, session: &SessionId) -> bool {
+        let providers = self.inner.feature_providers.0.read();
+        let providers = providers.unwrap_or_else(PoisonError::into_inner);
+        providers.iter().any(|provider| provider.pins(session))
     }
 
     /// Registers an optional feature, before the node accepts runs. A provider that refers to [`Runs`], directly or

@@ -14,13 +14,30 @@ const KEY_BYTES_MAX: usize = 255;
 
 /// An idempotency key, scoped so that different principals, owners or sessions never share one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Key {
+pub(crate) struct Key {
     pub principal: Principal,
     /// The owner of whatever the run creates.
     pub owner: Owner,
     /// The session or heap in which the key is used.
     pub scope: Option<Scope>,
     pub key: Arc<str>,
+}
+
+impl Key {
+    /// The request's key, if it has a valid one.
+    pub fn of(request: &ExecutionRequest, scope: Option<Scope>) -> Option<Self> {
+        let key = request.idempotency_key.as_deref()?;
+        is_idempotency_key(key).then(|| Self::new(key, scope, request))
+    }
+
+    fn new(key: &str, scope: Option<Scope>, request: &ExecutionRequest) -> Self {
+        Self {
+            principal: request.principal.clone(),
+            owner: request.owner.clone(),
+            scope,
+            key: key.into(),
+        }
+    }
 }
 
 /// The SHA-256 of a request with an idempotency key. Equal digests mean equal requests.
@@ -85,13 +102,7 @@ pub(super) fn of(
     if let Some(files) = &request.files {
         hash.update(serde_json::to_vec(files).expect("plain data serializes to JSON"));
     }
-    let key = Key {
-        principal: request.principal.clone(),
-        owner: request.owner.clone(),
-        scope,
-        key: key.into(),
-    };
-    Ok((key, hash.finalize().into()))
+    Ok((Key::new(key, scope, request), hash.finalize().into()))
 }
 
 #[cfg(test)]

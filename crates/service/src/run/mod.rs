@@ -17,6 +17,7 @@ mod features;
 pub(crate) mod golden_requests;
 #[cfg(test)]
 mod golden_test;
+mod handover;
 mod id;
 mod key;
 mod limits;
@@ -41,12 +42,14 @@ pub(crate) use self::commands::{
     DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER, project_locations,
 };
 pub use crate::allowlists::{Allowlists, ToolListError};
+pub(crate) use admission::ExpectedRun;
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};
 pub use execution_error::{ExecutionError, NOT_REPEATED, task_failure};
 pub use features::{FeatureProvider, RunFeatures, RunScope};
+pub(crate) use handover::Destination;
 pub use id::{ExecutionId, MalformedId};
-pub(crate) use key::is_idempotency_key;
+pub(crate) use key::{Key, is_idempotency_key};
 pub use limits::default_limits;
 pub use outcome::is_permanent_error;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};

@@ -48,6 +48,8 @@ pub(super) struct ExecutionRecord {
     meter: Arc<MeteredRun>,
     /// The exceeded quota, if that is why the execution was cancelled.
     pub over_quota: OnceLock<QuotaError>,
+    /// Whether the cluster stores the reply, so that any node can answer a retry.
+    pub is_committed: AtomicBool,
     /// Whether node shutdown cancelled the execution.
     cut_off: AtomicBool,
     state: Mutex<State>,
@@ -199,6 +201,7 @@ impl ExecutionRecord {
             context,
             meter,
             over_quota: OnceLock::new(),
+            is_committed: AtomicBool::new(false),
             cut_off: AtomicBool::new(false),
             state: Mutex::new(State {
                 execution: Execution {

@@ -1,7 +1,7 @@
 //! [`Runs`], the handle for querying, cancelling and draining this node's executions.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant as StdInstant};
 
 use cluster::node::Cluster;
@@ -18,6 +18,7 @@ use tracing::Span;
 
 use super::admission::{Admission, ReleasedRunLimits};
 use super::features::FeatureProviders;
+use super::handover::Redirects;
 use super::limits::Limits;
 use super::output::Cursor;
 use super::record::{ExecutionEnd, ExecutionRecord};
@@ -52,6 +53,8 @@ pub(super) struct Inner {
     /// Usage and quotas per owner.
     pub(super) quotas: Quotas,
     pub(super) registry: Registry,
+    /// Never lock the registry while holding this lock.
+    pub(super) redirects: Mutex<Redirects>,
     /// This node's id, set once the cluster has assigned it.
     pub(super) node: OnceLock<u64>,
     pub(super) incarnation: u64,
@@ -103,6 +106,7 @@ impl Runs {
             feature_providers: FeatureProviders::default(),
             cluster,
             registry: Registry::new(&config),
+            redirects: Mutex::default(),
             workers,
             config,
             commands: OnceLock::new(),

@@ -1,5 +1,6 @@
 //! Runs an execution in a session or heap: takes the session lock, then a run slot, and commits the result.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cluster::node::ProposeError;
@@ -8,7 +9,7 @@ use super::drive::FinishGuard;
 use super::limits::Limits;
 use super::program::{self, ProgramStart};
 use super::record::ExecutionEnd;
-use super::{Error, RunInputs, StoredReply, outcome};
+use super::{Error, ExpectedRun, RunInputs, StoredReply, outcome};
 use crate::sessions;
 use crate::sessions::{AttemptOutcome, EarlierRun, Reply, RunOutcome, SessionLock, StatefulRun};
 use supervisor::{RunHost as _, SchedulingClass};
@@ -20,6 +21,7 @@ const COMMIT_SLOT_HOLD_MAX: Duration = Duration::from_millis(5);
 pub(super) async fn run_stateful(
     guard: FinishGuard,
     mut lock: SessionLock,
+    expected: Option<ExpectedRun>,
     run: StatefulRun,
     given: RunInputs,
     limits: Limits,
@@ -42,6 +44,7 @@ pub(super) async fn run_stateful(
         Ok(admitted) => admitted,
         Err(error) => return inner.finish(record, error),
     };
+    drop(expected);
     let Some(run_slot) = guard.acquire_slot(admitted).await else {
         return;
     };
@@ -119,7 +122,10 @@ async fn commit_run(
                 ..outcome::with_commit_hint(reply, false).into()
             });
         }
-        RunOutcome::Before(before) => return replayed_end(before),
+        RunOutcome::Before(before) => {
+            record.is_committed.store(true, Ordering::Relaxed);
+            return replayed_end(before);
+        }
     };
     let cpu = attempt.ended().cpu;
     record.record_cpu(cpu);
@@ -157,6 +163,7 @@ async fn commit_run(
         inner.finish(record, Error::not_committed(error, record.called_out()));
     };
     let kept = Box::pin(attempt.commit(kept, &mut unknown)).await?;
+    record.is_committed.store(true, Ordering::Relaxed);
     record.slot_holder.yield_if_deprioritized().await;
     match kept {
         AttemptOutcome::Now(position) => Ok(ExecutionEnd {

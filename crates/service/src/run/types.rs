@@ -53,6 +53,9 @@ pub struct ExecutionRequest {
     /// Marks an agent's tool call, which may change the locked workspace but never creates it. No front end sets this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_agent_call: bool,
+    /// The run was already sent to another node, and is not handed over again. No front end sets this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_handed_over: bool,
     /// The identity of the caller.
     pub principal: Principal,
     /// The caller's role, if it is known. Read it with [`Self::role`].
@@ -85,6 +88,7 @@ impl ExecutionRequest {
             idempotency_key: None,
             only_found: false,
             is_agent_call: false,
+            is_handed_over: false,
             principal: caller.principal.clone(),
             role: Some(caller.role),
             owner: caller.owner.clone(),

@@ -31,6 +31,8 @@ const NAMES_MAX: usize = 10_000;
 pub struct Slot {
     /// Number of runs that hold or are waiting for the session lock.
     waiting: AtomicUsize,
+    /// Whether new runs are turned away, because the session may be moving to another node.
+    is_closed: AtomicBool,
     /// Logical time of the last use, which changes after every run.
     pub used: AtomicU64,
     pub state: Arc<tokio::sync::Mutex<SlotState>>,
@@ -128,6 +130,15 @@ pub struct SlotLock {
     waiting: Arc<AtomicUsize>,
 }
 
+/// Keeps new runs out of a session's queue until it is dropped.
+pub struct QueueClosure(Arc<Slot>);
+
+impl Drop for QueueClosure {
+    fn drop(&mut self) {
+        self.0.is_closed.store(false, Ordering::Relaxed);
+    }
+}
+
 enum Lock {
     /// Waiting in the mutex's own first-come, first-served queue.
     Waits(BoxFuture<'static, OwnedMutexGuard<SlotState>>),
@@ -211,6 +222,9 @@ impl WarmPool {
                 slots.retain(|_, slot| !slot.is_empty());
             }
             let slot = Arc::clone(slots.entry(session).or_default());
+            if slot.is_closed.load(Ordering::Relaxed) {
+                return Err(Error::Moved);
+            }
             // Increment while the map is locked, so that a slot with a waiting run is never dropped.
             let waiting = slot.waiting.fetch_add(1, Ordering::Relaxed);
             let all = self.waiting.fetch_add(1, Ordering::Relaxed);
@@ -226,6 +240,15 @@ impl WarmPool {
             lock: Lock::of(&slot),
             slot,
             waiting: Arc::clone(&self.waiting),
+        })
+    }
+
+    /// Closes a session's queue, if `lock` is its only entry.
+    pub fn close_queue(&self, lock: &SlotLock) -> Option<QueueClosure> {
+        let _slots = self.slots();
+        (lock.slot.waiting.load(Ordering::Relaxed) == 1).then(|| {
+            lock.slot.is_closed.store(true, Ordering::Relaxed);
+            QueueClosure(Arc::clone(&lock.slot))
         })
     }
 
@@ -376,6 +399,14 @@ impl Slot {
 }
 
 impl SlotLock {
+    /// Returns the session's state if the lock has been acquired.
+    pub fn held(&self) -> Option<&SlotState> {
+        match &self.lock {
+            Lock::Here(state) => Some(state),
+            Lock::Waits(_) | Lock::Over => None,
+        }
+    }
+
     /// Waits for the session lock and returns the state that it protects.
     pub async fn state(&mut self) -> &mut SlotState {
         if let Lock::Waits(waiting) = &mut self.lock {

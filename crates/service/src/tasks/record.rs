@@ -171,6 +171,7 @@ pub(super) fn request(
         files,
         idempotency_key: None,
         only_found: false,
+        is_handed_over: false,
         is_agent_call: !record.agent.is_empty(),
         program: options.resumes,
         principal: Principal::of_record(&record.principal),

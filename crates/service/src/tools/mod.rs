@@ -20,7 +20,7 @@ use self::access::ToolAccess;
 use self::call::ToolCalls;
 use self::indexes::Indexes;
 use crate::run::{Error, FeatureProvider, RunFeatures, RunScope, Runs};
-use crate::sessions::{Scope, SessionLock};
+use crate::sessions::{Scope, SessionId, SessionLock};
 
 /// Default number of matches that a search returns.
 pub const SEARCH_LIMIT_DEFAULT: usize = 8;
@@ -94,11 +94,15 @@ impl Tools {
                 .and_then(|program| program.session_id),
         };
         match (session_id, &run.request.task) {
-            (Some(id), _) => format!("session {}", common::util::hex::encode(&id)),
+            (Some(id), _) => key_of_session(&id),
             (_, Some(task)) => format!("task {}", task.id),
             _ => format!("run {}", self.runs.fetch_add(1, Ordering::Relaxed)),
         }
     }
+}
+
+fn key_of_session(id: &SessionId) -> String {
+    format!("session {}", common::util::hex::encode(id))
 }
 
 impl FeatureProvider for Tools {
@@ -118,6 +122,10 @@ impl FeatureProvider for Tools {
         features.announce("tools", settings);
         features.add_operation(Operation::Tool, Arc::new(ToolCalls::new(access)));
         Ok(())
+    }
+
+    fn pins(&self, session: &SessionId) -> bool {
+        self.servers.has_session_server(&key_of_session(session))
     }
 
     fn capabilities(&self) -> Vec<String> {

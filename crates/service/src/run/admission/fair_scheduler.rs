@@ -95,9 +95,26 @@ impl<W> FairScheduler<W> {
     /// Whether this owner may queue another run. An owner may use half of what the others leave of twice `queue_max`.
     /// A lone owner thus gets the whole queue, and a later owner still finds space.
     pub fn can_queue(&self, owner: &Owner, queue_max: usize) -> bool {
+        self.queue_vacancies(owner, queue_max) > 0
+    }
+
+    /// An upper bound on the further runs of this owner that would be admitted now. It is exact for a lone owner.
+    pub fn vacancies(&self, owner: &Owner, queue_max: usize, now: Instant) -> usize {
+        let slots = if self.has_slot_for(owner, now) {
+            self.free
+        } else {
+            0
+        };
+        slots + self.queue_vacancies(owner, queue_max)
+    }
+
+    fn queue_vacancies(&self, owner: &Owner, queue_max: usize) -> usize {
         let own = self.lines.get(owner).map_or(0, |line| line.queued.len());
         let others = self.queued - own;
-        own < (2 * queue_max).saturating_sub(others).div_ceil(2)
+        (2 * queue_max)
+            .saturating_sub(others)
+            .div_ceil(2)
+            .saturating_sub(own)
     }
 
     /// Queues a waiter. `comes_back` is true for a resuming run and false for a new one.

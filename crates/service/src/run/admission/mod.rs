@@ -4,6 +4,7 @@
 //! * `place`: a held run slot; `waiter`: a position in the queue.
 //! * `request_bytes`: bounds the memory of admitted requests; `pace`: estimates when to retry.
 
+mod expected_run;
 mod fair_scheduler;
 mod recent_owners;
 mod request_bytes;
@@ -18,6 +19,7 @@ use std::time::{Duration, Instant};
 use common::caller::Owner;
 use tokio::sync::oneshot;
 
+pub(crate) use self::expected_run::ExpectedRun;
 use self::fair_scheduler::FairScheduler;
 pub(super) use self::request_bytes::RequestBytes;
 use self::retry_estimator::RetryEstimator;
@@ -41,6 +43,8 @@ pub(super) struct Admission {
 struct State {
     turns: FairScheduler<oneshot::Sender<RunSlot>>,
     pace: RetryEstimator,
+    /// The number of [`ExpectedRun`]s.
+    expected: usize,
 }
 
 /// Limits on the runs that have released their slot while they wait for a reply or a timer.
@@ -76,6 +80,7 @@ impl Admission {
             state: Mutex::new(State {
                 turns: FairScheduler::new(runs_max, cpus),
                 pace: RetryEstimator::default(),
+                expected: 0,
             }),
             runs_max,
             queue_max,
@@ -103,11 +108,16 @@ impl Admission {
             return Ok(Admitted::Queued(waits));
         }
         drop(state);
+        Err(self.reject())
+    }
+
+    /// Counts a rejected run and returns its error.
+    pub fn reject(&self) -> Error {
         metrics::execution_refused();
-        Err(Error::QueueFull {
+        Error::QueueFull {
             queue_max: self.queue_max,
             retry_after_ms: self.retry_after_ms(),
-        })
+        }
     }
 
     /// Counts a task's run as waiting for a session lock, until the guard is dropped.

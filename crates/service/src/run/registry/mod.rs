@@ -1,6 +1,7 @@
 //! The executions that callers can look up, bounded by count, age and size.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -9,6 +10,7 @@ use common::config::RunConfig;
 use super::key::{Digest, Key};
 use super::record::{ExecutionRecord, Retention};
 use super::{Error, ExecutionId, ListCursor, ListPage};
+use crate::sessions::Scope;
 
 /// All executions known to this node.
 pub(super) struct Registry {
@@ -25,6 +27,8 @@ struct Table {
     by_id: HashMap<ExecutionId, Arc<ExecutionRecord>>,
     by_order: BTreeMap<u64, Arc<ExecutionRecord>>,
     keys: HashMap<Key, (Digest, Arc<ExecutionRecord>)>,
+    /// For each scope, the latest finished execution whose idempotency key only this node knows.
+    uncommitted: HashMap<Scope, ExecutionId>,
     orders: u64,
     /// Finished executions whose caller has received the result, in order of completion.
     answered: VecDeque<RetainedExecution>,
@@ -103,6 +107,17 @@ impl Registry {
         Ok(Inserted::New(record, admitted))
     }
 
+    /// Calls `action` unless an execution has this key. No execution is inserted during the call.
+    pub fn unless_known<T>(&self, key: &Key, action: impl FnOnce() -> T) -> Option<T> {
+        let table = self.table();
+        (!table.keys.contains_key(key)).then(action)
+    }
+
+    /// Whether a run with an idempotency key ended in this scope without a commit, and is still retained.
+    pub fn has_uncommitted_key(&self, scope: Scope) -> bool {
+        self.table().uncommitted.contains_key(&scope)
+    }
+
     /// Records that an execution has finished. Its size now counts toward the limit, and its retention period starts.
     pub fn finished(&self, record: &Arc<ExecutionRecord>, kept_bytes: u64) {
         let mut evicted = Vec::new();
@@ -113,6 +128,10 @@ impl Registry {
         {
             // Nothing ran, so a retry with the same key may run the code.
             table.keys.remove(key);
+        } else if let Some(scope) = record.key.as_ref().and_then(|key| key.scope)
+            && !record.is_committed.load(Ordering::Relaxed)
+        {
+            table.uncommitted.insert(scope, record.id);
         }
         let keyed = record.key.is_some();
         let ttl = if keyed {
@@ -244,6 +263,11 @@ impl Table {
         self.by_id.remove(&kept.record.id);
         self.by_order.remove(&kept.record.order);
         if let Some(key) = &kept.record.key {
+            if let Some(scope) = key.scope
+                && self.uncommitted.get(&scope) == Some(&kept.record.id)
+            {
+                self.uncommitted.remove(&scope);
+            }
             // A released key may belong to another execution by now.
             if self
                 .keys

@@ -94,11 +94,13 @@ impl Sessions {
                         return Err(Error::HeldByAgent);
                     }
                 }
-                if self
-                    .inner
-                    .foreign_architecture(&record.engine_id)
-                    .await?
-                    .is_some()
+                // A run that is accepted without waiting could no longer follow its session.
+                if !self.inner.is_own(&record)
+                    || self
+                        .inner
+                        .foreign_architecture(&record.engine_id)
+                        .await?
+                        .is_some()
                 {
                     return Err(Error::Moved);
                 }

@@ -2,6 +2,7 @@
 //! its changes are either committed to the history or discarded.
 
 mod acquire;
+mod departure;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

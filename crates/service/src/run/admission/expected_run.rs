@@ -1,0 +1,38 @@
+//! Counts the runs that are about to ask for a slot, so that each run of a burst sees the load of those before it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use common::caller::Owner;
+
+use super::Admission;
+
+/// A run that counts toward the node's load until it is dropped. It holds neither a slot nor a queue position.
+pub(crate) struct ExpectedRun {
+    admission: Arc<Admission>,
+    /// The number of running, queued and expected runs before this one.
+    pub runs_ahead: usize,
+    /// Whether the run would be rejected.
+    pub is_queue_full: bool,
+}
+
+impl Admission {
+    /// Announces a run of this owner.
+    pub fn expect_run(self: &Arc<Self>, owner: &Owner) -> ExpectedRun {
+        let mut state = self.state();
+        let expected = state.expected;
+        state.expected += 1;
+        let scheduler = &state.turns;
+        ExpectedRun {
+            admission: Arc::clone(self),
+            runs_ahead: self.runs_max - scheduler.free() + scheduler.queued() + expected,
+            is_queue_full: scheduler.vacancies(owner, self.queue_max, Instant::now()) <= expected,
+        }
+    }
+}
+
+impl Drop for ExpectedRun {
+    fn drop(&mut self) {
+        self.admission.state().expected -= 1;
+    }
+}

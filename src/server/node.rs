@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use commands::Sandbox;
-use common::config::{Config, hazards};
+use common::config::{Config, Machine, MemorySource, capacity, hazards};
 use egress::Egress;
 use service::agents::ProjectRecovery;
 use service::archive::Archive;
@@ -182,12 +182,31 @@ fn log_startup(config: &Config, workers: &Workers) {
     for warning in &config.tools.warnings {
         tracing::warn!("{warning}");
     }
+    warn_of_memory_risks(config);
     for hazard in hazards() {
         tracing::warn!(
             setting = hazard.setting,
             remedy = hazard.remedy,
             "{}",
             hazard.effect
+        );
+    }
+}
+
+fn warn_of_memory_risks(config: &Config) {
+    let machine = Machine::read();
+    let runs_mb = config.run.runs_max as u64 * config.run.limits.memory_mb.default;
+    let safe_mb = capacity::safe_run_memory_mb(&machine, config.run.kept_bytes_max);
+    if runs_mb > safe_mb {
+        tracing::warn!(
+            runs_mb,
+            safe_mb,
+            "runs that reach their memory limits can trigger the kernel's OOM killer; lower --runs-max or --memory-mb"
+        );
+    }
+    if machine.memory_from == MemorySource::Machine && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+        tracing::warn!(
+            "this pod has no memory limit, so the node sizes itself for the whole machine; set resources.limits.memory"
         );
     }
 }

@@ -123,7 +123,7 @@ pub(super) fn names(flag: &'static str, names: Option<&[String]>) -> Result<Vec<
 
 fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
     let builtin = RunConfig::default();
-    let limits = PerLimit::of(settings)?;
+    let mut limits = PerLimit::of(settings)?;
     // A result is stored twice: as JSON and as text.
     let kept_bytes_min = 2 * limits.result_bytes.max + limits.output_bytes.max;
     if let Some(bytes) = settings.kept_bytes_max {
@@ -138,11 +138,7 @@ fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
     if let Some(runs) = settings.runs_max {
         Range("runs-max", 1, 65_536, "executions").check(number(runs))?;
     }
-    let Capacity {
-        runs_max,
-        runs_ready,
-        kept_bytes_max,
-    } = Capacity::derive(
+    let capacity = Capacity::derive(
         machine,
         CapacityInputs {
             runs_max: settings.runs_max,
@@ -152,6 +148,14 @@ fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
             memory_mb: limits.memory_mb.default,
         },
     )?;
+    if settings.memory_mb.is_none() {
+        let explicit_mb = settings.heap_mb.max(settings.array_buffer_mb).unwrap_or(0);
+        let memory_mb_max = capacity.default_memory_mb_max(machine).max(explicit_mb);
+        for limit in [&mut limits.memory_mb, &mut limits.heap_mb, &mut limits.array_buffer_mb] {
+            limit.default = limit.default.min(memory_mb_max);
+        }
+    }
+    let Capacity { runs_max, runs_ready, kept_bytes_max } = capacity;
     Range("runs-ready", 1, number(runs_max), "processes (--runs-max)").check(number(runs_ready))?;
     let queue_max = settings.queue_max.unwrap_or(builtin.queue_max);
     Range("queue-max", 0, 1 << 20, "executions").check(number(queue_max))?;

@@ -44,9 +44,9 @@ fn file(text: &str) -> Result<Settings, Error> {
 #[test]
 fn empty_settings_use_defaults() {
     let config = Config::new(Settings::default(), &machine()).unwrap();
-    // (8192 MiB − 128 reserved − 256 for results) / 256 per run = 30.5
+    // (8192 MiB − 272 reserved − 256 for results) / 256 per run = 29.9
     let run = RunConfig {
-        runs_max: 30,
+        runs_max: 29,
         runs_ready: 8,
         ..RunConfig::default()
     };
@@ -54,6 +54,21 @@ fn empty_settings_use_defaults() {
     assert_eq!(config.http, HttpConfig::default());
     assert_eq!(config.sandbox, SandboxMode::Auto);
     assert_eq!(config.log_format, LogFormat::Text);
+}
+
+#[test]
+fn small_machine_lowers_only_default_limits() {
+    let limits = |memory_mb: u64, line| {
+        let machine = Machine { memory_bytes: memory_mb << 20, ..machine() };
+        let run = Config::new(flags(line), &machine).unwrap().run;
+        (run.runs_max, run.limits.memory_mb.default, run.limits.heap_mb.default)
+    };
+    assert_eq!(limits(512, "--stateless"), (1, 176, 176));
+    assert_eq!(limits(512, "--memory-mb 256"), (1, 256, 256));
+    assert_eq!(limits(512, "--heap-mb 200"), (1, 200, 200));
+    assert_eq!(limits(1024, "--stateless"), (2, 256, 256));
+    assert_eq!(limits(1024, "--runs-max 3"), (3, 256, 256));
+    assert_eq!(limits(1024, "--runs-ready 3"), (3, 256, 256));
 }
 
 #[test]

@@ -2,9 +2,13 @@
 
 use super::machine::{Machine, MemorySource};
 
-/// Memory reserved for everything except runs and results, in MiB. Measured on a busy node: 50 for the worker
-/// binary, 48 for the zygote (mostly the same binary in huge pages), 10 for the node, and 0.5 per idle fork.
+/// The memory that the defaults leave for everything except runs and results, in MiB. A node with sessions was
+/// measured at 202, and a run at 50 above its limit before the node stopped it.
+const SAFE_RESERVE_MB: u64 = 272;
+/// The memory that explicit settings must leave, in MiB. Raising it would keep existing deployments from starting.
 pub const NODE_RESERVE_MB: u64 = 128;
+/// The default memory limit of a run is never lowered below this, in MiB.
+const DEFAULT_MEMORY_MB_MIN: u64 = 96;
 /// Default maximum of runs per CPU. With more, runs would spend their wall-clock limit waiting for a CPU.
 const RUNS_PER_CPU_MAX: usize = 32;
 const READY_PER_CPU: usize = 4;
@@ -67,7 +71,17 @@ fn advice(runs: u64, fits: u64) -> String {
     }
 }
 
+/// The memory that all runs together can use without risking the kernel's OOM killer, in MiB.
+pub fn safe_run_memory_mb(machine: &Machine, kept_bytes_max: u64) -> u64 {
+    (machine.memory_bytes >> 20).saturating_sub(SAFE_RESERVE_MB + kept_bytes_max.div_ceil(1 << 20))
+}
+
 impl Capacity {
+    /// The largest default for `--memory-mb` at which one run is safe.
+    pub fn default_memory_mb_max(&self, machine: &Machine) -> u64 {
+        safe_run_memory_mb(machine, self.kept_bytes_max).max(DEFAULT_MEMORY_MB_MIN)
+    }
+
     /// Derives the values that are not set, and rejects a configuration that does not fit in memory.
     pub fn derive(machine: &Machine, wanted: CapacityInputs) -> Result<Self, InsufficientMemory> {
         let kept_bytes_max = wanted.kept_bytes_max.unwrap_or_else(|| {
@@ -80,7 +94,9 @@ impl Capacity {
         let fits = limit_mb.saturating_sub(NODE_RESERVE_MB + kept_mb) / wanted.memory_mb;
         let by_cpu = machine.cpus.saturating_mul(RUNS_PER_CPU_MAX);
         let runs_max = wanted.runs_max.unwrap_or_else(|| {
-            usize::try_from(fits)
+            let safe = safe_run_memory_mb(machine, kept_bytes_max) / wanted.memory_mb;
+            let ready = wanted.runs_ready.unwrap_or(0) as u64;
+            usize::try_from(safe.max(ready).min(fits))
                 .unwrap_or(usize::MAX)
                 .clamp(1, by_cpu.max(1))
         });
@@ -155,17 +171,17 @@ mod tests {
 
     #[test]
     fn small_machine_is_limited_by_memory() {
-        // 2048 − 128 − 256 = 1664, and 1664 / 256 = 6.5.
+        // 2048 − 272 − 256 = 1520, and 1520 / 256 = 5.9.
         let capacity = Capacity::derive(&machine(2048, 4), wanted()).unwrap();
         assert_eq!(
             capacity,
             Capacity {
-                runs_max: 6,
-                runs_ready: 6,
+                runs_max: 5,
+                runs_ready: 5,
                 kept_bytes_max: 256 * MIB
             }
         );
-        // 512 − 128 − 64 = 320.
+        // A node always has one slot.
         let capacity = Capacity::derive(&machine(512, 4), wanted()).unwrap();
         assert_eq!(
             capacity,

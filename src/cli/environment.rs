@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::env;
+use std::ffi::OsStr;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
@@ -24,8 +25,8 @@ pub const OWNER: &str = "MCP_V8_OWNER";
 pub const CA_FILE: &str = "MCP_V8_CA_FILE";
 /// Variables that only client commands use.
 const CLIENT_VARIABLES: [&str; 5] = ["MCP_V8_URL", "MCP_V8_ENDPOINTS", TOKEN, OWNER, CA_FILE];
-/// Prefixes of the variables that Kubernetes sets for a service named `mcp-v8`.
-const KUBERNETES_PREFIXES: [&str; 2] = ["MCP_V8_SERVICE_", "MCP_V8_PORT"];
+/// The suffix of a variable that Kubernetes sets for every Service in a pod's namespace.
+const SERVICE_HOST_SUFFIX: &str = "_SERVICE_HOST";
 
 /// Binds each flag of `command` and of its `serve` subcommand to its environment variable.
 pub fn with_variables(command: Command) -> Command {
@@ -36,7 +37,7 @@ pub fn with_variables(command: Command) -> Command {
 
 /// Whether the only port setting is the generic `PORT` variable, which is often meant for another program.
 pub fn port_is_from_generic_variable(serve: &ArgMatches) -> bool {
-    let own = env::var_os(variable("http-port")).is_some_and(|value| !value.is_empty());
+    let own = is_set(&variable("http-port"));
     !own && serve.value_source("http_port") == Some(ValueSource::EnvVariable)
         && !serve.contains_id("sse_port")
 }
@@ -46,6 +47,18 @@ pub fn warn_of_unknown_variables() {
     for name in unknown(env::vars_os().filter_map(|(name, _)| name.into_string().ok())) {
         tracing::warn!(variable = name, "ignoring an unknown environment variable");
     }
+}
+
+fn is_set(name: &str) -> bool {
+    env::var_os(name).is_some_and(|value| is_setting(name, &value))
+}
+
+/// An empty variable counts as unset, so that users can clear a value set by a container image. So does a link to a
+/// Kubernetes Service: one named `mcp-v8-sse` sets `MCP_V8_SSE_PORT=tcp://…`.
+fn is_setting(name: &str, value: &OsStr) -> bool {
+    let is_service_link =
+        name.ends_with("_PORT") && value.as_encoded_bytes().starts_with(b"tcp://");
+    !value.is_empty() && !is_service_link
 }
 
 fn variable(flag: &str) -> String {
@@ -67,10 +80,7 @@ fn with_variable(arg: Arg) -> Arg {
         return arg;
     }
     let names = variables(&flag);
-    // An empty variable counts as unset, so that users can clear a value set by a container image.
-    let set = names
-        .iter()
-        .find(|name| env::var_os(name).is_some_and(|value| !value.is_empty()));
+    let set = names.iter().find(|name| is_set(name));
     match set.or(names.first()) {
         Some(name) if set.is_some() || env::var_os(name).is_none() => arg.env(name.clone()),
         _ => arg,
@@ -85,13 +95,17 @@ fn unknown(names: impl Iterator<Item = String>) -> Vec<String> {
             .chain(ALIASES.iter().map(|(_, name)| (*name).to_owned()))
             .chain(CLIENT_VARIABLES.map(str::to_owned))
             .collect();
+    let names: Vec<String> = names.collect();
+    let link_prefixes: Vec<String> = names
+        .iter()
+        .filter_map(|name| name.strip_suffix(SERVICE_HOST_SUFFIX))
+        .chain(["MCP_V8"])
+        .flat_map(|service| [format!("{service}_SERVICE_"), format!("{service}_PORT")])
+        .collect();
     names
+        .into_iter()
         .filter(|name| name.starts_with("MCP_V8_") && !known.contains(name))
-        .filter(|name| {
-            !KUBERNETES_PREFIXES
-                .iter()
-                .any(|prefix| name.starts_with(prefix))
-        })
+        .filter(|name| !link_prefixes.iter().any(|prefix| name.starts_with(prefix)))
         .collect()
 }
 
@@ -116,6 +130,16 @@ mod tests {
     }
 
     #[test]
+    fn service_link_is_not_a_port_setting() {
+        assert!(!is_setting(
+            "MCP_V8_SSE_PORT",
+            OsStr::new("tcp://10.0.0.1:8081")
+        ));
+        assert!(is_setting("MCP_V8_SSE_PORT", OsStr::new("8081")));
+        assert!(is_setting("MCP_V8_JOIN", OsStr::new("tcp://10.0.0.1:7000")));
+    }
+
+    #[test]
     fn reports_typos_but_not_kubernetes_variables() {
         let names = [
             "MCP_V8_HTTP_PROT",
@@ -124,6 +148,8 @@ mod tests {
             "MCP_V8_SERVICE_HOST",
             "MCP_V8_PORT_8080_TCP_ADDR",
             "MCP_V8_HEAP_MEMORY_MAX",
+            "MCP_V8_SSE_SERVICE_HOST",
+            "MCP_V8_SSE_PORT_8081_TCP",
             "HOME",
         ];
         assert_eq!(

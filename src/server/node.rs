@@ -204,7 +204,9 @@ fn warn_of_memory_risks(config: &Config) {
             "runs that reach their memory limits can trigger the kernel's OOM killer; lower --runs-max or --memory-mb"
         );
     }
-    if machine.memory_from == MemorySource::Machine && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+    if machine.memory_from == MemorySource::Machine
+        && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+    {
         tracing::warn!(
             "this pod has no memory limit, so the node sizes itself for the whole machine; set resources.limits.memory"
         );

@@ -151,11 +151,19 @@ fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
     if settings.memory_mb.is_none() {
         let explicit_mb = settings.heap_mb.max(settings.array_buffer_mb).unwrap_or(0);
         let memory_mb_max = capacity.default_memory_mb_max(machine).max(explicit_mb);
-        for limit in [&mut limits.memory_mb, &mut limits.heap_mb, &mut limits.array_buffer_mb] {
+        for limit in [
+            &mut limits.memory_mb,
+            &mut limits.heap_mb,
+            &mut limits.array_buffer_mb,
+        ] {
             limit.default = limit.default.min(memory_mb_max);
         }
     }
-    let Capacity { runs_max, runs_ready, kept_bytes_max } = capacity;
+    let Capacity {
+        runs_max,
+        runs_ready,
+        kept_bytes_max,
+    } = capacity;
     Range("runs-ready", 1, number(runs_max), "processes (--runs-max)").check(number(runs_ready))?;
     let queue_max = settings.queue_max.unwrap_or(builtin.queue_max);
     Range("queue-max", 0, 1 << 20, "executions").check(number(queue_max))?;

@@ -59,9 +59,16 @@ fn empty_settings_use_defaults() {
 #[test]
 fn small_machine_lowers_only_default_limits() {
     let limits = |memory_mb: u64, line| {
-        let machine = Machine { memory_bytes: memory_mb << 20, ..machine() };
+        let machine = Machine {
+            memory_bytes: memory_mb << 20,
+            ..machine()
+        };
         let run = Config::new(flags(line), &machine).unwrap().run;
-        (run.runs_max, run.limits.memory_mb.default, run.limits.heap_mb.default)
+        (
+            run.runs_max,
+            run.limits.memory_mb.default,
+            run.limits.heap_mb.default,
+        )
     };
     assert_eq!(limits(512, "--stateless"), (1, 176, 176));
     assert_eq!(limits(512, "--memory-mb 256"), (1, 256, 256));

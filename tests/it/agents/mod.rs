@@ -4,6 +4,7 @@
 mod applies;
 mod conversation;
 mod crashes;
+mod environments;
 mod file_tools;
 mod maintenance;
 mod projects;

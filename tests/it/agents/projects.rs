@@ -16,7 +16,7 @@ async fn an_agent_fixes_a_project_from_inside_its_sandbox() {
     }
     let projects = tempfile::tempdir().unwrap();
     write_shop(projects.path());
-    let look = "cat node_modules/dep/index.js; touch node_modules/x 2>/dev/null || echo ' read-only'; ls -A";
+    let look = "cat node_modules/dep/index.js; touch node_modules/x && echo ' writable'; ls -A";
     let model = StandIn::start(json!({
         "failing test": [
             bash("sh test.sh"),
@@ -40,7 +40,7 @@ async fn an_agent_fixes_a_project_from_inside_its_sandbox() {
     let agent = api.start(request).await;
     api.stopped(&agent, "idle").await;
     let results = api.texts(&agent, "tool_result").await;
-    assert!(results[1].starts_with("installed read-only"), "{results:?}");
+    assert!(results[1].starts_with("installed writable"), "{results:?}");
     assert!(!results[1].contains(".env"), "{results:?}");
     assert_eq!(results[3].trim(), "M total.sh");
     assert_eq!(api.diff(&agent).await, FIX);

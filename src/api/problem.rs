@@ -40,6 +40,9 @@ pub struct Problem {
     /// The invalid field, parameter or header.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<String>,
+    /// The POSIX name of a file error, such as `ENOENT`, `EISDIR` or `ENOTDIR`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    errno: Option<&'static str>,
     /// The line of the error in the JSON body, counting from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<usize>,
@@ -65,6 +68,7 @@ impl Problem {
             code,
             hint: None,
             field: None,
+            errno: None,
             line: None,
             column: None,
             retry_after_ms: None,
@@ -147,6 +151,7 @@ impl<E: CallerError> From<E> for Problem {
         Self {
             hint: error.hint().map(Cow::Borrowed),
             field: error.field().map(str::to_owned),
+            errno: error.errno(),
             retry_after_ms: error.retry_after_ms(),
             ..Self::new(code, error.to_string())
         }

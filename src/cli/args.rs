@@ -204,6 +204,8 @@ pub struct ExecArgs {
     #[arg(long, value_enum, value_name = "MODE", default_value_t = SandboxMode::Auto)]
     pub sandbox: SandboxMode,
     #[command(flatten)]
+    pub script: super::script_args::ScriptArgs,
+    #[command(flatten)]
     pub tests: TestArgs,
 }
 

@@ -16,7 +16,7 @@ use mcp_client::McpServers;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use service::packages::Packages;
-use service::run::{Allowlists, Event, ExecutionRequest, Runs, level_prefix};
+use service::run::{Allowlists, Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
 use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
 
@@ -37,12 +37,18 @@ pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
         Ok(input) => input,
         Err(error) => return Ok(usage_error(&error)),
     };
+    let script = args.script.read(args.source.as_deref());
+    let script =
+        match script.and_then(|script| Ok(script.validate(project.source.language.into())?)) {
+            Ok(script) => script,
+            Err(error) => return Ok(usage_error(&format!("{error:#}"))),
+        };
     for warning in &project.warnings {
         eprintln!("mcp-v8: {warning}");
     }
     match &args.url {
-        Some(url) => remote(url, &args, project, input).await,
-        None => local(&args, project, input).await,
+        Some(url) => remote(url, &args, project, input, script).await,
+        None => local(&args, project, input, script).await,
     }
 }
 
@@ -78,6 +84,7 @@ async fn local(
         ..
     }: Project,
     input: Option<Arc<RawValue>>,
+    script: Option<Arc<ScriptOptions>>,
 ) -> anyhow::Result<Exit> {
     let mut run_options = args.options.to_options();
     // Without a server, the flag grants access instead of narrowing it.
@@ -141,6 +148,7 @@ async fn local(
         code: source.code,
         language: source.language.into(),
         input,
+        script,
         options: run_options,
         files: (!files.given.is_empty()).then(|| Arc::new(files)),
         ..ExecutionRequest::new(&Caller::anonymous_admin())
@@ -162,7 +170,7 @@ async fn local(
         };
         match event {
             Some(Event::End(execution)) => break execution,
-            Some(_) if args.json => {}
+            Some(_) if args.json || args.script.separate_output => {}
             Some(Event::Line { level, text, .. }) => {
                 writeln!(io::stdout().lock(), "{}{text}", level_prefix(level))?;
             }
@@ -208,8 +216,14 @@ async fn remote(
         ..
     }: Project,
     input: Option<Arc<RawValue>>,
+    script: Option<Arc<ScriptOptions>>,
 ) -> anyhow::Result<Exit> {
+    let script = Arc::unwrap_or_clone(script.unwrap_or_default());
     let request = ExecutionRequestBody {
+        stdin: script.stdin,
+        env: Some(script.env).filter(|env| !env.is_empty()),
+        cwd: script.cwd,
+        separate_output: script.separate_output.then_some(true),
         code: source.code,
         language: Some(source.language.into()),
         input,
@@ -226,7 +240,7 @@ async fn remote(
         return report_refusal(&reply);
     }
     let report = Report::parse(&reply.body)?;
-    if !args.json {
+    if !args.json && !args.script.separate_output {
         report.print_output(&mut io::stdout().lock())?;
     }
     print_end(&reply.body, args.json, report, is_module)
@@ -277,6 +291,7 @@ fn print_end(
         out.write_all(json)?;
         writeln!(out)?;
     } else {
+        report.print_streams(&mut out, &mut io::stderr().lock())?;
         report.print_end(&mut out, &mut io::stderr().lock())?;
     }
     report.exit()

@@ -20,6 +20,7 @@ mod report;
 mod run_options;
 mod sandbox;
 mod sandbox_commands;
+mod script_args;
 mod server;
 mod session;
 mod session_args;

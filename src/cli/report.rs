@@ -5,6 +5,7 @@ use std::io::Write;
 use anyhow::{Context as _, bail};
 use common::hint::Reader;
 use serde::Deserialize;
+use service::workspace::FileContents;
 
 use super::Exit;
 
@@ -19,6 +20,8 @@ pub struct Report {
     warnings: Vec<String>,
     #[serde(default)]
     output: String,
+    stdout: Option<FileContents>,
+    stderr: Option<FileContents>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -63,6 +66,16 @@ impl Report {
         out.write_all(self.output.as_bytes())?;
         if !self.output.is_empty() && !self.output.ends_with('\n') {
             writeln!(out)?;
+        }
+        Ok(())
+    }
+
+    /// Writes the separate streams of a script unchanged.
+    pub fn print_streams(&self, out: &mut impl Write, err: &mut impl Write) -> std::io::Result<()> {
+        if let (Some(stdout), Some(stderr)) = (&self.stdout, &self.stderr) {
+            out.write_all(stdout.as_bytes())?;
+            out.flush()?;
+            err.write_all(stderr.as_bytes())?;
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ use cluster::proto::forward_server::ForwardServer;
 use cluster::proto::tags_server::TagsServer;
 use common::error_code::{CallerError, ErrorCode};
 use service::Services;
-use service::executions::{CODE, EXACT_CODE, MESSAGE_BYTES_MAX};
+use service::executions::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
@@ -82,5 +82,10 @@ fn error_status(error: impl CallerError) -> Status {
     };
     report(CODE, code.first_release());
     report(EXACT_CODE, code);
+    if let Some(errno) = error.errno() {
+        status
+            .metadata_mut()
+            .insert(ERRNO, MetadataValue::from_static(errno));
+    }
     status
 }

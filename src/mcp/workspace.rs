@@ -40,9 +40,7 @@ pub(super) async fn read(
     let location = uri.strip_prefix(SCHEME).unwrap_or(uri);
     let (session, path) = location.split_once('/').unwrap_or((location, ""));
     let [session, path] = [session, path].map(|it| percent_decode_str(it).decode_utf8_lossy());
-    let path = FilePath::workspace()
-        .join(&path)
-        .map_err(|why| unread(why.into()))?;
+    let path = FilePath::try_from(path.into_owned()).map_err(|why| unread(why.into()))?;
     let found = files
         .find(caller, &session, &path, false)
         .await

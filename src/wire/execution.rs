@@ -61,6 +61,15 @@ pub struct ExecutionBody {
     /// The exit code of a `bash` run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
+    /// With `separate_output`, the exact standard output: a string, or base64 unless it is UTF-8 without NUL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stdout: Option<FileContents>,
+    /// With `separate_output`, the exact standard error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stderr: Option<FileContents>,
+    /// Whether `stdout` or `stderr` is incomplete. Each is limited to its first `output_bytes` bytes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub streams_truncated: bool,
     /// Why the execution failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
@@ -213,6 +222,9 @@ impl From<Execution> for ExecutionBody {
             result: reply.result,
             result_text: reply.result_text,
             exit_code: reply.exit_code,
+            stdout: delivered.streams.stdout,
+            stderr: delivered.streams.stderr,
+            streams_truncated: delivered.streams.is_truncated,
             result_truncated: reply.result_truncated,
             output: reply.output,
             output_bytes: reply.output_bytes,

@@ -54,6 +54,18 @@ with_run_options! {
         #[schemars(with = "Vec<String>")]
         #[schema(value_type = Vec<String>)]
         pub return_files: Vec<FilePath>,
+        /// The standard input of a `bash` run.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub stdin: Option<FileContents>,
+        /// Environment variables for this `bash` run only.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub env: Option<BTreeMap<String, String>>,
+        /// The working directory for this `bash` run only, absolute or relative to `/workspace`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub cwd: Option<String>,
+        /// Also return the exact `stdout` and `stderr` of a `bash` run.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub separate_output: Option<bool>,
         /// The session to run in. Its changes and the task's result are committed atomically.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 1, max_length = 256)]
@@ -133,6 +145,10 @@ impl NewTaskBody {
             input: self.input,
             files: self.files,
             return_files: self.return_files,
+            stdin: self.stdin,
+            env: self.env,
+            cwd: self.cwd,
+            separate_output: self.separate_output,
             session: self.session,
             heap: self.heap,
             template: self.template,

@@ -11,7 +11,7 @@ use common::with_run_options;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use service::run::{ExecutionRequest, Language, RunOptions};
+use service::run::{ExecutionRequest, Language, RunOptions, ScriptOptions, ScriptOptionsError};
 use service::sessions::{MalformedHeap, Target};
 use service::workspace::{FileContents, FilePath, RunFileRequest};
 use utoipa::ToSchema;
@@ -52,6 +52,18 @@ with_run_options! {
         #[schemars(with = "Vec<String>")]
         #[schema(value_type = Vec<String>)]
         pub return_files: Vec<FilePath>,
+        /// The standard input of a `bash` run.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub stdin: Option<FileContents>,
+        /// Environment variables for this `bash` run only.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub env: Option<BTreeMap<String, String>>,
+        /// The working directory for this `bash` run only, absolute or relative to `/workspace`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub cwd: Option<String>,
+        /// Also return the exact `stdout` and `stderr` of a `bash` run.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub separate_output: Option<bool>,
         /// The timeout in seconds. Cannot be combined with `timeout_ms`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(minimum = 1)]
@@ -149,6 +161,9 @@ pub enum ValidationError {
     /// `allow_tools` is malformed.
     #[error("`allow_tools`: {0}")]
     AllowTools(#[from] service::run::ToolListError),
+    /// An option of a `bash` run is invalid.
+    #[error(transparent)]
+    Script(#[from] ScriptOptionsError),
 }
 
 impl CallerError for ValidationError {
@@ -167,6 +182,7 @@ impl CallerError for ValidationError {
             Self::Owner(_) => "owner",
             Self::AllowNet(_) => "allow_net",
             Self::AllowTools(_) => "allow_tools",
+            Self::Script(error) => error.field(),
         })
     }
 }
@@ -240,10 +256,18 @@ impl ExecutionRequestBody {
             returned: self.return_files,
             ..RunFileRequest::default()
         };
+        let language = self.language.unwrap_or_default().into();
+        let script = ScriptOptions {
+            stdin: self.stdin,
+            env: self.env.unwrap_or_default(),
+            cwd: self.cwd,
+            separate_output: self.separate_output.unwrap_or_default(),
+        };
         Ok(ExecutionRequest {
             files: has_files.then(|| Arc::new(files)),
             code: self.code,
-            language: self.language.unwrap_or_default().into(),
+            language,
+            script: script.validate(language)?,
             input: self.input,
             template: template(self.template, self.heap.as_deref())?,
             target: target(caller, self.session, self.heap)?,

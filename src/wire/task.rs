@@ -183,6 +183,15 @@ pub struct ReportBody {
     /// The exit code of a `bash` run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
+    /// With `separate_output`, the exact standard output: a string, or base64 unless it is UTF-8 without NUL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stdout: Option<FileContents>,
+    /// With `separate_output`, the exact standard error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stderr: Option<FileContents>,
+    /// Whether `stdout` or `stderr` is incomplete. Each is limited to its first `output_bytes` bytes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub streams_truncated: bool,
     /// Why it did not complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
@@ -307,6 +316,9 @@ impl From<StoredReply> for ReportBody {
             result: reply.result,
             result_text: reply.result_text,
             exit_code: reply.exit_code,
+            stdout: attachments.streams.stdout,
+            stderr: attachments.streams.stderr,
+            streams_truncated: attachments.streams.is_truncated,
             error: reply.error.map(ErrorBody::from),
             output: reply.output,
             output_bytes: reply.output_bytes,

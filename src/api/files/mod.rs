@@ -152,7 +152,7 @@ pub async fn unpack(
     tag = "sessions",
     params(
         ("name" = String, Path, description = "The session name, with `/` encoded as `%2F`"),
-        ("path" = String, Path, description = "The path in the workspace, such as `out/chart.svg`"),
+        ("path" = String, Path, description = "An absolute path in `/workspace` or `/tmp`, or a relative one, such as `out/chart.svg`"),
         ListQuery,
     ),
     responses(
@@ -173,7 +173,7 @@ pub async fn get(
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let path = path.parse().map_err(Error::from)?;
+    let path = FilePath::of_request(&path).map_err(Error::from)?;
     serve_path(&state, &caller, &name, path, &headers, &uri).await
 }
 
@@ -189,7 +189,7 @@ pub async fn get(
     tag = "sessions",
     params(
         ("name" = String, Path, description = "The session name, with `/` encoded as `%2F`"),
-        ("path" = String, Path, description = "The path in the workspace, such as `data.csv`"),
+        ("path" = String, Path, description = "An absolute path in `/workspace` or `/tmp`, or a relative one, such as `data.csv`"),
         WriteQuery,
         ("If-Match" = Option<String>, Header, description =
             "Write only if the file has one of these entity tags; with `*`, only if the file exists"),
@@ -215,7 +215,11 @@ pub async fn put(
     let form = query
         .format
         .map_or(UploadFormat::File, |Format::Tar| UploadFormat::Archive);
-    let target = write_target(&name, path.parse().map_err(Error::from)?, &headers)?;
+    let target = write_target(
+        &name,
+        FilePath::of_request(&path).map_err(Error::from)?,
+        &headers,
+    )?;
     let wrote = state
         .files
         .write(&caller, target, upload(form, &headers, body)?)
@@ -238,7 +242,7 @@ pub async fn put(
     tag = "sessions",
     params(
         ("name" = String, Path, description = "The session name, with `/` encoded as `%2F`"),
-        ("path" = String, Path, description = "The path in the workspace"),
+        ("path" = String, Path, description = "An absolute path in `/workspace` or `/tmp`, or a relative one"),
         ("If-Match" = Option<String>, Header, description = "Delete only if the file has one of these entity tags"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes retries safe, as for `POST /api/exec`"),
     ),
@@ -250,7 +254,11 @@ pub async fn delete(
     Path((name, path)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Result<StatusCode, Problem> {
-    let target = write_target(&name, path.parse().map_err(Error::from)?, &headers)?;
+    let target = write_target(
+        &name,
+        FilePath::of_request(&path).map_err(Error::from)?,
+        &headers,
+    )?;
     state.files.remove(&caller, target).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -87,18 +87,7 @@ fn file_line(link: &Resource) -> String {
 
 /// The warning about files that a run without a session wrote and did not return.
 pub(super) fn discarded_warning(delivered: &RunAttachments) -> Option<String> {
-    let paths: Vec<_> = delivered
-        .discarded
-        .iter()
-        .map(|it| quoted_path(it))
-        .collect();
-    (!paths.is_empty()).then(|| {
-        format!(
-            "the run had no session, so the files that it wrote were discarded, including {}. Pass `session` to keep \
-             files, or `return_files` to receive them",
-            paths.join(", ")
-        )
-    })
+    service::run::discarded_warning(&delivered.discarded)
 }
 
 /// The returned files that fit in `bytes_max` of structured content. An image is left out, because its base64 would

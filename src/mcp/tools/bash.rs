@@ -4,20 +4,32 @@ use common::config::CommandsConfig;
 use rmcp::model::{CallToolResult, ToolAnnotations};
 use serde_json::json;
 use service::Services;
-use service::run::{ExecutionRequest, Language, LimitOverrides, RunOptions};
+use service::run::{ExecutionRequest, Language, LimitOverrides, RunOptions, ScriptOptions};
 
 use super::arguments::Arguments;
 use super::definitions::{Definition, WAIT_MS_MAX, input, integer_schema, tool};
 use super::{ToolError, run};
 use crate::mcp::console::CallNotifier;
-use crate::wire::{ExecutionBody, target};
+use crate::wire::{ExecutionBody, ValidationError, target};
 
 pub(super) fn definition(config: &CommandsConfig, has_sessions: bool) -> Definition {
-    let mut description = "Runs a bash command in a Linux sandbox and returns its exit code and output. Files are in \
-                           /workspace; /tmp starts empty. All processes end with the command."
-        .to_owned();
+    let tmp = match (has_sessions, config.persist_tmp) {
+        (true, true) => ", /tmp and the home directory",
+        (true, false) => "; /tmp starts empty unless the session was created with persist_tmp",
+        (false, _) => "; /tmp starts empty",
+    };
+    let mut description = format!(
+        "Runs a bash command in a Linux sandbox and returns its exit code and output. Files are in /workspace{tmp}. \
+         {} All processes end with the command.",
+        config.describe_mounts()
+    );
     let mut properties = json!({
         "command": { "type": "string" },
+        "stdin": { "type": "string" },
+        "env": { "type": "object", "description": "Variables for this call only" },
+        "cwd": { "type": "string", "description": "Directory for this call only" },
+        "separate_output": { "type": "boolean", "description": "Return stdout and stderr separately" },
+        "return_files": { "type": "array", "items": { "type": "string" }, "description": "Paths to return as links" },
         "timeout_ms": integer_schema(config.timeout.as_millis() as u64, config.timeout_max.as_millis() as u64),
     });
     if has_sessions {
@@ -46,7 +58,7 @@ pub(super) fn definition(config: &CommandsConfig, has_sessions: bool) -> Definit
     )
 }
 
-/// Also accepts `wait_ms` and `idempotency_key` as run_js does. They are left out of the schema to save tokens.
+/// Also accepts `files`, `wait_ms` and `idempotency_key` as run_js does. The schema omits them to save tokens.
 pub(super) async fn call(
     services: &Services,
     mut arguments: Arguments,
@@ -58,11 +70,22 @@ pub(super) async fn call(
     let timeout_ms = arguments.number("timeout_ms")?;
     let wait_ms = arguments.number_up_to("wait_ms", WAIT_MS_MAX)?;
     let idempotency_key = arguments.text("idempotency_key")?;
+    let files = run::files(&mut arguments)?;
+    let script = ScriptOptions {
+        stdin: arguments.collection("stdin")?,
+        env: arguments.collection("env")?,
+        cwd: arguments.text("cwd")?,
+        separate_output: arguments.flag("separate_output")?,
+    };
     arguments.finish()?;
     let caller = &arguments.caller;
     let request = ExecutionRequest {
         code,
         language: Language::Bash,
+        files,
+        script: script
+            .validate(Language::Bash)
+            .map_err(ValidationError::from)?,
         target: target(caller, session, None)?,
         template,
         options: RunOptions::from(LimitOverrides {

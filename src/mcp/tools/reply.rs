@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use service::run::{Execution, ExecutionError, ExecutionId, Status};
-use service::workspace::RunAttachments;
+use service::workspace::{FileContents, OutputStreams, RunAttachments};
 
 use super::attachments::{self, Attachments};
 use super::result_text;
@@ -47,7 +47,10 @@ pub(super) fn of_execution(mut execution: Execution) -> CallToolResult {
         .as_ref()
         .and_then(|it| it.session.as_deref());
     let attachments = Attachments::of(delivered, &execution.id, session);
-    let text = ReplyText::of(&execution, &attachments);
+    let streams = delivered
+        .map(|delivered| &delivered.streams)
+        .filter(|streams| !streams.is_absent());
+    let text = ReplyText::of(&execution, &attachments, streams);
     let output_link = resources::output_link(&execution);
     let execution_link = resources::execution_link(&execution);
     let (body, result_is_cut) = structured(execution, delivered);
@@ -72,6 +75,17 @@ fn structured(execution: Execution, delivered: Option<&RunAttachments>) -> (Valu
     if let Some(delivered) = delivered {
         body.files = attachments::files_within(delivered, STRUCTURED_BYTES_MAX);
         body.truncated |= body.files.len() < delivered.files.len();
+        let streams = &delivered.streams;
+        let if_small = |stream: &Option<FileContents>| {
+            stream
+                .as_ref()
+                .filter(|stream| stream.as_bytes().len() <= STRUCTURED_BYTES_MAX)
+                .cloned()
+        };
+        body.stdout = if_small(&streams.stdout);
+        body.stderr = if_small(&streams.stderr);
+        body.streams_truncated =
+            streams.is_truncated || body.stdout != streams.stdout || body.stderr != streams.stderr;
     }
     let mut result_is_cut = false;
     if body.result.as_ref().is_some_and(|result| !fits(result)) {
@@ -139,7 +153,11 @@ struct ReplyText {
 }
 
 impl ReplyText {
-    fn of(execution: &Execution, attachments: &Attachments) -> Self {
+    fn of(
+        execution: &Execution,
+        attachments: &Attachments,
+        streams: Option<&OutputStreams>,
+    ) -> Self {
         let id = &execution.id;
         let mut sections = Vec::new();
         match (execution.reply.status, &execution.reply.error) {
@@ -181,7 +199,23 @@ impl ReplyText {
 
         let used: usize = sections.iter().map(String::len).sum();
         let mut output_is_cut = false;
-        if !execution.reply.output.is_empty() {
+        if let Some(streams) = streams {
+            for (label, stream) in [("Stdout", &streams.stdout), ("Stderr", &streams.stderr)] {
+                let bytes = stream
+                    .as_ref()
+                    .map(FileContents::as_bytes)
+                    .unwrap_or_default();
+                let whole = String::from_utf8_lossy(bytes);
+                let text = head_and_tail(&whole, TEXT_BYTES_MAX / 2, || {
+                    format!(
+                        "get the full text with resources/read {}",
+                        resources::execution_uri(id)
+                    )
+                });
+                result_is_cut |= matches!(text, Cow::Owned(_));
+                sections.push(format!("{label}:\n{text}"));
+            }
+        } else if !execution.reply.output.is_empty() {
             let budget = TEXT_BYTES_MAX.saturating_sub(used).max(TEXT_BYTES_MAX / 6);
             let text = head_and_tail(&execution.reply.output, budget, || {
                 format!(

@@ -131,15 +131,20 @@ async fn follow(
     }
 }
 
-pub(super) fn request_with_files(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
+/// Takes the arguments `files` and `return_files`.
+pub(super) fn files(arguments: &mut Arguments) -> Result<Option<Arc<RunFileRequest>>, ToolError> {
     let files = RunFileRequest {
         given: arguments.collection("files")?,
         returned: arguments.collection("return_files")?,
         ..RunFileRequest::default()
     };
     let has_files = !files.given.is_empty() || !files.returned.is_empty();
+    Ok(has_files.then(|| Arc::new(files)))
+}
+
+pub(super) fn request_with_files(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
     Ok(ExecutionRequest {
-        files: has_files.then(|| Arc::new(files)),
+        files: files(arguments)?,
         ..request(arguments)?
     })
 }

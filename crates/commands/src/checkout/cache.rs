@@ -139,8 +139,7 @@ impl Checkouts {
             Some(stale) if stale.token.is_some() && !is_known(&stale.token) => revert(stale).await,
             usable => usable,
         };
-        // Something else, such as a cleaner of temporary files, may have deleted the directory.
-        let checkout = checkout.filter(|it| it.workspace().exists());
+        let checkout = checkout.filter(Checkout::is_present);
         checkout.unwrap_or_else(|| self.create())
     }
 

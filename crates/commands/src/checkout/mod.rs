@@ -31,6 +31,9 @@ pub use self::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, Extent, FileEntry
 
 /// The name of the directory in a checkout that commands see as `/workspace`.
 const WORKSPACE: &str = "workspace";
+/// The directories that commands see as `/tmp` and as their home, if the worker has described them.
+pub(crate) const TMP: &str = "tmp";
+pub(crate) const HOME: &str = "home";
 
 /// The settings of a node's checkouts.
 #[derive(Clone, Debug)]
@@ -142,6 +145,18 @@ impl Checkout {
     /// The directory that a command sees as `/workspace`.
     pub fn workspace(&self) -> PathBuf {
         self.storage.path.join(&self.name).join(WORKSPACE)
+    }
+
+    /// The checkout's own directory, if it holds `/tmp` and the home directory beside the workspace.
+    pub fn persistent_root(&self) -> Option<PathBuf> {
+        let has_both = self.index.contains_key(TMP) && self.index.contains_key(HOME);
+        has_both.then(|| self.storage.path.join(&self.name))
+    }
+
+    /// Whether all top-level directories still exist. A cleaner of temporary files may delete them.
+    fn is_present(&self) -> bool {
+        let root = self.storage.path.join(&self.name);
+        self.workspace().exists() && self.index.keys().all(|name| root.join(name).exists())
     }
 
     /// Names the checkout's current state. Without a token, the next update needs the whole tree.

@@ -10,7 +10,7 @@ use super::contents::{PackWriter, read_data};
 use super::directory::Directory;
 use super::index::{Children, Indexed, IndexedDirectory, IndexedFile, Status};
 use super::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, FILE_BYTES_MAX, FileEntry, Tree};
-use super::{Changes, CheckoutError, CheckoutSettings, Job, WORKSPACE, check_cancelled};
+use super::{Changes, CheckoutError, CheckoutSettings, HOME, Job, check_cancelled};
 
 /// Maximum number of omitted files that are named.
 const NAMED_OMISSIONS_MAX: usize = 10;
@@ -51,8 +51,9 @@ pub(super) fn scan(
         stored_bytes: 0,
         disk_bytes: 0,
     };
-    let workspace = index.entry(WORKSPACE.to_owned()).or_default();
-    scanner.entry(root, WORKSPACE, 0, workspace)?;
+    for (name, known) in index {
+        scanner.entry(root, name, 0, known)?;
+    }
     let tree = Tree {
         packs: scanner.packs.finish()?,
         entries: scanner.changes.tree.entries,
@@ -138,7 +139,11 @@ impl Scanner<'_> {
     ) -> Result<(), CheckoutError> {
         let directory = parent.open_directory(name, status.mode)?;
         let parent_path_bytes = self.path.len();
-        self.path.extend(["/", name]);
+        if depth == 0 && name == HOME {
+            self.path.push_str(crate::sandbox::HOME);
+        } else {
+            self.path.extend(["/", name]);
+        }
         let kind = EntryKind::Directory {
             mode: status.mode,
             is_complete: false,

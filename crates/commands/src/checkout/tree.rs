@@ -15,7 +15,7 @@ pub(super) const FILE_BYTES_MAX: u64 = 1 << 47;
 pub struct Tree {
     /// The ids of the packs that the extents refer to by index.
     pub packs: Vec<String>,
-    /// Each directory precedes its children. The first entry is the workspace itself, at depth 0.
+    /// Each directory precedes its children. The entries at depth 0 are `workspace`, `tmp` and `home`.
     pub entries: Vec<Entry>,
 }
 

@@ -12,7 +12,7 @@ use super::contents::TagHasher;
 use super::directory::Directory;
 use super::index::{Children, Indexed, IndexedDirectory, IndexedFile, PERMISSIONS, Status};
 use super::tree::{DEPTH_MAX, Entry, EntryKind, Extent, FILE_BYTES_MAX, FileEntry, Tree};
-use super::{CheckoutError, Job, WORKSPACE};
+use super::{CheckoutError, HOME, Job, TMP, WORKSPACE};
 
 /// A sibling of the workspace that briefly holds an extra name for each file with hard links. The other names are
 /// created from it, so that no path has to be resolved.
@@ -37,15 +37,12 @@ pub(super) fn update(
     tree: &Tree,
     body: &Bytes,
 ) -> Result<u64, CheckoutError> {
-    let is_workspace = |entry: &Entry| {
-        entry.name == WORKSPACE && matches!(entry.kind, EntryKind::Directory { .. })
+    let is_root = |entry: &Entry| {
+        [WORKSPACE, TMP, HOME].contains(&entry.name.as_str())
+            && matches!(entry.kind, EntryKind::Directory { .. })
     };
-    if tree
-        .entries
-        .iter()
-        .any(|it| it.depth == 0 && !is_workspace(it))
-    {
-        return Err(CheckoutError::Malformed("its root is not the workspace"));
+    if tree.entries.iter().any(|it| it.depth == 0 && !is_root(it)) {
+        return Err(CheckoutError::Malformed("it has an unknown root"));
     }
     let mut updater = Updater {
         job,
@@ -58,7 +55,7 @@ pub(super) fn update(
         written_bytes: 0,
     };
     updater.children(root, index, 0, false)?;
-    if updater.entries.next().is_some() || index.is_empty() {
+    if updater.entries.next().is_some() || !index.contains_key(WORKSPACE) {
         return Err(CheckoutError::Malformed("an entry has no parent directory"));
     }
     if updater.links.is_some() {
@@ -128,7 +125,10 @@ impl Updater<'_, '_> {
                     }
                 };
                 if indexed.mode.replace(mode & PERMISSIONS) != indexed.mode {
-                    directory.set_final_mode(mode & PERMISSIONS);
+                    // Some programs reject a world-writable `/tmp` that is not sticky.
+                    let is_tmp = entry.depth == 0 && name == TMP;
+                    let sticky = if is_tmp { Mode::SVTX.bits() } else { 0 };
+                    directory.set_final_mode((mode & PERMISSIONS) | sticky);
                 }
                 self.children(
                     &directory,

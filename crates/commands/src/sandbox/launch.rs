@@ -16,15 +16,14 @@ use supervisor::namespaces::{self, Plan, Started};
 use super::cgroup::Cgroup;
 use super::error::{SpawnError, TOO_LONG};
 use super::etc::tool_settings;
-use super::layout::{HOME, generated_files};
+use super::layout::generated_files;
+use super::temporary::{self, MountPoints};
 use super::types::{CommandSpec, ExtraMount, WORKSPACE};
 use super::{BUBBLEWRAP_PROCESSES, Shared, proxy};
 
 /// Where the command's directories are staged for bubblewrap. Every system has this directory, and commands never see
 /// the host's contents of it, so covering it hides nothing.
 const STAGE: &CStr = c"/sys";
-/// The writable directories that share the sized tmpfs.
-const TEMPORARY_DIRECTORIES: [&str; 3] = ["/tmp", "/dev/shm", HOME];
 /// The tmpfs holds one file for this many bytes of its size. Empty files use kernel memory but no space.
 const TMP_BYTES_PER_FILE: u64 = 4096;
 const OPEN_FILES_MAX: u64 = 8192;
@@ -56,6 +55,7 @@ pub(super) struct Launched {
     pub streams: Streams,
     /// Bubblewrap's JSON status lines.
     pub status: File,
+    pub mount_points: MountPoints,
 }
 
 /// The node's ends of the command's standard streams.
@@ -63,6 +63,7 @@ pub(super) struct Streams {
     pub stdin: OwnedFd,
     pub stdout: OwnedFd,
     pub stderr: OwnedFd,
+    pub report: Option<OwnedFd>,
 }
 
 /// Starts bubblewrap. The calling thread must outlive it.
@@ -74,11 +75,11 @@ pub(super) fn launch(
     validate(spec)?;
     let mut builder = Builder::default();
     let streams = builder
-        .add_streams(shared.host_ids)
+        .add_streams(shared.host_ids, spec.has_report_pipe)
         .map_err(SpawnError::setup)?;
     let (options_reader, options_writer) = pipe().map_err(SpawnError::setup)?;
     let options_descriptor = builder.pass(options_reader);
-    let status = builder
+    let (status, mount_points) = builder
         .add_options(shared, spec)
         .map_err(SpawnError::setup)?;
 
@@ -125,6 +126,7 @@ pub(super) fn launch(
             started,
             streams,
             status,
+            mount_points,
         }),
     }
 }
@@ -185,9 +187,14 @@ struct Builder {
 }
 
 impl Builder {
-    fn add_streams(&mut self, host_ids: Option<(u32, u32)>) -> io::Result<Streams> {
+    fn add_streams(
+        &mut self,
+        host_ids: Option<(u32, u32)>,
+        has_report_pipe: bool,
+    ) -> io::Result<Streams> {
         let ((input, stdin), (stdout, output), (stderr, errors)) = (pipe()?, pipe()?, pipe()?);
-        for end in [input, output, errors] {
+        let (report, report_writer) = has_report_pipe.then(pipe).transpose()?.unzip();
+        for end in [input, output, errors].into_iter().chain(report_writer) {
             if let Some((user, group)) = host_ids {
                 // Opening `/dev/stdout` checks the pipe's owner.
                 fchown(&end, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)))?;
@@ -198,11 +205,16 @@ impl Builder {
             stdin,
             stdout,
             stderr,
+            report,
         })
     }
 
-    /// Returns the pipe on which bubblewrap reports its status.
-    fn add_options(&mut self, shared: &Shared, spec: &CommandSpec) -> io::Result<File> {
+    /// Returns the pipe on which bubblewrap reports its status, and the paths that it will create.
+    fn add_options(
+        &mut self,
+        shared: &Shared,
+        spec: &CommandSpec,
+    ) -> io::Result<(File, MountPoints)> {
         let (status, status_writer) = pipe()?;
         let descriptor = self.pass(status_writer);
         self.add(["--json-status-fd", &descriptor]);
@@ -215,10 +227,22 @@ impl Builder {
             self.add(["--add-seccomp-fd", &descriptor]);
         }
         self.add(["--proc", "/proc", "--dev", "/dev"]);
-        for directory in TEMPORARY_DIRECTORIES {
-            let staged = self.stage()?;
-            self.add(["--bind", &staged, directory]);
+        let persistent_root = spec
+            .persistent_root
+            .as_ref()
+            .map(std::fs::canonicalize)
+            .transpose()?;
+        for (guest, name) in temporary::DIRECTORIES {
+            match &persistent_root {
+                Some(root) => self.add_mount(&ExtraMount {
+                    host: root.join(name),
+                    guest: guest.to_owned(),
+                    is_writable: true,
+                })?,
+                None => self.add_empty_directory(guest)?,
+            }
         }
+        self.add_empty_directory("/dev/shm")?;
         for (path, contents) in generated_files()
             .into_iter()
             .chain(tool_settings(&shared.config))
@@ -250,6 +274,7 @@ impl Builder {
         for link in &spec.workspace_links {
             self.add(["--symlink", WORKSPACE, link.as_str()]);
         }
+        let mount_points = MountPoints::check(&self.options, persistent_root.as_deref())?;
         // The first two have no size limit. In `/proc`, the command could lower its OOM score.
         for directory in ["/", "/dev", "/proc"] {
             self.add(["--remount-ro", directory]);
@@ -259,7 +284,14 @@ impl Builder {
             self.add(["--setenv", name, value]);
         }
         self.add(["--chdir", &spec.cwd]);
-        Ok(status.into())
+        Ok((status.into(), mount_points))
+    }
+
+    /// Adds a writable directory on the sized tmpfs.
+    fn add_empty_directory(&mut self, guest: &str) -> io::Result<()> {
+        let staged = self.stage()?;
+        self.add(["--bind", &staged, guest]);
+        Ok(())
     }
 
     fn add_mount(&mut self, mount: &ExtraMount) -> io::Result<()> {

@@ -14,8 +14,8 @@ use super::error::StartError;
 use super::etc;
 use super::types::ExtraMount;
 
-/// The home directory. It is empty when a command starts.
-pub(super) const HOME: &str = "/home/user";
+/// The home directory.
+pub(crate) const HOME: &str = "/home/user";
 
 /// The system's programs, and the parts of `/etc` that they need. Missing entries are skipped. The rest of `/etc`
 /// stays hidden, because it holds the host's configuration and credentials.

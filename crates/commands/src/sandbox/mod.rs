@@ -2,6 +2,7 @@
 //!
 //! * `layout`, `etc`: the visible paths and the environment. `seccomp`: the system call filters.
 //! * `launch`: bubblewrap's command line. `running`: a command's thread and handle.
+//! * `temporary`: `/tmp` and the home directory.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
 //! * `proxy`: the only way out of the network namespace.
 //! * `verify`: the attempts of `mcp-v8 sandbox`.
@@ -16,6 +17,7 @@ mod processes;
 mod proxy;
 mod running;
 mod seccomp;
+mod temporary;
 mod types;
 mod verify;
 mod watchdog;
@@ -36,6 +38,7 @@ use tempfile::TempDir;
 
 use self::cgroup::CgroupTree;
 pub use self::error::{SpawnError, StartError};
+pub(crate) use self::layout::HOME;
 use self::layout::Layout;
 use self::proxy::Proxy;
 pub use self::running::RunningCommand;

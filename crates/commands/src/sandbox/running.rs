@@ -2,8 +2,8 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -35,6 +35,8 @@ pub struct RunningCommand {
     pub stdout: Option<pipe::Receiver>,
     /// The command's standard error. It ends when the command does.
     pub stderr: Option<pipe::Receiver>,
+    /// The command's descriptor 3, with [`CommandSpec::has_report_pipe`].
+    pub report: Option<pipe::Receiver>,
     control: KillOnDrop,
     exit: watch::Receiver<Option<Exit>>,
     proxy: Option<(Arc<Proxy>, AbortOnDropHandle<()>)>,
@@ -47,6 +49,7 @@ struct Control {
     /// Bit N is set if the node has sent signal N.
     sent_signals: AtomicU64,
     cpu_micros: AtomicU64,
+    discarded_paths: OnceLock<Vec<String>>,
 }
 
 /// The thread keeps its own reference until it has reaped the command, so dropping this one never blocks.
@@ -94,6 +97,11 @@ impl RunningCommand {
             stdin: Some(pipe::Sender::from_owned_fd(handles.streams.stdin)?),
             stdout: Some(pipe::Receiver::from_owned_fd(handles.streams.stdout)?),
             stderr: Some(pipe::Receiver::from_owned_fd(handles.streams.stderr)?),
+            report: handles
+                .streams
+                .report
+                .map(pipe::Receiver::from_owned_fd)
+                .transpose()?,
             control: handles.control,
             exit: handles.exit,
             proxy: serving.transpose()?,
@@ -136,6 +144,13 @@ impl RunningCommand {
             // If the thread panicked, the kernel has killed the command.
             exit: exit.unwrap_or(Exit::Signal(libc::SIGKILL)),
             cpu_time: self.cpu_time(),
+            discarded_paths: self
+                .control
+                .0
+                .discarded_paths
+                .get()
+                .cloned()
+                .unwrap_or_default(),
             denied_connections: proxy.map(|proxy| proxy.denials()).unwrap_or_default(),
         }
     }
@@ -148,13 +163,15 @@ fn supervise(
     sender: &mut Option<HandlesSender>,
 ) -> Result<(), SpawnError> {
     let limits = &shared.config.limits;
-    let disk = DiskMeter::new(&spec.workspace).map_err(SpawnError::setup)?;
+    let checkout = spec.persistent_root.as_ref().unwrap_or(&spec.workspace);
+    let disk = DiskMeter::new(checkout).map_err(SpawnError::setup)?;
     let cgroup = shared.cgroups.as_ref().map(|tree| tree.create(limits));
     let cgroup = cgroup.transpose().map_err(SpawnError::setup)?;
     let Launched {
         started,
         streams,
         status,
+        mount_points,
     } = launch::launch(shared, spec, cgroup.as_ref())?;
     let Started {
         init,
@@ -167,6 +184,7 @@ fn supervise(
         processes: ProcessTable::new(proc_directory),
         sent_signals: AtomicU64::new(0),
         cpu_micros: AtomicU64::new(0),
+        discarded_paths: OnceLock::new(),
     });
     let mut watchdog = Watchdog::new(limits, cgroup.as_ref(), &control.processes, &scratch, disk);
     if !control.wait_until_executing()? && !launch::was_executed(&status) {
@@ -183,7 +201,15 @@ fn supervise(
         // If the caller has given up, dropping the handles kills the command.
         drop(sender.send(Ok(handles)));
     }
-    exit_sender.send_replace(Some(control.watch(&mut watchdog)));
+    let exit = control.watch(&mut watchdog);
+    if spec.persistent_root.is_none() {
+        control
+            .discarded_paths
+            .get_or_init(|| mount_points.discarded_paths(&scratch));
+    }
+    // The checkout is scanned as soon as the exit is known.
+    drop(mount_points);
+    exit_sender.send_replace(Some(exit));
     Ok(())
 }
 

@@ -27,6 +27,10 @@ pub struct CommandSpec {
     pub cwd: String,
     /// The host directory that the command sees at [`WORKSPACE`].
     pub workspace: PathBuf,
+    /// The parent of `workspace`, if its directories `tmp` and `home` replace the empty `/tmp` and home directory.
+    pub persistent_root: Option<PathBuf>,
+    /// Whether the command gets a third output stream, as descriptor 3.
+    pub has_report_pipe: bool,
     /// Further host directories. The disk limit does not cover them.
     pub extra_mounts: Vec<ExtraMount>,
     /// Directories in the sandbox that appear empty, except for the extra mounts beneath them.
@@ -50,6 +54,8 @@ impl CommandSpec {
             env: BTreeMap::new(),
             cwd: WORKSPACE.to_owned(),
             workspace,
+            persistent_root: None,
+            has_report_pipe: false,
             extra_mounts: Vec::new(),
             hidden_directories: Vec::new(),
             workspace_links: Vec::new(),
@@ -81,6 +87,8 @@ pub struct Finished {
     pub cpu_time: Duration,
     /// Why the proxy refused connections, once for each cause. Most programs hide the proxy's explanation.
     pub denied_connections: Vec<String>,
+    /// The first few paths that the command left in a `/tmp` or home directory that does not persist.
+    pub discarded_paths: Vec<String>,
 }
 
 /// How a command ended.
@@ -113,7 +121,7 @@ pub enum LimitExceeded {
     },
     /// The checkout became too large.
     #[error(
-        "the command's files in /workspace, including caches, exceeded {} MiB (`disk-mb` of [commands])",
+        "the command's files, including caches, exceeded {} MiB (`disk-mb` of [commands])",
         max_bytes >> 20
     )]
     Disk {
@@ -125,7 +133,7 @@ pub enum LimitExceeded {
     NodeDisk,
     /// The temporary directories are full.
     #[error(
-        "the command filled /tmp, /dev/shm and its home directory, which share {} MiB (`tmp-mb` of [commands])",
+        "the command filled /tmp, /dev/shm or its home directory, whose temporary files share {} MiB (`tmp-mb` of [commands])",
         max_bytes >> 20
     )]
     Tmp {

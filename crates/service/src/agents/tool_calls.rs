@@ -181,6 +181,7 @@ impl LoopHost {
                         run::Error::Remote {
                             code: error.code,
                             detail: error.message.as_str().into(),
+                            errno: None,
                         }
                     }
                     _ => return Ok(Some(reply)),

@@ -32,7 +32,7 @@ use super::run::{
     Status,
 };
 use super::sessions::{self, HeapId, SessionId, Sessions};
-pub use crate::forwarding::{CODE, EXACT_CODE, MESSAGE_BYTES_MAX};
+pub use crate::forwarding::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
 
 /// The execution service, which covers local and remote executions. Cheap to clone.
 #[derive(Clone)]

@@ -20,7 +20,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::{Code, Request, Status as GrpcStatus};
 
-use crate::forwarding::{CODE, EXACT_CODE, MESSAGE_BYTES_MAX};
+use crate::forwarding::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
 use crate::run::{
     Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest, ForwardedRun, ListPage,
     OutputPage, OutputQuery, Status,
@@ -255,6 +255,10 @@ fn service_error(status: &GrpcStatus) -> Option<Error> {
     Some(Error::Remote {
         code,
         detail: status.message().into(),
+        errno: status
+            .metadata()
+            .get(ERRNO)
+            .and_then(|value| crate::workspace::errno_name(value.to_str().ok()?)),
     })
 }
 

@@ -215,8 +215,12 @@ impl Executions {
         let reply = StoredReply::decode(&reply).map_err(|_| sessions::Error::Record)?;
         let made_calls = reply.called_out || !reply.calls.is_empty();
         let RunInputs {
-            journal, brought, ..
+            journal,
+            brought,
+            script,
+            ..
         } = reply.given;
+        request.script = script;
         // A run that made no call replays with an empty journal, which fails every call.
         if made_calls && journal.is_none() && brought.is_none() {
             return Err(Error::RepliesNotKept { heap });

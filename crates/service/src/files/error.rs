@@ -12,7 +12,7 @@ pub enum Error {
     #[error(transparent)]
     Path(#[from] MalformedPath),
     /// A path in the archive is invalid.
-    #[error("the archive contains the invalid path {name:?}: {why}")]
+    #[error("the archive contains the invalid path {name:?}: {}", in_archive(*.why))]
     InArchive {
         /// The path as it appears in the archive.
         name: String,
@@ -85,6 +85,14 @@ pub enum Error {
     Run(#[from] run::Error),
 }
 
+/// Unlike a request, an archive cannot name `/workspace` or `/tmp`.
+fn in_archive(why: MalformedPath) -> String {
+    match why {
+        MalformedPath::Names => "a path must be relative, and must not contain `..`".to_owned(),
+        MalformedPath::Long => why.to_string(),
+    }
+}
+
 impl Error {
     /// Converts the error of a run that was meant to change a file.
     pub(super) fn of_run(path: FilePath, error: run::ExecutionError) -> Self {
@@ -132,7 +140,7 @@ impl CallerError for Error {
 
     fn hint(&self) -> Option<&'static str> {
         match self {
-            Self::Path(_) => Some("use a relative path such as out/chart.svg"),
+            Self::Path(_) => Some("use a path such as out/chart.svg or /tmp/data.csv"),
             Self::InArchive { .. } => Some(
                 "create the archive from inside its directory, for example with `tar -C DIRECTORY -c .`",
             ),
@@ -151,6 +159,18 @@ impl CallerError for Error {
             }
             Self::Session(error) => error.hint(),
             Self::Run(error) => error.hint(),
+        }
+    }
+
+    fn errno(&self) -> Option<&'static str> {
+        match self {
+            Self::Path(MalformedPath::Names) => Some("EINVAL"),
+            Self::Path(MalformedPath::Long) => Some("ENAMETOOLONG"),
+            Self::TooLarge { .. } | Self::TooMany { .. } => Some("ENOSPC"),
+            Self::Refused(refusal) => refusal.errno(),
+            Self::Unread(failure) => Some(failure.code),
+            Self::Run(error) => error.errno(),
+            _ => None,
         }
     }
 

@@ -292,7 +292,7 @@ impl Files {
         } = place;
         let request = ExecutionRequest {
             // The code is just a string literal, which describes the change in the session's log.
-            code: serde_json::json!(format!("{verb} /workspace/{path}")).to_string(),
+            code: serde_json::json!(format!("{verb} {}", path.absolute())).to_string(),
             language: Language::JavaScript,
             files: Some(Arc::new(RunFileRequest {
                 brought,

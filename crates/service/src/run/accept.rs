@@ -181,7 +181,8 @@ impl Runs {
         }
         let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
         let files_bytes = request.files.as_ref().map_or(0, |files| files.bytes());
-        let bytes = (request.code.len() + input_bytes + files_bytes) as u64;
+        let script_bytes = request.script.as_ref().map_or(0, |script| script.bytes());
+        let bytes = (request.code.len() + input_bytes + files_bytes + script_bytes) as u64;
         Ok(Reservation {
             meter: Arc::new(inner.quotas.begin(&request.owner)?),
             request_bytes: inner.admission.hold(bytes)?,

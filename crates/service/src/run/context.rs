@@ -72,7 +72,7 @@ impl RunContext {
         };
         Ok(Self {
             limits,
-            commands: RunCommands::new(node, &scope, &calls),
+            commands: RunCommands::new(node, &scope, &calls, limits.output_bytes_max),
             calls,
             call_log,
             features_json,

@@ -97,6 +97,11 @@ impl FinishGuard {
             // An older engine has run nothing, and a commit would put the script into the session's history.
             if limits.script_timeout_ms_max.is_some() {
                 ScriptOutcome::of(done)?;
+                self.record.context.commands.require_options_support()?;
+                if let Some(delivered) = &mut delivered {
+                    let discarded = std::mem::take(&mut Arc::make_mut(delivered).discarded);
+                    warnings.extend(super::discarded_warning(&discarded));
+                }
             }
         }
         warnings.extend(self.record.context.commands.take_warnings());
@@ -104,6 +109,7 @@ impl FinishGuard {
         script_hints::add_tools_hint(&mut reply, &self.record.context.features_json);
         reply.delivered = delivered;
         reply.warnings.append(&mut warnings);
+        self.record.context.commands.attach_streams(&mut reply);
         if !is_paused && let Some(svg) = svg::source(&reply) {
             // Boxed because this future is large and rarely needed.
             Box::pin(self.add_png(&mut reply, svg, cpu, limits)).await;

@@ -143,6 +143,8 @@ pub enum Error {
         code: ErrorCode,
         /// The remote error's message.
         detail: std::sync::Arc<str>,
+        /// The name of the `errno` value, if a file operation failed.
+        errno: Option<&'static str>,
     },
     /// The run was not committed, and is not retried because it made an external call.
     #[error("{lost}; {NOT_REPEATED}")]
@@ -216,6 +218,14 @@ impl CallerError for Error {
             // The remote message states when to retry. The default of one second would be too early.
             Self::Remote { code, .. } if *code == ErrorCode::QuotaExceeded => None,
             _ => self.code().retryable().then_some(1000),
+        }
+    }
+
+    fn errno(&self) -> Option<&'static str> {
+        match self {
+            Self::Files(refusal) => refusal.errno(),
+            Self::Remote { errno, .. } => *errno,
+            _ => None,
         }
     }
 

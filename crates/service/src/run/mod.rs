@@ -37,7 +37,9 @@ mod svg;
 mod template;
 mod types;
 
-pub use self::commands::{Commands, CommandsError};
+pub use self::commands::{
+    Commands, CommandsError, ScriptOptions, ScriptOptionsError, discarded_warning,
+};
 pub(crate) use self::commands::{
     DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER, project_locations,
 };

@@ -279,6 +279,7 @@ impl ExecutionRecord {
     /// Finishes the execution and returns the bytes of memory that its record retains. Returns `None` and changes
     /// nothing if it had already finished.
     pub fn finish(&self, mut end: ExecutionEnd) -> Option<u64> {
+        self.context.commands.attach_streams(&mut end.reply);
         let kept_bytes = {
             let mut state = self.state();
             if state.execution.reply.status.is_final() {

@@ -9,7 +9,9 @@ use egress::CallRecord;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::{ExecutionError, ExecutionRequest, LimitOverrides, Status, is_permanent_error};
+use super::{
+    ExecutionError, ExecutionRequest, LimitOverrides, ScriptOptions, Status, is_permanent_error,
+};
 use crate::workspace::{FileInputs, RunAttachments};
 
 /// The reply of a run, without the ids and timestamps that are specific to one request.
@@ -79,6 +81,9 @@ pub struct RunInputs {
     /// The request's limit overrides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<LimitOverrides>,
+    /// The options of a `bash` run, without its standard input.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub script: Option<Arc<ScriptOptions>>,
 }
 
 impl RunInputs {
@@ -91,6 +96,10 @@ impl RunInputs {
             brought: None,
             input: request.input.clone(),
             limits: (limits != LimitOverrides::default()).then_some(limits),
+            script: request
+                .script
+                .as_ref()
+                .map(|script| Arc::new(script.without_stdin())),
         }
     }
 
@@ -101,12 +110,14 @@ impl RunInputs {
             brought,
             input,
             limits,
+            script,
         } = self;
         allow_net.is_none()
             && journal.is_none()
             && brought.is_none()
             && input.is_none()
             && limits.is_none()
+            && script.is_none()
     }
 }
 

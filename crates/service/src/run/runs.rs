@@ -201,6 +201,10 @@ impl Runs {
                 bytes_max: config.code_bytes_max,
             });
         }
+        let uses_tmp = request.files.as_ref().is_some_and(|files| files.uses_tmp());
+        if uses_tmp || request.script.is_some() {
+            self.inner.require_level(cluster::state::COMMAND_OPTIONS)?;
+        }
         match request.language {
             Language::Bash => self.inner.script_limits(request),
             _ => Limits::resolve(config, &request.options.limits),

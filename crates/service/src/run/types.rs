@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 pub use worker_protocol::{ConsoleLevel, Language};
 
-use super::{Execution, ExecutionId};
+use super::{Execution, ExecutionId, ScriptOptions};
 use crate::sessions::{HeapId, Target, TaskFence, TemplateRequest};
 use crate::workspace::RunFileRequest;
 
@@ -44,6 +44,9 @@ pub struct ExecutionRequest {
     /// The files to write before the run and to return after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Arc<RunFileRequest>>,
+    /// The options of a `bash` run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub script: Option<Arc<ScriptOptions>>,
     /// Makes retries safe: repeating a request with the same key returns the stored execution.
     pub idempotency_key: Option<String>,
     /// Only look up the result of an earlier attempt and never run the code, because that attempt may have made
@@ -85,6 +88,7 @@ impl ExecutionRequest {
             replies_of: None,
             replay_journal: None,
             files: None,
+            script: None,
             idempotency_key: None,
             only_found: false,
             is_agent_call: false,

@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use super::{Error, FailedAttempt, NewTask, Progress, Task, TaskId, TaskStatus};
 use crate::run::program::ProgramStart;
-use crate::run::{Allowlists, ExecutionId, ExecutionRequest, Language, RunOptions};
+use crate::run::{Allowlists, ExecutionId, ExecutionRequest, Language, RunOptions, ScriptOptions};
 use crate::sessions::{HeapId, Target, TaskFence};
 use crate::workspace::RunFileRequest;
 
@@ -39,7 +39,7 @@ pub(super) struct TaskOptions {
     resumes: Option<Box<ProgramStart>>,
 }
 
-/// The code, input and files of a request that has files or is too large for the record. They are stored in a blob.
+/// The parts of a request that are stored in a blob, because it has files or script options, or is too large.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LongRequest {
     code: String,
@@ -47,6 +47,8 @@ pub(super) struct LongRequest {
     input: Option<Arc<RawValue>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     files: Option<Arc<RunFileRequest>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    script: Option<Arc<ScriptOptions>>,
 }
 
 /// Builds the command that creates a task, without its timing fields. Also returns the code and input if they must be
@@ -61,6 +63,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
     let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
     let has_files = request.files.is_some();
     let fits = !has_files
+        && request.script.is_none()
         && request.code.len() <= CODE_BYTES_MAX
         && !request.code.is_empty()
         && input_bytes <= TASK_INPUT_BYTES_MAX
@@ -89,6 +92,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
                 code: request.code,
                 input: request.input,
                 files: request.files,
+                script: request.script,
             };
             (String::new(), Vec::new(), Some(long))
         }
@@ -135,6 +139,7 @@ pub(super) fn request(
 ) -> Result<ExecutionRequest, Error> {
     let options = options(record)?;
     let files = long.as_ref().and_then(|it| it.files.clone());
+    let script = long.as_ref().and_then(|long| long.script.clone());
     let (code, input) = match long {
         Some(long) => (long.code, long.input),
         None if record.input.is_empty() => (record.code.clone(), None),
@@ -169,6 +174,7 @@ pub(super) fn request(
         replies_of: None,
         replay_journal: None,
         files,
+        script,
         idempotency_key: None,
         only_found: false,
         is_handed_over: false,

@@ -41,6 +41,36 @@ pub struct RunAttachments {
     /// The first few files that a run without a session wrote and did not return.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub discarded: Vec<String>,
+    /// The output of a `bash` run with `separate_output`.
+    #[serde(skip_serializing_if = "OutputStreams::is_absent")]
+    pub streams: OutputStreams,
+}
+
+/// The exact output of a command, if the request asked for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutputStreams {
+    /// Standard output.
+    pub stdout: Option<FileContents>,
+    /// Standard error.
+    pub stderr: Option<FileContents>,
+    /// Whether a stream exceeded `output_bytes`, so that its end is missing.
+    pub is_truncated: bool,
+}
+
+impl OutputStreams {
+    /// Whether the reply has no separate streams.
+    pub fn is_absent(&self) -> bool {
+        self.stdout.is_none()
+    }
+
+    /// The total size of both streams.
+    pub fn bytes(&self) -> usize {
+        self.stdout
+            .iter()
+            .chain(&self.stderr)
+            .map(|stream| stream.as_bytes().len())
+            .sum()
+    }
 }
 
 /// The name and media type of a `File` that a run returned.
@@ -85,6 +115,7 @@ impl RunAttachments {
         files
             .chain(pictures.map(|it| it.base64.0.len()))
             .chain(paths.map(String::len))
+            .chain([self.streams.bytes()])
             .sum()
     }
 

@@ -59,13 +59,13 @@ impl Workspace {
         for found in FileLookup::parse_all(done).unwrap_or_else(|refusal| vec![Err(refusal)]) {
             match found {
                 Ok(FileLookup { itself, below }) => {
-                    let path = |name| {
-                        format!("{}/{name}", itself.name)
-                            .trim_start_matches('/')
-                            .to_owned()
+                    let Ok(top) = FilePath::try_from(itself.name.clone()) else {
+                        continue;
                     };
+                    let separator = if top.as_str().is_empty() { "" } else { "/" };
+                    let path = |name| format!("{top}{separator}{name}");
                     entries.extend(below.into_iter().map(|it| (path(it.name.clone()), it)));
-                    entries.push((itself.name.clone(), itself));
+                    entries.push((top.to_string(), itself));
                 }
                 Err(refusal) => missing.push(refusal.to_string()),
             }
@@ -161,5 +161,5 @@ fn add_result_file(
 }
 
 fn is_path(text: &str) -> bool {
-    text.parse::<FilePath>().is_ok()
+    FilePath::of_request(text).is_ok()
 }

@@ -23,7 +23,8 @@ mod run_files;
 mod staged;
 mod workspaces;
 
-pub use attachments::{Base64, FileContents, FileLabel, Picture, RunAttachments};
+pub(crate) use self::refusal::errno_name;
+pub use attachments::{Base64, FileContents, FileLabel, OutputStreams, Picture, RunAttachments};
 pub use change::{Change, ChangeKind, Conditions, ContentTag, FileInputs, TagMatch};
 pub use entry::{Entry, EntryKind, FileLookup, FileQuery};
 pub use failure::Failure;

@@ -1,4 +1,4 @@
-//! Validated paths inside a workspace.
+//! Validated paths inside a session's workspace or its `/tmp`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,16 +7,22 @@ use std::str::FromStr;
 const BYTES_MAX: usize = 4095 - "/workspace/".len();
 const NAME_BYTES_MAX: usize = 255;
 
-/// A path relative to the workspace root, with components separated by `/`.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+const TMP: &str = "/tmp";
+/// Workers of all engines resolve paths against `/workspace`, so this is the serialized form of `/tmp`.
+const RELATIVE_TMP: &str = "../tmp";
+
+/// A path relative to the workspace root, or an absolute path in `/tmp`. `parse` accepts only the former.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
 #[serde(try_from = "String")]
 pub struct FilePath(String);
 
 /// The text is not a valid workspace path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedPath {
-    /// The path is absolute, or has an empty or invalid component.
-    #[error("a path must be relative to the workspace, and no component may be empty, `.` or `..`")]
+    /// The path is outside the session's directories, or has an empty or invalid component.
+    #[error(
+        "a path must be relative to the workspace or start with /workspace or /tmp, and no component may be empty, `.` or `..`"
+    )]
     Names,
     /// The path or one of its components is too long.
     #[error("a path can be at most {BYTES_MAX} bytes, and each component at most {NAME_BYTES_MAX}")]
@@ -29,6 +35,32 @@ impl FilePath {
         Self(String::new())
     }
 
+    /// Parses a relative path, or an absolute one in `/workspace` or `/tmp`.
+    ///
+    /// # Errors
+    /// Fails if the path is in another directory, has an invalid component, or is too long.
+    pub fn of_request(text: &str) -> Result<Self, MalformedPath> {
+        if text.starts_with('/') {
+            Self::try_from(text.to_owned())
+        } else {
+            text.parse()
+        }
+    }
+
+    /// Whether the path is `/tmp` or below it.
+    pub fn is_in_tmp(&self) -> bool {
+        self.0.starts_with('/')
+    }
+
+    /// The path as code and commands see it.
+    pub fn absolute(&self) -> String {
+        if self.is_in_tmp() {
+            self.0.clone()
+        } else {
+            format!("/workspace/{self}")
+        }
+    }
+
     /// Appends a relative path. `.` and repeated slashes are ignored, as in archives.
     ///
     /// # Errors
@@ -39,13 +71,17 @@ impl FilePath {
         }
         let names = self.0.split('/').chain(path.split('/'));
         let names: Vec<_> = names.filter(|name| !matches!(*name, "" | ".")).collect();
-        match names.is_empty() {
-            true => Ok(Self::workspace()),
-            false => names.join("/").parse(),
+        if names.is_empty() {
+            return Ok(Self::workspace());
         }
+        let mut joined: Self = names.join("/").parse()?;
+        if self.is_in_tmp() {
+            joined.0.insert(0, '/');
+        }
+        Ok(joined)
     }
 
-    /// The path relative to the workspace root.
+    /// The path relative to the workspace root, or the absolute path in `/tmp`.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -66,9 +102,25 @@ impl fmt::Debug for FilePath {
 impl TryFrom<String> for FilePath {
     type Error = MalformedPath;
 
-    /// Also accepts the absolute form that code uses, starting with `/workspace/`.
+    /// Also accepts the absolute paths that code uses, and the serialized form.
     fn try_from(text: String) -> Result<Self, MalformedPath> {
-        Self::workspace().join(text.strip_prefix("/workspace/").unwrap_or(&text))
+        for (prefix, root) in [("/workspace", ""), (TMP, TMP), (RELATIVE_TMP, TMP)] {
+            if let Some(rest) = text.strip_prefix(prefix)
+                && (rest.is_empty() || rest.starts_with('/'))
+            {
+                return Self(root.to_owned()).join(rest.trim_start_matches('/'));
+            }
+        }
+        Self::workspace().join(&text)
+    }
+}
+
+impl serde::Serialize for FilePath {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0.strip_prefix(TMP) {
+            Some(rest) => serializer.serialize_str(&format!("{RELATIVE_TMP}{rest}")),
+            None => serializer.serialize_str(&self.0),
+        }
     }
 }
 
@@ -92,6 +144,32 @@ impl FromStr for FilePath {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn accepted_paths_stay_in_their_root_and_survive_serialization() {
+        let names = ["", ".", "..", "tmp", "tmpx", "workspace", "a"];
+        let mut accepted = 0;
+        for number in 0..names.len().pow(4) {
+            let text = [0, 1, 2, 3]
+                .map(|digit| names[number / names.len().pow(digit) % names.len()])
+                .join("/");
+            let Ok(path) = FilePath::of_request(&text) else {
+                continue;
+            };
+            accepted += 1;
+            let expected = std::path::Path::new("/workspace").join(&text);
+            assert_eq!(std::path::Path::new(&path.absolute()), expected);
+            assert!(
+                expected.starts_with("/workspace") || expected.starts_with("/tmp"),
+                "{text}"
+            );
+            assert!(!text.contains(".."), "{text}");
+            let json = serde_json::to_string(&path).unwrap();
+            assert_eq!(serde_json::from_str::<FilePath>(&json).unwrap(), path);
+        }
+        // Four names, three with a trailing slash, and two roots followed by anything but `..`.
+        assert_eq!(accepted, 256 + 64 + 2 * 36);
+    }
 
     #[test]
     fn rejects_paths_outside_workspace() {

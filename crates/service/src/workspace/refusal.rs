@@ -7,8 +7,7 @@ use serde::Deserialize;
 use super::FilePath;
 
 /// Why a workspace could not read or write a file for a request. The workspace is unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, thiserror::Error)]
-#[serde(from = "WorkerFileError")]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The path does not exist.
     #[error("there is no file {path:?} in the workspace")]
@@ -23,6 +22,8 @@ pub enum Refusal {
         path: FilePath,
         /// The error message of the file operation.
         why: String,
+        /// The name of its `errno` value.
+        errno: &'static str,
     },
     /// The file does not satisfy the request's preconditions.
     #[error("{path:?} does not match the precondition of the request")]
@@ -54,13 +55,30 @@ struct WorkerFileError {
     why: String,
 }
 
+// The derived implementation would borrow `errno` from the input.
+impl<'de> Deserialize<'de> for Refusal {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        WorkerFileError::deserialize(deserializer).map(Self::from)
+    }
+}
+
+/// Recognizes the name of an `errno` value that a worker or another node has sent.
+pub(crate) fn errno_name(text: &str) -> Option<&'static str> {
+    let names = "EACCES EBUSY EEXIST EFBIG EINVAL EIO EISDIR ELOOP ENAMETOOLONG ENOENT ENOSPC ENOTDIR ENOTEMPTY EPERM";
+    names.split(' ').find(|name| *name == text)
+}
+
 impl From<WorkerFileError> for Refusal {
     fn from(WorkerFileError { path, code, why }: WorkerFileError) -> Self {
         match &code[..] {
             "ENOENT" => Self::NotFound { path },
             "ENOSPC" => Self::Full { path, why },
             "changed" => Self::Changed { path },
-            _ => Self::Kind { path, why },
+            _ => Self::Kind {
+                path,
+                why,
+                errno: errno_name(&code).unwrap_or("EIO"),
+            },
         }
     }
 }
@@ -73,6 +91,15 @@ impl CallerError for Refusal {
             Self::Changed { .. } => ErrorCode::FileChanged,
             Self::Full { .. } => ErrorCode::WorkspaceFull,
             Self::NoFiles => ErrorCode::EngineUnavailable,
+        }
+    }
+
+    fn errno(&self) -> Option<&'static str> {
+        match self {
+            Self::NotFound { .. } => Some("ENOENT"),
+            Self::Kind { errno, .. } => Some(errno),
+            Self::Full { .. } => Some("ENOSPC"),
+            Self::Changed { .. } | Self::NoFiles => None,
         }
     }
 

@@ -43,6 +43,15 @@ impl RunFileRequest {
         self.given.values().map(|it| it.as_bytes().len()).sum()
     }
 
+    /// Whether any path is in `/tmp`, which older nodes reject.
+    pub(crate) fn uses_tmp(&self) -> bool {
+        let changed = self.brought.changes.iter().map(|change| &change.path);
+        changed
+            .chain(self.given.keys())
+            .chain(&self.returned)
+            .any(FilePath::is_in_tmp)
+    }
+
     pub(super) fn has_changes(&self) -> bool {
         !self.given.is_empty() || !self.brought.changes.is_empty()
     }

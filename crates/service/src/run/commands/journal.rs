@@ -15,7 +15,7 @@ use worker_protocol::Operation;
 
 use super::packs::pack_id;
 use super::protocol::{CommandFailure, CommandLine, Events, Opened, Request};
-use super::{Reply, reply_with};
+use super::{Reply, ScriptOptions, options_reply, reply_with};
 use crate::workspace::Workspace;
 
 /// Where in a command's life some events were reported. This is a stored format.
@@ -72,6 +72,7 @@ impl Recording {
 pub(super) struct ReplayedCommands {
     state: Mutex<ReplayState>,
     input_sent: Notify,
+    script: Option<Arc<ScriptOptions>>,
 }
 
 #[derive(Default)]
@@ -82,7 +83,7 @@ struct ReplayState {
 
 impl ReplayedCommands {
     /// Skips entries that cannot be parsed, which makes their commands fail as not recorded.
-    pub fn new(journal: &StoredJournal) -> Self {
+    pub fn new(journal: &StoredJournal, script: Option<Arc<ScriptOptions>>) -> Self {
         let mut unused: Vec<Recording> = Vec::new();
         for (request, reply, bytes) in journal.exchanges(Operation::Command) {
             let parsed = (serde_json::from_str(request), serde_json::from_str(reply));
@@ -107,6 +108,7 @@ impl ReplayedCommands {
                 open: HashMap::new(),
             }),
             input_sent: Notify::new(),
+            script,
         }
     }
 
@@ -116,6 +118,7 @@ impl ReplayedCommands {
         workspace: &Arc<Workspace>,
     ) -> Result<Reply, CommandFailure> {
         match request {
+            Request::ScriptOptions {} => return Ok(options_reply(self.script.as_deref())),
             Request::Open { id, command, .. } => return self.open(id, &command),
             Request::Start { id, .. } => return self.next_events(id, workspace),
             Request::Poll {

@@ -5,23 +5,24 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::checkout::{Changes, Checkout, CheckoutKey, Tree};
+use commands::checkout::{Checkout, CheckoutKey, Tree};
 use commands::{BeforeConnect, CommandSpec};
 use common::caller::Owner;
 use egress::{CallContext, CallLogEntry};
 use futures::FutureExt as _;
 
 use super::journal::JournalPosition;
+use super::options::ScriptRun;
 use super::packs::with_packs;
 use super::process::Process;
 use super::protocol::{CommandEnd, CommandFailure, CommandLine, Events, Interest, Opened, Request};
-use super::{Commands, Reply, empty_reply, reply_with};
+use super::warnings::CommandWarnings;
+use super::{Commands, CommandsError, Reply, empty_reply, options_reply, reply_with};
 use crate::run::admission::{Admission, Admitted, RunSlot};
 use crate::workspace::Workspace;
 
 /// Maximum number of background commands that one run has at once. Each needs a checkout of its own.
 const BACKGROUND_MAX: usize = 4;
-const WARNINGS_MAX: usize = 8;
 /// Maximum length of a program's name in the call log.
 const LOGGED_NAME_BYTES_MAX: usize = 100;
 
@@ -31,6 +32,8 @@ pub(super) struct LiveCommands {
     pub owner: Owner,
     /// The session that the run belongs to, if any.
     pub session: Option<[u8; 16]>,
+    /// The session that a durable program started in, whose options still apply after a step.
+    pub program_session: Option<[u8; 16]>,
     /// The `allow_net` lists of the session and the request.
     pub host_lists: Vec<Vec<String>>,
     pub state: Mutex<LiveState>,
@@ -44,7 +47,19 @@ pub(super) struct LiveState {
     running: HashMap<u64, Running>,
     /// The CPU time of the commands that have ended.
     cpu_time: Duration,
-    warnings: Vec<String>,
+    warnings: CommandWarnings,
+    /// Determined together with `key`, because a checkout's top-level directories must not change.
+    persist_tmp: bool,
+    script: Option<ScriptRun>,
+}
+
+impl LiveState {
+    pub fn new(script: Option<ScriptRun>) -> Self {
+        Self {
+            script,
+            ..Self::default()
+        }
+    }
 }
 
 struct Reserved {
@@ -74,6 +89,10 @@ impl LiveCommands {
         calls: &CallContext,
     ) -> Result<Reply, CommandFailure> {
         match request {
+            Request::ScriptOptions {} => {
+                let options = self.state().script.as_mut().map(ScriptRun::acknowledge);
+                return Ok(options_reply(options.as_ref()));
+            }
             Request::Open {
                 id,
                 command,
@@ -121,7 +140,19 @@ impl LiveCommands {
     }
 
     pub fn take_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut self.state().warnings)
+        std::mem::take(&mut self.state().warnings.0)
+    }
+
+    pub fn take_script(&self) -> Option<ScriptRun> {
+        self.state().script.take()
+    }
+
+    /// Fails if the worker has ignored the options of a `bash` run.
+    pub fn require_options_support(&self) -> Result<(), CommandsError> {
+        match &self.state().script {
+            Some(script) if !script.is_acknowledged => Err(CommandsError::OptionsUnsupported),
+            _ => Ok(()),
+        }
     }
 
     /// Kills the commands that are still running, and deletes the checkouts of a run without a session.
@@ -144,6 +175,8 @@ impl LiveCommands {
         is_sync: bool,
         tokens: &[String],
     ) -> Result<Opened, CommandFailure> {
+        self.require_options_support()
+            .map_err(|error| CommandFailure::of(&error))?;
         let (count, is_own_slot_free, key) = {
             let state = self.state();
             if state.running.contains_key(&id) {
@@ -171,11 +204,19 @@ impl LiveCommands {
         }
         let key = match key {
             Some(key) => key,
-            None => self.node.checkout_key(self.session).await,
+            None => {
+                let persist_tmp = self
+                    .node
+                    .persists_tmp(self.session.or(self.program_session))
+                    .await?;
+                self.state().persist_tmp = persist_tmp;
+                self.node.checkout_key(self.session).await
+            }
         };
         self.state().key = Some(key);
         let checkout = self.node.checkouts.acquire(key, tokens).await;
         let opened = Opened {
+            persist_tmp: self.state().persist_tmp,
             checkout: checkout.token().map(str::to_owned),
             ..Opened::default()
         };
@@ -264,7 +305,13 @@ impl LiveCommands {
                 .map_err(|failure| CommandFailure::new(failure.code.as_str(), &failure.message))?;
         }
         let position = JournalPosition::new(id, &command);
+        let (has_report_pipe, stdin) = match &self.state().script {
+            Some(script) => (script.options.separate_output, script.stdin()),
+            None => (false, Bytes::new()),
+        };
         let spec = CommandSpec {
+            persistent_root: checkout.persistent_root(),
+            has_report_pipe,
             env: command.env.into_iter().collect(),
             cwd: command.cwd,
             extra_mounts: self.node.dependency_mounts(&checkout).await,
@@ -282,7 +329,7 @@ impl LiveCommands {
         match self.node.sandbox.spawn(spec).await {
             Ok(command) => {
                 let running = Running {
-                    process: Process::start(command, config.limits.output_bytes),
+                    process: Process::start(command, config.limits.output_bytes, stdin),
                     key,
                     checkout,
                     slot,
@@ -328,6 +375,9 @@ impl LiveCommands {
         let position = self.state().running.get(&id).map(|it| it.position.clone());
         let position = position.ok_or_else(CommandFailure::lost)?;
         let mut events = process.take_events(interest);
+        if let Some(script) = &mut self.state().script {
+            script.capture(&events);
+        }
         if let Some(end) = events.end.take() {
             let running = self.remove(id).ok_or_else(CommandFailure::lost)?;
             let end = self.finish(running, end, workspace).await;
@@ -348,12 +398,19 @@ impl LiveCommands {
             self.abandon(running);
             return Ok(end);
         }
+        let discarded = running.process.discarded_paths().await;
         let checkout = running.checkout;
         let (checkout, changes) = with_packs(workspace, move |packs, cancelled| {
             checkout.scan(packs, cancelled)
         })
         .await?;
-        self.warn_about_omissions(&changes);
+        {
+            let state = &mut *self.state();
+            state.warnings.add_omitted_files(&changes);
+            state
+                .warnings
+                .add_temporary_files(&discarded, state.persist_tmp);
+        }
         let token = checkout.token().map(str::to_owned);
         self.node.checkouts.release(running.key, checkout);
         Ok(CommandEnd {
@@ -361,17 +418,6 @@ impl LiveCommands {
             checkout: token,
             ..end
         })
-    }
-
-    fn warn_about_omissions(&self, changes: &Changes) {
-        let warnings = &mut self.state().warnings;
-        if changes.omitted_count > 0 && warnings.len() < WARNINGS_MAX {
-            warnings.push(format!(
-                "{} of the command's files cannot be stored and were deleted: {}",
-                changes.omitted_count,
-                changes.omitted.join(", ")
-            ));
-        }
     }
 
     fn abandon(

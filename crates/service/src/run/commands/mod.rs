@@ -2,11 +2,12 @@
 //!
 //! * `node`: the sandbox and the checkouts; `live`: the commands of one execution; `process`: their streams.
 //! * `protocol`: the worker's blocking calls; `wake`: its host call; `packs`: file contents.
-//! * `journal`: recording and replay; `script`: `bash` runs.
+//! * `journal`: recording and replay; `script` and `options`: `bash` runs; `warnings`: lost files.
 
 mod journal;
 mod live;
 mod node;
+mod options;
 mod packs;
 mod process;
 mod project_mounts;
@@ -14,6 +15,7 @@ mod project_path;
 mod protocol;
 pub(super) mod script;
 mod wake;
+mod warnings;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,16 +29,19 @@ use supervisor::{BlockingResult as Reply, CallHandler, WorkerSender};
 use worker_protocol::BlockingCall;
 
 use self::journal::ReplayedCommands;
-use self::live::LiveCommands;
+use self::live::{LiveCommands, LiveState};
 pub use self::node::Commands;
 pub(crate) use self::node::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER};
+use self::options::ScriptRun;
+pub use self::options::{ScriptOptions, ScriptOptionsError};
 pub(crate) use self::project_path::project_locations;
 use self::protocol::{CommandFailure, Interest, Request};
 pub use self::script::CommandsError;
 use self::wake::WakeCalls;
-use super::RunScope;
+pub use self::warnings::discarded_warning;
 use super::context::CallMode;
 use super::runs::Inner;
+use super::{RunScope, StoredReply};
 use crate::sessions::{Scope, SessionLock};
 use crate::workspace::Workspace;
 
@@ -58,10 +63,11 @@ impl Default for RunCommands {
 }
 
 impl RunCommands {
-    pub fn new(node: &Inner, run: &RunScope<'_>, calls: &CallMode) -> Self {
+    pub fn new(node: &Inner, run: &RunScope<'_>, calls: &CallMode, output_bytes_max: u64) -> Self {
+        let script = run.request.script.clone();
         Self(match (calls, node.commands.get()) {
             (CallMode::Repeated(journal), _) => {
-                Mode::Replayed(Arc::new(ReplayedCommands::new(journal)))
+                Mode::Replayed(Arc::new(ReplayedCommands::new(journal, script)))
             }
             (_, None) => Mode::Refused(CommandsError::Off),
             (_, Some(commands)) => match commands.require_role(run.request) {
@@ -75,7 +81,15 @@ impl RunCommands {
                         Some(Scope::Heap(_)) | None => None,
                     },
                     host_lists: run.host_lists().map(<[String]>::to_vec).collect(),
-                    state: Default::default(),
+                    program_session: run
+                        .request
+                        .program
+                        .as_ref()
+                        .and_then(|program| program.session_id),
+                    state: LiveState::new(
+                        script.map(|options| ScriptRun::new(options, output_bytes_max)),
+                    )
+                    .into(),
                 })),
             },
         })
@@ -125,6 +139,19 @@ impl RunCommands {
             .unwrap_or_default()
     }
 
+    /// Fails if the worker has ignored the options of a `bash` run, in which case no command was started.
+    pub fn require_options_support(&self) -> Result<(), CommandsError> {
+        self.live()
+            .map_or(Ok(()), LiveCommands::require_options_support)
+    }
+
+    /// Moves the separate streams of a `bash` run into its reply, and frees its input. Later calls do nothing.
+    pub fn attach_streams(&self, reply: &mut StoredReply) {
+        if let Some(script) = self.live().and_then(LiveCommands::take_script) {
+            script.attach_streams(reply);
+        }
+    }
+
     /// Kills whatever is still running.
     pub fn end(&self) {
         self.live().into_iter().for_each(LiveCommands::end);
@@ -158,6 +185,10 @@ async fn parse(json: String) -> std::io::Result<Request> {
 fn reply_with(value: &impl Serialize, bytes: Bytes) -> Reply {
     let reply = serde_json::to_string(value).expect("plain data serializes to JSON");
     Reply { reply, bytes }
+}
+
+fn options_reply(options: Option<&ScriptOptions>) -> Reply {
+    reply_with(&json!({ "options": options }), Bytes::new())
 }
 
 fn empty_reply() -> Reply {

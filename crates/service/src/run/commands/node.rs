@@ -13,6 +13,7 @@ use common::config::{CommandsConfig, ProjectAccess};
 use common::erased::{self, spawn_blocking};
 
 use super::CommandsError;
+use super::protocol::CommandFailure;
 use crate::run::{Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs};
 use crate::workspace::Workspaces;
 
@@ -112,6 +113,20 @@ impl Commands {
             true => Ok(()),
             false => Err(CommandsError::Forbidden),
         }
+    }
+
+    /// Whether `/tmp` and the home directory are files of a run in `session`.
+    pub(super) async fn persists_tmp(
+        &self,
+        session: Option<[u8; 16]>,
+    ) -> Result<bool, CommandFailure> {
+        let mut option = None;
+        if let Some((id, cluster)) = session.zip(self.cluster.as_ref()) {
+            let record = cluster.state().session(&id).await;
+            let record = record.map_err(|error| CommandFailure::new("EIO", error))?;
+            option = record.and_then(|record| record.persist_tmp);
+        }
+        Ok(option.unwrap_or(self.config().persist_tmp))
     }
 
     /// The key of the checkouts for a run in `session`, or a new key.

@@ -14,6 +14,7 @@ use super::protocol::{CommandEnd, CommandFailure, Events, Interest};
 
 const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
+const REPORT: u8 = 3;
 const READ_BYTES: usize = 64 << 10;
 /// Once this much output is waiting for the worker, the command blocks in its writes.
 const BUFFER_BYTES_MAX: usize = 256 << 10;
@@ -49,8 +50,14 @@ impl Streams {
 }
 
 impl Process {
-    /// Takes over a command's streams. The task that serves them ends with the command.
-    pub fn start(mut command: RunningCommand, output_bytes_max: u64) -> Arc<Self> {
+    /// Takes over a command's streams. The task that serves them ends with the command. `final_input` follows the
+    /// worker's input.
+    pub fn start(
+        mut command: RunningCommand,
+        output_bytes_max: u64,
+        final_input: Bytes,
+    ) -> Arc<Self> {
+        let report = command.report.take();
         let (stdin, stdout, stderr) = (
             command.stdin.take(),
             command.stdout.take(),
@@ -64,8 +71,8 @@ impl Process {
         let this = Arc::clone(&process);
         erased::spawn(async move {
             tokio::select! {
-                () = this.collect(stdout, stderr) => {}
-                never = this.feed(stdin) => match never {},
+                () = this.collect(stdout, stderr, report) => {}
+                never = this.feed(stdin, final_input) => match never {},
             }
         });
         process
@@ -99,6 +106,11 @@ impl Process {
         self.until(|streams| streams.is_dead).await;
     }
 
+    /// Waits for the command's end, and returns some of the temporary files that it left behind.
+    pub async fn discarded_paths(&self) -> Vec<String> {
+        self.command.wait().await.discarded_paths
+    }
+
     /// Waits until [`Self::take_events`] has something of interest.
     pub async fn ready(&self, interest: Interest) {
         self.until(|streams| {
@@ -127,18 +139,28 @@ impl Process {
         let _ = self.streams.subscribe().wait_for(condition).await.map(drop);
     }
 
-    async fn collect(&self, stdout: Option<pipe::Receiver>, stderr: Option<pipe::Receiver>) {
+    async fn collect(
+        &self,
+        stdout: Option<pipe::Receiver>,
+        stderr: Option<pipe::Receiver>,
+        report: Option<pipe::Receiver>,
+    ) {
+        let messages_fd = if report.is_some() { REPORT } else { STDERR };
         let waited = async {
             let finished = self.command.wait().await;
             self.streams.send_modify(|streams| streams.is_dead = true);
             finished
         };
-        let (finished, (), ()) =
-            tokio::join!(waited, self.read(STDOUT, stdout), self.read(STDERR, stderr));
+        let (finished, (), (), ()) = tokio::join!(
+            waited,
+            self.read(STDOUT, stdout),
+            self.read(STDERR, stderr),
+            self.read(REPORT, report)
+        );
         self.streams.send_modify(|streams| {
             // Most programs hide the reason that the proxy gave.
             for denial in &finished.denied_connections {
-                streams.push(STDERR, format!("{denial}\n").as_bytes());
+                streams.push(messages_fd, format!("{denial}\n").as_bytes());
             }
             let mut end = CommandEnd::default();
             match &finished.exit {
@@ -178,7 +200,11 @@ impl Process {
         }
     }
 
-    async fn feed(&self, mut stdin: Option<pipe::Sender>) -> std::convert::Infallible {
+    async fn feed(
+        &self,
+        mut stdin: Option<pipe::Sender>,
+        final_input: Bytes,
+    ) -> std::convert::Infallible {
         loop {
             self.until(|streams| streams.input.is_some() || streams.is_input_ended)
                 .await;
@@ -193,7 +219,10 @@ impl Process {
             }
             self.streams.send_modify(|streams| streams.input = None);
         }
-        drop(stdin);
+        if let Some(mut pipe) = stdin {
+            // The command need not read its input.
+            let _ = pipe.write_all(&final_input).await;
+        }
         std::future::pending().await
     }
 }

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
+    /// Returns the options of a `bash` run, or `null`, as `options`.
+    ScriptOptions {},
     /// Reserves a checkout. `checkouts` are the tokens of the states from which the worker can describe its changes.
     Open {
         id: u64,
@@ -72,6 +74,8 @@ pub(super) struct Opened {
     pub is_busy: bool,
     /// The result comes from a journal, so no files are needed.
     pub is_replay: bool,
+    /// The worker should also describe `/tmp` and the home directory.
+    pub persist_tmp: bool,
 }
 
 /// The reply to [`Request::Start`] and [`Request::Poll`].

@@ -12,6 +12,7 @@ use crate::run::{Error, ExecutionError, ExecutionRequest, LimitOverrides, Status
 
 /// A shell reports the signal that killed a program as this number plus the signal's.
 const SIGNAL_EXIT_CODE_BASE: i32 = 128;
+const NOTES_MAX: usize = 4;
 
 /// Why a run cannot use commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,6 +29,12 @@ pub enum CommandsError {
          session migrate SESSION`), or its code has replaced globals that the built-in modules need"
     )]
     OldEngine,
+    /// The session's engine predates the options of `bash` runs.
+    #[error(
+        "the session or template runs in an older engine, which does not support `stdin`, `env`, `cwd` and \
+         `separate_output`; run `mcp-v8 session migrate SESSION`, or rebuild the template"
+    )]
+    OptionsUnsupported,
 }
 
 impl CallerError for CommandsError {
@@ -35,7 +42,7 @@ impl CallerError for CommandsError {
         match self {
             Self::Off => ErrorCode::CommandsOff,
             Self::Forbidden => ErrorCode::Forbidden,
-            Self::OldEngine => ErrorCode::EngineUnavailable,
+            Self::OldEngine | Self::OptionsUnsupported => ErrorCode::EngineUnavailable,
         }
     }
 
@@ -54,9 +61,27 @@ pub(in crate::run) struct ScriptOutcome {
     error: Option<CommandFailure>,
     /// Why the shell's state was not saved.
     warning: Option<String>,
+    /// Further warnings, such as the one about background processes.
+    #[serde(default)]
+    notes: Vec<String>,
 }
 
 impl Inner {
+    /// Fails while a member of the cluster is below a feature level.
+    pub(in crate::run) fn require_level(&self, level: u32) -> Result<(), Error> {
+        let older = self
+            .cluster
+            .as_ref()
+            .and_then(|cluster| cluster.state().member_below(level));
+        match older {
+            Some(node) => Err(crate::sessions::Error::from(
+                cluster::node::ProposeError::OlderMember { node },
+            )
+            .into()),
+            None => Ok(()),
+        }
+    }
+
     /// Checks that this node may run a script for the request's caller, and resolves its limits. The timeout has the
     /// bounds of `[commands]`.
     pub(in crate::run) fn script_limits(
@@ -76,16 +101,7 @@ impl Inner {
         &self,
         request: &ExecutionRequest,
     ) -> Result<Limits, Error> {
-        let older = self
-            .cluster
-            .as_ref()
-            .and_then(|it| it.state().member_below(cluster::state::COMMANDS));
-        if let Some(node) = older {
-            return Err(
-                crate::sessions::Error::from(cluster::node::ProposeError::OlderMember { node })
-                    .into(),
-            );
-        }
+        self.require_level(cluster::state::COMMANDS)?;
         let bounds = |config: &CommandsConfig| {
             [config.timeout, config.timeout_max].map(|it| it.as_millis() as u64)
         };
@@ -161,6 +177,7 @@ impl ScriptOutcome {
             warnings: self
                 .warning
                 .iter()
+                .chain(self.notes.iter().take(NOTES_MAX))
                 .map(|warning| clip(warning).to_owned())
                 .collect(),
             ..StoredReply::new(status)

@@ -1,6 +1,7 @@
 // Applies the file changes of a finished command to the workspace, all or nothing. Entries are matched to nodes level
 // by level, so no symbolic link is followed.
 
+const { HOME_ROOT, homePlace } = require("internal:commands/home");
 const { held, resize, share } = require("internal:workspace/contents");
 const { LOG_SUFFIX, attach } = require("internal:workspace/database_logs");
 const { FILES_MAX, allBytesMax } = require("internal:workspace/limits");
@@ -30,7 +31,7 @@ const walk = (entries, visit) => {
     // Undefined only while planning, below a directory that does not exist yet.
     const directory = /** @type {Node} */ (directories[depth]);
     const place = { directory, name, node: directory?.entries?.get(name), isPlain: true, hasSlash: false };
-    directories[depth + 1] = visit(place, kind);
+    directories[depth + 1] = visit(depth === 0 && name === HOME_ROOT ? homePlace() : place, kind);
   }
 };
 

@@ -1,6 +1,7 @@
 // Describes the workspace to the node, which updates a checkout from the description. The format is `Tree` in
 // `crates/commands/src/checkout/tree.rs`.
 
+const { HOME_ROOT, homePlace } = require("internal:commands/home");
 const { ROOT } = require("internal:cwd");
 const { PIECE_BYTES, indexesOf } = require("internal:workspace/contents");
 const { changes, touches } = require("internal:workspace/nodes");
@@ -135,11 +136,19 @@ class Description {
 /**
  * Describes what has changed after `since`, or the whole workspace if that is undefined.
  * @param {Version | undefined} since
+ * @param {boolean} persistsTmp whether to include `/tmp` and the home directory
  * @returns {{ tree: Tree, body: Uint8Array[] }}
  */
-exports.describe = (since) => {
+exports.describe = (since, persistsTmp) => {
+  const home = persistsTmp ? homePlace() : undefined;
   const description = new Description(since ?? { changes: -1, touches: -1 });
   const name = ROOT.slice(1);
-  if (since === undefined || !isCurrent(since)) description.visit(name, root.entries.get(name), 0, false);
+  if (since === undefined || !isCurrent(since)) {
+    description.visit(name, root.entries.get(name), 0, false);
+    if (home !== undefined) {
+      description.visit("tmp", root.entries.get("tmp"), 0, false);
+      description.visit(HOME_ROOT, home.node, 0, home.directory.touched > (since?.touches ?? -1));
+    }
+  }
   return { tree: { packs: [...description.packs.keys()], entries: description.entries }, body: description.body };
 };

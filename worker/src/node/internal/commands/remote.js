@@ -38,6 +38,7 @@ let lastId = 0;
 const call = (request, body) => {
   const answer = ask(COMMAND, request, body);
   if (answer.reply.error !== undefined) throw answer.reply.error;
+  if (activity.lastRun !== host.shared[internal.RUN]) activity.changesBefore = currentVersion().changes;
   activity.lastRun = host.shared[internal.RUN];
   return answer;
 };
@@ -61,6 +62,15 @@ exports.splitInput = (bytes) => {
   const chunks = [];
   for (let at = 0; at < bytes.length; at += INPUT_CHUNK_BYTES) chunks.push(bytes.subarray(at, at + INPUT_CHUNK_BYTES));
   return chunks;
+};
+
+/**
+ * The options of the current `bash` run, if it has any. An older node rejects the request.
+ * @returns {import("./shell").ScriptOptions | undefined}
+ */
+exports.scriptOptions = () => {
+  const { reply } = ask(COMMAND, { script_options: {} });
+  return (internal.primordials.ObjectHasOwn(reply, "options") && reply.options) || undefined;
 };
 
 /** Every method except `close` throws a `CommandError` on failure. */
@@ -97,7 +107,7 @@ exports.RemoteCommand = class {
     if (opened.is_busy) return undefined;
     const since = checkouts.get(opened.checkout);
     checkouts.delete(opened.checkout);
-    const { tree, body } = describe(opened.is_replay ? currentVersion() : since);
+    const { tree, body } = describe(opened.is_replay ? currentVersion() : since, opened.persist_tmp === true);
     this.#version = currentVersion();
     return { end: this.#finish(call({ start: { id, tree } }, body).reply.end) };
   }

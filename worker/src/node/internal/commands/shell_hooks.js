@@ -7,6 +7,10 @@
 const REASON = "__mcpv8_reason";
 exports.REASON = REASON;
 
+/** The variable of a final report that names another live process. It occurs once for each. */
+const PROCESS = "__mcpv8_process";
+exports.PROCESS = PROCESS;
+
 /** Expands to the names of all variables. Unlike `$(compgen -e)`, it needs no process. */
 const ALL_NAMES = [..."ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_"].map((first) => `"\${!${first}@}"`).join(" ");
 exports.ALL_NAMES = ALL_NAMES;
@@ -17,6 +21,7 @@ const REPORT_FD = 987;
 /** Keeps `$?` for the script's own EXIT trap. `&& :` exempts that status from `set -e` and the ERR trap. */
 const ON_EXIT = "{ __mcpv8_exit && builtin :; } 2>/dev/null; ";
 
+// The sandbox's init has PID 1. A process without memory has exited, and one with a pending signal has just been killed.
 const REPORTING = `
 if command exec ${REPORT_FD}>&199; then exec 199>&-; else __mcpv8_fd=199; fi 2>/dev/null
 __mcpv8_report() {
@@ -24,14 +29,22 @@ __mcpv8_report() {
   __mcpv8_fd=\${__mcpv8_fd-${REPORT_FD}}
   [[ $BASHPID == "$$" && -p /dev/fd/$__mcpv8_fd ]] || return 0
   unset -f builtin
-  builtin local - __mcpv8_name
-  builtin set +euT
+  builtin local - __mcpv8_name __mcpv8_text
+  builtin set +aefuT
   [[ $PWD == /* && $PWD -ef . ]] || builtin cd -P . || builtin :
   builtin enable printf
   {
     builtin printf '\\0%s\\0${REASON}=%s\\0' "$PWD" "$1"
     for __mcpv8_name in ${ALL_NAMES}; do
       if [[ \${!__mcpv8_name@a} == *x* ]]; then builtin printf '%s=%s\\0' "$__mcpv8_name" "\${!__mcpv8_name}"; fi
+    done
+    [[ $1 ]] || for __mcpv8_name in /proc/[1-9]*; do
+      [[ $__mcpv8_name != /proc/1 && $__mcpv8_name != "/proc/$$" ]] || builtin continue
+      __mcpv8_text=
+      IFS= builtin read -r -N 4096 __mcpv8_text <"$__mcpv8_name/status" || builtin :
+      [[ $__mcpv8_text == *VmSize:*ShdPnd:?0000000000000000* ]] || builtin continue
+      __mcpv8_text=\${__mcpv8_text:6:32}
+      builtin printf '${PROCESS}=%s\\0' "\${__mcpv8_text%%$'\\n'*}"
     done
     builtin printf '=\\0'
   } >&"$__mcpv8_fd"

@@ -1,0 +1,216 @@
+//! The options of a `bash` run, and the exact output streams that it can ask for.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::protocol::Events;
+use crate::run::{Language, StoredReply};
+use crate::workspace::{FileContents, OutputStreams};
+
+/// Maximum total size of `env`, which is the kernel's limit on one variable.
+const ENV_BYTES_MAX: usize = 128 << 10;
+const CWD_BYTES_MAX: usize = 4095;
+
+/// The options of a `bash` run. Workers read them, and commits and tasks store them, so serialized names must not change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ScriptOptions {
+    /// The script's standard input.
+    pub stdin: Option<FileContents>,
+    /// Variables that are exported for this run only.
+    pub env: BTreeMap<String, String>,
+    /// The working directory of this run only, absolute or relative to `/workspace`.
+    pub cwd: Option<String>,
+    /// Whether the reply has standard output and standard error separately.
+    pub separate_output: bool,
+}
+
+/// The options of a `bash` run are invalid.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ScriptOptionsError {
+    /// The named option is set for JavaScript or TypeScript.
+    #[error("`{0}` applies only to the language `bash`")]
+    Language(&'static str),
+    /// The named variable is invalid.
+    #[error(
+        "`env` has the invalid variable {0:?}: a name must not be empty or contain `=`, and NUL is not allowed"
+    )]
+    Variable(String),
+    /// The variables are too large.
+    #[error("`env` exceeds {ENV_BYTES_MAX} bytes; pass large values in `stdin` or in a file")]
+    EnvTooLarge,
+    /// The working directory is not a path.
+    #[error("`cwd` must be a path of 1 to {CWD_BYTES_MAX} bytes without NUL")]
+    Directory,
+}
+
+impl ScriptOptionsError {
+    /// The invalid request field.
+    pub fn field(&self) -> &'static str {
+        match self {
+            Self::Language(field) => field,
+            Self::Variable(_) | Self::EnvTooLarge => "env",
+            Self::Directory => "cwd",
+        }
+    }
+}
+
+impl ScriptOptions {
+    /// Validates the options of a request. Returns `None` if none is set.
+    ///
+    /// # Errors
+    /// An option is invalid, or is set for another language than `bash`.
+    pub fn validate(self, language: Language) -> Result<Option<Arc<Self>>, ScriptOptionsError> {
+        let fields = [
+            ("stdin", self.stdin.is_some()),
+            ("env", !self.env.is_empty()),
+            ("cwd", self.cwd.is_some()),
+            ("separate_output", self.separate_output),
+        ];
+        let Some((field, _)) = fields.into_iter().find(|(_, is_set)| *is_set) else {
+            return Ok(None);
+        };
+        if language != Language::Bash {
+            return Err(ScriptOptionsError::Language(field));
+        }
+        if self.env_bytes() > ENV_BYTES_MAX {
+            return Err(ScriptOptionsError::EnvTooLarge);
+        }
+        for (name, value) in &self.env {
+            if name.is_empty() || name.contains(['=', '\0']) || value.contains('\0') {
+                return Err(ScriptOptionsError::Variable(name.clone()));
+            }
+        }
+        if let Some(cwd) = &self.cwd
+            && (cwd.is_empty() || cwd.len() > CWD_BYTES_MAX || cwd.contains('\0'))
+        {
+            return Err(ScriptOptionsError::Directory);
+        }
+        Ok(Some(Arc::new(self)))
+    }
+
+    /// Approximate size in memory.
+    pub(in crate::run) fn bytes(&self) -> usize {
+        self.stdin_bytes().len() + self.env_bytes()
+    }
+
+    /// The options that a worker and a replay need. The node itself writes the input to the command.
+    pub(in crate::run) fn without_stdin(&self) -> Self {
+        Self {
+            stdin: None,
+            env: self.env.clone(),
+            cwd: self.cwd.clone(),
+            separate_output: self.separate_output,
+        }
+    }
+
+    fn stdin_bytes(&self) -> &[u8] {
+        self.stdin
+            .as_ref()
+            .map(FileContents::as_bytes)
+            .unwrap_or_default()
+    }
+
+    fn env_bytes(&self) -> usize {
+        self.env
+            .iter()
+            .map(|(name, value)| name.len() + value.len() + 2)
+            .sum()
+    }
+}
+
+/// A `bash` run with options. The node collects its streams, so that they survive a timeout, which kills the worker.
+pub(super) struct ScriptRun {
+    pub options: Arc<ScriptOptions>,
+    /// Whether the worker has asked for the options. An older engine would ignore them.
+    pub is_acknowledged: bool,
+    stream_bytes_max: usize,
+    stdout: CapturedStream,
+    stderr: CapturedStream,
+}
+
+#[derive(Default)]
+struct CapturedStream {
+    bytes: Vec<u8>,
+    is_truncated: bool,
+}
+
+impl CapturedStream {
+    fn push(&mut self, chunk: &[u8], bytes_max: usize) {
+        let length = chunk.len().min(bytes_max - self.bytes.len());
+        self.bytes.extend_from_slice(&chunk[..length]);
+        self.is_truncated |= length < chunk.len();
+    }
+
+    fn into_contents(mut self) -> FileContents {
+        // Text stays text if the limit falls inside a character.
+        if self.is_truncated
+            && let Err(error) = std::str::from_utf8(&self.bytes)
+            && error.error_len().is_none()
+        {
+            self.bytes.truncate(error.valid_up_to());
+        }
+        self.bytes.shrink_to_fit();
+        self.bytes.into()
+    }
+}
+
+impl ScriptRun {
+    pub fn new(options: Arc<ScriptOptions>, stream_bytes_max: u64) -> Self {
+        Self {
+            options,
+            is_acknowledged: false,
+            stream_bytes_max: usize::try_from(stream_bytes_max).unwrap_or(usize::MAX),
+            stdout: CapturedStream::default(),
+            stderr: CapturedStream::default(),
+        }
+    }
+
+    /// Returns the options for the worker.
+    pub fn acknowledge(&mut self) -> ScriptOptions {
+        self.is_acknowledged = true;
+        self.options.without_stdin()
+    }
+
+    pub fn stdin(&self) -> Bytes {
+        Bytes::copy_from_slice(self.options.stdin_bytes())
+    }
+
+    pub fn capture(&mut self, events: &Events) {
+        if !self.options.separate_output {
+            return;
+        }
+        let mut rest = events.bytes.clone();
+        for &(fd, length) in &events.output {
+            let chunk = rest.split_to(length);
+            match fd {
+                1 => self.stdout.push(&chunk, self.stream_bytes_max),
+                2 => self.stderr.push(&chunk, self.stream_bytes_max),
+                _ => {}
+            }
+        }
+    }
+
+    /// Adds the streams to the run's reply, if the request asked for them and the script has started.
+    pub fn attach_streams(self, reply: &mut StoredReply) {
+        if !(self.options.separate_output && self.is_acknowledged) {
+            return;
+        }
+        for (name, stream) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
+            if stream.is_truncated {
+                reply.warnings.push(format!(
+                    "{name} was truncated after {} bytes; raise `output_bytes`, or write to a file",
+                    self.stream_bytes_max
+                ));
+            }
+        }
+        Arc::make_mut(reply.delivered.get_or_insert_default()).streams = OutputStreams {
+            is_truncated: self.stdout.is_truncated || self.stderr.is_truncated,
+            stdout: Some(self.stdout.into_contents()),
+            stderr: Some(self.stderr.into_contents()),
+        };
+    }
+}

@@ -1,0 +1,62 @@
+//! The warnings about files that a run or its commands have lost.
+
+use commands::checkout::Changes;
+
+use crate::diff::quoted_path;
+
+const WARNINGS_MAX: usize = 8;
+
+/// The first few distinct warnings about the commands of one run.
+#[derive(Default)]
+pub(super) struct CommandWarnings(pub Vec<String>);
+
+impl CommandWarnings {
+    pub fn add_omitted_files(&mut self, changes: &Changes) {
+        if changes.omitted_count > 0 {
+            self.add(format!(
+                "{} of the command's files cannot be stored and were deleted: {}",
+                changes.omitted_count,
+                changes.omitted.join(", ")
+            ));
+        }
+    }
+
+    /// With `persist_tmp`, files are discarded only if the session's engine does not know that option.
+    pub fn add_temporary_files(&mut self, paths: &[String], persist_tmp: bool) {
+        if paths.is_empty() {
+            return;
+        }
+        let remedy = if persist_tmp {
+            "run `mcp-v8 session migrate SESSION`, because the session's engine predates `persist_tmp`"
+        } else {
+            "create the session with `persist_tmp`"
+        };
+        self.add(format!(
+            "the command's files in /tmp and the home directory were discarded, including {}. Write to /workspace, \
+             or {remedy}",
+            path_list(paths)
+        ));
+    }
+
+    fn add(&mut self, warning: String) {
+        if self.0.len() < WARNINGS_MAX && !self.0.contains(&warning) {
+            self.0.push(warning);
+        }
+    }
+}
+
+/// The warning about the files that a run without a session wrote and did not return.
+pub fn discarded_warning(paths: &[String]) -> Option<String> {
+    (!paths.is_empty()).then(|| {
+        format!(
+            "the run had no session, so the files that it wrote were discarded, including {}. Pass `session` to keep \
+             files, or `return_files` to receive them",
+            path_list(paths)
+        )
+    })
+}
+
+fn path_list(paths: &[String]) -> String {
+    let quoted: Vec<_> = paths.iter().map(|path| quoted_path(path)).collect();
+    quoted.join(", ")
+}

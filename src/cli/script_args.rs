@@ -1,0 +1,59 @@
+//! The flags of `exec` that apply to bash scripts.
+
+use std::io::Read as _;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use service::run::ScriptOptions;
+
+/// The options of `exec --language bash`.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Bash scripts")]
+pub struct ScriptArgs {
+    /// Give the script this file as its standard input; - passes on this program's
+    #[arg(long, value_name = "FILE|-")]
+    stdin: Option<String>,
+    /// Set an environment variable for this run only; can be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = assignment)]
+    env: Vec<(String, String)>,
+    /// Set the working directory for this run only, absolute or relative to /workspace
+    #[arg(long, value_name = "DIR")]
+    cwd: Option<String>,
+    /// Write the script's standard output and standard error to this program's, byte for byte, when it ends
+    #[arg(long)]
+    pub separate_output: bool,
+}
+
+fn assignment(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+impl ScriptArgs {
+    /// Reads the input. `source` is the argument that names the code.
+    pub fn read(&self, source: Option<&str>) -> anyhow::Result<ScriptOptions> {
+        let stdin = match self.stdin.as_deref() {
+            None => None,
+            Some("-") => {
+                ensure!(
+                    source != Some("-"),
+                    "the script and --stdin cannot both be read from standard input"
+                );
+                let mut bytes = Vec::new();
+                std::io::stdin()
+                    .read_to_end(&mut bytes)
+                    .context("cannot read standard input")?;
+                Some(bytes)
+            }
+            Some(path) => {
+                Some(std::fs::read(path).with_context(|| format!("--stdin: cannot read {path}"))?)
+            }
+        };
+        Ok(ScriptOptions {
+            stdin: stdin.map(Into::into),
+            env: self.env.iter().cloned().collect(),
+            cwd: self.cwd.clone(),
+            separate_output: self.separate_output,
+        })
+    }
+}

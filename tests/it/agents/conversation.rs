@@ -294,7 +294,11 @@ async fn provider_faults_suspend_compact_or_fail(api: &Api, model: &StandIn) {
         api.stopped(&agent, "idle").await;
         assert_eq!(api.texts(&agent, "compaction").await, ["the gist"]);
         let last = requests(model, "the gist").await.pop().expect("a request");
-        assert!(!last["body"]["messages"].to_string().contains(prompt));
+        let messages = last["body"]["messages"].as_array().expect("messages");
+        assert!(
+            messages.len() == 3 && messages[0].to_string().contains(prompt),
+            "{last}"
+        );
         let results = api.texts(&agent, "tool_result").await;
         let is_saved = results.iter().all(|it| it.contains("turn-1-call-1.txt"));
         assert_eq!(is_saved, prompt == "lengthy");

@@ -212,6 +212,21 @@ pub(super) fn generated_files() -> [(&'static str, String); 6] {
     ]
 }
 
+/// Whether commands find a host's program on their `PATH`. Blocks.
+pub fn has_program(config: &CommandsConfig, name: &str) -> bool {
+    let is_visible = |path: &Path| {
+        SYSTEM_PATHS.iter().any(|root| path.starts_with(root))
+            || config
+                .read_only_paths
+                .iter()
+                .any(|root| path.starts_with(root) || path.starts_with(resolve(root)))
+    };
+    let environment = base_environment(config);
+    let mut candidates =
+        std::env::split_paths(&environment["PATH"]).map(|directory| directory.join(name));
+    candidates.any(|path| path.is_file() && is_visible(&path) && is_visible(&resolve(&path)))
+}
+
 /// The variables that every command starts with. None comes from the node's environment.
 pub(super) fn base_environment(config: &CommandsConfig) -> BTreeMap<String, String> {
     let path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

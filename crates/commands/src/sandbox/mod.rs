@@ -40,6 +40,7 @@ use self::cgroup::CgroupTree;
 pub use self::error::{SpawnError, StartError};
 pub(crate) use self::layout::HOME;
 use self::layout::Layout;
+pub use self::layout::has_program;
 use self::proxy::Proxy;
 pub use self::running::RunningCommand;
 pub use self::types::{

@@ -16,7 +16,7 @@ use crate::run::{ExecutionRequest, Language};
 use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, SessionOptions, Target};
 use crate::workspace::{EntryKind, FilePath};
 
-/// How much of `AGENTS.md` goes into the system prompt.
+/// How much of the workspace's instructions goes into the system prompt.
 const INSTRUCTIONS_BYTES_MAX: u64 = 64 << 10;
 
 /// Everything that was copied is committed, even if an ignore rule matches it.
@@ -140,18 +140,32 @@ impl Agents {
             notes.push(note);
             heap = sessions.info(caller, &session).await?.heap;
         }
-        let instructions = match heap {
-            Some(_) => Box::pin(self.instructions(caller, &session)).await?,
-            None => None,
-        };
+        let mut instructions = None;
+        for name in tools::INSTRUCTION_FILES {
+            if heap.is_some() && instructions.is_none() {
+                let text = Box::pin(self.instructions(caller, &session, name)).await?;
+                instructions = text.map(|text| (name, text));
+            }
+        }
+        let commands = self
+            .0
+            .config
+            .commands
+            .as_ref()
+            .filter(|_| self.may_run_commands(caller));
+        let workspace = sessions.info(caller, &session).await?;
+        notes.extend(
+            self.surroundings(commands, &workspace, &settings.run_options)
+                .await,
+        );
         let budget = new.budget.unwrap_or_default().or(Budget {
             turns: Some(config.budget_turns),
             tokens: Some(config.budget_tokens),
             usd: config.budget_usd.filter(|_| model.has_prices()),
         });
         let event = StoredEvent::Start {
-            system: prompt::system(new.project.as_deref(), instructions.as_deref(), &notes),
-            tools: tools::specs(self.may_run_commands(caller)),
+            system: prompt::system(new.project.as_deref(), instructions, &notes),
+            tools: tools::specs(commands),
             budget: self.capped(budget),
         };
         let time_ms = now_ms();
@@ -192,10 +206,15 @@ impl Agents {
         Ok(())
     }
 
-    /// Reads the workspace's `AGENTS.md`, if it has one.
-    async fn instructions(&self, caller: &Caller, session: &str) -> Result<Option<String>, Error> {
+    /// Reads a file of instructions in the workspace's root, if it exists.
+    async fn instructions(
+        &self,
+        caller: &Caller,
+        session: &str,
+        name: &str,
+    ) -> Result<Option<String>, Error> {
         let files = &self.0.parts.files;
-        let path = FilePath::workspace().join("AGENTS.md");
+        let path = FilePath::workspace().join(name);
         let path = path.expect("the name is a valid path");
         let file = match files.find(caller, session, &path, false).await {
             Ok(found) if found.itself.kind == EntryKind::File => found.itself,

@@ -9,7 +9,7 @@
 //!   `model_calls` and `tool_calls`.
 //! * `running_call`: live output and interrupts; `images`: checks and limits of images.
 //! * `guards`: caps on budgets and readers of projects; `audit`: entries of the audit log.
-//! * `tools`, `prompt`: what the model is offered and told.
+//! * `tools`, `prompt`, `surroundings`: what the model is offered and told.
 
 mod agent_loop;
 mod apply;
@@ -33,6 +33,7 @@ mod reservation;
 mod run_options;
 mod running_call;
 mod setup;
+mod surroundings;
 mod tool_calls;
 mod tools;
 mod transcript;

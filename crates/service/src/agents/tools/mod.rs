@@ -19,6 +19,7 @@ use std::collections::HashSet;
 
 use common::caller::Caller;
 pub use context::{PlannedWrite, ToolContext, ToolError, ToolPlan, describe_failure};
+pub use instructions::INSTRUCTION_FILES;
 pub use output::{ToolOutput, cut, result};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -151,7 +152,10 @@ mod tests {
 
     #[test]
     fn accepts_every_declared_field_and_needs_the_required_ones() {
-        for spec in specs(true).iter().filter(|spec| spec.name != "ask_user") {
+        for spec in specs(Some(&Default::default()))
+            .iter()
+            .filter(|spec| spec.name != "ask_user")
+        {
             let properties = spec.input_schema["properties"].as_object().unwrap();
             let example = |schema: &Value| match schema["type"].as_str().unwrap() {
                 "string" => json!("a"),

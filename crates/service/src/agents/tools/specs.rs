@@ -1,10 +1,11 @@
 //! The tools as the model sees them. The file tools have the fields of Claude's Managed Agents, which models know.
 
+use common::config::CommandsConfig;
 use models::ToolSpec;
 use serde_json::{Value, json};
 
-/// The tools of a new agent.
-pub fn specs(has_bash: bool) -> Vec<ToolSpec> {
+/// The tools of a new agent. `commands` is `None` if it cannot run any.
+pub fn specs(commands: Option<&CommandsConfig>) -> Vec<ToolSpec> {
     let file_path = || text("The file's path, absolute or relative to /workspace.");
     let timeout_ms =
         || json!({"type": "integer", "description": "The time limit in milliseconds."});
@@ -12,7 +13,7 @@ pub fn specs(has_bash: bool) -> Vec<ToolSpec> {
         spec(
             "read",
             "Reads a text file. Each line starts with its number and a tab, which are not part of the file. \
-             A long file is returned in pages.",
+             A long file is returned in pages. A PNG, JPEG, GIF or WebP file is returned as an image.",
             json!({
                 "file_path": file_path(),
                 "view_range": {
@@ -52,14 +53,14 @@ pub fn specs(has_bash: bool) -> Vec<ToolSpec> {
         ),
         spec(
             "grep",
-            "Searches text files and returns the matching lines as path:line:text. It skips node_modules, .git and \
-             .venv unless path is inside them.",
+            "Searches text files and returns the matching lines as path:line:text. It skips node_modules, .git, .venv \
+             and whatever git ignores, unless path is inside them.",
             json!({
                 "pattern": text("A JavaScript regular expression. Start it with (?i) to ignore case."),
                 "path": text("The file or directory to search. The default is /workspace."),
                 "glob": text("Search only the files below path that match, such as *.{js,ts}. Start it with ! to skip them."),
                 "context": {"type": "integer", "description": "The number of lines to show before and after each match."},
-                "skip_ignored": {"type": "boolean", "description": "Skip untracked files that a .gitignore in /workspace excludes."},
+                "skip_ignored": {"type": "boolean", "description": "Set to false to also search the files that git ignores."},
             }),
             &["pattern"],
         ),
@@ -68,6 +69,8 @@ pub fn specs(has_bash: bool) -> Vec<ToolSpec> {
             "Runs JavaScript or TypeScript in the workspace, and returns the console output and the value of the last \
              expression. Variables and files persist between calls. Top-level await, import and Node.js modules such \
              as node:fs work. require(\"node:test\").run() runs the project's tests. \
+             If the last value is a Buffer with an image, or a string with an SVG document, you get the image. \
+             Write an image of more than 1 MB to a file, and use read. \
              If the server has MCP tools, await searchTools(\"words\") finds them and await tools.SERVER.TOOL({…}) calls one.",
             json!({"code": text("The code."), "timeout_ms": timeout_ms()}),
             &["code"],
@@ -80,12 +83,13 @@ pub fn specs(has_bash: bool) -> Vec<ToolSpec> {
             &["question"],
         ),
     ];
-    if has_bash {
+    if let Some(commands) = commands {
         specs.push(spec(
             "bash",
-            "Runs a bash script in the workspace, and returns its output and exit code. Files, the current directory \
+            &format!("Runs a bash script in the workspace, and returns its output and exit code. Files, the current directory \
              and exported variables persist between calls, but background processes do not. There is no terminal or \
-             standard input. A command that exceeds its time limit changes no files.",
+             standard input. A command that exceeds its time limit, by default {} s, returns its output so far and \
+             changes no files. {}", commands.timeout.as_secs(), commands.describe_mounts()),
             json!({"command": text("The script."), "timeout_ms": timeout_ms()}),
             &["command"],
         ));

@@ -8,6 +8,7 @@ mod write;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use common::caller::Caller;
 use common::config::ProjectAccess;
 use rustix::fs::FileType;
@@ -205,13 +206,28 @@ impl FileView {
         }
     }
 
+    /// Speeds up access to several paths of the session's own tree, by looking them up at once.
+    pub fn preload_paths(&mut self, paths: &[&str]) {
+        self.tree.preload_paths(paths);
+    }
+
     /// Reads a file whose listed size is `bytes`. Fails with `EFBIG` if it exceeds `bytes_max`.
     pub fn read(&mut self, file: &str, bytes: u64, bytes_max: u64) -> Result<Vec<u8>, ViewError> {
+        self.read_shared(file, bytes, bytes_max).map(Vec::from)
+    }
+
+    /// Like [`Self::read`], but avoids a copy. The result may keep a whole pack in memory.
+    pub fn read_shared(
+        &mut self,
+        file: &str,
+        bytes: u64,
+        bytes_max: u64,
+    ) -> Result<Bytes, ViewError> {
         if bytes > bytes_max {
             return Err(ViewError::errno("EFBIG"));
         }
         match below(file, "/mnt") {
-            Some(path) => Ok(self.mounts.read(path, bytes, bytes_max)?),
+            Some(path) => Ok(self.mounts.read(path, bytes, bytes_max)?.into()),
             None => self.tree.read(file, bytes),
         }
     }

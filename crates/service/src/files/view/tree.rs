@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
+use futures::TryStreamExt as _;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::runtime::Handle;
@@ -72,18 +74,33 @@ impl SessionTree {
             .ok_or_else(|| ViewError::errno("ENOTDIR"))
     }
 
-    pub fn read(&mut self, file: &str, bytes: u64) -> Result<Vec<u8>, ViewError> {
+    pub fn read(&mut self, file: &str, bytes: u64) -> Result<Bytes, ViewError> {
         if !self.located.contains_key(file) {
             self.load(&[file], Depth::default())?;
         }
         let entry = self.located.get(file).filter(|entry| entry.bytes == bytes);
+        let entry = entry.ok_or_else(|| ViewError::errno("EIO"))?.clone();
         let contents = self
             .files
-            .contents(entry.ok_or_else(|| ViewError::errno("EIO"))?);
+            .workspaces()
+            .read(entry, 0..bytes)
+            .try_collect::<Vec<_>>();
         let contents = self
             .runtime
             .block_on(self.cancel.run_until_cancelled(contents));
-        Ok(contents.ok_or(ViewError::Cancelled)??)
+        let mut chunks = contents
+            .ok_or(ViewError::Cancelled)?
+            .map_err(Error::Unread)?;
+        Ok(if chunks.len() == 1 {
+            chunks.remove(0)
+        } else {
+            chunks.concat().into()
+        })
+    }
+
+    pub fn preload_paths(&mut self, paths: &[&str]) {
+        // A path that is missing here fails again when it is used.
+        let _ = self.load(paths, Depth::default());
     }
 
     /// Loads a view's first path together with its ancestors, so that reading one file takes one query.

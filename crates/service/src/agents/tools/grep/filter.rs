@@ -12,6 +12,13 @@ use crate::projects::IgnoreRules;
 const GLOB_BYTES_MAX: usize = 1024;
 /// Maximum total size of the `.gitignore` files of one search.
 const RULES_BYTES_MAX: usize = 1 << 20;
+/// What the filter reads of the repository.
+const GIT_PATHS: [&str; 4] = [
+    "/workspace/.git",
+    "/workspace/.git/index",
+    "/workspace/.git/info",
+    "/workspace/.git/info/exclude",
+];
 
 pub(super) struct FileFilter {
     /// The real path of the searched directory.
@@ -35,11 +42,16 @@ impl FileFilter {
             ignore_rules: None,
             rules_bytes: 0,
         };
-        if input.skip_ignored == Some(true) && below(root, ROOT).is_some() {
+        if input.skip_ignored != Some(false) && below(root, ROOT).is_some() {
+            view.preload_paths(&GIT_PATHS);
             let index = read_optional(view, &join(ROOT, ".git"), "index")?;
             filter.ignore_rules = Some(IgnoreRules::new(index.as_deref()));
             for (end, _) in root.match_indices('/').skip(1) {
                 filter.enter(view, &root[..end])?;
+            }
+            // A caller that names an ignored directory wants its files.
+            if input.skip_ignored.is_none() && root != ROOT && filter.is_ignored(root, true) {
+                filter.ignore_rules = None;
             }
         }
         Ok(filter)
@@ -48,13 +60,13 @@ impl FileFilter {
     /// Loads the rules of a directory, before its entries are filtered.
     pub fn enter(&mut self, view: &mut FileView, directory: &str) -> Result<(), ToolError> {
         if let Some(rules) = &mut self.ignore_rules
-            && let Some(contents) = read_optional(view, directory, ".gitignore")?
+            && let Some(contents) = read_rules(view, directory)?
             && let Some(path) = below(&join(directory, ".gitignore"), ROOT)
         {
             self.rules_bytes += contents.len();
             if self.rules_bytes > RULES_BYTES_MAX {
                 return fail(format!(
-                    "The .gitignore files exceed {RULES_BYTES_MAX} bytes. Search without skip_ignored."
+                    "The .gitignore files exceed {RULES_BYTES_MAX} bytes. Set skip_ignored to false."
                 ));
             }
             rules.add_file(path, contents);
@@ -62,8 +74,8 @@ impl FileFilter {
         Ok(())
     }
 
-    /// Whether a real path below the root is searched.
-    pub fn includes(&mut self, path: &str, is_directory: bool) -> bool {
+    /// Whether a real path below the root is searched, unless it is ignored.
+    pub fn includes(&self, path: &str, is_directory: bool) -> bool {
         let name = path.rsplit('/').next().unwrap_or(path);
         if is_directory && SKIPPED_DIRECTORIES.contains(&name) {
             return false;
@@ -74,8 +86,12 @@ impl FileFilter {
         {
             return false;
         }
+        true
+    }
+
+    pub fn is_ignored(&mut self, path: &str, is_directory: bool) -> bool {
         let rules = self.ignore_rules.as_mut().zip(below(path, ROOT));
-        rules.is_none_or(|(rules, path)| rules.includes(path, is_directory))
+        rules.is_some_and(|(rules, path)| !rules.includes(path, is_directory))
     }
 }
 
@@ -97,6 +113,20 @@ fn parse_glob(text: &str) -> Result<(GlobSet, bool), ToolError> {
         Ok(set) => Ok((set, text.starts_with('!'))),
         Err(error) => fail(format!("Invalid glob: {}.", error.kind())),
     }
+}
+
+/// A directory's `.gitignore`. In the root, it follows the repository's own rules, which it overrides.
+fn read_rules(view: &mut FileView, directory: &str) -> Result<Option<Vec<u8>>, ToolError> {
+    let own = read_optional(view, directory, ".gitignore")?;
+    if directory == ROOT
+        && let Some(mut rules) = read_optional(view, "/workspace/.git/info", "exclude")?
+    {
+        let own = own.unwrap_or_default();
+        rules.push(b'\n');
+        rules.extend_from_slice(own.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(&own));
+        return Ok(Some(rules));
+    }
+    Ok(own)
 }
 
 fn read_optional(

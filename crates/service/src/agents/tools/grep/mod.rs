@@ -22,6 +22,8 @@ use super::context::{
 use crate::files::view::{Inode, below, join};
 
 const CONTEXT_LINES_MAX: usize = 50;
+/// A file up to this size is searched before the ignore rules are consulted, because they cost more.
+const SMALL_FILE_BYTES_MAX: u64 = 32 << 10;
 /// The time limit is checked after about this much text.
 const CHUNK_BYTES: usize = 32 << 10;
 /// A search of one line cannot be interrupted in the node, so V8 searches longer lines.
@@ -60,6 +62,7 @@ pub(super) fn run(context: &mut ToolContext, input: &GrepInput) -> Result<String
         retained_bytes: 0,
         searched_files: 0,
         unsearched_files: 0,
+        has_ignored: false,
     };
     if !search.pattern.is_exact {
         // An invalid pattern must fail even if no line is a candidate.
@@ -74,7 +77,9 @@ pub(super) fn run(context: &mut ToolContext, input: &GrepInput) -> Result<String
         }
     }
     search.confirm_candidates()?;
-    Ok(search.report.finish(search.unsearched_files))
+    Ok(search
+        .report
+        .finish(search.unsearched_files, search.has_ignored))
 }
 
 struct Search<'a> {
@@ -88,6 +93,8 @@ struct Search<'a> {
     retained_bytes: usize,
     searched_files: usize,
     unsearched_files: usize,
+    /// Whether the ignore rules may have hidden a match.
+    has_ignored: bool,
 }
 
 impl Search<'_> {
@@ -107,6 +114,10 @@ impl Search<'_> {
             let view = &mut self.context.view;
             match inode {
                 Inode::Directory if path == root || filter.includes(&path, true) => {
+                    if path != root && filter.is_ignored(&path, true) {
+                        self.has_ignored = true;
+                        continue;
+                    }
                     view.preload(&path, &SKIPPED_DIRECTORIES, true);
                     let Some(entries) = if_accessible(view.list(&path))? else {
                         self.unsearched_files += 1;
@@ -121,11 +132,20 @@ impl Search<'_> {
                     );
                 }
                 Inode::File { bytes } if filter.includes(&path, false) => {
-                    match if_accessible(view.read(&path, bytes, FILE_BYTES_MAX))? {
+                    if bytes > SMALL_FILE_BYTES_MAX && filter.is_ignored(&path, false) {
+                        self.has_ignored = true;
+                        continue;
+                    }
+                    match if_accessible(view.read_shared(&path, bytes, FILE_BYTES_MAX))? {
+                        Some(contents)
+                            if contents.len() <= LINE_BYTES_MAX
+                                && !is_binary(&contents)
+                                && self.pattern.is_absent_from(&contents) => {}
+                        _ if filter.is_ignored(&path, false) => self.has_ignored = true,
                         Some(contents) if !is_binary(&contents) => {
                             self.file(
                                 &join(named_root, below(&path, root).unwrap_or(&path)),
-                                contents,
+                                contents.into(),
                             )?;
                         }
                         _ => self.unsearched_files += 1,

@@ -5,6 +5,7 @@
 
 use std::str::Chars;
 
+use grep_matcher::Matcher as _;
 use grep_regex::{RegexMatcher, RegexMatcherBuilder};
 
 /// Maximum size of a compiled pattern, which bounds the time per byte. V8 evaluates larger patterns.
@@ -20,6 +21,8 @@ pub(super) struct Pattern {
     pub matcher: RegexMatcher,
     /// Whether `matcher` finds no other lines.
     pub is_exact: bool,
+    /// Whether a match cannot depend on line endings, a byte order mark or the replacement of invalid UTF-8.
+    ignores_decoding: bool,
 }
 
 impl Pattern {
@@ -41,8 +44,31 @@ impl Pattern {
             ignores_case,
             matcher,
             is_exact,
+            ignores_decoding: is_exact && source.is_ascii() && !has_anchor_or_wildcard(source),
         }
     }
+
+    /// Whether a file is known to have no match without decoding it, which takes longer than the search.
+    pub fn is_absent_from(&self, contents: &[u8]) -> bool {
+        let is_decoded = || {
+            memchr::memchr(b'\r', contents).is_none()
+                && str::from_utf8(contents).is_ok_and(|text| !text.starts_with('\u{FEFF}'))
+        };
+        matches!(self.matcher.find_candidate_line(contents), Ok(None))
+            && (self.ignores_decoding || is_decoded())
+    }
+}
+
+fn has_anchor_or_wildcard(source: &str) -> bool {
+    let mut rest = source.chars();
+    while let Some(character) = rest.next() {
+        if matches!(character, '^' | '$' | '.')
+            || (character == '\\' && matches!(rest.next(), Some('D' | 'S' | 'W')))
+        {
+            return true;
+        }
+    }
+    false
 }
 
 /// Consumes `prefix` if it comes next.
@@ -165,9 +191,16 @@ fn class(rest: &mut Chars<'_>) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use grep_matcher::Matcher as _;
-
     use super::*;
+
+    #[test]
+    fn a_file_that_matches_only_when_decoded_is_searched() {
+        let contents = b"\xef\xbb\xbfa\xe9b\r\n";
+        for source in ["^a", "b$", "a.b", r"a\Sb", "a[^x]b", "a\u{FFFD}", r"\ba"] {
+            assert!(!Pattern::new(source).is_absent_from(contents), "{source}");
+        }
+        assert!(Pattern::new(r"a\.b").is_absent_from(contents));
+    }
 
     /// `regress` is an independent implementation of JavaScript's regular expressions.
     #[test]

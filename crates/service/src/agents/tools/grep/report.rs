@@ -72,7 +72,7 @@ impl Report {
         }
     }
 
-    pub fn finish(self, unsearched_files: usize) -> String {
+    pub fn finish(self, unsearched_files: usize, has_ignored: bool) -> String {
         let mut rows = Vec::new();
         for ((index, number), row) in &self.rows {
             if self.context_lines > 0
@@ -85,6 +85,9 @@ impl Report {
         }
         if rows.is_empty() {
             rows.push("No matches.");
+            rows.extend(has_ignored.then_some(
+                "[files that git ignores were skipped; set skip_ignored to false to search them]",
+            ));
         }
         let mut text = rows.join("\n");
         if self.is_full() {

@@ -15,6 +15,7 @@ mod old_copy;
 mod operations;
 mod partitions;
 mod recover;
+mod scaling;
 mod tags;
 mod traces;
 pub mod wire;

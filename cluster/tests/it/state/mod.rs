@@ -4,6 +4,7 @@ mod agents;
 mod approvals;
 mod claims;
 mod commands;
+mod compute;
 mod contributors;
 pub mod generator;
 mod golden;

@@ -38,9 +38,9 @@ PARTITIONS: dict[str, tuple[list[str], list[str]]] = {
 }
 # The victims reach only one other node, which reaches all nodes. It is the leader or, with "-far", a follower.
 BRIDGES = {"bridge": "drop", "bridge-reset": "reset", "bridge-lie": "reset-lie", "bridge-far": "drop", "bridge-far-reset": "reset"}
-FAULTS = [*PARTITIONS, *BRIDGES, "flap", "stop", "kill", "drain", "demote", "remove", "replace"]
+FAULTS = [*PARTITIONS, *BRIDGES, "flap", "stop", "kill", "drain", "demote", "remove", "replace", "wipe"]
 # These faults start only if this much of the run remains.
-REMAINING_SECS_MIN = {"remove": 9, "replace": 14}
+REMAINING_SECS_MIN = {"remove": 9, "replace": 14, "wipe": 9}
 
 
 class Nemesis:
@@ -111,6 +111,12 @@ class Nemesis:
                 self.inject(random.choice([*PARTITIONS, *BRIDGES]), [victim], random.uniform(0.3, 1.2), random)
         elif kind in ("remove", "replace"):
             self.rejoin(kind, victims[0])
+        elif kind == "wipe":
+            # The cluster must replace the voter without an operator.
+            with victims[0].killed():
+                shutil.rmtree(victims[0].directory)
+            self.cluster.wait(f"{victims[0]} to replace itself", victims[0].is_ready)
+            self.cluster.admin("members", "wait", victims[0].name, avoid=victims[0])
         elif kind in ("drain", "demote"):
             command, inverse = (["drain"], ["undrain"]) if kind == "drain" else (["members", "demote"], ["members", "promote"])
             try:
@@ -148,13 +154,17 @@ class Nemesis:
         finally:
             join([spawn(network.nft, host, f"delete table {table}") for host in scripts])
 
+    def try_removal(self, kind: str, victim: Node) -> bool:
+        """Once the victim has lost its vote, the leader may remove it before the command does."""
+        return self.cluster.try_admin("members", kind, victim.name, avoid=victim).returncode == 0 or self.cluster.has_removed(victim)
+
     def rejoin(self, kind: str, victim: Node) -> None:
         """Removes a running node or replaces a dead one. It then joins again with an empty disk."""
         victim.may_exit = True
         if kind == "replace":
             victim.kill()
         try:
-            self.cluster.admin("members", kind, victim.name, avoid=victim)
+            self.cluster.wait(f"members {kind} {victim}", lambda: self.try_removal(kind, victim))
             victim.kill()
             shutil.rmtree(victim.directory)
             victim.joins = True

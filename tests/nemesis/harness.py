@@ -12,6 +12,7 @@ from faults import Nemesis
 from history import History
 from nodes import Cluster, Node
 from report import Report, find_anomalies, save_history
+from scaling import Scaler
 from timing import LivenessError, join, now, spawn
 from workloads.agents import Agents
 from workloads.approvals import Approvals, received_calls
@@ -81,6 +82,8 @@ class Harness:
                 spawn(self.run_scenario, index, name).join()
             self.cluster.wait_ready()
             join([spawn(workload.finish) for workload in self.workloads.values()])
+            if "lists" in self.options.workloads:
+                self.cluster.wait("history to be packed", self.has_packed, 1)
             self.compare_replicas()
             self.cluster.admin("status")
         finally:
@@ -89,6 +92,7 @@ class Harness:
     def run_random_faults(self) -> None:
         end = self.cluster.faults_end = now() + self.options.seconds
         drivers = [spawn(self.workloads[name].drive, end) for name in self.options.workloads]
+        drivers += [spawn(Scaler(self.nemesis, node).run, end) for node in self.cluster.compute_nodes]
         time.sleep(WARM_UP_SECS)
         self.nemesis.run(end)
         join(drivers)
@@ -110,6 +114,9 @@ class Harness:
                 self.report.scenarios += 1
                 return
         raise LivenessError(f"{name} was inconclusive {SCENARIO_ATTEMPTS_MAX} times")
+
+    def has_packed(self) -> bool:
+        return any(node.metrics().get("history_packed_runs_total") for node in self.cluster.nodes)
 
     def compare_replicas(self) -> None:
         hashes = json.loads(self.cluster.wait("the replicas' hashes", lambda: self.cluster.try_admin("hash", "--output", "json").stdout))

@@ -1,6 +1,7 @@
 """The nodes under test, their configuration and the scripted model."""
 
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -29,6 +30,7 @@ KEYED_PORT = 9002
 
 
 class Node(Endpoint):
+    role_flags: tuple[str, ...] = ()
     process: subprocess.Popen[bytes]
 
     def __init__(self, cluster: "Cluster", number: int) -> None:
@@ -57,7 +59,7 @@ class Node(Endpoint):
             command += ["--join", ",".join(node.raft_address for node in self.others())]
         else:
             command += ["--peers", ",".join(f"{node.name}={node.raft_address}" for node in cluster.nodes)]
-        self.process = cluster.launch(command, self.name)
+        self.process = cluster.launch([*command, *self.role_flags], self.name)
         self.may_exit = False
 
     def kill(self) -> None:
@@ -96,6 +98,21 @@ class Node(Endpoint):
         return self.request("GET", "/readyz").status == 200
 
 
+class ComputeNode(Node):
+    role_flags = ("--compute",)
+
+    def was_removed(self) -> bool:
+        return self.process.poll() == 1 and "start it again" in self.log()[-1]
+
+    def restart_if_removed(self) -> None:
+        if self.was_removed():
+            self.start()
+
+    def is_ready(self) -> bool:
+        self.restart_if_removed()
+        return super().is_ready()
+
+
 class Survey(NamedTuple):
     leader: Node | None
     term: int
@@ -111,6 +128,7 @@ class Cluster(contextlib.ExitStack):
         self.projects = directory / "projects"
         self.tools = directory / "tools"
         self.nodes = [Node(self, number + 1) for number in range(options.nodes)]
+        self.compute_nodes = [ComputeNode(self, 11 + index) for index in range(options.compute if options.workloads else 0)]
         self.model = Endpoint(network.MODEL_ADDRESS, MODEL_PORT, options.timeout_secs)
         # Time limits count from the end of the random faults.
         self.faults_end = 0.0
@@ -139,6 +157,11 @@ class Cluster(contextlib.ExitStack):
             allow-commands = true
             runs-ready = 2
             timeout-secs = 300
+            voters = {self.options.nodes}
+            remove-after-secs = 2
+            [history]
+            pack-after-secs = 1
+            pack-kb = 4
             [net.once]
             hosts = ["{network.HUB_ADDRESS}:{ONCE_PORT}"]
             [net.keyed]
@@ -156,7 +179,7 @@ class Cluster(contextlib.ExitStack):
 
     def start(self) -> None:
         """Must be called before any other thread starts, because it enters the hub's namespace."""
-        self.enter_context(network.isolated({node.name: node.address for node in self.nodes}))
+        self.enter_context(network.isolated({node.name: node.address for node in self.all_nodes()}))
         self.callback(self.save_logs)
         # Commands run as an unprivileged user, who must be able to reach the checkouts.
         self.directory.chmod(0o755)
@@ -165,10 +188,15 @@ class Cluster(contextlib.ExitStack):
         self.config_path.write_text(self.configuration())
         stand_in = str(HERE.parent / "models" / "standin.py")
         self.launch([sys.executable, stand_in, "--host", self.model.address, "--port", str(MODEL_PORT), "--no-bodies"], "model")
-        for node in self.nodes:
+        for node in self.all_nodes():
             node.start()
         self.wait("the model to start", lambda: self.model.request("GET", "/held").status == 200)
         self.wait_ready()
+        for node in self.compute_nodes:
+            self.wait(f"{node} to join", node.is_ready)
+
+    def all_nodes(self) -> list[Node]:
+        return [*self.nodes, *self.compute_nodes]
 
     def launch(self, command: list[str], name: str) -> subprocess.Popen[bytes]:
         def start() -> subprocess.Popen[bytes]:
@@ -193,7 +221,7 @@ class Cluster(contextlib.ExitStack):
                 shutil.copy(log, self.options.keep)
 
     def node(self, name: str) -> Node:
-        return next(node for node in self.nodes if node.name == name)
+        return next(node for node in self.all_nodes() if node.name == name)
 
     def deadline(self) -> float:
         return max(now(), self.faults_end) + self.options.timeout_secs
@@ -225,6 +253,10 @@ class Cluster(contextlib.ExitStack):
                 raise LivenessError(f"admin {' '.join(words)}: {done.stderr}{done.stdout}")
             time.sleep(0.4)
 
+    def has_removed(self, node: Node) -> bool:
+        listing = self.try_admin("members", "--output", "json", avoid=node)
+        return listing.returncode == 0 and all(member["name"] != node.name for member in json.loads(listing.stdout)["members"])
+
     def survey(self) -> Survey:
         metrics = {node: node.metrics() for node in self.nodes}
         terms = {node: int(metrics[node].get("cluster_term", 0)) for node in self.nodes}
@@ -233,7 +265,7 @@ class Cluster(contextlib.ExitStack):
         return Survey(max(leaders, key=lambda node: terms[node], default=None), max(terms.values()), claims)
 
     def crashes(self) -> Iterator[str]:
-        for node in self.nodes:
+        for node in self.all_nodes():
             if node.process.poll() is not None and not node.may_exit:
                 yield f"node exited: {node} with status {node.process.returncode}: {node.log()[-2:]}"
             yield from (f"node panicked: {node}: {line}" for line in node.log() if "panicked" in line)

@@ -10,6 +10,7 @@ class Options:
     seed: int
     seconds: float
     nodes: int
+    compute: int
     faults: list[str]
     workloads: list[str]
     scenarios: list[str]

@@ -28,6 +28,8 @@ def lost_its_node(task: Json) -> bool:
 
 class Workload(ABC):
     clients_per_sec: float
+    # The share of the clients that start at a compute node, whether or not it is still a member.
+    compute_share = 0.0
 
     def __init__(self, cluster: Cluster, history: History) -> None:
         self.cluster = cluster
@@ -55,7 +57,10 @@ class Workload(ABC):
             clients = [client for client in clients if client.is_alive()]
             if len(clients) < CLIENTS_MAX:
                 random = Random(f"{options.seed}-{type(self).__name__}-{index}")
-                clients.append(spawn(self.client, index + 1, self.nodes[index % len(self.nodes)], random))
+                node = self.nodes[index % len(self.nodes)]
+                if self.cluster.compute_nodes and random.random() < self.compute_share:
+                    node = random.choice(self.cluster.compute_nodes)
+                clients.append(spawn(self.client, index + 1, node, random))
         join(clients)
 
     def send(self, operation: Operation, node: Node, method: str, path: str, body: object = None) -> Reply:
@@ -71,7 +76,8 @@ class Workload(ABC):
 
     def rotation(self, first: Node) -> Iterator[Node]:
         """The nodes for successive attempts, with a pause between them."""
-        for node in itertools.islice(itertools.cycle(self.nodes), self.nodes.index(first), None):
+        start = self.nodes.index(first) + 1 if first in self.nodes else 0
+        for node in itertools.chain([first], itertools.islice(itertools.cycle(self.nodes), start, None)):
             yield node
             time.sleep(0.2)
 

@@ -23,6 +23,7 @@ def digest(data: bytes) -> str:
 
 
 class Files(Workload):
+    compute_share = 0.25
     clients_per_sec = 0.4
 
     def client(self, number: int, node: Node, random: Random) -> None:

@@ -42,6 +42,7 @@ WALL_CLOCK_OFFSET_SECS = time.time() - now()
 class Lists(Workload):
     """The copies are an array, a file and an SQLite table."""
 
+    compute_share = 0.25
     clients_per_sec = 10.0
     kind = "append"
     sessions: tuple[str, ...] = ("s1", "s2")
@@ -54,7 +55,9 @@ class Lists(Workload):
         return list(report["result"])
 
     def prepare(self) -> None:
-        for session, node in zip(self.sessions, self.nodes, strict=False):
+        # The second session starts on a compute node, if there is one.
+        owners = [self.nodes[0], *self.cluster.compute_nodes, self.nodes[1]]
+        for session, node in zip(self.sessions, owners, strict=False):
             report = self.post(Operation("setup", session), node, "/api/exec", {"session": session, "code": self.setup})
             if report["status"] != "completed":
                 raise RuntimeError(f"cannot set up the session {session}: {report}")

@@ -18,6 +18,7 @@ NAMES = ("a", "b")
 
 
 class Tags(Workload):
+    compute_share = 0.25
     clients_per_sec = 24
 
     def prepare(self) -> None:

@@ -13,6 +13,7 @@ services:
   n1: *asks
   n2: *asks
   n3: *asks
+  compute: *asks
   # Creates the admin key if no key exists yet, then exits.
   key:
     image: mcp-v8:latest

@@ -17,6 +17,7 @@ x-node: &node
     TMPDIR: /var/tmp
     MCP_V8_CLUSTER_ADDR: 0.0.0.0:7000
     MCP_V8_PEERS: n1=n1:7000,n2=n2:7000,n3=n3:7000
+    MCP_V8_VOTERS: "3"
     MCP_V8_ENDPOINTS: n1:7000,n2:7000,n3:7000
     # Long enough for HAProxy to check /readyz twice and stop routing requests to the node.
     MCP_V8_STOP_DELAY_SECS: "2"
@@ -98,6 +99,23 @@ services:
       - n3:/data
       - *projects
       - /var/tmp
+  # Compute nodes run code but never vote. They join and leave by themselves: `up --detach --scale compute=6`.
+  compute:
+    <<: *node
+    deploy:
+      replicas: 0
+    environment:
+      <<: *environment
+      MCP_V8_COMPUTE: "true"
+    volumes:
+      - /data
+      - *projects
+      - /var/tmp
+    # They stop before the voters, which must confirm that they have left.
+    depends_on:
+      - n1
+      - n2
+      - n3
   # A local S3 server, enabled by `--profile s3`. See .env.example for its variables.
   s3:
     profiles: ["s3"]

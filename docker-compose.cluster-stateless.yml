@@ -16,6 +16,7 @@ x-node: &node
     MCP_V8_DIRECTORY_PATH: /data
     MCP_V8_CLUSTER_ADDR: 0.0.0.0:7000
     MCP_V8_PEERS: n1=n1:7000,n2=n2:7000,n3=n3:7000
+    MCP_V8_VOTERS: "3"
     MCP_V8_ENDPOINTS: n1:7000,n2:7000,n3:7000
     # Long enough for HAProxy to check /readyz twice and stop routing requests to the node.
     MCP_V8_STOP_DELAY_SECS: "2"
@@ -85,6 +86,22 @@ services:
     volumes:
       - n3:/data
       - *projects
+  # Compute nodes run code but never vote. They join and leave by themselves: `up --detach --scale compute=6`.
+  compute:
+    <<: *node
+    deploy:
+      replicas: 0
+    environment:
+      <<: *environment
+      MCP_V8_COMPUTE: "true"
+    volumes:
+      - /data
+      - *projects
+    # They stop before the voters, which must confirm that they have left.
+    depends_on:
+      - n1
+      - n2
+      - n3
   balancer:
     image: haproxy:3.2
     command: ["haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]

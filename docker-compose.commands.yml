@@ -19,3 +19,4 @@ services:
   n1: *commands
   n2: *commands
   n3: *commands
+  compute: *commands

@@ -23,7 +23,9 @@ async fn wait_for_members(fleet: &Fleet, voters: usize, learners: usize) -> Valu
 fn id_of(status: &Value, name: &str) -> u64 {
     let members = status["members"].as_array().expect("a list of members");
     let member = members.iter().find(|member| member["name"] == name);
-    member.and_then(|member| member["node"].as_u64()).expect("the node is a member")
+    member
+        .and_then(|member| member["node"].as_u64())
+        .expect("the node is a member")
 }
 
 fn lose_disk(fleet: &mut Fleet, index: usize) {
@@ -40,7 +42,9 @@ async fn assert_start_fails(fleet: &mut Fleet, index: usize, message: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compute_node_needs_no_operator() {
     let mut fleet = Fleet::new();
-    fleet.environment.push(("MCP_V8_NODE_LEASE_SECS", "3".to_owned()));
+    fleet
+        .environment
+        .push(("MCP_V8_NODE_LEASE_SECS", "3".to_owned()));
     fleet.add("n1", &["--remove-after-secs", "3"]);
     let seed = fleet.members[0].endpoint();
     let compute = fleet.add("c1", &["--compute", "--join", &seed]);
@@ -50,7 +54,12 @@ async fn compute_node_needs_no_operator() {
     assert!(promotion.err.contains("never votes"), "{}", promotion.err);
     assert_eq!(fleet.put(compute, "before", json!(1)).await.status(), 200);
     let url = fleet.members[compute].url("/api/exec");
-    let reply = fleet.client.post(url).json(&json!({"code": "1"})).send().await;
+    let reply = fleet
+        .client
+        .post(url)
+        .json(&json!({"code": "1"}))
+        .send()
+        .await;
     let execution: Value = reply.expect("a response").json().await.expect("JSON");
     let execution = execution["execution_id"].as_str().expect("an execution id");
 
@@ -58,7 +67,9 @@ async fn compute_node_needs_no_operator() {
     lose_disk(&mut fleet, compute);
     fleet.start(compute).await;
     assert!(id_of(&wait_for_members(&fleet, 1, 1).await, "c1") > first_id);
-    let (status, _) = fleet.get(compute, &format!("/api/executions/{execution}")).await;
+    let (status, _) = fleet
+        .get(compute, &format!("/api/executions/{execution}"))
+        .await;
     assert_eq!(status, 410);
 
     // A node that was removed while it was alive exits, and its next start joins again.
@@ -88,7 +99,9 @@ async fn compute_node_needs_no_operator() {
 async fn one_configuration_forms_repairs_and_moves_a_cluster() {
     let mut fleet = Fleet::three_nodes_unstarted();
     fleet.environment.push(("MCP_V8_VOTERS", "3".to_owned()));
-    fleet.environment.push(("MCP_V8_REMOVE_AFTER_SECS", "3".to_owned()));
+    fleet
+        .environment
+        .push(("MCP_V8_REMOVE_AFTER_SECS", "3".to_owned()));
     let extra = fleet.add("n4", &[]);
     fleet.members[extra].flags = fleet.members[0].flags.clone();
     fleet.start_all().await;
@@ -125,7 +138,10 @@ async fn one_configuration_forms_repairs_and_moves_a_cluster() {
     fleet.kill(1);
     fleet.kill(extra);
     wait_until("the learner's removal", PATIENCE, async || {
-        fleet.members.iter().any(|member| member.log().contains("n4 was removed"))
+        fleet
+            .members
+            .iter()
+            .any(|member| member.log().contains("n4 was removed"))
     })
     .await;
     assert_eq!(fleet.status().await["voters"], 3);

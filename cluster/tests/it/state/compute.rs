@@ -28,7 +28,10 @@ async fn compute_node_holds_no_blobs_and_its_removal_is_final() {
     let mut harness = StateHarness::open(directory.path()).unwrap();
     let generator = LogGenerator { seed: 1 };
     harness.apply(generator.entries(0..1)).await;
-    assert!(!harness.reader.is_removed(1).await, "a founder has no record yet");
+    assert!(
+        !harness.reader.is_removed(1).await,
+        "a founder has no record yet"
+    );
     harness.apply(generator.entries(1..13)).await;
     let node = harness.reader.next_node().await.unwrap();
     assert!(!harness.reader.is_removed(node).await, "this state may lag");

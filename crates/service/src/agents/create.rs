@@ -54,6 +54,7 @@ impl Agents {
             forked_from: None,
             template_heap: None,
             excluded: ExcludedPaths::default(),
+            streams_tool_input: self.state().all_members_support(PROJECT_GUARDS),
             records_applies: self.state().member_below(PROJECT_GUARDS).is_none(),
             run_options,
             warnings: Vec::new(),

@@ -4,6 +4,7 @@ use models::StopReason;
 
 use super::WaitReason;
 use super::model_calls::{Failure, FailureKind};
+use super::stall::Stall;
 
 /// The used share of the context window above which the conversation is compacted.
 const COMPACTION_THRESHOLD: f64 = 0.8;
@@ -11,6 +12,10 @@ const COMPACTION_THRESHOLD: f64 = 0.8;
 const REPEATS_NOTICED: u32 = 2;
 const OVERLOAD_DELAY_MS_MIN: u64 = 5000;
 const OVERLOAD_DELAY_MS_MAX: u64 = 300_000;
+/// About a day of retries.
+const OVERLOADS_MAX: u32 = 288;
+/// About five minutes of retries.
+const SUSPECT_FAILURES_MAX: u32 = 6;
 
 /// One step of the loop. Each ends with a checkpoint, unless a model call fails.
 #[derive(Debug, PartialEq)]
@@ -26,7 +31,7 @@ pub(super) enum Action {
     /// Resolves the pending call with an error, without running it.
     Reject(&'static str),
     /// Adds a remark for the model.
-    Note(&'static str),
+    Note(String),
     /// Makes the agent idle.
     Finish,
     /// Stops until the next message.
@@ -52,11 +57,15 @@ pub(super) struct LoopState {
     pub has_unread: bool,
     /// Why the model stopped, if nothing has followed its turn.
     pub stop: Option<StopReason>,
+    pub stall: Stall,
+    pub window_tokens: u64,
     /// The used share of the model's context window.
     pub context_used: f64,
     pub is_compactable: bool,
     /// The number of model calls in a row that found the provider overloaded.
     pub overloads: u32,
+    /// How many of those may be permanent, or were paid for.
+    pub suspect_failures: u32,
     /// The failure of the previous action.
     pub failure: Option<Failure>,
 }
@@ -83,13 +92,18 @@ pub(super) fn next_action(mut state: LoopState) -> Action {
         return resolve_call(call, state.has_unread);
     }
     match state.stop.filter(|_| !state.has_unread) {
+        Some(StopReason::Refusal) => Action::Fail(state.stall.explain("the model refused to answer")),
+        Some(stop) if state.stall.is_exhausted() => Action::Fail(state.stall.error(stop, state.window_tokens)),
+        Some(StopReason::EndTurn) if state.stall.replies > 0 => {
+            Action::Note("Your reply was empty. Continue, or give your final answer.".to_owned())
+        }
         Some(StopReason::EndTurn) => Action::Finish,
-        Some(StopReason::Refusal) => Action::Fail("the model refused to answer".to_owned()),
         Some(StopReason::OutputLimit) => {
-            Action::Note("Your reply reached the output limit. Continue, in smaller steps.")
+            Action::Note("Your reply reached the output limit. Continue, in smaller steps.".to_owned())
         }
         Some(StopReason::MalformedCall) => {
-            Action::Note("Your tool call was malformed and was not run. Try again.")
+            let problem = state.stall.explain("Your tool call was malformed and was not run");
+            Action::Note(format!("{problem}. Try again."))
         }
         _ if state.is_compactable && state.context_used > COMPACTION_THRESHOLD => Action::Compact,
         _ => Action::Turn,
@@ -140,7 +154,11 @@ fn recover(failure: Failure, state: &LoopState) -> Action {
         FailureKind::Context => Action::Fail(format!(
             "{text}; fork the agent at its last turn with a shorter message"
         )),
-        FailureKind::Fatal => Action::Fail(text),
+        FailureKind::Rejected | FailureKind::Fatal => Action::Fail(text),
+        FailureKind::Overload if state.overloads >= OVERLOADS_MAX || state.suspect_failures >= SUSPECT_FAILURES_MAX => {
+            let calls = state.overloads.saturating_add(1);
+            Action::Fail(format!("{text}; {calls} calls in a row have failed, so send a message to try again"))
+        }
         FailureKind::Overload => {
             let ms = OVERLOAD_DELAY_MS_MIN
                 .saturating_mul(2_u64.saturating_pow(state.overloads))
@@ -181,6 +199,17 @@ mod tests {
                 }
             );
         }
+    }
+
+    #[test]
+    fn even_an_overload_is_not_retried_without_end() {
+        let error = models::ModelError::Connection { message: "refused".to_owned() };
+        let action = next_action(LoopState {
+            overloads: OVERLOADS_MAX,
+            failure: Some(error.into()),
+            ..LoopState::default()
+        });
+        assert!(matches!(action, Action::Fail(text) if text.contains("refused")));
     }
 
     #[test]

@@ -169,9 +169,7 @@ impl LoopHost {
                 let is_skipped = !self.is_resumed;
                 self.tool_result(output, None, is_skipped)?
             }
-            Action::Note(text) => Checkpoint::Event(Box::new(StoredEvent::Note {
-                text: text.to_owned(),
-            })),
+            Action::Note(text) => Checkpoint::Event(Box::new(StoredEvent::Note { text })),
             Action::Finish => Checkpoint::Stop(Stop::Answer(excerpt(&self.transcript.last_text))),
             Action::Wait { reason, text } => Checkpoint::Stop(Stop::Wait(wait(reason, &text))),
             Action::Sleep { ms, text } => {
@@ -183,7 +181,12 @@ impl LoopHost {
                 };
                 Checkpoint::Suspend(wait, wake_ms)
             }
-            Action::Fail(text) => Checkpoint::Stop(Stop::Error(excerpt(&text))),
+            Action::Fail(text) => {
+                // The next message gets all retries again.
+                self.summary.overloads = 0;
+                self.summary.suspect_failures = 0;
+                Checkpoint::Stop(Stop::Error(excerpt(&text)))
+            }
         };
         match self.commit(checkpoint).await {
             // A message has arrived or the tool task has moved on, so the loop must decide again.
@@ -263,6 +266,8 @@ impl LoopHost {
             call,
             has_unread: !transcript.unread.is_empty(),
             stop: transcript.stop,
+stall: transcript.stall.clone(),
+window_tokens: window,
             context_used: if transcript.has_too_many_images() {
                 1.0
             } else {
@@ -270,6 +275,7 @@ impl LoopHost {
             },
             is_compactable: transcript.is_compactable,
             overloads: self.summary.overloads,
+suspect_failures: self.summary.suspect_failures,
             failure,
         }
     }

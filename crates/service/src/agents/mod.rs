@@ -5,7 +5,7 @@
 //! * `validation`: checks of requests; `draft`: a new agent's workspace.
 //! * `reservation`: deletes a workspace whose agent is never created.
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
-//! * `agent_loop`: runs an agent; `decision`: chooses its next action; `host`: performs and commits that, with
+//! * `agent_loop`: runs an agent; `decision`, `stall`: choose its next action; `host`: performs and commits that, with
 //!   `model_calls` and `tool_calls`.
 //! * `running_call`: live output and interrupts; `images`: checks and limits of images.
 //! * `guards`: caps on budgets and readers of projects; `audit`: entries of the audit log.
@@ -34,6 +34,7 @@ mod run_options;
 mod running_call;
 mod setup;
 mod surroundings;
+mod stall;
 mod tool_calls;
 mod tools;
 mod transcript;

@@ -26,6 +26,7 @@ pub(super) enum FailureKind {
     Budget,
     Overload,
     Context,
+    Rejected,
     Fatal,
 }
 
@@ -34,6 +35,7 @@ impl From<ModelError> for Failure {
         let kind = match &error {
             ModelError::SpendLimit { .. } => FailureKind::Budget,
             ModelError::ContextExceeded { .. } => FailureKind::Context,
+            ModelError::Rejected { .. } => FailureKind::Rejected,
             error if error.is_transient() => FailureKind::Overload,
             _ => FailureKind::Fatal,
         };
@@ -66,7 +68,11 @@ fn is_summary(reply: &Reply) -> bool {
 impl LoopHost {
     pub fn model(&self) -> Result<Model, ModelError> {
         let models = &self.agents.0.models;
-        models.resolve(Some(&self.settings.model))
+        let mut model = models.resolve(Some(&self.settings.model))?;
+        if !self.settings.streams_tool_input {
+            model.buffer_tool_input();
+        }
+        Ok(model)
     }
 
     pub async fn take_turn(&mut self) -> Result<StoredEvent, Failure> {
@@ -113,6 +119,7 @@ impl LoopHost {
             .then(|| prompt::retained_messages(&self.transcript.read_texts, retained_bytes));
         let text = prompt::plain_text(&messages);
         messages.push(user(prompt::SUMMARIZE.to_owned()));
+        let mut cause = None;
         for halvings in 1..=HALVINGS_MAX + 1 {
             match self.call(&messages, true).await {
                 Ok((reply, cost_usd)) if is_summary(&reply) => {
@@ -125,6 +132,7 @@ impl LoopHost {
                 }
                 Ok((reply, cost_usd)) => {
                     self.count_discarded(reply.usage, cost_usd);
+                    cause = reply.stop_detail;
                     if halvings > 1 {
                         break;
                     }
@@ -134,13 +142,21 @@ impl LoopHost {
                 Err(failure) if failure.kind == FailureKind::Context => {
                     let excerpt = prompt::summarize_excerpt(&text, text.len() >> halvings);
                     messages = vec![user(excerpt)];
+                    cause = Some(failure.message);
+                }
+                // The server may reject the order of the roles, or report a full window in words that are not known.
+                Err(failure) if failure.kind == FailureKind::Rejected && halvings == 1 => {
+                    messages = vec![user(prompt::summarize_excerpt(&text, text.len() / 2))];
                 }
                 Err(failure) => return Err(failure),
             }
         }
-        let message = "the conversation is too long for the model, which did not summarize it; fork the agent at an \
-                       earlier turn";
-        Err(Failure::new(FailureKind::Fatal, message.to_owned()))
+        let cause = cause.map_or_else(String::new, |cause| format!(" ({cause})"));
+        let message = format!(
+            "the conversation is too long for the model, which did not summarize it{cause}; fork the agent at an \
+             earlier turn"
+        );
+        Err(Failure::new(FailureKind::Fatal, message))
     }
 
     async fn call(
@@ -165,7 +181,9 @@ impl LoopHost {
             text_only,
         };
         let inner = &self.agents.0;
+        let mut has_output = false;
         let mut publish = |delta: Delta<'_>| {
+            has_output |= delta != Delta::Retry;
             let (kind, text) = match delta {
                 _ if text_only => return,
                 Delta::Text(text) => (DeltaKind::Text, text),
@@ -180,7 +198,11 @@ impl LoopHost {
             (inner.deltas).publish(&self.record.id, transcript.events, delta);
         };
         let call = inner.models.call(&model, request, &mut publish);
-        let reply = Box::pin(call).await?;
+        let result = Box::pin(call).await;
+        if let Err(error) = &result && (has_output || matches!(error, ModelError::Internal { .. })) {
+            self.summary.suspect_failures = self.summary.suspect_failures.saturating_add(1);
+        }
+        let reply = result?;
         let cost_usd = model.cost_usd(&reply.usage);
         // The reply is paid for even if it is unusable or a quota refuses its event.
         self.summary.add_usage(reply.usage, cost_usd);

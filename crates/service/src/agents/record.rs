@@ -39,6 +39,9 @@ pub(super) struct AgentSettings {
     /// Whether all nodes recorded their applies when the agent was created.
     #[serde(default)]
     pub records_applies: bool,
+    /// Whether all nodes could ask for streamed tool arguments at that time. Signatures may cover that choice.
+    #[serde(default)]
+    pub streams_tool_input: bool,
     /// The options of the agent's code and commands, except the allowlists, which its workspace holds.
     #[serde(default, skip_serializing_if = "RunOptions::is_default")]
     pub run_options: RunOptions,
@@ -68,6 +71,8 @@ pub(super) struct Summary {
     pub budget: Budget,
     /// The number of model calls in a row that found the provider overloaded.
     pub overloads: u32,
+    /// How many of those failed in a way that may be permanent, or after output that the provider charges for.
+    pub suspect_failures: u32,
     /// Why the loop has stopped, if it has.
     pub stop: Option<Stop>,
     /// Whether the pending `bash` call is known not to have started.
@@ -102,6 +107,7 @@ impl Summary {
     pub fn advance(&mut self, event: &StoredEvent) {
         if event.spending().is_some() {
             self.overloads = 0;
+self.suspect_failures = 0;
         }
         match event {
             StoredEvent::Start { budget, .. }

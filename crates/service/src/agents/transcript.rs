@@ -7,6 +7,7 @@ use models::{Image, Message, StopReason, ToolCall, ToolSpec, Usage};
 use serde::{Deserialize, Serialize};
 
 use super::events::{LogEntry, StoredEvent};
+use super::stall::Stall;
 use super::{Budget, images};
 
 /// A low estimate of the bytes per token, for text that the provider has not counted yet.
@@ -57,6 +58,7 @@ pub(super) struct Transcript {
     pub resolved: usize,
     /// Why the model stopped, if its turn is the last entry of `messages`.
     pub stop: Option<StopReason>,
+    pub stall: Stall,
     pub last_text: String,
     /// The latest call that has a result, and how many identical calls in a row end with it.
     last_call: Option<(ToolCall, u32)>,
@@ -113,6 +115,7 @@ impl Transcript {
             } => {
                 self.budget = budget.unwrap_or_default().or(self.budget);
                 self.spent = Spending::default();
+self.stall.replies = 0;
                 self.last_call = None;
                 self.grow(&text);
                 let images = self.count_images(images);
@@ -140,6 +143,7 @@ impl Transcript {
                 (self.turn, self.turn_task) = (turn, task);
                 self.pending = reply.message.tool_calls.iter().cloned().collect();
                 self.resolved = 0;
+self.stall.record(&reply);
                 self.last_text.clone_from(&reply.message.text);
                 // Some compatible servers report no usage.
                 match reply.usage.total_tokens() {

@@ -5,7 +5,7 @@
 //! * `temporary`: `/tmp` and the home directory.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
 //! * `proxy`: the only way out of the network namespace.
-//! * `verify`: the attempts of `mcp-v8 sandbox`.
+//! * `verify`: the attempts of `mcp-v8 sandbox`. `toolchains`: the survey of `mcp-v8 doctor`.
 
 mod cgroup;
 mod disk;
@@ -18,6 +18,7 @@ mod proxy;
 mod running;
 mod seccomp;
 mod temporary;
+mod toolchains;
 mod types;
 mod verify;
 mod watchdog;
@@ -43,6 +44,7 @@ use self::layout::Layout;
 pub use self::layout::has_program;
 use self::proxy::Proxy;
 pub use self::running::RunningCommand;
+pub use self::toolchains::{HostEnvironment, Toolchain, ToolchainStatus, ToolchainSurvey};
 pub use self::types::{
     BeforeConnect, CommandSpec, Exit, ExtraMount, Finished, LimitExceeded, WORKSPACE,
 };

@@ -92,17 +92,23 @@ pub(super) fn next_action(mut state: LoopState) -> Action {
         return resolve_call(call, state.has_unread);
     }
     match state.stop.filter(|_| !state.has_unread) {
-        Some(StopReason::Refusal) => Action::Fail(state.stall.explain("the model refused to answer")),
-        Some(stop) if state.stall.is_exhausted() => Action::Fail(state.stall.error(stop, state.window_tokens)),
+        Some(StopReason::Refusal) => {
+            Action::Fail(state.stall.explain("the model refused to answer"))
+        }
+        Some(stop) if state.stall.is_exhausted() => {
+            Action::Fail(state.stall.error(stop, state.window_tokens))
+        }
         Some(StopReason::EndTurn) if state.stall.replies > 0 => {
             Action::Note("Your reply was empty. Continue, or give your final answer.".to_owned())
         }
         Some(StopReason::EndTurn) => Action::Finish,
-        Some(StopReason::OutputLimit) => {
-            Action::Note("Your reply reached the output limit. Continue, in smaller steps.".to_owned())
-        }
+        Some(StopReason::OutputLimit) => Action::Note(
+            "Your reply reached the output limit. Continue, in smaller steps.".to_owned(),
+        ),
         Some(StopReason::MalformedCall) => {
-            let problem = state.stall.explain("Your tool call was malformed and was not run");
+            let problem = state
+                .stall
+                .explain("Your tool call was malformed and was not run");
             Action::Note(format!("{problem}. Try again."))
         }
         _ if state.is_compactable && state.context_used > COMPACTION_THRESHOLD => Action::Compact,
@@ -155,9 +161,14 @@ fn recover(failure: Failure, state: &LoopState) -> Action {
             "{text}; fork the agent at its last turn with a shorter message"
         )),
         FailureKind::Rejected | FailureKind::Fatal => Action::Fail(text),
-        FailureKind::Overload if state.overloads >= OVERLOADS_MAX || state.suspect_failures >= SUSPECT_FAILURES_MAX => {
+        FailureKind::Overload
+            if state.overloads >= OVERLOADS_MAX
+                || state.suspect_failures >= SUSPECT_FAILURES_MAX =>
+        {
             let calls = state.overloads.saturating_add(1);
-            Action::Fail(format!("{text}; {calls} calls in a row have failed, so send a message to try again"))
+            Action::Fail(format!(
+                "{text}; {calls} calls in a row have failed, so send a message to try again"
+            ))
         }
         FailureKind::Overload => {
             let ms = OVERLOAD_DELAY_MS_MIN
@@ -203,7 +214,9 @@ mod tests {
 
     #[test]
     fn even_an_overload_is_not_retried_without_end() {
-        let error = models::ModelError::Connection { message: "refused".to_owned() };
+        let error = models::ModelError::Connection {
+            message: "refused".to_owned(),
+        };
         let action = next_action(LoopState {
             overloads: OVERLOADS_MAX,
             failure: Some(error.into()),

@@ -266,8 +266,8 @@ impl LoopHost {
             call,
             has_unread: !transcript.unread.is_empty(),
             stop: transcript.stop,
-stall: transcript.stall.clone(),
-window_tokens: window,
+            stall: transcript.stall.clone(),
+            window_tokens: window,
             context_used: if transcript.has_too_many_images() {
                 1.0
             } else {
@@ -275,7 +275,7 @@ window_tokens: window,
             },
             is_compactable: transcript.is_compactable,
             overloads: self.summary.overloads,
-suspect_failures: self.summary.suspect_failures,
+            suspect_failures: self.summary.suspect_failures,
             failure,
         }
     }

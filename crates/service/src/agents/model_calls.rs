@@ -199,7 +199,9 @@ impl LoopHost {
         };
         let call = inner.models.call(&model, request, &mut publish);
         let result = Box::pin(call).await;
-        if let Err(error) = &result && (has_output || matches!(error, ModelError::Internal { .. })) {
+        if let Err(error) = &result
+            && (has_output || matches!(error, ModelError::Internal { .. }))
+        {
             self.summary.suspect_failures = self.summary.suspect_failures.saturating_add(1);
         }
         let reply = result?;

@@ -107,7 +107,7 @@ impl Summary {
     pub fn advance(&mut self, event: &StoredEvent) {
         if event.spending().is_some() {
             self.overloads = 0;
-self.suspect_failures = 0;
+            self.suspect_failures = 0;
         }
         match event {
             StoredEvent::Start { budget, .. }

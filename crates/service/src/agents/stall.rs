@@ -23,7 +23,8 @@ impl Stall {
         self.tokens = reply.usage.total_tokens();
         self.detail.clone_from(&reply.stop_detail);
         if reply.stop == StopReason::Refusal && !reply.message.is_empty() {
-            self.detail.get_or_insert_with(|| reply.message.text.clone());
+            self.detail
+                .get_or_insert_with(|| reply.message.text.clone());
         }
     }
 
@@ -41,7 +42,9 @@ impl Stall {
 
     /// The agent's error.
     pub fn error(&self, stop: StopReason, window_tokens: u64) -> String {
-        let Self { replies, tokens, .. } = self;
+        let Self {
+            replies, tokens, ..
+        } = self;
         let problem = match stop {
             StopReason::OutputLimit => {
                 return format!(
@@ -54,7 +57,9 @@ impl Stall {
             StopReason::Paused => "was interrupted",
             _ => "was empty",
         };
-        let text = self.explain(&format!("the model gave {replies} unusable replies in a row, and the last {problem}"));
+        let text = self.explain(&format!(
+            "the model gave {replies} unusable replies in a row, and the last {problem}"
+        ));
         format!("{text}; send a message to try again")
     }
 }

@@ -115,7 +115,7 @@ impl Transcript {
             } => {
                 self.budget = budget.unwrap_or_default().or(self.budget);
                 self.spent = Spending::default();
-self.stall.replies = 0;
+                self.stall.replies = 0;
                 self.last_call = None;
                 self.grow(&text);
                 let images = self.count_images(images);
@@ -143,7 +143,7 @@ self.stall.replies = 0;
                 (self.turn, self.turn_task) = (turn, task);
                 self.pending = reply.message.tool_calls.iter().cloned().collect();
                 self.resolved = 0;
-self.stall.record(&reply);
+                self.stall.record(&reply);
                 self.last_text.clone_from(&reply.message.text);
                 // Some compatible servers report no usage.
                 match reply.usage.total_tokens() {

@@ -226,6 +226,15 @@ async fn runs_after(
         match page.next_from {
             Some(next) if end.is_none() => from = format!("&from={next}"),
             _ => {
+                let first = commits
+                    .last()
+                    .map_or(1, |commit: &CommitBody| commit.number);
+                ensure!(
+                    end.is_some() || first == 1,
+                    "the history of {session:?} was trimmed and starts at run {first}, so it can't be replayed. The \
+                     session stays in its current engine. To use the new engine, start a new session and pass the data \
+                     as `input`"
+                );
                 ensure!(
                     end.is_some() || heap.is_none(),
                     "{session:?} was reset to an earlier state during the migration and was not migrated: try again"

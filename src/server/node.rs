@@ -11,6 +11,7 @@ use egress::Egress;
 use service::agents::ProjectRecovery;
 use service::archive::Archive;
 use service::backup::Schedule;
+use service::history_packs::Packer;
 use service::tasks::Runner;
 use service::templates::Preloader;
 use service::webhook::Dispatcher;
@@ -30,6 +31,7 @@ pub(super) struct Node {
     webhooks: [Option<Dispatcher>; 2],
     preloader: Option<Preloader>,
     project_recovery: ProjectRecovery,
+    packer: Packer,
     /// The task runner. Close it before the connections, so that callers still receive their tasks' results.
     pub runner: Runner,
 }
@@ -93,11 +95,15 @@ impl Node {
                 .start_webhook(&services.egress)
                 .context("can't use the webhook in [agents]")?,
         ];
+        let history = services.config.sessions.history;
+        let packer = Packer::start(services.cluster.clone(), services.blobs.clone(), history);
+        metrics::register(|registry| packer.register_metrics(registry))?;
         let keep = services.config.backup.clone();
         let node = Self {
             archive,
             schedule: keep.map(|keep| Schedule::start(services.backups.clone(), keep)),
             webhooks,
+            packer,
             project_recovery: ProjectRecovery::start(services.agents.clone()),
             preloader: Preloader::start(
                 services.templates.clone(),
@@ -119,6 +125,7 @@ impl Node {
     /// Stops the remaining components, each before the components that it depends on.
     pub async fn stop(self) {
         drop(self.webhooks);
+        drop(self.packer);
         drop(self.preloader);
         drop(self.project_recovery);
         let services = self.services;

@@ -15,6 +15,7 @@ pub mod executions;
 pub mod files;
 mod forwarding;
 mod gzip;
+pub mod history_packs;
 pub mod metrics;
 mod names;
 pub mod packages;

@@ -61,9 +61,7 @@ impl Heaps<'_> {
                 continue;
             }
             let commit: Option<CommitRecord> = self.state.commit(&heap).await?;
-            let Some(commit) =
-                commit.filter(|it| it.delta_blob.is_empty() || self.has(&it.delta_blob))
-            else {
+            let Some(commit) = commit.filter(|commit| self.has_delta(commit)) else {
                 break false;
             };
             passed.push(std::mem::replace(&mut heap, commit.parent));
@@ -72,6 +70,16 @@ impl Heaps<'_> {
         self.open
             .extend(passed.into_iter().map(|heap| (heap, opens)));
         Ok(opens)
+    }
+
+    /// Whether a commit has a readable delta from its parent.
+    fn has_delta(&self, commit: &CommitRecord) -> bool {
+        let blob = if commit.delta_blob.is_empty() {
+            &commit.history_pack
+        } else {
+            &commit.delta_blob
+        };
+        !commit.requires_image() && (blob.is_empty() || self.has(blob))
     }
 
     fn has(&self, blob: &[u8]) -> bool {

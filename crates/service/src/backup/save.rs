@@ -1,12 +1,13 @@
 //! Produces the byte stream of a backup.
 
 use std::collections::BTreeSet;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use cluster::archive::SnapshotSummary;
 use cluster::proto::backup_record::Record;
 use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupRecord};
+use cluster::state::HISTORY_PACKS;
 use common::erased::spawn_blocking;
 use common::util::record_file::Encoder;
 use storage::BlobId;
@@ -15,6 +16,10 @@ use tokio::sync::mpsc;
 
 use super::file::{CHUNK_BYTES, MAGIC};
 use super::{Backups, Error};
+use crate::blobs::CollectionPin;
+
+/// Maximum wait for the pin that protects the blobs of a backup.
+const PIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 type ChunkSender = mpsc::Sender<Result<Bytes, Error>>;
 
@@ -25,6 +30,8 @@ pub(super) async fn save(
     out: &ChunkSender,
 ) -> Result<(), Error> {
     let cluster_id = backups.cluster.cluster_id().ok_or(Error::NotMember)?;
+    let mut pin = CollectionPin::for_backup(backups.cluster.clone());
+    renew(backups, &mut pin).await;
     let (index, file) = backups.cluster.state().export().await?;
     let read = file.clone();
     let contents = spawn_blocking(move || SnapshotSummary::of(&read)).await;
@@ -52,6 +59,7 @@ pub(super) async fn save(
     let mut state = tokio::fs::File::open(file.path()).await.map_err(at)?;
     let mut chunk = vec![0; CHUNK_BYTES];
     loop {
+        renew(backups, &mut pin).await;
         let bytes = state.read(&mut chunk).await.map_err(at)?;
         if bytes == 0 {
             break;
@@ -62,6 +70,7 @@ pub(super) async fn save(
         }
     }
     for record in contents.blobs {
+        renew(backups, &mut pin).await;
         let id = BlobId::try_from(&record.hash[..]).map_err(|_| {
             let fault = cluster::state::SnapshotFault::Row;
             Error::State(fault.into())
@@ -89,6 +98,18 @@ pub(super) async fn save(
     let sha256 = writer.encoder.sha256();
     writer.write(Record::End(BackupEnd { sha256 })).await;
     Ok(())
+}
+
+/// Keeps garbage collection from deleting replaced history packs that the backup has not read yet. A backup must work
+/// without a leader too, and must not raise the feature level. Without the pin, it fails if one of its blobs is deleted.
+async fn renew(backups: &Backups, pin: &mut CollectionPin) {
+    let cluster = &backups.cluster;
+    if cluster.leader().is_some() && cluster.state().applied_level() >= HISTORY_PACKS {
+        let renewed = tokio::time::timeout(PIN_TIMEOUT, pin.renew_if_due()).await;
+        if !matches!(renewed, Ok(Ok(()))) {
+            tracing::warn!(?renewed, "cannot pause garbage collection for a backup");
+        }
+    }
 }
 
 struct Writer<'a> {

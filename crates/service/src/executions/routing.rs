@@ -211,6 +211,8 @@ impl Executions {
     ) -> Result<(), Error> {
         let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
         sessions.require_heap_access(&request.owner, heap).await?;
+        // The `session migrate` of an earlier release would take a trimmed history for a whole one.
+        sessions::retained_parent(&sessions.commit_at(heap).await?)?;
         let reply = sessions.reply_of(heap).await?;
         let reply = StoredReply::decode(&reply).map_err(|_| sessions::Error::Record)?;
         let made_calls = reply.called_out || !reply.calls.is_empty();

@@ -81,6 +81,12 @@ pub enum Error {
         /// The number of the latest commit.
         last: u64,
     },
+    /// The operation needs runs that the history limit has removed.
+    #[error("the history was trimmed: the runs before run {first} no longer exist")]
+    Trimmed {
+        /// The number of the oldest retained run.
+        first: u64,
+    },
     /// The session's head is not the heap that the caller expected.
     #[error("the session's current heap does not match if_heap")]
     HeapMismatch,
@@ -216,6 +222,17 @@ pub enum Error {
     },
 }
 
+impl From<blobs::PinError> for Error {
+    fn from(error: blobs::PinError) -> Self {
+        match error {
+            blobs::PinError::Propose(error) => error.into(),
+            blobs::PinError::Busy => Self::Unavailable {
+                reason: "the cluster is too busy for this import".into(),
+            },
+        }
+    }
+}
+
 impl From<StoreError> for Error {
     fn from(error: StoreError) -> Self {
         let reason = error.to_string().into();
@@ -297,9 +314,10 @@ impl CallerError for Error {
             Self::NotFound { .. } | Self::Deleted => ErrorCode::SessionNotFound,
             Self::TemplateNotFound { .. } => ErrorCode::TemplateNotFound,
             Self::Exists { .. } => ErrorCode::SessionExists,
-            Self::HeapNotFound { .. } | Self::NoneBegins { .. } | Self::NoSuchCommit { .. } => {
-                ErrorCode::HeapNotFound
-            }
+            Self::HeapNotFound { .. }
+            | Self::NoneBegins { .. }
+            | Self::NoSuchCommit { .. }
+            | Self::Trimmed { .. } => ErrorCode::HeapNotFound,
             Self::HeapMismatch | Self::Reset => ErrorCode::HeapMismatch,
             Self::Moved => ErrorCode::SessionMoved,
             Self::Isolated | Self::LeaseExpired => ErrorCode::NoLeader,
@@ -326,6 +344,9 @@ impl CallerError for Error {
         match self {
             Self::File(_) | Self::Unfit { .. } => {
                 Some("export the session again; truncated or modified files are rejected")
+            }
+            Self::Trimmed { .. } => {
+                Some("use a later run; a tag protects a heap from the limit in the [history] table")
             }
             Self::MayHaveCalled => Some(
                 "check the session and the effects of any external calls before you retry with a new idempotency key",

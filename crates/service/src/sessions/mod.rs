@@ -16,10 +16,12 @@
 //! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
 //! * `transfer`: exports and imports a session as a file.
 //! * `reflog`: the reflog of heads that sessions had before they were moved or deleted.
+//! * `trim`: enforces the history limit; `deletions`: stops the processes of deleted sessions.
 //! * `create`: creates empty and forked sessions.
 //! * `history`: inspects and modifies sessions without running code.
 
 mod commit;
+mod deletions;
 mod error;
 mod history;
 mod lock;
@@ -29,6 +31,7 @@ mod restore;
 mod template_heaps;
 mod template_pool;
 mod transfer;
+mod trim;
 mod types;
 mod usage;
 mod warm;
@@ -40,8 +43,10 @@ use std::time::Duration;
 
 use cluster::node::Cluster;
 use common::config::{RunConfig, SessionsConfig};
+use common::erased::TrackerExt as _;
 use supervisor::session::StateLimits;
 use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::commit::attempt::{Attempt, AttemptOutcome};
@@ -51,6 +56,7 @@ pub use self::history::create::SessionOptions;
 pub use self::history::forks::{ForkNode, ForkTree};
 pub use self::history::inspect::HeapInspection;
 pub use self::history::reflog::SessionReflogEntry;
+pub(crate) use self::history::retained_parent;
 pub use self::history::{Commit, CommitPage, MalformedPoint, Point, SessionInfo, SessionPage};
 pub use self::lock::{EarlierRun, RunOutcome, Scope, SessionLock, StatefulRun};
 use self::metrics::SessionMetrics;
@@ -65,6 +71,7 @@ pub use self::warm::SessionId;
 use self::warm::WarmPool;
 use super::blobs::Blobs;
 use super::engines::Engines;
+use super::history_packs::PackCache;
 
 /// Time limit for a claim, and for other cluster operations that a run needs before it starts.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -89,6 +96,9 @@ struct Inner {
     templates: TemplatePool,
     closed_ports: ownership::closed_ports::ClosedPorts,
     heap_cache: Arc<HeapCache>,
+    history_packs: PackCache,
+    /// Stops the loops in `tasks`.
+    stop: CancellationToken,
     /// The log index of this node's latest commit.
     committed: AtomicU64,
     /// Limits the runs between their start and the outcome of their commit. Each holds a process, even after it has
@@ -124,7 +134,11 @@ impl Sessions {
     ) -> std::io::Result<Self> {
         std::fs::create_dir_all(&scratch)?;
         let (metrics, cache_bytes) = (SessionMetrics::new(), config.cache_mb_max << 20);
+        let history = config.history;
+        let heap_ttl = config.heap_ttl;
         let inner = Arc::new(Inner {
+            history_packs: PackCache::new(blobs.clone()),
+            stop: CancellationToken::new(),
             heap_cache: HeapCache::start(
                 scratch.clone(),
                 cache_bytes,
@@ -154,6 +168,14 @@ impl Sessions {
         });
         restore::renewals::Renewals::start(&inner);
         TemplatePool::start(&inner);
+        let deleted = inner.cluster.state().subscribe_session_deletions();
+        let loops = futures::future::join(
+            deletions::run(Arc::downgrade(&inner), deleted),
+            trim::run(Arc::downgrade(&inner), history, heap_ttl),
+        );
+        inner
+            .tasks
+            .spawn_boxed(inner.stop.clone().run_until_cancelled_owned(loops));
         let weak = Arc::downgrade(&inner);
         inner.cluster.set_sessions_in_use(move || {
             let inner = weak.upgrade();
@@ -185,6 +207,7 @@ impl Sessions {
 
     /// Stops all session processes. Committed state remains in the cluster.
     pub async fn close(&self) {
+        self.inner.stop.cancel();
         self.inner.tasks.close();
         self.inner.heap_cache.close();
         self.inner.templates.close();

@@ -259,6 +259,18 @@ impl WarmPool {
         used.map(|(id, _)| id.to_vec()).collect()
     }
 
+    /// Returns the slots that have a process or a run.
+    pub fn occupied_slots(&self) -> Vec<(SessionId, Arc<Slot>)> {
+        let slots = self.slots();
+        let occupied = slots.iter().filter(|(_, slot)| !slot.is_empty());
+        occupied.map(|(id, slot)| (*id, Arc::clone(slot))).collect()
+    }
+
+    /// Returns the heaps that have a warm process outside any session.
+    pub fn branch_heaps(&self) -> Vec<HeapId> {
+        self.branches().keys().copied().collect()
+    }
+
     /// Wraps a process so that it counts toward the warm limits until it is dropped.
     pub fn live(&self, session: Session, chain: Chain) -> WarmProcess {
         let mut live = WarmProcess {

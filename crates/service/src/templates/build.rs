@@ -101,6 +101,12 @@ impl Templates {
                     reason: "the history is too long",
                 });
             }
+            if commit.is_trimmed() {
+                return Err(Error::NotReplayable {
+                    number: commit.number,
+                    reason: "the history before it was trimmed",
+                });
+            }
             history.push((commit.number, heap));
             next = HeapId::from_bytes(&commit.parent);
         }

@@ -42,13 +42,15 @@ impl CommittedStep {
 /// Fails if the heap does not exist or its commit cannot be read.
 pub async fn load_step(sessions: &Sessions, heap: HeapId) -> Result<CommittedStep, Error> {
     let commit = sessions.commit_at(heap).await?;
-    let reply = match commit.record_blob.is_empty() {
-        true => commit.reply,
-        false => Box::pin(sessions.reply_of(heap)).await?,
+    let parent = HeapId::from_bytes(&commit.parent).filter(|_| !commit.is_trimmed());
+    let reply = if commit.reply.is_empty() {
+        Box::pin(sessions.reply_of(heap)).await?
+    } else {
+        commit.reply
     };
     Ok(CommittedStep {
         heap,
-        parent: HeapId::from_bytes(&commit.parent),
+        parent,
         committed_ms: commit.committed_ms,
         reply: StoredReply::decode(&reply).map_err(|_| Error::Record)?,
     })

@@ -134,6 +134,7 @@ impl Attempt {
             language: run.request.language,
             principal: &run.principal,
             contributors: None,
+            trimmed_runs: 0,
             owner: &run.owner,
             key: run.key.as_ref(),
             task,

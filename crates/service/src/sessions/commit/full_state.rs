@@ -34,7 +34,11 @@ impl Inner {
         whole.await.inspect_err(warn).ok()
     }
 
-    async fn packs_until(&self, heap: HeapId, more: &[BlobId]) -> Result<Vec<BlobId>, Error> {
+    pub(in crate::sessions) async fn packs_until(
+        &self,
+        heap: HeapId,
+        more: &[BlobId],
+    ) -> Result<Vec<BlobId>, Error> {
         let mut packs: BTreeSet<_> = more.iter().copied().collect();
         let mut next = Some(heap);
         while let Some(heap) = next {

@@ -3,6 +3,7 @@
 
 pub(super) mod attempt;
 pub(super) mod full_state;
+mod payload;
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -11,7 +12,7 @@ use bytes::Bytes;
 use cluster::node::{ProposeError, Writer};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{CommitHeap, CommitRecord, Contributors, FinishTask, Reason};
+use cluster::proto::{CommitHeap, Contributors, FinishTask, Reason};
 use cluster::state::{ATTEMPT_HISTORY_LEVEL, CODE_BYTES_MAX, DELTA_BYTES_MAX, REPLY_BYTES_MAX};
 use common::caller::Owner;
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,8 @@ pub(super) struct PendingCommit<'a> {
     pub principal: &'a str,
     /// The contributors that the cluster cannot derive from the principal, the parent and the task.
     pub contributors: Option<Contributors>,
+    /// The number of earlier runs that the delta of an imported commit also covers.
+    pub trimmed_runs: u64,
     /// The owner of the new heap.
     pub owner: &'a Owner,
     pub key: Option<&'a (String, [u8; 32])>,
@@ -220,23 +223,9 @@ impl Inner {
             packs,
             step,
             contributors: wanted.contributors,
-            trimmed_runs: 0,
+            trimmed_runs: wanted.trimmed_runs,
         };
         Ok((Kind::CommitHeap(command), heap))
-    }
-
-    /// Returns a commit's code and reply, whether they are stored inline or in a blob.
-    pub(super) async fn record_of(
-        &self,
-        heap: HeapId,
-        commit: &CommitRecord,
-    ) -> Result<(String, Vec<u8>), Error> {
-        if commit.record_blob.is_empty() {
-            return Ok((commit.code.clone(), commit.reply.clone()));
-        }
-        let blob = self.blob(heap, &commit.record_blob).await?;
-        let record: LongRecord = serde_json::from_slice(&blob).map_err(|_| Error::Record)?;
-        Ok((record.code, record.reply.into_bytes()))
     }
 
     /// Returns the heap that an earlier run with the same idempotency key produced.

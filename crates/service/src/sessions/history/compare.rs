@@ -82,7 +82,7 @@ impl Sessions {
         let to = self.heap_at(caller, &record, to).await?;
         let from = match (from, to) {
             (Some(from), _) => self.heap_at(caller, &record, from).await?,
-            (None, Some(to)) => HeapId::from_record(&self.commit_at(to).await?.parent)?,
+            (None, Some(to)) => super::retained_parent(&self.commit_at(to).await?)?,
             (None, None) => None,
         };
         let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.inner.comparisons.acquire()).await;

@@ -175,7 +175,7 @@ impl Sessions {
 
     async fn delta_bytes(&self, commit: &CommitRecord) -> Result<u64, Error> {
         if commit.delta_blob.is_empty() {
-            return Ok(commit.delta.len() as u64);
+            return Ok(commit.delta.len() as u64 + commit.packed_delta_bytes);
         }
         let blob = self.inner.cluster.state().blob(&commit.delta_blob).await?;
         blob.map(|blob| blob.size).ok_or(Error::Record)
@@ -255,13 +255,14 @@ impl Sessions {
             && bytes < PAGE_BYTES_MAX
         {
             let commit = self.commit_at(heap).await?;
-            next = HeapId::from_record(&commit.parent)?;
+            let parent = HeapId::from_record(commit.run_parent())?;
+            next = parent.filter(|_| !commit.is_trimmed());
             let (code, reply) = self.inner.record_of(heap, &commit).await?;
             bytes += code.len() + reply.len();
             let delta_bytes = self.delta_bytes(&commit).await?;
             commits.push(Commit {
                 heap,
-                parent: next,
+                parent,
                 number: commit.number,
                 code,
                 language: commit.language,
@@ -319,7 +320,7 @@ impl Sessions {
             if commit.number < number {
                 break;
             }
-            at = HeapId::from_record(&commit.parent)?;
+            at = retained_parent(&commit)?;
         }
         Err(Error::NoSuchCommit { number, last })
     }
@@ -353,6 +354,16 @@ impl Sessions {
             created_ms: record.created_ms,
         })
     }
+}
+
+/// Returns the heap that a run started from, or an error if the history limit has removed it.
+pub(crate) fn retained_parent(commit: &CommitRecord) -> Result<Option<HeapId>, Error> {
+    if commit.is_trimmed() {
+        return Err(Error::Trimmed {
+            first: commit.number,
+        });
+    }
+    HeapId::from_record(&commit.parent)
 }
 
 pub(super) fn check_limit(limit: usize) -> Result<(), Error> {

@@ -297,7 +297,7 @@ impl SessionLock {
             Err(error @ Error::Unavailable { .. }) => return Err(error.after_commit()),
             read => read?,
         };
-        let parent = HeapId::from_record(&commit.parent)?;
+        let parent = HeapId::from_record(commit.run_parent())?;
         inner.metrics.replayed();
         Ok(EarlierRun {
             position: self.position(Some(heap), parent),

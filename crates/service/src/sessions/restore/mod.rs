@@ -82,12 +82,9 @@ impl Inner {
         let origin = if links.is_empty() {
             Origin::Base
         } else {
-            let (engine, scratch) = (Arc::clone(workers.engine()), self.scratch.clone());
-            let capacity = self.room.largest;
-            let _place = self.room.take(memory_bytes(&links)).await;
-            let state =
-                spawn_blocking(move || restore_to_file(&engine, &links, capacity, &scratch)).await;
-            Origin::Folded(HeapFile::new(state.expect("folding does not panic")?))
+            Origin::Folded(HeapFile::new(
+                self.fold(Arc::clone(workers.engine()), links).await?,
+            ))
         };
         let opened = Session::open(&workers, origin, self.limits).await;
         let session = opened.map_err(|error| open_error(heap, &error))?;
@@ -163,6 +160,7 @@ impl Inner {
         let template = self.template_base(heap).await?;
         let mut next = heap;
         while let Some(heap) = next {
+            let mut image_error = None;
             if let Some(image) = state.image(&heap.0).await? {
                 match self.blob(heap, &image.blob).await {
                     Ok(encoded) => {
@@ -177,14 +175,23 @@ impl Inner {
                     }
                     // The deltas lead to the same state, only more slowly.
                     Err(error) => {
-                        tracing::warn!(%heap, %error, "cannot read an image; restoring from deltas instead")
+                        tracing::warn!(%heap, %error, "cannot read an image; restoring from deltas instead");
+                        image_error = Some(error);
                     }
                 }
             }
-            let commits = state.commits_since_image(&heap.0, COMMITS_AT_ONCE).await?;
+            let mut commits = state.commits_since_image(&heap.0, COMMITS_AT_ONCE).await?;
             let oldest = commits.last().ok_or(Error::HeapNotFound { heap })?;
             engine.clone_from(&oldest.engine_id);
             next = HeapId::from_record(&oldest.parent)?;
+            if let Some(position) = commits.iter().position(CommitRecord::requires_image) {
+                if let Some(error) = image_error.filter(|_| position == 0) {
+                    return Err(error);
+                }
+                // The history was trimmed during this walk, so the image exists now.
+                next = HeapId::from_record(&commits[position].heap_id)?;
+                commits.truncate(position);
+            }
             let read = stream::iter(commits).map(|record| async move {
                 let heap = HeapId::from_record(&record.heap_id)?.ok_or(Error::Record)?;
                 let encoded = self.delta(heap, record).await?;
@@ -202,19 +209,6 @@ impl Inner {
         }
         links.reverse();
         Ok((engine, links, chain))
-    }
-
-    /// Returns a commit's delta, whether it is stored inline or in a blob.
-    pub(super) async fn delta(
-        &self,
-        heap: HeapId,
-        record: CommitRecord,
-    ) -> Result<bytes::Bytes, Error> {
-        if record.delta_blob.is_empty() {
-            Ok(record.delta.into())
-        } else {
-            self.blob(heap, &record.delta_blob).await
-        }
     }
 
     /// Reads a blob that the commit of `heap` references.
@@ -289,6 +283,32 @@ impl Inner {
         Ok((id, encoded.expect("folding does not panic")?))
     }
 
+    /// Creates a heap's image unless it has one, and checks that the heap can be restored from it.
+    pub(super) async fn ensure_image(&self, heap: HeapId) -> Result<(), Error> {
+        let state = self.cluster.state();
+        if state.image(&heap.0).await?.is_none() {
+            Box::pin(self.make_image(heap)).await?;
+        }
+        let image = state
+            .image(&heap.0)
+            .await?
+            .ok_or(Error::HeapNotFound { heap })?;
+        let (_, mut links, _) = self.chain(HeapId::from_record(&image.base_heap)?).await?;
+        let encoded = self.blob(heap, &image.blob).await?;
+        links.push(Link { heap, encoded });
+        let engine = Arc::clone(self.workers(&image.engine_id).await?.engine());
+        self.fold(engine, links).await.map(drop)
+    }
+
+    /// Applies `links` to the engine's base image, within the memory budget of restores.
+    async fn fold(&self, engine: Arc<Engine>, links: Vec<Link>) -> Result<FoldedState, Error> {
+        let scratch = self.scratch.clone();
+        let capacity = self.room.largest;
+        let _budget = self.room.take(memory_bytes(&links)).await;
+        let folded = spawn_blocking(move || restore_to_file(&engine, &links, capacity, &scratch));
+        folded.await.expect("folding does not panic")
+    }
+
     async fn make_image(&self, heap: HeapId) -> Result<u64, Error> {
         let deadline = Instant::now() + IMAGE_TIMEOUT;
         // This node may not have applied the heap's commit yet.
@@ -313,6 +333,7 @@ impl Inner {
             base_heap,
         };
         Proposal::internal(&self.cluster, Kind::PutImage(put), deadline)
+            .applied_locally()
             .commit(|refused| Error::refused(refused, ""))
             .await?;
         Ok(size)

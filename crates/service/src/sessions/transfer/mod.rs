@@ -1,7 +1,7 @@
 //! Exports a session to a single file, and imports such a file into a cluster.
 
 pub(super) mod file;
-mod pin;
+mod history;
 
 use std::collections::HashSet;
 use std::io;
@@ -26,13 +26,13 @@ use storage::BlobId;
 use supervisor::{EngineId, EngineMetadata};
 
 use self::file::{SessionDecoder, SessionEncoder};
-use self::pin::ImportPin;
+use self::history::HistoryReader;
 use super::commit::{HeapCommitOutcome, PendingCommit, language_of};
 use super::history::create::{InitialState, hosts};
 use super::ownership::check_name;
 use super::{Error, HeapId, Reply, SessionInfo, Sessions};
 use crate::allowlists::Allowlists;
-use crate::blobs::Pack;
+use crate::blobs::{CollectionPin, Pack};
 use crate::engines::Parts;
 
 /// Maximum number of concurrent imports. Further imports wait.
@@ -49,9 +49,8 @@ const RECORD_OVERHEAD_MAX: usize = 64 << 20;
 const CREATE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for making a pack durable.
 const PACK_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// One record to export for a heap: a pack that its commit is the first to reference, or (`None`) the commit itself.
-type Part = (HeapId, Option<Vec<u8>>);
+/// Bounds the run numbers that a file can claim.
+const TRIMMED_RUNS_MAX: u64 = 1 << 40;
 
 /// Returns the engine embedded in a session file, if there is one.
 ///
@@ -114,18 +113,13 @@ impl Sessions {
     ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + use<>, Error> {
         let deadline = caller.deadline();
         let record = self.record(caller, name).await?;
-        let mut heaps = Vec::new();
-        let mut next = HeapId::from_record(&record.heap_id)?;
-        while let Some(heap) = next {
-            let commit = self.commit_at(heap).await?;
-            next = HeapId::from_record(&commit.parent)?;
-            heaps.push((heap, commit.packs));
-        }
+        let history =
+            HistoryReader::new(self.clone(), HeapId::from_record(&record.heap_id)?).await?;
         let header = SessionFileHeader {
             persist_tmp: record.persist_tmp,
             name: Name::from_stored(&record.name).plain().to_owned(),
             engine_id: record.engine_id.clone(),
-            commits: heaps.len() as u64,
+            commits: history.commits,
         };
         let mut encoder = SessionEncoder::new();
         let mut first = vec![encoder.record(Record::Header(header))];
@@ -159,49 +153,20 @@ impl Sessions {
             );
         }
         let first = futures::stream::iter(first.into_iter().map(Ok));
-        let (mut parts, mut sent) = (Vec::<Part>::new(), HashSet::new());
-        for (heap, packs) in heaps.into_iter().rev() {
-            let unsent = packs.into_iter().filter(|pack| sent.insert(pack.clone()));
-            parts.extend(unsent.map(Some).chain([None]).map(|pack| (heap, pack)));
-        }
-        // Only one record is held in memory at a time.
-        let begin = (self.clone(), parts.into_iter(), Some(encoder), position);
-        let rest =
-            futures::stream::try_unfold(begin, |(sessions, mut parts, encoder, position)| async {
-                // The consumer has read the engine by the time it polls for commits, so release the permit.
-                drop(position);
-                let Some(mut encoder) = encoder else {
-                    return Ok(None);
-                };
-                let record = match parts.next() {
-                    None => return Ok(Some((encoder.end(), (sessions, parts, None, None)))),
-                    Some((heap, None)) => Record::Commit(sessions.commit_file(heap).await?),
-                    Some((heap, Some(pack))) => {
-                        Record::Pack(sessions.inner.blob(heap, &pack).await?.into())
-                    }
-                };
-                let bytes = encoder.record(record);
-                Ok(Some((bytes, (sessions, parts, Some(encoder), None))))
-            });
+        let begin = (history, Some(encoder), position);
+        let rest = futures::stream::try_unfold(begin, |(mut history, encoder, position)| async {
+            // The consumer has read the engine by the time it polls for commits, so release the permit.
+            drop(position);
+            let Some(mut encoder) = encoder else {
+                return Ok(None);
+            };
+            let Some(record) = history.next_record().await? else {
+                return Ok(Some((encoder.end(), (history, None, None))));
+            };
+            let bytes = encoder.record(record);
+            Ok(Some((bytes, (history, Some(encoder), None))))
+        });
         Ok(first.chain(rest))
-    }
-
-    async fn commit_file(&self, heap: HeapId) -> Result<SessionFileCommit, Error> {
-        let inner = &self.inner;
-        let record = self.commit_at(heap).await?;
-        let (code, reply) = inner.record_of(heap, &record).await?;
-        let (language, principal) = (record.language.clone(), record.principal.clone());
-        Ok(SessionFileCommit {
-            heap_id: heap.0.to_vec(),
-            packs: record.packs.clone(),
-            contributors: record.contributors.clone(),
-            template_bytes: record.own_template_bytes(),
-            delta: inner.delta(heap, record).await?.to_vec(),
-            reply,
-            code,
-            language,
-            principal,
-        })
     }
 
     /// Imports a session from a file, after checking that its heap can be opened. Every heap keeps its id: the id is a
@@ -227,8 +192,9 @@ impl Sessions {
         let delta = usize::try_from(inner.limits.delta_bytes_max).unwrap_or(usize::MAX);
         let mut decoder = SessionDecoder::new(delta.max(ENGINE_BYTES_MAX) + RECORD_OVERHEAD_MAX);
         let mut header: Option<(SessionFileHeader, EngineId)> = None;
-        let mut pin = ImportPin::new(inner.cluster.clone());
+        let mut pin = CollectionPin::for_import(inner.cluster.clone());
         let mut allowlists: Option<Allowlists> = None;
+        let mut trimmed_runs = 0;
         let (mut heap, mut commits, mut ended) = (None, 0, false);
         let (mut packs, _references) = (HashSet::new(), inner.blobs.reference_guard());
         loop {
@@ -256,6 +222,9 @@ impl Sessions {
                         let put = Box::pin(inner.blobs.put(pack, Instant::now() + PACK_TIMEOUT));
                         packs.insert(put.await.map_err(Error::not_durable)?.0.to_vec());
                     }
+                    (Record::TrimmedRuns(runs @ 1..=TRIMMED_RUNS_MAX), Some(_)) => {
+                        trimmed_runs = runs
+                    }
                     // Require every pack to be in the file. Otherwise the next export could leak another owner's blob.
                     (Record::Commit(commit), Some((_, id)))
                         if commit.packs.iter().all(|pack| packs.contains(pack)) =>
@@ -265,12 +234,13 @@ impl Sessions {
                         }
                         let template_bytes = commit.template_bytes;
                         let imported = self
-                            .import_commit(caller, *id, heap, commit, &mut pin)
+                            .import_commit(caller, *id, heap, commit, trimmed_runs, &mut pin)
                             .await?;
                         if let Some(bytes) = template_bytes {
                             Box::pin(self.mark_template_heap(imported, bytes)).await?;
                         }
                         heap = Some(imported);
+                        trimmed_runs = 0;
                         commits += 1;
                     }
                     (Record::End(_), Some((header, _))) if header.commits == commits => {
@@ -333,7 +303,8 @@ impl Sessions {
         engine: EngineId,
         parent: Option<HeapId>,
         commit: SessionFileCommit,
-        pin: &mut ImportPin,
+        trimmed_runs: u64,
+        pin: &mut CollectionPin,
     ) -> Result<HeapId, Error> {
         // The importer could have written the file, whichever principals it names.
         let mut contributors = Contributors::of(&caller.principal);
@@ -359,6 +330,7 @@ impl Sessions {
             language: language_of(&commit.language).ok_or(FileError::Damaged)?,
             principal: &commit.principal,
             contributors: is_recorded.then_some(contributors),
+            trimmed_runs,
             owner: &caller.owner,
             key: None,
             task: None,

@@ -1,0 +1,48 @@
+//! Reads packed commits. Neighbouring commits share a pack, so the latest packs are cached.
+
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use cluster::proto::{CommitRecord, HistoryPack, PackedCommit};
+use lru::LruCache;
+use tokio::sync::OnceCell;
+
+use super::{Error, format};
+use crate::blobs::Blobs;
+
+/// Maximum number of cached packs. One has 1 to 2 MiB by default.
+const PACKS_MAX: NonZeroUsize = NonZeroUsize::new(16).expect("not zero");
+
+/// Concurrent readers of a pack wait for one download.
+type Entry = Arc<OnceCell<HistoryPack>>;
+
+pub(crate) struct PackCache {
+    blobs: Blobs,
+    packs: Mutex<LruCache<Vec<u8>, Entry>>,
+}
+
+impl PackCache {
+    pub fn new(blobs: Blobs) -> Self {
+        Self {
+            blobs,
+            packs: Mutex::new(LruCache::new(PACKS_MAX)),
+        }
+    }
+
+    /// Returns the payload of a packed commit.
+    pub async fn payload(&self, commit: &CommitRecord) -> Result<PackedCommit, Error> {
+        let entry = self.entry(&commit.history_pack);
+        let read = || format::read(&self.blobs, &commit.history_pack);
+        let pack = entry.get_or_try_init(read).await?;
+        let found = pack
+            .commits
+            .iter()
+            .find(|packed| packed.heap_id == commit.heap_id);
+        found.cloned().ok_or(Error::Malformed)
+    }
+
+    fn entry(&self, hash: &[u8]) -> Entry {
+        let mut packs = self.packs.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(packs.get_or_insert(hash.to_vec(), Entry::default))
+    }
+}

@@ -1,0 +1,41 @@
+//! History packs: the blobs that hold the deltas, code and replies of older commits. See `DESIGN.md`.
+
+mod backlog;
+mod cache;
+mod format;
+mod packer;
+mod writer;
+
+use cluster::node::ProposeError;
+use cluster::proto::Reason;
+use cluster::state::StoreError;
+
+pub(crate) use self::cache::PackCache;
+pub use self::packer::Packer;
+use crate::blobs;
+
+/// Why a pack could not be read or written.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Blob(#[from] blobs::Error),
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+    #[error(transparent)]
+    State(#[from] StoreError),
+    #[error("the history pack is malformed or lacks the commit")]
+    Malformed,
+    #[error("the cluster refused the history pack: {0:?}")]
+    Refused(Reason),
+}
+
+impl Error {
+    /// Whether a read proved that the data is gone. After any other error, a later read may succeed.
+    pub fn is_loss(&self) -> bool {
+        match self {
+            Self::Blob(error) => error.is_loss(),
+            Self::Malformed => true,
+            Self::Propose(_) | Self::State(_) | Self::Refused(_) => false,
+        }
+    }
+}

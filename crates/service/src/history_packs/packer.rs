@@ -1,0 +1,223 @@
+//! The leader's loop that finds commits to pack, and packs to rewrite.
+
+use std::time::{Duration, Instant};
+
+use cluster::node::{Cluster, DiskLevel};
+use cluster::state::{HISTORY_PACKS, InlineCommit};
+use common::config::HistoryConfig;
+use common::erased;
+use futures::{StreamExt as _, stream};
+use prometheus::{IntCounter, Registry};
+use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::Error;
+use super::backlog::Backlog;
+use super::writer::PackWriter;
+use crate::blobs::Blobs;
+
+/// The pause after a round that had nothing to do.
+const IDLE_DELAY: Duration = Duration::from_millis(250);
+/// The pause after other rounds, which limits the load of a scan.
+const BUSY_DELAY: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// Maximum interval between two searches for sparse packs.
+const REWRITE_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// Maximum number of packs that one round writes, and of those that it rewrites.
+const PACKS_PER_ROUND: usize = 32;
+const PACKS_AT_ONCE: usize = 4;
+/// Number of commits that one round scans, which is at most 16 MiB.
+const SCANNED_PER_ROUND: usize = 256;
+
+/// Packs histories while this node leads. Dropping it stops the work.
+pub struct Packer {
+    packed_runs: IntCounter,
+    _task: Option<AbortOnDropHandle<()>>,
+}
+
+impl Packer {
+    /// Spawns the loop, unless packing is turned off.
+    pub fn start(cluster: Cluster, blobs: Blobs, config: HistoryConfig) -> Self {
+        let packed_runs = IntCounter::new(
+            "mcp_v8_history_packed_runs_total",
+            "Runs that this node, as the leader, moved from the replicated state to blobs.",
+        )
+        .expect("the name is valid");
+        let writer = PackWriter {
+            cluster,
+            blobs,
+            pack_bytes: config.pack_bytes(),
+            packed_runs: packed_runs.clone(),
+        };
+        let spawn = || AbortOnDropHandle::new(erased::spawn(run(writer, config)));
+        Self {
+            packed_runs,
+            _task: config.packs().then(spawn),
+        }
+    }
+
+    /// Registers the packer's metric.
+    ///
+    /// # Errors
+    /// Fails if it is already registered there.
+    pub fn register_metrics(&self, registry: &Registry) -> Result<(), prometheus::Error> {
+        registry.register(Box::new(self.packed_runs.clone()))
+    }
+}
+
+async fn run(writer: PackWriter, config: HistoryConfig) {
+    let cluster = &writer.cluster;
+    let mut progress = None;
+    loop {
+        let mut delay = IDLE_DELAY;
+        if !cluster.leads() || !cluster.state().all_members_support(HISTORY_PACKS) {
+            progress = None;
+        } else if cluster.disk_level() == DiskLevel::Roomy {
+            let progress = progress.get_or_insert_with(|| Progress::new(cluster, config));
+            match progress.round(&writer).await {
+                Ok(true) => delay = BUSY_DELAY,
+                Ok(false) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "cannot pack a history; its runs stay in the state until a retry succeeds");
+                    delay = RETRY_DELAY;
+                }
+            }
+        }
+        tokio::time::sleep(delay).await;
+    }
+}
+
+/// The position of a scan that takes several rounds.
+struct Cursor {
+    starts: Instant,
+    after: Vec<u8>,
+}
+
+impl Cursor {
+    fn starting_in(delay: Duration) -> Self {
+        Self {
+            starts: Instant::now() + delay,
+            after: Vec::new(),
+        }
+    }
+}
+
+/// What the packer knows during one period of leadership. None of it affects safety.
+struct Progress {
+    config: HistoryConfig,
+    commits: mpsc::Receiver<InlineCommit>,
+    backlog: Backlog,
+    /// Whether some commits were not received, and no scan that finds them has been scheduled.
+    has_gap: bool,
+    scan: Option<Cursor>,
+    sparse: Cursor,
+}
+
+impl Progress {
+    fn new(cluster: &Cluster, config: HistoryConfig) -> Self {
+        Self {
+            config,
+            commits: cluster.state().subscribe_commits(),
+            backlog: Backlog::new(config),
+            has_gap: true,
+            scan: None,
+            sparse: Cursor::starting_in(Duration::ZERO),
+        }
+    }
+
+    /// Does a bounded amount of work, and returns whether there was any.
+    async fn round(&mut self, writer: &PackWriter) -> Result<bool, Error> {
+        self.receive_commits(&writer.cluster);
+        let has_packed = self.pack_due(writer).await?;
+        let has_scanned = self.scan_page(writer).await?;
+        let has_rewritten = self.rewrite_sparse(writer).await?;
+        Ok(has_packed || has_scanned || has_rewritten)
+    }
+
+    fn receive_commits(&mut self, cluster: &Cluster) {
+        let now = Instant::now();
+        while !self.backlog.is_full() {
+            match self.commits.try_recv() {
+                Ok(commit) => self.backlog.add(commit, now),
+                Err(mpsc::error::TryRecvError::Empty) => break,
+                Err(mpsc::error::TryRecvError::Disconnected) => {
+                    self.commits = cluster.state().subscribe_commits();
+                    self.has_gap = true;
+                }
+            }
+        }
+        if self.scan.is_none() && std::mem::take(&mut self.has_gap) {
+            self.scan = Some(Cursor::starting_in(self.config.pack_after()));
+        }
+    }
+
+    async fn pack_due(&mut self, writer: &PackWriter) -> Result<bool, Error> {
+        let due = self.backlog.take_due(Instant::now(), PACKS_PER_ROUND);
+        let mut outcome = Ok(!due.is_empty());
+        let mut results = stream::iter(due)
+            .map(|heap: Vec<u8>| async move {
+                let result = writer.pack_chain(&heap).await;
+                (heap, result)
+            })
+            .buffer_unordered(PACKS_AT_ONCE);
+        while let Some((heap, result)) = results.next().await {
+            match result {
+                Ok(None) => {}
+                Ok(Some(rest)) => self.backlog.requeue(rest, Instant::now()),
+                Err(error) => {
+                    self.backlog.requeue(heap, Instant::now());
+                    outcome = Err(error);
+                }
+            }
+        }
+        outcome
+    }
+
+    /// Packs commits that were not received, such as those from before this node led.
+    async fn scan_page(&mut self, writer: &PackWriter) -> Result<bool, Error> {
+        let Some(scan) = self
+            .scan
+            .as_mut()
+            .filter(|scan| scan.starts <= Instant::now())
+        else {
+            return Ok(false);
+        };
+        let state = writer.cluster.state();
+        let mut page = state.commits(&scan.after, SCANNED_PER_ROUND).await?;
+        let last = page.rows.last().map(|commit| commit.heap_id.clone());
+        // Newest first and one at a time, so that the commits of one chain share a pack.
+        page.rows.retain(|commit| commit.inline_bytes() > 0);
+        page.rows
+            .sort_by_key(|commit| std::cmp::Reverse(commit.number));
+        for commit in &page.rows {
+            if let Some(rest) = writer.pack_chain(&commit.heap_id).await? {
+                self.backlog.requeue(rest, Instant::now());
+            }
+        }
+        match last {
+            Some(last) if page.more => scan.after = last,
+            _ => self.scan = None,
+        }
+        Ok(true)
+    }
+
+    async fn rewrite_sparse(&mut self, writer: &PackWriter) -> Result<bool, Error> {
+        if self.sparse.starts > Instant::now() {
+            return Ok(false);
+        }
+        let state = writer.cluster.state();
+        let packs = state
+            .sparse_packs(&self.sparse.after, PACKS_PER_ROUND)
+            .await?;
+        if packs.is_empty() {
+            self.sparse = Cursor::starting_in(self.config.pack_after().min(REWRITE_INTERVAL_MAX));
+            return Ok(false);
+        }
+        for pack in packs {
+            // Advance first, so that a lost pack does not block the others.
+            self.sparse.after.clone_from(&pack);
+            writer.rewrite(&pack).await?;
+        }
+        Ok(true)
+    }
+}

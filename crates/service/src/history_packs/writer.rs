@@ -1,0 +1,155 @@
+//! Builds one history pack, makes it durable, and points its commits at it.
+
+use std::time::{Duration, Instant};
+
+use cluster::node::Cluster;
+use cluster::proto::command::Kind;
+use cluster::proto::{CommitRecord, HistoryPack, PackHistory, PackedCommit};
+use cluster::state::PACKED_COMMITS_MAX;
+use common::erased::boxed;
+use prometheus::IntCounter;
+
+use super::{Error, format};
+use crate::blobs::Blobs;
+use crate::proposal::Proposal;
+
+/// Time limit for storing a pack and committing its command. It is far below the grace period of new blobs.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Number of commits per read of the state.
+const COMMITS_AT_ONCE: usize = 32;
+/// A pack below this fraction of the target size is merged into the next one of its session. Otherwise a session that
+/// runs rarely would have one blob per run, and its restore would have to download them all.
+const SMALL_PACK_DIVISOR: usize = 16;
+
+pub(super) struct PackWriter {
+    pub cluster: Cluster,
+    pub blobs: Blobs,
+    /// The target size of a pack.
+    pub pack_bytes: usize,
+    pub packed_runs: IntCounter,
+}
+
+impl PackWriter {
+    /// Packs `heap` and its inline ancestors of the same session. Returns the newest one that did not fit.
+    #[boxed]
+    pub async fn pack_chain(&self, heap: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let (mut commits, previous) = self.inline_chain(heap).await?;
+        if commits.is_empty() {
+            return Ok(None);
+        }
+        let count = commits.len() as u64;
+        let mut replaces = Vec::new();
+        if let Some(previous) = &previous
+            && let Some(earlier) = self.small_pack_of(previous).await
+            && commits.len() + earlier.len() <= PACKED_COMMITS_MAX
+        {
+            commits.extend(earlier);
+            replaces.clone_from(&previous.history_pack);
+        }
+        self.write(HistoryPack { commits }, replaces).await?;
+        self.packed_runs.inc_by(count);
+        let rest = previous.filter(|commit| commit.inline_bytes() > 0);
+        Ok(rest.map(|commit| commit.heap_id))
+    }
+
+    /// Replaces a pack with one that omits the payloads of deleted commits.
+    #[boxed]
+    pub async fn rewrite(&self, pack: &[u8]) -> Result<(), Error> {
+        let commits = self.live_commits(pack).await?;
+        self.write(HistoryPack { commits }, pack.to_vec()).await
+    }
+
+    /// Returns the payloads for one pack, and the commit before them if it has the same session and owner.
+    async fn inline_chain(
+        &self,
+        heap: &[u8],
+    ) -> Result<(Vec<PackedCommit>, Option<CommitRecord>), Error> {
+        let state = self.cluster.state();
+        let mut payloads = Vec::new();
+        let mut bytes = 0;
+        let mut first_author = None;
+        let mut next = heap.to_vec();
+        while !next.is_empty() {
+            let batch = state.commits_since_image(&next, COMMITS_AT_ONCE).await?;
+            next.clear();
+            for commit in batch {
+                let author = (commit.session_id.clone(), commit.owner.clone());
+                if *first_author.get_or_insert_with(|| author.clone()) != author {
+                    return Ok((payloads, None));
+                }
+                let is_full = bytes >= 2 * self.pack_bytes || payloads.len() == PACKED_COMMITS_MAX;
+                if is_full || commit.inline_bytes() == 0 {
+                    return Ok((payloads, Some(commit)));
+                }
+                bytes += commit.inline_bytes();
+                next = commit.parent;
+                payloads.push(PackedCommit {
+                    heap_id: commit.heap_id,
+                    delta: commit.delta,
+                    code: commit.code,
+                    reply: commit.reply,
+                });
+            }
+        }
+        Ok((payloads, None))
+    }
+
+    /// Returns the contents of a commit's pack if it should be merged. Merging is optional, so errors are ignored.
+    async fn small_pack_of(&self, commit: &CommitRecord) -> Option<Vec<PackedCommit>> {
+        // Many unrelated chains can start at a heap that belongs to no session, such as a template's.
+        if !commit.is_packed() || (commit.session_id.is_empty() && commit.references > 1) {
+            return None;
+        }
+        let blob = self
+            .cluster
+            .state()
+            .blob(&commit.history_pack)
+            .await
+            .ok()??;
+        if blob.size > (self.pack_bytes / SMALL_PACK_DIVISOR) as u64 {
+            return None;
+        }
+        self.live_commits(&commit.history_pack).await.ok()
+    }
+
+    /// Returns the payloads in a pack whose commits still point at it.
+    async fn live_commits(&self, pack: &[u8]) -> Result<Vec<PackedCommit>, Error> {
+        let mut live = Vec::new();
+        for payload in format::read(&self.blobs, pack).await?.commits {
+            let commit = self.cluster.state().commit(&payload.heap_id).await?;
+            if commit.is_some_and(|commit| commit.history_pack == pack) {
+                live.push(payload);
+            }
+        }
+        Ok(live)
+    }
+
+    async fn write(&self, pack: HistoryPack, replaces: Vec<u8>) -> Result<(), Error> {
+        let deadline = Instant::now() + WRITE_TIMEOUT;
+        let _references = self.blobs.reference_guard();
+        let mut blob = Vec::new();
+        if !pack.commits.is_empty() {
+            let id = Box::pin(self.blobs.put(format::encode(&pack), deadline)).await?;
+            blob = id.0.to_vec();
+            // The command deletes the only other copy of acknowledged runs.
+            if format::read(&self.blobs, &blob).await? != pack {
+                return Err(Error::Malformed);
+            }
+        }
+        let command = Kind::PackHistory(PackHistory {
+            blob,
+            heaps: pack
+                .commits
+                .into_iter()
+                .map(|commit| commit.heap_id)
+                .collect(),
+            replaces,
+        });
+        Proposal::internal(&self.cluster, command, deadline)
+            .unless_isolated()
+            .applied_locally()
+            .commit(|refused| Error::Refused(refused.reason()))
+            .await?;
+        Ok(())
+    }
+}

@@ -148,6 +148,7 @@ interface Engine { id: string; v8_version: string; state: string; sessions: numb
 interface Member {
   name: string;
   address: string;
+  compute: boolean;
   draining: boolean;
   version: string;
   mcp_servers?: McpServer[];

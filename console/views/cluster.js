@@ -34,7 +34,14 @@ function runsBetween(before, after) {
 /** @type {import("../components/table.js").Column<Member>[]} */
 const NODE_COLUMNS = [
   { title: "Node", class: "primary", cell: (node) => [h("span", "strong", node.name), h("span", "muted optional", ` ${node.address}`)] },
-  { title: "Role", cell: (node) => [badge(node.status?.role ?? "unreachable"), node.draining && badge("drained")] },
+  {
+    title: "Role",
+    cell: (node) => [
+      badge(node.status?.role ?? "unreachable"),
+      node.compute && badge("compute"),
+      node.draining && badge("drained"),
+    ],
+  },
   { title: "Lag", class: "numeric", cell: ({ status }) => status && formatCount(status.lag_entries) },
   { title: "Running", class: "numeric optional", cell: ({ status }) => status && formatCount(status.executions_running) },
   { title: "Queued", class: "numeric optional", cell: ({ status }) => status && formatCount(status.executions_queued) },

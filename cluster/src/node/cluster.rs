@@ -46,6 +46,11 @@ impl Cluster {
         self.0.core.incarnation
     }
 
+    /// Whether this is a compute node.
+    pub fn is_compute(&self) -> bool {
+        self.0.core.options.compute
+    }
+
     /// The node's id, once it is a member.
     pub fn node(&self) -> Option<u64> {
         self.0.core.member.get().map(|member| member.node)

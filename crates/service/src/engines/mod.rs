@@ -130,6 +130,7 @@ impl Engines {
                     .await?;
             }
             store::begin(self);
+            if self.is_only_on_compute_nodes() { self.require_stored(id).await?; }
             Ok(())
         });
         registered.await.copied()

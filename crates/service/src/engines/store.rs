@@ -28,6 +28,15 @@ impl Engines {
         Box::pin(self.store_own()).await
     }
 
+    /// Whether only compute nodes have this node's engine, as during an upgrade. They can disappear at any time, so no
+    /// session may depend on the engine before it is stored.
+    pub(super) fn is_only_on_compute_nodes(&self) -> bool {
+        let cluster = &self.0.cluster;
+        let engine = self.local().id();
+        let nodes = cluster.state().known_nodes();
+        cluster.is_compute() && nodes.iter().all(|node| node.compute || node.engine_id != engine.0)
+    }
+
     /// Stores the local engine unless the cluster has it.
     async fn store_own(&self) -> Result<(), Error> {
         let engine = self.local();

@@ -21,6 +21,9 @@ const PERIOD_MIN: Duration = Duration::from_millis(200);
 /// Minimum time for which probes must fail before a peer counts as unreachable.
 const THRESHOLD_MIN: Duration = Duration::from_millis(900);
 
+/// How long a learner is probed after a request to watch it.
+const WATCH_DURATION: Duration = Duration::from_secs(2);
+
 /// This node's probe results, and the latest report of each peer.
 pub(crate) struct Connectivity {
     /// Time between two probes of one peer.
@@ -41,6 +44,8 @@ struct Link {
     answered_at: Option<Instant>,
     /// When the peer's last probe arrived.
     probed_at: Option<Instant>,
+    /// Until when the peer is probed even if it has no vote.
+    watched_until: Option<Instant>,
     /// The peer's latest report, and when it arrived.
     report: Option<(Instant, ConnectivityReport)>,
 }
@@ -55,6 +60,20 @@ impl Connectivity {
             isolated: watch::Sender::new(false),
             links: Mutex::default(),
         }
+    }
+
+    /// Requests probes of `peer` for a short time.
+    pub fn watch(&self, peer: u64, now: Instant) {
+        self.links().entry(peer).or_default().watched_until = Some(now + WATCH_DURATION);
+    }
+
+    /// The peers for which probes were requested recently.
+    pub fn watched(&self, now: Instant) -> Vec<u64> {
+        let links = self.links();
+        let watched = links
+            .iter()
+            .filter(|(_, link)| link.watched_until > Some(now));
+        watched.map(|(peer, _)| *peer).collect()
     }
 
     /// Records that a probe is sent to `peer`.

@@ -43,9 +43,14 @@ impl Cluster {
         self.0.core.connectivity.unreachable(Instant::now())
     }
 
-    /// Whether a voter has replied to a probe since `time`.
-    pub fn has_replied_since(&self, voter: u64, time: Instant) -> bool {
-        self.0.core.connectivity.answered_at(voter) >= Some(time)
+    /// Probes a member for a short time, so that [`Self::has_replied_since`] also works for a learner.
+    pub fn watch_peer(&self, peer: u64) {
+        self.0.core.connectivity.watch(peer, Instant::now());
+    }
+
+    /// Whether a voter or a watched learner has replied to a probe since `time`.
+    pub fn has_replied_since(&self, peer: u64, time: Instant) -> bool {
+        self.0.core.connectivity.answered_at(peer) >= Some(time)
     }
 
     /// A voter that this node can connect to, and that can connect to its leader and to a majority.
@@ -117,7 +122,8 @@ pub(in crate::node) async fn probe_loop(core: Arc<Core>) {
                 let is_member = |peer| core.peers.find(peer).is_some();
                 core.connectivity.retain(is_member, |peer| voters.contains(&peer));
                 monitor.round(&core, member).await;
-                for peer in voters {
+                let watched = core.connectivity.watched(Instant::now());
+                for peer in voters.into_iter().chain(watched) {
                     if peer != member.node && in_flight.insert(peer) {
                         probes.push(probe(&core, peer));
                     }

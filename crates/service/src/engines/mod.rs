@@ -130,7 +130,9 @@ impl Engines {
                     .await?;
             }
             store::begin(self);
-            if self.is_only_on_compute_nodes() { self.require_stored(id).await?; }
+            if self.is_only_on_compute_nodes() {
+                self.require_stored(id).await?;
+            }
             Ok(())
         });
         registered.await.copied()

@@ -34,7 +34,10 @@ impl Engines {
         let cluster = &self.0.cluster;
         let engine = self.local().id();
         let nodes = cluster.state().known_nodes();
-        cluster.is_compute() && nodes.iter().all(|node| node.compute || node.engine_id != engine.0)
+        cluster.is_compute()
+            && nodes
+                .iter()
+                .all(|node| node.compute || node.engine_id != engine.0)
     }
 
     /// Stores the local engine unless the cluster has it.

@@ -176,6 +176,7 @@ impl Executions {
         }
         let mut remote = Remote::to(&self.cluster, node).ok()?;
         if !self.answers.is_answering(node, Instant::now()) {
+            self.cluster.watch_peer(node);
             let has_replied_since = |time| self.cluster.has_replied_since(node, time);
             remote.ping(has_replied_since).await?;
         }

@@ -119,6 +119,7 @@ interface AgentEvent {
   sender?: string;
   heap?: string;
   turn?: number;
+  image_types?: string[];
   tool_calls?: ToolCall[];
   call_id?: string;
   is_error?: boolean;

@@ -1,6 +1,7 @@
 // An agent's conversation: messages, model turns, and tool calls with their results.
 
 import { fill, h, liveList, liveRegion } from "../lib/dom.js";
+import { plural } from "../lib/format.js";
 import { badge, disclosure } from "./basics.js";
 import { clipped, codeBlock, patchBlock } from "./code.js";
 import { markdown } from "./markdown.js";
@@ -46,7 +47,8 @@ export function conversation() {
     const attributes = { class: `event ${event.type}`, "data-seq": event.seq, tabindex: -1 };
     if (event.type === "message") {
       const label = event.sender ? `Message from ${event.sender}` : "Message";
-      return h("div", attributes, h("p", "label", label), clipped(event.text, "plain", (text) => text));
+      const images = event.image_types && h("p", "help", `With ${plural(event.image_types.length, "image")}`);
+      return h("div", attributes, h("p", "label", label), clipped(event.text, "plain", (text) => text), images);
     }
     if (event.type !== "turn") {
       const title = event.type === "compaction" ? "Earlier turns were summarized" : "Note to the model";
@@ -67,8 +69,9 @@ export function conversation() {
   const showEvents = liveList(list, eventView, (event) => String(event.seq));
   const draft = h("div", { class: "event draft", hidden: true });
   const showDraftText = liveRegion(draft, markdown);
+  const output = h("pre", { class: "log", role: "group", "aria-label": "Output of the running call", hidden: true });
   return {
-    element: h("div", "conversation", list, draft),
+    element: h("div", "conversation", list, draft, output),
     /** @param {AgentEvent[]} events */
     update(events) {
       showEvents(events.filter((event) => event.type !== "tool_result"));
@@ -84,6 +87,11 @@ export function conversation() {
     showDraft(text) {
       draft.hidden = !text;
       showDraftText(text);
+    },
+    /** Shows what the running call has printed. @param {string} text */
+    showOutput(text) {
+      output.hidden = !text;
+      if (output.textContent !== text) output.textContent = text;
     },
     /** @param {string} seq */
     scrollTo(seq) {

@@ -9,6 +9,7 @@ import { foldWaits, markSelected, timelineList, timelineRow } from "../component
 import { address, ownerOf, path, updateAddress } from "../lib/address.js";
 import { exchange, hasCode, post, randomId, request } from "../lib/api.js";
 import { h, liveList, liveRegion } from "../lib/dom.js";
+import { toBase64 } from "../lib/files.js";
 import { capitalize, plural } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
 import { costOf } from "./agents.js";
@@ -17,13 +18,15 @@ const OMITTED_SHOWN_MAX = 5;
 /** The number of events that the page shows at first, and adds for each "Earlier events". */
 const EVENTS_PER_PAGE = 200;
 const FILES_SHOWN_MAX = 200;
+const OUTPUT_CHARS_MAX = 20_000;
 
 /**
  * @param {string} id
  * @param {string} text
+ * @param {{ interrupt?: boolean, images?: { base64: string }[] }} [options]
  */
-export function sendMessage(id, text) {
-  return post(path`/api/agents/${id}/messages`, { text }, { idempotencyKey: randomId() });
+export function sendMessage(id, text, options) {
+  return post(path`/api/agents/${id}/messages`, { text, ...options }, { idempotencyKey: randomId() });
 }
 
 /** @param {string} diff A diff in Git's format. */
@@ -81,11 +84,18 @@ function pendingRequests(view) {
 /** @param {string} id */
 function composer(id) {
   const text = h("textarea", { required: true, rows: 2, "aria-label": "Next message", placeholder: "Send a message (Ctrl+Enter)" });
+  const interrupt = h("input", { type: "checkbox" });
+  const files = h("input", { type: "file", multiple: true, accept: "image/png,image/jpeg,image/gif,image/webp" });
   const submit = async () => {
-    await sendMessage(id, text.value);
+    const images = await Promise.all([...(files.files ?? [])].map(async (file) => ({ base64: await toBase64(file) })));
+    // A 0.3.0 node behind the same address rejects these fields.
+    await sendMessage(id, text.value, { interrupt: interrupt.checked || undefined, images: images.length ? images : undefined });
     text.value = "";
+    files.value = "";
+    interrupt.checked = false;
   };
-  return h("div", "composer inline-form", form(submit, text, submitButton("Send")));
+  const options = h("div", "row", h("label", "check", interrupt, "Interrupt the running command"), h("label", "inline-field", "Images", files));
+  return h("div", "composer inline-form stack", form(submit, text, submitButton("Send")), options);
 }
 
 /**
@@ -161,6 +171,7 @@ export async function agentView(view) {
   /** The page has every event after this number. The numbers have gaps, because some events are internal. */
   let shownAfter = Math.max(0, agent.events - EVENTS_PER_PAGE);
   let draft = "";
+  let output = "";
   let selected = query.get("row") ?? "";
   let needsScroll = selected !== "";
 
@@ -209,6 +220,7 @@ export async function agentView(view) {
     earlier.hidden = shownAfter === 0;
     chat.update(events);
     chat.showDraft(draft);
+    chat.showOutput(output);
     if (needsScroll && events.some((event) => String(event.seq) === selected)) {
       needsScroll = false;
       chat.scrollTo(selected);
@@ -267,18 +279,22 @@ export async function agentView(view) {
   let hasCaughtUp = false;
   const onConnect = () => {
     draft = "";
+    output = "";
   };
   await follow(`${base}/events`, { query: { after: shownAfter }, signal, onConnect }, (name, data) => {
     if (name === "delta") {
       draft = data.kind === "retry" ? "" : draft + (data.kind === "text" ? data.text : "");
+    } else if (name === "output") {
+      output = (output + data.text).slice(-OUTPUT_CHARS_MAX);
     } else if (name === "status") {
       agent = data;
       hasCaughtUp = true;
-      if (agent.status !== "running") draft = "";
+      if (agent.status !== "running") draft = output = "";
       requests.follow(agent.waiting?.task_id);
     } else if (data.seq > (events.at(-1)?.seq ?? 0)) {
       if (events.push(data) > eventsMax) shownAfter = events.shift()?.seq ?? shownAfter;
       if (name === "turn") draft = "";
+      if (name === "tool_result") output = "";
       if (name === "turn" && hasCaughtUp) refreshTotals().catch(showErrorIn(summary));
     }
     if (showsChanges && hasCaughtUp) loadDiff().catch(showErrorIn(changes));

@@ -128,7 +128,7 @@ async fn every_protocol_runs_parallel_calls(api: &Api, model: &StandIn) {
 }
 
 /// Reads an event stream until it has sent `wanted`, and returns what was read.
-async fn read_until(stream: &mut Response, wanted: &str) -> String {
+pub(super) async fn read_until(stream: &mut Response, wanted: &str) -> String {
     let mut read = String::new();
     while !read.contains(wanted) {
         let chunk = stream.chunk().await.expect("the stream continues");
@@ -137,7 +137,7 @@ async fn read_until(stream: &mut Response, wanted: &str) -> String {
     read
 }
 
-async fn follow(api: &Api, agent: &str, last_id: &str) -> Response {
+pub(super) async fn follow(api: &Api, agent: &str, last_id: &str) -> Response {
     let request = Client::new().get(format!("{}{agent}/events", api.0));
     let request = request.header("last-event-id", last_id).timeout(PATIENCE);
     request.send().await.expect("the node responds")

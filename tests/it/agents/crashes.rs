@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::conversation::{follow, read_until};
 use super::{Api, FIX, call, fix, requests, text, write_shop};
 use crate::cluster::fleet::Fleet;
 use crate::support::stand_in::StandIn;
@@ -30,7 +31,7 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
     let steps = [
         call("read", json!({"file_path": "total.sh"})),
         held,
-        call("bash", json!({"command": "touch scratch; sleep 100"})),
+        call("bash", json!({"command": "touch scratch; echo begun; sleep 100"})),
         call("bash", json!({"command": "sh test.sh"})),
         json!({"text": "Fixed."}),
     ];
@@ -68,6 +69,10 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
         api.text(&line, Value::Null).await.1.contains("sleep 100")
     })
     .await;
+    for member in &fleet.members {
+        let mut events = follow(&Api(member.url("")), &agent, "0").await;
+        read_until(&mut events, r#""offset":0,"text":"begun\n""#).await;
+    }
     let (victim, api) = kill(&mut fleet, &node).await;
     assert_eq!(api.stopped(&agent, "idle").await["answer"], "Fixed.");
     let results = api.texts(&agent, "tool_result").await;

@@ -145,3 +145,13 @@ fn tracked_owners_are_bounded() {
         "the heaviest user should not be evicted"
     );
 }
+
+#[test]
+fn work_outside_a_run_is_charged_to_its_owner() {
+    let quotas = Quotas::new(QuotasConfig::default());
+    let owner = Owner::of_record("ann");
+    let work = || (0..100_000_u64).map(std::hint::black_box).max();
+    assert_eq!(quotas.charge_thread(&owner, work).unwrap(), Some(99_999));
+    assert!(quotas.usage(&owner).cpu > Duration::ZERO);
+    assert_eq!(quotas.usage(&Owner::default()).cpu, Duration::ZERO);
+}

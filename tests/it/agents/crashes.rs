@@ -31,7 +31,10 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
     let steps = [
         call("read", json!({"file_path": "total.sh"})),
         held,
-        call("bash", json!({"command": "touch scratch; echo begun; sleep 100"})),
+        call(
+            "bash",
+            json!({"command": "touch scratch; echo begun; sleep 100"}),
+        ),
         call("bash", json!({"command": "sh test.sh"})),
         json!({"text": "Fixed."}),
     ];

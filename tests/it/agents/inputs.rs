@@ -10,7 +10,8 @@ use crate::support::stand_in::StandIn;
 use crate::support::{program, run, wait_until};
 
 /// One red pixel.
-const PNG: &str = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP4z8AAAAMBAQDJ/pLvAAAAAElFTkSuQmCC";
+const PNG: &str =
+    "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP4z8AAAAMBAQDJ/pLvAAAAAElFTkSuQmCC";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_model_gets_images_and_instructions() {
@@ -25,14 +26,29 @@ async fn the_model_gets_images_and_instructions() {
         ("pkg/api/AGENTS.md", "inner rule"),
         ("pkg/api/CLAUDE.md", "overridden"),
         ("pkg/api/a.py", "pass"),
-        ("../config.toml", "models.options.'chat/seeing'.vision = true"),
+        (
+            "../config.toml",
+            "models.options.'chat/seeing'.vision = true",
+        ),
     ] {
         std::fs::write(site.join(path), text).unwrap();
     }
-    let model = StandIn::start(json!({"Write that summary now": [{"text": "this is all that has happened"}]})).await;
+    let model = StandIn::start(
+        json!({"Write that summary now": [{"text": "this is all that has happened"}]}),
+    )
+    .await;
     let directory = projects.path().to_str().unwrap();
     let config = format!("--config={directory}/config.toml");
-    let (_node, api) = start_node(&model, &["--projects-path", directory, &config, "--allow-net=docs.example"]).await;
+    let (_node, api) = start_node(
+        &model,
+        &[
+            "--projects-path",
+            directory,
+            &config,
+            "--allow-net=docs.example",
+        ],
+    )
+    .await;
     images_reach_every_protocol(&api, &model).await;
     unusable_images_do_no_harm(&api, &model).await;
     instructions_and_messages_outlast_compaction(&api, &model).await;
@@ -47,14 +63,31 @@ async fn last_body(model: &StandIn, phrase: &str) -> String {
 }
 
 async fn images_reach_every_protocol(api: &Api, model: &StandIn) {
-    let code = call("run_js", json!({"code": "require('fs').readFileSync('shot.png')"}));
-    model.control("/scripts", json!({"behold": [read("shot.png"), code]})).await;
+    let code = call(
+        "run_js",
+        json!({"code": "require('fs').readFileSync('shot.png')"}),
+    );
+    model
+        .control("/scripts", json!({"behold": [read("shot.png"), code]}))
+        .await;
     let url = format!("data:image/png;base64,{PNG}");
     for (name, part) in [
-        (MODEL, json!({"type": "image", "source": {"type": "base64", "media_type": "image/png", "data": PNG}})),
-        ("gemini/any", json!({"inlineData": {"mimeType": "image/png", "data": PNG}})),
-        ("openai/any", json!({"type": "input_image", "image_url": url, "detail": "auto"})),
-        ("chat/seeing", json!({"type": "image_url", "image_url": {"url": url}})),
+        (
+            MODEL,
+            json!({"type": "image", "source": {"type": "base64", "media_type": "image/png", "data": PNG}}),
+        ),
+        (
+            "gemini/any",
+            json!({"inlineData": {"mimeType": "image/png", "data": PNG}}),
+        ),
+        (
+            "openai/any",
+            json!({"type": "input_image", "image_url": url, "detail": "auto"}),
+        ),
+        (
+            "chat/seeing",
+            json!({"type": "image_url", "image_url": {"url": url}}),
+        ),
     ] {
         let request = json!({"prompt": "behold", "project": "site", "model": name, "images": [{"base64": PNG}]});
         api.stopped(&api.start(request).await, "idle").await;
@@ -64,50 +97,104 @@ async fn images_reach_every_protocol(api: &Api, model: &StandIn) {
 }
 
 async fn unusable_images_do_no_harm(api: &Api, model: &StandIn) {
-    let agent = api.start(json!({"prompt": "behold", "project": "site", "model": "chat/blind"})).await;
+    let agent = api
+        .start(json!({"prompt": "behold", "project": "site", "model": "chat/blind"}))
+        .await;
     api.stopped(&agent, "idle").await;
     let body = last_body(model, "behold").await;
-    assert!(!body.contains(PNG) && body.contains("You cannot see the image"), "{body}");
-    for (name, base64, count) in [("chat/blind", PNG, 1), (MODEL, "AAAA", 1), (MODEL, &PNG[..16], 1), (MODEL, PNG, 9)] {
-        let request = json!({"prompt": "x", "model": name, "images": vec![json!({"base64": base64}); count]});
-        assert_eq!(api.refusal("POST /api/agents", request).await, "400 invalid_request");
+    assert!(
+        !body.contains(PNG) && body.contains("You cannot see the image"),
+        "{body}"
+    );
+    for (name, base64, count) in [
+        ("chat/blind", PNG, 1),
+        (MODEL, "AAAA", 1),
+        (MODEL, &PNG[..16], 1),
+        (MODEL, PNG, 9),
+    ] {
+        let request =
+            json!({"prompt": "x", "model": name, "images": vec![json!({"base64": base64}); count]});
+        assert_eq!(
+            api.refusal("POST /api/agents", request).await,
+            "400 invalid_request"
+        );
     }
 
     // The stand-in also checks that later requests keep the prefix that it signed.
     let mut rejecting = read("shot.png");
     rejecting["faults"] = json!(["bad_request"]);
-    model.control("/scripts", json!({"picky": [read("shot.png"), rejecting]})).await;
-    let agent = api.start(json!({"prompt": "picky", "project": "site"})).await;
+    model
+        .control("/scripts", json!({"picky": [read("shot.png"), rejecting]}))
+        .await;
+    let agent = api
+        .start(json!({"prompt": "picky", "project": "site"}))
+        .await;
     api.stopped(&agent, "idle").await;
-    let fork = api.json(&format!("POST {agent}/fork"), json!({"turn": 3, "text": "again"})).await;
+    let fork = api
+        .json(
+            &format!("POST {agent}/fork"),
+            json!({"turn": 3, "text": "again"}),
+        )
+        .await;
     api.stopped(&path_of(&fork), "idle").await;
     let body = last_body(model, "picky").await;
-    assert!(body.matches(PNG).count() == 1 && body.contains("provider rejected it"), "{body}");
+    assert!(
+        body.matches(PNG).count() == 1 && body.contains("provider rejected it"),
+        "{body}"
+    );
 }
 
 async fn instructions_and_messages_outlast_compaction(api: &Api, model: &StandIn) {
     const SUMMARY: &str = "this is all that has happened";
     let step = read("pkg/api/a.py");
-    model.control("/scripts", json!({"No tabs.": [step, step, {"text": "First."}], SUMMARY: [step]})).await;
+    model
+        .control(
+            "/scripts",
+            json!({"No tabs.": [step, step, {"text": "First."}], SUMMARY: [step]}),
+        )
+        .await;
     let images = vec![json!({"base64": PNG}); 8];
-    let agent = api.start(json!({"prompt": "No tabs.", "project": "site", "images": images})).await;
+    let agent = api
+        .start(json!({"prompt": "No tabs.", "project": "site", "images": images}))
+        .await;
     let created = api.stopped(&agent, "idle").await["created_at"].take();
     // The third message exceeds the number of images in a request.
     for message in ["No semicolons.", "Continue."] {
-        api.json(&format!("POST {agent}/messages"), json!({"text": message, "images": images})).await;
+        api.json(
+            &format!("POST {agent}/messages"),
+            json!({"text": message, "images": images}),
+        )
+        .await;
         api.stopped(&agent, "idle").await;
     }
     let instructed = "1\tpass\n\n\n[Instructions for pkg/, from pkg/GEMINI.md]\nouter rule\n\n\
                       [Instructions for pkg/api/, from pkg/api/AGENTS.md]\ninner rule";
-    assert_eq!(api.texts(&agent, "tool_result").await, [instructed, "1\tpass\n", instructed]);
+    assert_eq!(
+        api.texts(&agent, "tool_result").await,
+        [instructed, "1\tpass\n", instructed]
+    );
     let body = last_body(model, SUMMARY).await;
     let year = format!("started on {}", &text(&created)[..4]);
-    for part in ["No tabs.", "No semicolons.", "root rule", "run_js can reach docs.example.", year.as_str()] {
+    for part in [
+        "No tabs.",
+        "No semicolons.",
+        "root rule",
+        "run_js can reach docs.example.",
+        year.as_str(),
+    ] {
         assert!(body.contains(part), "{part}: {body}");
     }
-    assert!(body.matches(PNG).count() == 8 && !body.contains("overridden"), "{body}");
-    let (_, report) = api.text(&format!("GET {agent}/report?format=markdown"), Value::Null).await;
-    assert!(report.contains("No tabs.\n\n## Summary\n\nFirst.\n\n## Follow-up\n\nNo semicolons."), "{report}");
+    assert!(
+        body.matches(PNG).count() == 8 && !body.contains("overridden"),
+        "{body}"
+    );
+    let (_, report) = api
+        .text(&format!("GET {agent}/report?format=markdown"), Value::Null)
+        .await;
+    assert!(
+        report.contains("No tabs.\n\n## Summary\n\nFirst.\n\n## Follow-up\n\nNo semicolons."),
+        "{report}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -115,7 +202,10 @@ async fn a_stopped_call_returns_its_output() {
     if !crate::support::can_run_commands() {
         return;
     }
-    let hang = call("bash", json!({"command": "touch scratch; printf 'begun\\n...'; sleep 300"}));
+    let hang = call(
+        "bash",
+        json!({"command": "touch scratch; printf 'begun\\n...'; sleep 300"}),
+    );
     let model = StandIn::start(json!({
         "hang": [hang],
         "hesitate": [held(hang.clone())],
@@ -127,7 +217,18 @@ async fn a_stopped_call_returns_its_output() {
     let agent = api.start(json!({"prompt": "hang"})).await;
     let id = agent.rsplit('/').next().unwrap();
     let interrupt = async |key: &str| {
-        let send = ["agent", "--url", &api.0, "send", id, "Stop.", "--interrupt", "--detach", "--idempotency-key", key];
+        let send = [
+            "agent",
+            "--url",
+            &api.0,
+            "send",
+            id,
+            "Stop.",
+            "--interrupt",
+            "--detach",
+            "--idempotency-key",
+            key,
+        ];
         let output = run(program().args(send)).await;
         assert_eq!(output.code, Some(0), "{output:?}");
     };
@@ -138,7 +239,11 @@ async fn a_stopped_call_returns_its_output() {
     };
     let has_printed = async || api.get(&agent).await["output"]["text"] == "begun\n";
 
-    read_until(&mut follow(&api, &agent, "0").await, r#""offset":0,"text":"begun\n""#).await;
+    read_until(
+        &mut follow(&api, &agent, "0").await,
+        r#""offset":0,"text":"begun\n""#,
+    )
+    .await;
     interrupt("command").await;
     assert_result("begun\n...\nInterrupted by the user").await;
 

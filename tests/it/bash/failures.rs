@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{ShellNode, bash, post, start_in};
+use super::{ShellNode, bash, bash_with, post, start_in};
 use crate::cluster::fleet::Fleet;
 use crate::sessions::exec_with_retries;
 use crate::support::wait_until;
@@ -22,6 +22,11 @@ async fn a_fix_survives_its_node_and_a_fork_predates_it() {
             .push(("PATH", std::env::var("PATH").unwrap_or_default()));
     }
     fleet.start_all().await;
+    post(
+        &fleet.members[0].url("/api/sessions"),
+        json!({"name": "s", "persist_tmp": true}),
+    )
+    .await;
     let tests = "(cd py && python3 test_add.py 2>/dev/null); echo $?; (cd js && node test.js 2>/dev/null); echo $?";
     let mut upload = bash("s", tests);
     upload["files"] = json!({
@@ -46,9 +51,27 @@ async fn a_fix_survives_its_node_and_a_fork_predates_it() {
         .position(|it| session["owner"] == it.name.as_str());
     let owner = owner.expect("the session has an owner");
     let other = (owner + 1) % 3;
-    let forwarded = exec_with_retries(&fleet, other, &bash("s", "exit 7")).await;
+    let request = bash_with(
+        "s",
+        "tee /tmp/a; exit 7",
+        json!({"stdin": "in", "separate_output": true}),
+    );
+    let forwarded = exec_with_retries(&fleet, other, &request).await;
+    assert_eq!(forwarded["stdout"], "in", "{forwarded}");
     assert_eq!(forwarded["exit_code"], 7, "{forwarded}");
+    let upload =
+        reqwest::Client::new().put(fleet.members[other].url("/api/sessions/s/files//tmp/a/b"));
+    let problem: Value = upload
+        .send()
+        .await
+        .expect("a response")
+        .json()
+        .await
+        .expect("JSON");
+    assert_eq!(problem["errno"], "ENOTDIR", "{problem}");
     fleet.kill(owner);
+    let restored = exec_with_retries(&fleet, other, &bash("s", "cat /tmp/a")).await;
+    assert_eq!(restored["output"], "in\n", "{restored}");
     let fixed = exec_with_retries(&fleet, other, &bash("s", tests)).await;
     assert_eq!(fixed["output"], "0\n0\n", "{fixed}");
 

@@ -3,9 +3,11 @@
 mod checkouts;
 mod databases;
 mod failures;
+mod options;
 mod output;
 mod scripts;
 mod state;
+mod temporary;
 
 use std::path::Path;
 
@@ -64,6 +66,22 @@ impl ShellNode {
         self.node.get(path).await.json().await.expect("JSON")
     }
 
+    /// Replays the runs of a session in a new one, as a migration does, and compares their output.
+    async fn replay(&self, session: &str, copy: &str) {
+        let log = self
+            .get(&format!("/api/sessions/{session}/log?limit=100"))
+            .await;
+        for commit in log["commits"].as_array().expect("commits").iter().rev() {
+            let replay = json!({
+                "session": copy, "code": commit["code"], "language": commit["language"], "replies_of": commit["heap"],
+            });
+            let reply = self.exec(replay).await;
+            for field in ["status", "output", "exit_code"] {
+                assert_eq!(reply[field], commit[field], "{}", commit["code"]);
+            }
+        }
+    }
+
     fn checkout_count(&self) -> usize {
         let checkouts = std::fs::read_dir(self.directory.path().join("data/checkouts"));
         checkouts.expect("the directory of checkouts").count()
@@ -81,6 +99,13 @@ async fn start_in(directory: &Path) -> Node {
 
 fn bash(session: &str, script: &str) -> Value {
     json!({"session": session, "language": "bash", "code": script})
+}
+
+fn bash_with(session: &str, script: &str, mut options: Value) -> Value {
+    options["session"] = json!(session);
+    options["language"] = json!("bash");
+    options["code"] = json!(script);
+    options
 }
 
 async fn post(url: &str, body: Value) -> Value {

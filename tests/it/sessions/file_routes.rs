@@ -175,7 +175,7 @@ async fn invalid_file_requests_change_nothing() {
     for (method, file, expected) in [
         (Method::GET, "%2E%2E%2Ftmp", (400, "invalid_request")),
         (Method::PUT, "a%2F..%2F..%2Fb", (400, "invalid_request")),
-        (Method::PUT, "%2Ftmp%2Fa", (400, "invalid_request")),
+        (Method::PUT, "%2Fetc%2Fa", (400, "invalid_request")),
         (Method::PUT, "", (400, "invalid_request")),
         (Method::GET, "b", (404, "file_not_found")),
         (Method::DELETE, "b", (404, "file_not_found")),

@@ -38,6 +38,7 @@ pub fn routes() -> OpenApiRouter<Services> {
         .routes(routes!(fork))
         .routes(routes!(cancel))
         .merge(super::agent_output::routes())
+        .merge(super::agent_git::routes())
 }
 
 /// The default size of a page.

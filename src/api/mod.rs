@@ -7,6 +7,7 @@
 
 mod about;
 mod access;
+mod agent_git;
 mod agent_output;
 mod agents;
 mod approvals;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use service::agents::Budget;
 
+use super::branch::BranchArgs;
 use crate::cli::run_options::RunOptionArgs;
 use crate::cli::server::Server;
 
@@ -119,8 +120,19 @@ pub enum AgentCommand {
     },
     /// Print a report in Markdown: the request, summary, changed files, commands, tokens and cost
     Report { agent: String },
-    /// Merge an agent's changes into its project, all or nothing
-    Apply { agent: String },
+    /// Merge an agent's changes into its project, all or nothing, or fetch them as a branch
+    Apply {
+        agent: String,
+        #[command(flatten)]
+        target: BranchArgs,
+    },
+    /// Merge the project's later edits and commits into an agent's workspace, all or nothing
+    Refresh {
+        agent: String,
+        /// Write conflict markers for the agent to resolve, instead of refusing overlapping edits
+        #[arg(long)]
+        mark_conflicts: bool,
+    },
     /// Take an agent's last apply back, and preserve later edits
     Undo { agent: String },
     /// Stop an agent; its conversation and files remain

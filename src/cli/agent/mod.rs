@@ -1,6 +1,7 @@
 //! `mcp-v8 agent`: runs and manages coding agents through the HTTP API.
 
 mod args;
+mod branch;
 mod follow;
 mod text;
 
@@ -12,7 +13,7 @@ use axum::http::Method;
 use serde::Serialize;
 use service::agents::{
     Agent, AgentFork, AgentImage, AgentList, AgentLog, AgentMessage, AgentReport, AgentStatus,
-    AppliedChanges, NewAgent,
+    AppliedChanges, NewAgent, RefreshedWorkspace,
 };
 use service::workspace::Base64;
 
@@ -158,7 +159,23 @@ impl AgentClient {
                         out.write_all(text::printable(&report.to_markdown()).as_bytes())
                     })
             }
-            AgentCommand::Apply { agent } => self.change_project(&path(&agent, "/apply")).await,
+            AgentCommand::Apply { agent, target } => match &target.branch {
+                Some(name) => Box::pin(self.fetch_branch(&agent, name, &target)).await,
+                None => self.change_project(&path(&agent, "/apply")).await,
+            },
+            AgentCommand::Refresh {
+                agent,
+                mark_conflicts,
+            } => {
+                let route = if mark_conflicts {
+                    "/refresh?conflicts=mark"
+                } else {
+                    "/refresh"
+                };
+                let refreshed: RefreshedWorkspace =
+                    parse(&self.send(Method::POST, &path(&agent, route)).await?)?;
+                self.server.print(&refreshed, text::write_refreshed)
+            }
             AgentCommand::Undo { agent } => self.change_project(&path(&agent, "/undo")).await,
             AgentCommand::Delete { agent } => {
                 self.send(Method::DELETE, &path(&agent, "")).await?;

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 
 use service::agents::{
     Agent, AgentDelta, AgentEvent, AgentEventKind, AgentOutput, AgentToolCall, AppliedChanges,
-    DeltaKind,
+    DeltaKind, RefreshedWorkspace,
 };
 
 const RESULT_LINES_MAX: usize = 6;
@@ -403,6 +403,31 @@ pub fn write_applied(applied: &AppliedChanges, out: &mut dyn Write) -> io::Resul
     }
     if applied.files_omitted.len() > OMITTED_SHOWN_MAX {
         writeln!(out, "  … (--json lists more)")?;
+    }
+    Ok(())
+}
+
+/// Writes the result of `agent refresh`.
+pub fn write_refreshed(refreshed: &RefreshedWorkspace, out: &mut dyn Write) -> io::Result<()> {
+    let files = &refreshed.files_changed;
+    writeln!(
+        out,
+        "Changed {} in the workspace",
+        count(files.len() as u64, "file")
+    )?;
+    for file in files {
+        let remark = if refreshed.files_conflicted.contains(file) {
+            " (conflict markers)"
+        } else {
+            ""
+        };
+        writeln!(out, "  {}{remark}", printable(file))?;
+    }
+    if refreshed.history_changed {
+        writeln!(out, "Updated the git history")?;
+    }
+    for warning in &refreshed.warnings {
+        writeln!(out, "Warning: {}", printable(warning))?;
     }
     Ok(())
 }

@@ -26,6 +26,8 @@ pub fn routes() -> Vec<(&'static str, Audience, Value)> {
         ("GET /api/agents/{id}/report", ItsReaders, Value::Null),
         ("POST /api/agents/{id}/undo", ItsUsers, Value::Null),
         ("POST /api/agents/{id}/apply", ItsUsers, Value::Null),
+        ("POST /api/agents/{id}/refresh", ItsUsers, Value::Null),
+        ("POST /api/agents/{id}/bundle", ItsUsers, Value::Null),
         ("POST /api/agents/{id}/fork", ItsUsers, json!({"turn": 0})),
         (
             "POST /api/agents/{id}/messages",
@@ -85,6 +87,8 @@ async fn route_outcome(person: &Person, route: &str, body: &Value) -> AccessOutc
     let response = request.send().await.expect("the node responds");
     match response.status().as_u16() {
         200..300 => Done,
+        // The caller was admitted, but this node has no commands.
+        409 if route.ends_with("/bundle") => Done,
         401 => Unauthorized,
         403 => Forbidden,
         404 => NotFound,

@@ -158,7 +158,7 @@ impl Agents {
     }
 
     /// Stores the history of a committed change, if there is one.
-    async fn record_change(
+    pub(super) async fn record_change(
         &self,
         editor: &mut ProjectEditor,
         caller: &Caller,
@@ -246,6 +246,7 @@ impl Agents {
         if let Some(origin) = settings.forked_from
             && let Some(original) = self.state().agent(&origin.agent_id).await?
             && let Some(history) = self.apply_history(&original).await?
+            && original.base_heap == record.base_heap
             && entries
                 .iter()
                 .any(|entry| entry.heap == history.applied.heap)
@@ -254,6 +255,7 @@ impl Agents {
         }
         // Release 0.3.0 records nothing. It applies only while an agent is stopped, so each message marks a candidate.
         let mut earlier: Vec<_> = (entries.iter().rev())
+            .take_while(|entry| !matches!(entry.event, StoredEvent::Refresh { .. }))
             .filter(|entry| matches!(entry.event, StoredEvent::Message { .. }))
             .filter_map(|entry| entry.heap)
             .collect();

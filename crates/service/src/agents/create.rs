@@ -10,6 +10,7 @@ use common::erased::{self, boxed};
 
 use super::draft::Draft;
 use super::events::{StoredEvent, senders};
+use super::git::earlier_bases;
 use super::record::{AgentSettings, Summary, decode, encode, session_name};
 use super::reservation::workspace_name;
 use super::validation::{RequestKey, check_budget, check_text, title};
@@ -108,7 +109,13 @@ impl Agents {
         if let Some(created) = self.created_before(&caller, &key).await? {
             return Ok(created);
         }
-        let history = transcript::truncate(self.entries(&record, 0, usize::MAX).await?, turn);
+        let entries = self.entries(&record, 0, usize::MAX).await?;
+        let bases = earlier_bases(&entries);
+        let history = transcript::truncate(entries, turn);
+        let base_heap = bases
+            .get(earlier_bases(&history).len())
+            .unwrap_or(&record.base_heap)
+            .clone();
         let heap = history.last().ok_or(Error::Record)?.heap;
         settings.forked_from = Some(ForkOrigin {
             agent_id: record.id.clone(),
@@ -127,7 +134,7 @@ impl Agents {
             let draft = workspace.await.map(|session_id| Draft {
                 session_id,
                 settings,
-                base_heap: record.base_heap,
+                base_heap,
                 history,
                 message: fork.text,
                 images: Vec::new(),
@@ -299,7 +306,7 @@ impl Agents {
         })
     }
 
-    fn require_may_start(&self, caller: &Caller) -> Result<(), Error> {
+    pub(super) fn require_may_start(&self, caller: &Caller) -> Result<(), Error> {
         self.require_protected()?;
         if !self.0.config.agents.may_start(caller) {
             return Err(Error::MayNotStart);

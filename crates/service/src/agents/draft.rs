@@ -12,17 +12,11 @@ use super::record::AgentSettings;
 use super::reservation::workspace_name;
 use super::{AgentWarning, Agents, Budget, Error, NewAgent, prompt, tools};
 use crate::allowlists::Allowlists;
-use crate::run::{ExecutionRequest, Language};
-use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, SessionOptions, Target};
+use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, SessionOptions};
 use crate::workspace::{EntryKind, FilePath};
 
 /// How much of the workspace's instructions goes into the system prompt.
 const INSTRUCTIONS_BYTES_MAX: u64 = 64 << 10;
-
-/// Everything that was copied is committed, even if an ignore rule matches it.
-const GIT_INIT: &str = "git init -q -b main --template= &&
-git config user.name agent && git config user.email agent@localhost &&
-git add -Af && git commit -q --allow-empty -m 'Starting state'";
 
 /// An agent whose workspace exists and whose record does not.
 pub(super) struct Draft {
@@ -85,18 +79,22 @@ impl Agents {
         self.settle_project(project).await?;
         // An older member would apply changes in the copies of ignored files to the project.
         let may_copy_ignored = self.state().member_below(PROJECT_ENVIRONMENTS).is_none();
-        let copy = Box::pin(
-            self.0
-                .projects
-                .copy_into(caller, project, session, may_copy_ignored),
-        )
+        let mut copy = Box::pin(self.0.projects.copy_into(
+            caller,
+            project,
+            session,
+            may_copy_ignored,
+        ))
         .await?;
         settings.excluded = copy.excluded;
         for message in copy.warnings {
             settings.warn(AgentWarning::new("copy_incomplete", message));
         }
         if self.may_run_commands(caller) {
-            Box::pin(self.create_repository(caller, session)).await?;
+            copy.notes.push(
+                self.create_repository(caller, project, session, settings)
+                    .await?,
+            );
         }
         Ok(copy.notes)
     }
@@ -181,29 +179,6 @@ impl Agents {
             message: Some(new.prompt),
             images: Vec::new(),
         })
-    }
-
-    /// Commits the starting state to a new git repository in the workspace, for `git status` and `git diff`.
-    async fn create_repository(&self, caller: &Caller, session: &str) -> Result<(), Error> {
-        let request = ExecutionRequest {
-            code: GIT_INIT.to_owned(),
-            language: Language::Bash,
-            target: Some(Target::Session(caller.name(session))),
-            role: Some(super::tool_role(caller)),
-            ..ExecutionRequest::new(caller)
-        };
-        let reply = self.0.parts.executions.run(request, None).await?.reply;
-        // An agent can work without git, which may not be installed.
-        if let Some(error) = reply.error {
-            let (reason, output) = (error.message, reply.output);
-            tracing::warn!(
-                session,
-                reason,
-                output,
-                "cannot create an agent's git repository"
-            );
-        }
-        Ok(())
     }
 
     /// Reads a file of instructions in the workspace's root, if it exists.

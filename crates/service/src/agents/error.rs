@@ -56,6 +56,14 @@ pub enum Error {
     /// The agent is still changing its files.
     #[error("the agent is still working: wait for it or cancel it")]
     Running,
+    /// The contents of the workspace do not allow an operation.
+    #[error("cannot {action}: {reason}")]
+    Workspace {
+        /// The operation.
+        action: &'static str,
+        /// The cause, which may be git's output.
+        reason: String,
+    },
     /// Too many tasks are unfinished.
     #[error("too many unfinished tasks: each running agent has one")]
     TooManyTasks,
@@ -171,9 +179,11 @@ impl CallerError for Error {
             | Self::OpenToAll
             | Self::MayNotApply { .. }
             | Self::MayNotRead { .. } => ErrorCode::Forbidden,
-            Self::NoProject | Self::Running | Self::TaskOver | Self::Changed => {
-                ErrorCode::AgentState
-            }
+            Self::NoProject
+            | Self::Workspace { .. }
+            | Self::Running
+            | Self::TaskOver
+            | Self::Changed => ErrorCode::AgentState,
             Self::Draining => ErrorCode::Draining,
             Self::WorkspaceLost => ErrorCode::Unavailable,
             Self::OldTemplate { .. } => ErrorCode::EngineUnavailable,

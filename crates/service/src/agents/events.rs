@@ -67,6 +67,12 @@ pub(super) enum StoredEvent {
     Note {
         text: String,
     },
+    /// The workspace received the project's later edits. Level 10.
+    Refresh {
+        text: String,
+        /// The base of the diff until then, for forks.
+        previous_base: Option<HeapId>,
+    },
     Compaction {
         text: String,
         /// The message that precedes the summary, and repeats the user's messages.
@@ -133,7 +139,9 @@ impl LogEntry {
                 sender,
                 image_types: images.into_iter().map(|image| image.media_type).collect(),
             },
-            StoredEvent::Note { text } => AgentEventKind::Note { text },
+            StoredEvent::Note { text } | StoredEvent::Refresh { text, .. } => {
+                AgentEventKind::Note { text }
+            }
             StoredEvent::Compaction { text, .. } => AgentEventKind::Compaction { text },
             StoredEvent::Turn { turn, reply, .. } => {
                 let calls = reply.message.tool_calls.into_iter();

@@ -1,7 +1,7 @@
 //! Coding agents: stored conversations with a model, each with a workspace session. See `DESIGN.md`.
 //!
 //! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff and report;
-//!   `apply`: apply and undo; `notify`: the webhook.
+//!   `apply`: apply and undo; `git`: the repository, bundles and refreshes; `notify`: the webhook.
 //! * `validation`: checks of requests; `draft`: a new agent's workspace.
 //! * `reservation`: deletes a workspace whose agent is never created.
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
@@ -21,6 +21,7 @@ mod error;
 mod events;
 mod file_calls;
 mod follow;
+mod git;
 mod guards;
 mod host;
 mod images;
@@ -64,6 +65,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::apply::ProjectRecovery;
 pub use self::error::Error;
 use self::follow::DeltaChannels;
+pub use self::git::{ConflictHandling, RefreshedWorkspace};
 use self::notify::LocalEvents;
 use self::running_call::RunningCall;
 pub use self::types::*;

@@ -48,6 +48,8 @@ pub(super) struct Transcript {
     /// The size of the images of all events, in base64.
     pub stored_image_bytes: usize,
     messages_read: u64,
+    /// Notes that must wait for the results of the pending calls.
+    deferred_notes: Vec<String>,
     /// The number of events applied.
     pub events: u64,
     pub turn: u64,
@@ -184,6 +186,10 @@ impl Transcript {
                 self.grow(&text);
                 self.push(Message::User { text });
             }
+            StoredEvent::Refresh { text, .. } => {
+                self.grow(&text);
+                self.deferred_notes.push(text);
+            }
             StoredEvent::Compaction { text, retained, .. } => {
                 self.messages.clear();
                 (self.context_tokens, self.is_compactable) = (0, false);
@@ -194,6 +200,11 @@ impl Transcript {
                 }
                 self.grow(&text);
                 let text = super::prompt::after_compaction(&text);
+                self.push(Message::User { text });
+            }
+        }
+        if self.pending.is_empty() {
+            for text in std::mem::take(&mut self.deferred_notes) {
                 self.push(Message::User { text });
             }
         }

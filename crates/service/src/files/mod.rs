@@ -6,6 +6,7 @@
 //! between the caller and blob storage, without passing through a worker.
 
 mod archive;
+mod batch;
 mod compare;
 mod error;
 mod patch_limits;
@@ -25,6 +26,7 @@ use supervisor::RunLimits;
 use tokio::sync::Semaphore;
 use worker_protocol::RunFileSettings;
 
+pub(crate) use self::batch::{FileBatch, FileSource, StoredBatches};
 pub use self::compare::{DiffRequest, FileDifference, SessionDiff};
 pub use self::error::Error;
 pub use self::patch_limits::PatchOmission;

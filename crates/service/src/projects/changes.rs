@@ -26,7 +26,7 @@ fn file_name(path: &str) -> &str {
 }
 
 /// Whether a path is, or lies in, a directory of dependencies that the workspace received as a link.
-fn is_linked(start: &Listing, path: &str) -> bool {
+pub(super) fn is_linked(start: &Listing, path: &str) -> bool {
     let slashes = path.match_indices('/').map(|(slash, _)| slash);
     slashes.chain([path.len()]).any(|end| {
         let target = start
@@ -161,7 +161,10 @@ impl Projects {
         Ok(changes)
     }
 
-    async fn version(&self, entry: Option<&Entry>) -> Result<Option<FileVersion>, Error> {
+    pub(super) async fn version(
+        &self,
+        entry: Option<&Entry>,
+    ) -> Result<Option<FileVersion>, Error> {
         let Some(entry) = entry else {
             return Ok(None);
         };
@@ -218,6 +221,6 @@ impl Projects {
     }
 }
 
-fn size(entry: Option<&Entry>) -> u64 {
+pub(super) fn size(entry: Option<&Entry>) -> u64 {
     entry.map_or(0, |entry| entry.bytes)
 }

@@ -119,7 +119,7 @@ pub(super) fn stat(root: &OwnedFd, path: &str) -> Result<Option<fs::Stat>, Errno
     }
 }
 
-fn open_file(root: &OwnedFd, path: &str) -> io::Result<File> {
+pub(super) fn open_file(root: &OwnedFd, path: &str) -> io::Result<File> {
     let file = File::from(open_beneath(root, path, OFlags::NONBLOCK | OFlags::NOCTTY)?);
     if file.metadata()?.is_file() {
         Ok(file)

@@ -48,6 +48,16 @@ pub enum Error {
         /// The paths of those files.
         paths: Vec<String>,
     },
+    /// The project's edits overlap with the workspace's.
+    #[error(
+        "the workspace is unchanged, because the project has overlapping changes in {} of the files: {:?}",
+        paths.len(),
+        &paths[..paths.len().min(PATHS_SHOWN_MAX)]
+    )]
+    RefreshConflict {
+        /// The paths of those files.
+        paths: Vec<String>,
+    },
     /// A file of the project cannot be read or written. The project is unchanged.
     #[error("cannot access {path:?} in the project: {source}")]
     Io {
@@ -68,7 +78,9 @@ pub enum Error {
     #[error("nothing was written, because another request is changing the project")]
     Busy,
     /// No apply is recorded, or the last one is already undone.
-    #[error("the agent has no apply to undo: only the last one can be undone, and only once")]
+    #[error(
+        "the agent has no apply to undo: only the last one can be undone, only once, and not after a refresh"
+    )]
     NothingToUndo,
     /// An unfinished change cannot be rolled back.
     #[error(
@@ -95,9 +107,10 @@ impl CallerError for Error {
         match self {
             Self::NotConfigured | Self::NotFound { .. } => ErrorCode::ProjectNotFound,
             Self::TooLarge { .. } | Self::TooManyIgnored { .. } => ErrorCode::ProjectTooLarge,
-            Self::Conflict { .. } | Self::Contested { .. } | Self::Io { .. } => {
-                ErrorCode::ProjectConflict
-            }
+            Self::Conflict { .. }
+            | Self::RefreshConflict { .. }
+            | Self::Contested { .. }
+            | Self::Io { .. } => ErrorCode::ProjectConflict,
             Self::Busy => ErrorCode::ProjectBusy,
             Self::NothingToUndo => ErrorCode::AgentState,
             Self::PartlyWritten { .. } => ErrorCode::Internal,
@@ -115,7 +128,10 @@ impl CallerError for Error {
                 "in `copy-ignored` of [agents.environments], name whole directories, or exclude files with `!`"
             }
             Self::Conflict { .. } => {
-                "make those lines agree in the project or the workspace, or undo the apply that wrote them"
+                "let the agent resolve them after `agent refresh --mark-conflicts`, edit the project, or undo the apply that wrote them"
+            }
+            Self::RefreshConflict { .. } => {
+                "`--mark-conflicts` (`conflicts=mark`) writes conflict markers into text files; other files must first agree on both sides"
             }
             Self::Contested { .. } => "check that path in the project, and retry",
             Self::Busy => "retry in a moment",

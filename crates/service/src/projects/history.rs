@@ -104,7 +104,15 @@ fn decode_list(list: ProjectChanges, contents: &[Bytes]) -> Option<ChangeSet> {
 }
 
 impl ApplyHistory {
-    pub(super) fn encode(&self) -> Bytes {
+    /// The history after a refresh. The changes of the previous apply are relative to a base that no longer applies.
+    pub fn without_undo(applied: ChangeSet) -> Self {
+        Self {
+            applied,
+            ..Self::default()
+        }
+    }
+
+    pub fn encode(&self) -> Bytes {
         let mut encoder = Encoder::default();
         let previous = self.previous.as_ref();
         let stored = proto::ApplyHistory {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io;
 
 use bytes::Bytes;
-use similar::{MergeResolution, TextMerge};
+use similar::{MergeRegion, MergeResolution, TextMerge};
 
 use super::Error;
 use super::directory::{Occupant, ProjectDirectory, is_plain_path};
@@ -28,8 +28,11 @@ fn choose<'a, T: PartialEq>(base: &T, ours: &'a T, theirs: &'a T) -> Result<&'a 
     }
 }
 
+fn is_text(bytes: &[u8]) -> bool {
+    bytes.len() as u64 <= TEXT_BYTES_MAX && !bytes.contains(&0)
+}
+
 fn merge_lines(base: &[u8], ours: &[u8], theirs: &[u8]) -> Result<Bytes, Overlap> {
-    let is_text = |bytes: &[u8]| bytes.len() as u64 <= TEXT_BYTES_MAX && !bytes.contains(&0);
     if ![base, ours, theirs].into_iter().all(is_text) {
         return Err(Overlap);
     }
@@ -71,6 +74,73 @@ pub(super) fn file(
     };
     let kind = *choose(&base.kind, &ours.kind, &theirs.kind)?;
     Ok(Some(FileVersion { kind, bytes }))
+}
+
+/// Merges a project's edit into a workspace's text file, with conflict markers wherever [`file()`] finds an overlap.
+pub(super) fn with_markers(edit: &FileChange, ours: &FileVersion) -> Option<FileVersion> {
+    let theirs = edit.after.as_ref()?;
+    let empty = FileVersion {
+        kind: FileKind::Regular,
+        bytes: Bytes::new(),
+    };
+    let base = edit.before.as_ref().unwrap_or(&empty);
+    if [base, ours, theirs]
+        .iter()
+        .any(|file| file.kind == FileKind::Link || !is_text(&file.bytes))
+    {
+        return None;
+    }
+    let merge = TextMerge::from_lines(&base.bytes[..], &ours.bytes[..], &theirs.bytes[..]);
+    let is_changed = |region: &MergeRegion| region.resolution() != MergeResolution::Unchanged;
+    let mut bytes = Vec::new();
+    for regions in merge
+        .regions()
+        .chunk_by(|first, second| is_changed(first) && is_changed(second))
+    {
+        let mut sides: [Vec<u8>; 3] = Default::default();
+        for region in regions {
+            sides[0].extend(
+                region
+                    .base_range()
+                    .filter_map(|line| merge.base_line(line))
+                    .flatten(),
+            );
+            sides[1].extend(
+                region
+                    .ours_range()
+                    .filter_map(|line| merge.ours_line(line))
+                    .flatten(),
+            );
+            sides[2].extend(
+                region
+                    .theirs_range()
+                    .filter_map(|line| merge.theirs_line(line))
+                    .flatten(),
+            );
+        }
+        if let Ok(chosen) = choose(&sides[0], &sides[1], &sides[2]) {
+            bytes.extend_from_slice(chosen);
+            continue;
+        }
+        let parts: [&[u8]; 5] = [
+            b"<<<<<<< workspace",
+            &sides[1],
+            b"=======",
+            &sides[2],
+            b">>>>>>> project",
+        ];
+        for part in parts {
+            bytes.extend_from_slice(part);
+            if !bytes.ends_with(b"\n") {
+                bytes.push(b'\n');
+            }
+        }
+    }
+    let kind = *choose(&base.kind, &ours.kind, &theirs.kind).ok()?;
+    Some(FileVersion {
+        kind,
+        bytes: bytes.into(),
+    })
 }
 
 /// Finds the files that were moved without any other change, as the positions of a deletion and an addition.

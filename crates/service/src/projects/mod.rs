@@ -3,6 +3,7 @@
 //! * `directory`: access to a project that follows no link; `copy`: what a workspace gets of it.
 //! * `ignore`, `repository`: which files belong to a project.
 //! * `changes`: which of a workspace's changes belong to the project.
+//! * `git`: the history that a workspace gets; `refresh`: merges a project's later edits.
 //! * `editor`: applies and undoes changes, with `history`, `merge`, `lock`, `transaction` and `slot`. See `DESIGN.md`.
 
 mod changes;
@@ -10,10 +11,12 @@ mod copy;
 mod directory;
 mod editor;
 mod error;
+mod git;
 mod history;
 mod ignore;
 mod lock;
 mod merge;
+mod refresh;
 mod repository;
 mod slot;
 mod transaction;
@@ -35,6 +38,8 @@ pub use self::copy::{CopyPreview, preview_copy};
 use self::directory::ProjectDirectory;
 pub(crate) use self::editor::{ApplyId, ChangedPaths, ProjectEditor};
 pub use self::error::Error;
+pub(crate) use self::git::HistoryPolicy;
+pub use self::git::{HistoryWarning, history_warnings};
 pub(crate) use self::history::{ApplyHistory, ChangeSet};
 pub(crate) use self::ignore::IgnoreRules;
 use crate::diff::git_patch;

@@ -63,7 +63,7 @@ fn variable(name: &str) -> Option<PathBuf> {
         .map(PathBuf::from)
 }
 
-fn index_options() -> gix_index::decode::Options {
+pub(super) fn index_options() -> gix_index::decode::Options {
     gix_index::decode::Options {
         thread_limit: Some(1),
         alloc_limit_bytes: Some(4 * INDEX_BYTES_MAX as usize),

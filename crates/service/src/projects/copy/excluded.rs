@@ -79,7 +79,8 @@ impl ExcludedPaths {
     }
 }
 
-fn escape(literal: &str) -> String {
+/// Turns a path into an ignore rule that matches nothing else.
+pub(in crate::projects) fn escape(literal: &str) -> String {
     let mut pattern = String::new();
     for character in literal.chars() {
         match character {

@@ -29,6 +29,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use self::batch::{Batch, Fingerprint, PackedEntries};
 pub(crate) use self::excluded::ExcludedPaths;
+pub(super) use self::excluded::escape;
 use self::plan::CopyPlan;
 pub(super) use self::walk::tracked_paths;
 use super::directory::ProjectDirectory;
@@ -105,7 +106,7 @@ impl Copies {
         }
     }
 
-    fn heaps(&self) -> MutexGuard<'_, LruCache<Fingerprint, HeapId>> {
+    pub(super) fn heaps(&self) -> MutexGuard<'_, LruCache<Fingerprint, HeapId>> {
         self.heaps.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

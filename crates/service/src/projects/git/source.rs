@@ -1,0 +1,291 @@
+//! Reads what a workspace receives of a project's repository and its submodules. All functions block.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::io;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use sha2::{Digest as _, Sha256};
+
+use super::access::{GitDirectory, HistoryPolicy};
+use super::objects::{self, OBJECT_FILES_MAX, ObjectFile};
+use super::refs::Refs;
+use super::{BASE_CONFIGURATION, HistoryProblem, HistoryWarning};
+use crate::diff::FileKind;
+use crate::projects::directory::{Occupant, ProjectDirectory, is_plain_path};
+use crate::projects::repository::{self, RULES_BYTES_MAX, Repository};
+
+/// The settings without which git would misread the copied files. None of them names a program, a path or a host.
+const FORMAT_SETTINGS: [(&str, &str); 8] = [
+    ("core", "autocrlf"),
+    ("core", "eol"),
+    ("core", "fileMode"),
+    ("core", "symlinks"),
+    ("core", "sparseCheckout"),
+    ("core", "sparseCheckoutCone"),
+    ("index", "sparse"),
+    ("extensions", "objectFormat"),
+];
+const SUBMODULES_MAX: usize = 500;
+
+/// One repository of a project.
+pub(super) struct SourceRepository {
+    /// The path of its working tree with a trailing slash, or nothing for the project itself.
+    pub prefix: String,
+    pub refs: Refs,
+    pub objects: Vec<ObjectFile>,
+    /// The other files of the new git directory, by name.
+    pub files: Vec<(String, Bytes)>,
+    pub shallow: Bytes,
+    pub excludes: Bytes,
+    /// The directories of its submodules, relative to the project.
+    pub submodules: Vec<String>,
+    limitations: Vec<HistoryProblem>,
+}
+
+/// The repositories that can be copied. The first is the project's own.
+#[derive(Default)]
+pub(super) struct ProjectHistory {
+    pub repositories: Vec<SourceRepository>,
+    pub warnings: Vec<HistoryWarning>,
+    /// The global ignore rules of the node's user. A repository's `core.excludesFile` could name any file on the host.
+    pub user_excludes: Vec<u8>,
+}
+
+impl ProjectHistory {
+    pub fn read(project: &ProjectDirectory, policy: &HistoryPolicy) -> Self {
+        let mut history = Self {
+            user_excludes: Repository::open(&project.path, None)
+                .unwrap_or_default()
+                .excludes
+                .concat(),
+            ..Self::default()
+        };
+        if policy.bytes_max == 0 {
+            return history;
+        }
+        let mut prefixes = vec![String::new()];
+        while let Some(prefix) = prefixes.pop() {
+            let problems = match history.read_within_limits(project, policy, &prefix) {
+                Ok(None) => continue,
+                Ok(Some(mut repository)) => {
+                    prefixes.extend(repository.submodules.iter().map(|path| format!("{path}/")));
+                    let limitations = std::mem::take(&mut repository.limitations);
+                    history.repositories.push(repository);
+                    limitations
+                }
+                Err(problem) => vec![problem],
+            };
+            for problem in problems {
+                history.warnings.push(HistoryWarning {
+                    prefix: prefix.clone(),
+                    problem,
+                });
+            }
+        }
+        history
+    }
+
+    fn read_within_limits(
+        &self,
+        project: &ProjectDirectory,
+        policy: &HistoryPolicy,
+        prefix: &str,
+    ) -> Result<Option<SourceRepository>, HistoryProblem> {
+        if self.repositories.len() > SUBMODULES_MAX {
+            return Err(io::Error::other("there are too many submodules").into());
+        }
+        let Some(repository) = SourceRepository::read(project, policy, prefix)? else {
+            return Ok(None);
+        };
+        let all = || self.repositories.iter().chain([&repository]);
+        let bytes = all()
+            .map(SourceRepository::bytes)
+            .fold(0, u64::saturating_add);
+        if bytes > policy.bytes_max {
+            return Err(HistoryProblem::TooLarge {
+                size_mb: bytes.div_ceil(1 << 20),
+            });
+        }
+        if all()
+            .map(|repository| repository.objects.len())
+            .sum::<usize>()
+            > OBJECT_FILES_MAX
+        {
+            return Err(HistoryProblem::TooManyFiles);
+        }
+        Ok(Some(repository))
+    }
+
+    /// Identifies everything that is copied. The name of an object's file stands for its contents.
+    pub fn fingerprint(&self) -> [u8; 32] {
+        let mut hash = Sha256::new();
+        let mut add = |bytes: &[u8]| {
+            hash.update(bytes.len().to_be_bytes());
+            hash.update(bytes);
+        };
+        add(&self.user_excludes);
+        for repository in &self.repositories {
+            add(format!(
+                "{:?}",
+                (
+                    &repository.prefix,
+                    repository.refs.files(),
+                    &repository.submodules
+                )
+            )
+            .as_bytes());
+            add(&repository.shallow);
+            add(&repository.excludes);
+            for (name, bytes) in &repository.files {
+                add(name.as_bytes());
+                add(bytes);
+            }
+            for file in &repository.objects {
+                add(file.name.as_bytes());
+            }
+        }
+        hash.finalize().into()
+    }
+
+    /// Whether a file was missing, as happens while git repacks.
+    pub fn may_have_raced(&self) -> bool {
+        self.warnings.iter().any(|warning| {
+            matches!(&warning.problem, HistoryProblem::Unreadable(error) if error.kind() == io::ErrorKind::NotFound)
+        })
+    }
+}
+
+impl SourceRepository {
+    fn bytes(&self) -> u64 {
+        let files = self.files.iter().map(|(_, bytes)| bytes.len() as u64);
+        files
+            .chain(self.objects.iter().map(|file| file.bytes))
+            .fold(0, u64::saturating_add)
+    }
+
+    fn read(
+        project: &ProjectDirectory,
+        policy: &HistoryPolicy,
+        prefix: &str,
+    ) -> Result<Option<Self>, HistoryProblem> {
+        let tree = project.path.join(prefix);
+        let private = match project.read(&format!("{prefix}.git"), RULES_BYTES_MAX)? {
+            Occupant::Nothing => return Ok(None),
+            Occupant::File(file) if file.kind != FileKind::Link => {
+                let target = file.bytes.strip_prefix(b"gitdir:");
+                policy.open(
+                    &tree,
+                    target.ok_or_else(|| io::Error::other(".git does not name a directory"))?,
+                )?
+            }
+            _ => policy.open(&tree, b".git")?,
+        };
+        let common = policy.open(&private.path, &private.read("commondir")?)?;
+        let settings = read_settings(&private, &common)?;
+        if settings
+            .string("extensions.refStorage")
+            .is_some_and(|format| format != "files")
+        {
+            return Err(HistoryProblem::Reftable);
+        }
+        let mut files = Vec::new();
+        let mut submodules = BTreeSet::new();
+        for name in private.names(".")? {
+            if name == "index" || name.starts_with("sharedindex.") {
+                let index = private.read(&name)?;
+                submodules.extend(gitlinks(&index, &settings)?);
+                files.push((name, index));
+            }
+        }
+        for name in ["MERGE_HEAD", "info/sparse-checkout"] {
+            files.push((name.to_owned(), private.read(name)?));
+        }
+        files.retain(|(_, bytes)| !bytes.is_empty());
+        let refs = Refs::read(&private, &common)?;
+        // Git writes objects before the refs and the index that name them, so these include all that are needed.
+        let objects = objects::list(policy, &common)?;
+
+        let mut configuration = configuration(&settings);
+        let mut limitations = Vec::new();
+        if objects.iter().any(|file| file.name.ends_with(".promisor")) {
+            configuration.push_str("[remote \"origin\"]\n\tpromisor = true\n");
+            limitations.push(HistoryProblem::PartialClone);
+        }
+        if let Occupant::File(file) =
+            project.read(&format!("{prefix}.gitattributes"), RULES_BYTES_MAX)?
+            && memchr::memmem::find(&file.bytes, b"filter=").is_some()
+        {
+            // Git then trusts the copied sizes and times. Without the filter, a comparison would find every file changed.
+            configuration.push_str("[core]\n\tcheckStat = minimal\n\ttrustctime = false\n");
+            limitations.push(HistoryProblem::Filters);
+        }
+        files.push(("config".to_owned(), configuration.into()));
+        let submodules = submodules.into_iter().map(|path| format!("{prefix}{path}"));
+        Ok(Some(Self {
+            prefix: prefix.to_owned(),
+            refs,
+            objects,
+            files,
+            shallow: common.read("shallow")?,
+            excludes: common.read("info/exclude").unwrap_or_default(),
+            submodules: submodules
+                .filter(|path| project.open_directory(path).is_ok())
+                .collect(),
+            limitations,
+        }))
+    }
+}
+
+/// Follows no include, which could name any file.
+fn read_settings(private: &GitDirectory, common: &GitDirectory) -> io::Result<gix_config::File> {
+    let bytes = [
+        &common.read("config")?[..],
+        &b"\n"[..],
+        &private.read("config.worktree")?[..],
+    ]
+    .concat();
+    // The parser's message could quote a credential.
+    String::from_utf8_lossy(&bytes)
+        .parse()
+        .map_err(|_| io::Error::other("git's configuration is invalid"))
+}
+
+fn configuration(settings: &gix_config::File) -> String {
+    let mut text = BASE_CONFIGURATION.to_owned();
+    for (section, key) in FORMAT_SETTINGS {
+        if let Some(value) = settings.string(format!("{section}.{key}").as_str())
+            && value.iter().all(u8::is_ascii_alphanumeric)
+        {
+            let _ = writeln!(text, "[{section}]\n\t{key} = {value}");
+            if section == "extensions" {
+                text.push_str("[core]\n\trepositoryformatversion = 1\n");
+            }
+        }
+    }
+    text
+}
+
+/// The paths of the submodules in an index.
+fn gitlinks(index: &[u8], settings: &gix_config::File) -> io::Result<Vec<String>> {
+    let hash = match settings.string("extensions.objectFormat") {
+        Some(format) if format == "sha256" => gix_hash::Kind::Sha256,
+        _ => gix_hash::Kind::Sha1,
+    };
+    let parse = || {
+        let time = SystemTime::UNIX_EPOCH.into();
+        let (state, _) =
+            gix_index::State::from_bytes(index, time, hash, repository::index_options()).ok()?;
+        let entries = state
+            .entries()
+            .iter()
+            .filter(|entry| entry.mode.is_submodule());
+        let paths = entries.map(|entry| entry.path(&state).to_string());
+        Some(paths.filter(|path| is_plain_path(path)).collect::<Vec<_>>())
+    };
+    std::panic::catch_unwind(parse)
+        .ok()
+        .flatten()
+        .ok_or_else(|| io::Error::other("git's index is invalid"))
+}

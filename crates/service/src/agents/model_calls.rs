@@ -80,7 +80,7 @@ impl LoopHost {
         let mut called = self.call(&messages, false).await;
         // One damaged image would otherwise fail every later request of the conversation.
         let is_final = called.as_ref().is_err_and(|failure| {
-            failure.kind == FailureKind::Fatal
+            matches!(failure.kind, FailureKind::Rejected | FailureKind::Fatal)
                 || (failure.kind == FailureKind::Context && !self.transcript.is_compactable)
         });
         let omits_images = is_final && images::omit_unseen(&mut messages, images::REJECTED);

@@ -74,6 +74,8 @@ pub enum Command {
     Exec(Box<ExecArgs>),
     /// Test the sandbox from inside, and report which layer blocks each forbidden operation
     Sandbox(SandboxArgs),
+    /// Check the sandbox, the model and a project's programs, and print the settings that agents need
+    Doctor(Box<super::doctor::DoctorArgs>),
     /// Check whether a server is ready; the exit code is 0 if it is
     Health(HealthArgs),
     /// Show the built-in engine: its id, V8 version and CPU requirements

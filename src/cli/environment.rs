@@ -72,7 +72,8 @@ pub fn variables(flag: &str) -> Vec<String> {
     std::iter::once(variable(flag)).chain(others).collect()
 }
 
-fn with_variable(arg: Arg) -> Arg {
+/// Binds a server flag to its environment variable.
+pub fn with_variable(arg: Arg) -> Arg {
     let Some(flag) = arg.get_long().map(str::to_owned) else {
         return arg;
     };

@@ -5,6 +5,7 @@ mod agent;
 mod approvals;
 mod args;
 mod copy;
+mod doctor;
 mod engine;
 mod environment;
 mod exec;
@@ -53,6 +54,7 @@ pub fn main() -> ExitCode {
     restrict_umask();
     let command = short_help::shorten(environment::with_variables(Cli::command()))
         .arg(rejected_port_flag())
+        .mut_subcommand("doctor", |command| command.mut_args(doctor::adapt_flag))
         .mut_subcommand("serve", |serve| serve.arg(rejected_port_flag()));
     let parsed = command
         .try_get_matches()
@@ -69,6 +71,10 @@ pub fn main() -> ExitCode {
         }
         Command::Exec(args) => run(exec::exec(*args)),
         Command::Sandbox(args) => run(sandbox::sandbox(args)),
+        Command::Doctor(args) => match config(args.serve) {
+            Ok(config) => run(doctor::doctor(config.into(), args.options)),
+            Err(error) => report_config_error(&error),
+        },
         Command::Health(args) => run(health::health(args)),
         Command::Engine(args) => run(engine::engine(args)),
         Command::Image(args) => run(image::image(args)),

@@ -19,6 +19,7 @@ use service::workspace::Base64;
 
 pub use self::args::AgentArgs;
 use self::args::AgentCommand;
+pub use self::text::printable;
 use self::text::{Style, Transcript};
 use super::Exit;
 use super::exec::report_refusal;

@@ -48,7 +48,7 @@ impl Agents {
         self.check_caps(new.budget, &model)?;
         let images = self.message_images(&new.images, &model)?;
         let (allowlists, run_options) = self.split_run_options(caller, &new)?;
-        let settings = AgentSettings {
+        let mut settings = AgentSettings {
             title: title(&new)?,
             model: model.name().to_owned(),
             project: new.project.clone(),
@@ -67,6 +67,9 @@ impl Agents {
         }
         if let Some(project) = &new.project {
             self.0.projects.require(project).await?;
+        }
+        for warning in self.check_environment(caller, new.project.clone(), &model).await {
+            settings.warn(warning);
         }
         let (agents, caller) = (self.clone(), caller.clone());
         let id = TaskId::random().to_string();

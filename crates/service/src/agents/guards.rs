@@ -2,6 +2,7 @@
 
 use cluster::state::PROJECT_GUARDS;
 use common::caller::Caller;
+use common::config::AgentsConfig;
 use models::Model;
 
 use super::{Agents, Budget, Error};
@@ -30,14 +31,8 @@ fn check_cap<T: PartialOrd + std::fmt::Display>(
     }
 }
 
-impl Agents {
-    /// Rejects a budget above the caps, and a model whose cost cannot be capped.
-    pub(super) fn check_caps(&self, budget: Option<Budget>, model: &Model) -> Result<(), Error> {
-        let config = &self.0.config.agents;
-        let budget = budget.unwrap_or_default();
-        check_cap("turns", budget.turns, config.budget_turns_max)?;
-        check_cap("tokens", budget.tokens, config.budget_tokens_max)?;
-        check_cap("usd", budget.usd, config.budget_usd_max)?;
+/// Rejects a model whose cost cannot be capped.
+pub(super) fn require_prices(config: &AgentsConfig, model: &Model) -> Result<(), Error> {
         if config.budget_usd_max.is_some() && !model.has_prices() {
             let reason = format!(
                 "`budget-usd-max` in [agents] requires prices, and {} has none: use another model or configure them",
@@ -46,6 +41,17 @@ impl Agents {
             return Err(Error::invalid("model", reason));
         }
         Ok(())
+}
+
+impl Agents {
+    /// Rejects a budget above the caps, and a model whose cost cannot be capped.
+    pub(super) fn check_caps(&self, budget: Option<Budget>, model: &Model) -> Result<(), Error> {
+        let config = &self.0.config.agents;
+        let budget = budget.unwrap_or_default();
+        check_cap("turns", budget.turns, config.budget_turns_max)?;
+        check_cap("tokens", budget.tokens, config.budget_tokens_max)?;
+        check_cap("usd", budget.usd, config.budget_usd_max)?;
+require_prices(config, model)
     }
 
     /// Lowers a default budget, or one that was stored before the caps were set.

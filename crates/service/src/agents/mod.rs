@@ -3,6 +3,7 @@
 //! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff and report;
 //!   `apply`: apply and undo; `git`: the repository, bundles and refreshes; `notify`: the webhook.
 //! * `validation`: checks of requests; `draft`: a new agent's workspace.
+//! * `checks`: warnings about the model and the toolchains.
 //! * `reservation`: deletes a workspace whose agent is never created.
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
 //! * `agent_loop`: runs an agent; `decision`, `stall`: choose its next action; `host`: performs and commits that, with
@@ -14,6 +15,7 @@
 mod agent_loop;
 mod apply;
 mod audit;
+pub mod checks;
 mod create;
 mod decision;
 mod draft;

@@ -25,7 +25,7 @@ RUN mkdir licences \
  && cp LICENSE-MIT LICENSE-APACHE licences/ \
  && python3 packaging/licences.py "$(cat /architecture)" >licences/THIRD-PARTY
 
-FROM debian:bookworm-slim
+FROM debian:bookworm-slim AS runtime
 # Tini runs as PID 1 to forward signals and reap orphans. HTTPS requests need the root certificates.
 # A new volume inherits the owner of its mount point, so the data directories are created here.
 # Bubblewrap and git are for shell commands (docs/commands-setup.md).
@@ -50,3 +50,16 @@ EXPOSE 8080
 HEALTHCHECK --interval=10s --timeout=5s --start-period=20s --retries=3 CMD ["mcp-v8", "health"]
 ENTRYPOINT ["tini", "--"]
 CMD ["mcp-v8"]
+
+# The same image with Python, Node.js and a C and C++ compiler, for coding agents:
+#   docker build --target toolchains --tag mcp-v8:toolchains .
+FROM runtime AS toolchains
+USER root
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends \
+      build-essential cmake curl nodejs npm pkg-config python-is-python3 python3-dev python3-pip python3-venv \
+ && rm -rf /var/lib/apt/lists/*
+USER mcpuser
+
+# The last stage is the default target.
+FROM runtime

@@ -11,7 +11,8 @@ x-commands: &commands
     # The kernel refuses a command its own /proc while parts of the container's are hidden.
     - systempaths=unconfined
     # Docker's AppArmor profile blocks mounts. This has no effect on a host without AppArmor.
-    - apparmor=unconfined
+    # On Ubuntu 23.10 and later, load packaging/mcp-v8.apparmor and set APPARMOR_PROFILE=mcp-v8.
+    - apparmor=${APPARMOR_PROFILE:-unconfined}
   # Each command may start 512 processes, and must not use up those that the node needs.
   pids_limit: 8192
 

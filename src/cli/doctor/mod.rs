@@ -66,7 +66,11 @@ pub async fn doctor(config: Arc<Config>, options: DoctorOptions) -> anyhow::Resu
     let mut report = Report::default();
     match checks::check_model(&config, options.model.as_deref(), options.call_model).await {
         Ok((name, warning)) => {
-            let state = if options.call_model { "answers" } else { "is configured (--call-model tries it)" };
+            let state = if options.call_model {
+                "answers"
+            } else {
+                "is configured (--call-model tries it)"
+            };
             report.passed.push(format!("the model {name} {state}"));
             report.warnings.extend(warning);
         }
@@ -75,10 +79,14 @@ pub async fn doctor(config: Arc<Config>, options: DoctorOptions) -> anyhow::Resu
     let shared = Arc::clone(&config);
     let project = options.project;
     let (mut report, survey) = spawn_blocking(move || {
-        let is_usable = project.as_deref().is_none_or(|name| check_project(&shared, name, &mut report));
+        let is_usable = project
+            .as_deref()
+            .is_none_or(|name| check_project(&shared, name, &mut report));
         let survey = is_usable.then(|| checks::survey_toolchains(&shared, project.as_deref()));
         if let Some(survey) = &survey {
-            report.warnings.extend(checks::toolchain_warnings(survey.as_ref()));
+            report
+                .warnings
+                .extend(checks::toolchain_warnings(survey.as_ref()));
         }
         (report, survey.flatten())
     })
@@ -86,9 +94,17 @@ pub async fn doctor(config: Arc<Config>, options: DoctorOptions) -> anyhow::Resu
     let toolchains = survey.map(|survey| survey.toolchains).unwrap_or_default();
     Box::pin(trial::check_sandbox(&config, &toolchains, &mut report)).await?;
 
-    let text = if options.json { report.to_json() } else { report.to_text() };
+    let text = if options.json {
+        report.to_json()
+    } else {
+        report.to_text()
+    };
     writeln!(io::stdout(), "{}", super::agent::printable(text.trim_end()))?;
-    Ok(if report.warnings.is_empty() { Exit::Completed } else { Exit::Failed })
+    Ok(if report.warnings.is_empty() {
+        Exit::Completed
+    } else {
+        Exit::Failed
+    })
 }
 
 /// Returns whether the project can be copied.
@@ -96,16 +112,26 @@ fn check_project(config: &Config, name: &str, report: &mut Report) -> bool {
     let preview = match projects::preview_copy(config, name) {
         Ok(preview) => preview,
         Err(error) => {
-            report.warnings.push(AgentWarning::new("project_unavailable", error.to_string()));
+            report
+                .warnings
+                .push(AgentWarning::new("project_unavailable", error.to_string()));
             return false;
         }
     };
-    report.passed.push(format!("the project {name} can be copied"));
+    report
+        .passed
+        .push(format!("the project {name} can be copied"));
     for message in preview.warnings {
-        report.warnings.push(AgentWarning::new("copy_incomplete", message));
+        report
+            .warnings
+            .push(AgentWarning::new("copy_incomplete", message));
     }
     if config.commands.is_some() {
-        report.warnings.extend(projects::history_warnings(config, name).into_iter().map(AgentWarning::from));
+        report.warnings.extend(
+            projects::history_warnings(config, name)
+                .into_iter()
+                .map(AgentWarning::from),
+        );
     }
     let mut ignored = preview.left_out;
     if ignored.len() > IGNORED_PATHS_SHOWN_MAX {

@@ -20,7 +20,11 @@ impl Report {
     /// The settings of all warnings as one TOML document, in which a table may appear only once.
     fn configuration(&self) -> String {
         let mut tables = BTreeMap::<&str, Vec<&str>>::new();
-        for text in self.warnings.iter().filter_map(|warning| warning.configuration.as_deref()) {
+        for text in self
+            .warnings
+            .iter()
+            .filter_map(|warning| warning.configuration.as_deref())
+        {
             let mut header = "";
             for line in text.lines().filter(|line| !line.is_empty()) {
                 if line.starts_with('[') {
@@ -33,7 +37,10 @@ impl Report {
                 }
             }
         }
-        let tables: Vec<_> = tables.values().map(|lines| lines.join("\n") + "\n").collect();
+        let tables: Vec<_> = tables
+            .values()
+            .map(|lines| lines.join("\n") + "\n")
+            .collect();
         tables.join("\n")
     }
 
@@ -48,9 +55,17 @@ impl Report {
     }
 
     pub fn to_text(&self) -> String {
-        let mut lines: Vec<_> = self.passed.iter().map(|text| format!("ok       {text}")).collect();
+        let mut lines: Vec<_> = self
+            .passed
+            .iter()
+            .map(|text| format!("ok       {text}"))
+            .collect();
         lines.extend(self.notes.iter().map(|text| format!("note     {text}")));
-        lines.extend(self.warnings.iter().map(|warning| format!("warning  {}", warning.message)));
+        lines.extend(
+            self.warnings
+                .iter()
+                .map(|warning| format!("warning  {}", warning.message)),
+        );
         let configuration = self.configuration();
         if !configuration.is_empty() {
             lines.push(format!("\n{ADVICE}\n\n{configuration}"));

@@ -17,10 +17,18 @@ const TRIAL_CALL_SECS: u32 = 120;
 pub fn survey_toolchains(config: &Config, project: Option<&str>) -> Option<ToolchainSurvey> {
     let mut commands = config.commands.clone()?;
     let projects = config.run.workspace.projects_directory();
-    commands.private_paths.extend(config.cluster.directory.clone());
-    commands.private_paths.extend(projects.map(std::path::Path::to_owned));
+    commands
+        .private_paths
+        .extend(config.cluster.directory.clone());
+    commands
+        .private_paths
+        .extend(projects.map(std::path::Path::to_owned));
     let project = projects.zip(project).map(|(root, name)| root.join(name));
-    Some(ToolchainSurvey::new(&commands, &HostEnvironment::current(), project.as_deref()))
+    Some(ToolchainSurvey::new(
+        &commands,
+        &HostEnvironment::current(),
+        project.as_deref(),
+    ))
 }
 
 /// Describes the problems of a survey. Hidden programs share one warning, because they share their settings.
@@ -71,7 +79,9 @@ fn model_warning(model: &Model) -> Option<AgentWarning> {
          (Ollama may have only 4096 without OLLAMA_CONTEXT_LENGTH)"
     );
     model.is_window_unknown().then(|| AgentWarning {
-        configuration: Some(format!("[models.options.{name:?}]\ncontext-tokens = {tokens}\n")),
+        configuration: Some(format!(
+            "[models.options.{name:?}]\ncontext-tokens = {tokens}\n"
+        )),
         ..AgentWarning::new("model_window_unknown", message)
     })
 }
@@ -90,9 +100,13 @@ pub async fn check_model(
     let mut settings = config.models.clone();
     settings.retries = Some(0);
     settings.call_secs = std::num::NonZeroU32::new(TRIAL_CALL_SECS);
-    let models = Models::new(&settings, &config.net).map_err(|error| unavailable(error.to_string()))?;
-    let model = models.resolve(name).map_err(|error| unavailable(error.to_string()))?;
-    super::guards::require_prices(&config.agents, &model).map_err(|error| unavailable(error.to_string()))?;
+    let models =
+        Models::new(&settings, &config.net).map_err(|error| unavailable(error.to_string()))?;
+    let model = models
+        .resolve(name)
+        .map_err(|error| unavailable(error.to_string()))?;
+    super::guards::require_prices(&config.agents, &model)
+        .map_err(|error| unavailable(error.to_string()))?;
     if should_call {
         let text = "Reply with the word OK.".to_owned();
         let messages = [Arc::new(Message::User { text })];
@@ -113,11 +127,17 @@ pub async fn check_model(
 
 impl Agents {
     /// The problems of a new agent's model, and of its project's programs on this node.
-    pub(super) async fn check_environment(&self, caller: &Caller, project: Option<String>, model: &Model) -> Vec<AgentWarning> {
+    pub(super) async fn check_environment(
+        &self,
+        caller: &Caller,
+        project: Option<String>,
+        model: &Model,
+    ) -> Vec<AgentWarning> {
         let mut warnings = Vec::from_iter(model_warning(model));
         let config = Arc::clone(&self.0.config);
         if project.is_some() && (config.commands.is_none() || self.may_run_commands(caller)) {
-            let check = move || toolchain_warnings(survey_toolchains(&config, project.as_deref()).as_ref());
+            let check =
+                move || toolchain_warnings(survey_toolchains(&config, project.as_deref()).as_ref());
             warnings.extend(spawn_blocking(check).await.unwrap_or_default());
         }
         warnings

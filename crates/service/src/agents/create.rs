@@ -68,7 +68,10 @@ impl Agents {
         if let Some(project) = &new.project {
             self.0.projects.require(project).await?;
         }
-        for warning in self.check_environment(caller, new.project.clone(), &model).await {
+        for warning in self
+            .check_environment(caller, new.project.clone(), &model)
+            .await
+        {
             settings.warn(warning);
         }
         let (agents, caller) = (self.clone(), caller.clone());

@@ -33,14 +33,14 @@ fn check_cap<T: PartialOrd + std::fmt::Display>(
 
 /// Rejects a model whose cost cannot be capped.
 pub(super) fn require_prices(config: &AgentsConfig, model: &Model) -> Result<(), Error> {
-        if config.budget_usd_max.is_some() && !model.has_prices() {
-            let reason = format!(
-                "`budget-usd-max` in [agents] requires prices, and {} has none: use another model or configure them",
-                model.name()
-            );
-            return Err(Error::invalid("model", reason));
-        }
-        Ok(())
+    if config.budget_usd_max.is_some() && !model.has_prices() {
+        let reason = format!(
+            "`budget-usd-max` in [agents] requires prices, and {} has none: use another model or configure them",
+            model.name()
+        );
+        return Err(Error::invalid("model", reason));
+    }
+    Ok(())
 }
 
 impl Agents {
@@ -51,7 +51,7 @@ impl Agents {
         check_cap("turns", budget.turns, config.budget_turns_max)?;
         check_cap("tokens", budget.tokens, config.budget_tokens_max)?;
         check_cap("usd", budget.usd, config.budget_usd_max)?;
-require_prices(config, model)
+        require_prices(config, model)
     }
 
     /// Lowers a default budget, or one that was stored before the caps were set.

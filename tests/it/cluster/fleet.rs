@@ -84,6 +84,8 @@ impl Drop for Member {
 pub struct Fleet {
     /// Environment variables for all nodes. Nodes inherit none from the test process.
     pub environment: Vec<(&'static str, String)>,
+    /// The run slots of each node.
+    pub runs_max: usize,
     pub members: Vec<Member>,
     pub client: Client,
     pub wires: Option<NodeProxies>,
@@ -129,6 +131,7 @@ impl Fleet {
                 .build()
                 .expect("a client"),
             environment: Vec::new(),
+            runs_max: 8,
             wires: None,
             root,
         }
@@ -213,7 +216,12 @@ impl Fleet {
             .envs(self.environment.clone())
             .envs(member.environment.clone())
             .args(["--http-port", &member.http.to_string(), "--runs-ready", "1"])
-            .args(["--runs-max", "8", "--node-id", &member.name])
+            .args([
+                "--runs-max",
+                &self.runs_max.to_string(),
+                "--node-id",
+                &member.name,
+            ])
             .args(["--cluster-addr", &member.endpoint()])
             .args([
                 "--advertise-addr",

@@ -14,6 +14,7 @@ mod load;
 mod old_copy;
 mod operations;
 mod partitions;
+mod placement;
 mod recover;
 mod scaling;
 mod tags;

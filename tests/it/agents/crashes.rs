@@ -1,9 +1,12 @@
 //! An agent on three nodes that are killed during a model stream, during a command, and while it is idle.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use super::conversation::{follow, read_until};
-use super::{Api, FIX, call, fix, requests, text, write_shop};
+use super::git::{inside, shell};
+use super::{Api, FIX, call, fix, held, path_of, requests, text, write_shop};
 use crate::cluster::fleet::Fleet;
 use crate::support::stand_in::StandIn;
 use crate::support::wait_until;
@@ -19,6 +22,19 @@ async fn kill(fleet: &mut Fleet, name: &Value) -> (usize, Api) {
     (victim, api)
 }
 
+async fn start_fleet(model: &StandIn, projects: &Path) -> Fleet {
+    let mut fleet = Fleet::three_nodes_unstarted();
+    fleet.environment = model.env().into();
+    fleet.environment.extend([
+        ("PATH", std::env::var("PATH").expect("PATH is set")),
+        ("PROJECTS_PATH", projects.display().to_string()),
+        ("MCP_V8_VERIFY_STATES", "false".to_owned()),
+        ("MCP_V8_ALLOW_COMMANDS", "true".to_owned()),
+    ]);
+    fleet.start_all().await;
+    fleet
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_survives_the_loss_of_its_nodes() {
     if !crate::support::can_run_commands() {
@@ -26,11 +42,9 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
     }
     let projects = tempfile::tempdir().unwrap();
     write_shop(projects.path());
-    let mut held = fix();
-    held["faults"] = json!(["hold"]);
     let steps = [
         call("read", json!({"file_path": "total.sh"})),
-        held,
+        held(fix()),
         call(
             "bash",
             json!({"command": "touch scratch; echo begun; sleep 100"}),
@@ -40,15 +54,7 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
     ];
     let scripts = json!({"failing test": steps, "once more": [steps[3], {"text": "It passes."}]});
     let model = StandIn::start(scripts).await;
-    let mut fleet = Fleet::three_nodes_unstarted();
-    fleet.environment = model.env().into();
-    fleet.environment.extend([
-        ("PATH", std::env::var("PATH").unwrap()),
-        ("PROJECTS_PATH", projects.path().display().to_string()),
-        ("MCP_V8_VERIFY_STATES", "false".to_owned()),
-        ("MCP_V8_ALLOW_COMMANDS", "true".to_owned()),
-    ]);
-    fleet.start_all().await;
+    let mut fleet = start_fleet(&model, projects.path()).await;
     let api = Api(fleet.members[0].url(""));
     let request = json!({"prompt": "Make the failing test pass", "project": "shop"});
     let agent = api.start(request).await;
@@ -101,4 +107,61 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
     assert_eq!(requests(&model, "once more").await.len(), 2);
     fleet.start(victim).await;
     fleet.assert_same_state().await;
+}
+
+/// Creates a project with a virtual environment that has pip, and a wheel that is not installed.
+const PYTHON_PROJECT: &str = r"git init -q shop; cd shop; /usr/bin/python3 -m venv --without-pip .venv; echo .venv >.gitignore
+    cp /usr/share/python-wheels/pip-*.whl .venv/pip.whl
+    mkdir tax-1.dist-info; echo 'RATE = 19' >tax.py; cd tax-1.dist-info; touch RECORD
+    printf 'Metadata-Version: 2.1\nName: tax\nVersion: 1\n' >METADATA
+    printf 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n' >WHEEL; cd ..
+    python3 -m zipfile -c tax-1-py3-none-any.whl tax.py tax-1.dist-info; rm -r tax.py tax-1.dist-info
+    git add .; git commit -qm first";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_package_a_temporary_file_and_a_commit_survive_but_not_in_an_earlier_fork() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
+    if !Path::new("/usr/share/python-wheels").exists() {
+        crate::support::skip("the package python3-venv is not installed");
+        return;
+    }
+    let projects = tempfile::tempdir().unwrap();
+    shell(projects.path(), PYTHON_PROJECT).await;
+    let look = ".venv/bin/python -Bc 'import tax; print(tax.RATE)' 2>/dev/null || echo no package
+        cat /tmp/agent-plan 2>/dev/null || echo no file; git fsck && git log --format=%s";
+    let work = ".venv/bin/python .venv/pip.whl/pip install -q --no-index tax-*.whl && echo plan >/tmp/agent-plan &&
+        echo tax >requirements.txt && git add . && git commit -qm second";
+    let [look_step, work_step] =
+        [look, work].map(|command| call("bash", json!({"command": command})));
+    let model =
+        StandIn::start(json!({"install": [look_step, work_step, held(look_step.clone())]})).await;
+    let mut fleet = start_fleet(&model, projects.path()).await;
+    let api = Api(fleet.members[0].url(""));
+    let agent = api
+        .start(json!({"prompt": "install", "project": "shop"}))
+        .await;
+
+    model.control("/held?wait=1", json!({})).await;
+    let workspace = format!("/api/sessions/{}", text(&api.get(&agent).await["session"]));
+    let owner = api.get(&workspace).await["owner"].take();
+    let (_, api) = kill(&mut fleet, &owner).await;
+    // A command that is sent to the dead node may be reported as interrupted.
+    wait_until("the end of the node's lease", async || {
+        api.get(&workspace).await["owner"] != owner
+    })
+    .await;
+    model.control("/release", json!({})).await;
+    api.stopped(&agent, "idle").await;
+    let results = api.texts(&agent, "tool_result").await;
+    assert_eq!(results[2].trim(), "19\nplan\nsecond\nfirst", "{results:?}");
+
+    let fork = path_of(
+        &api.json(&format!("POST {agent}/fork"), json!({"turn": 1}))
+            .await,
+    );
+    let untouched = "no package\nno file\nfirst\n";
+    assert_eq!(inside(&api, &fork, look).await, untouched);
+    assert_eq!(shell(&projects.path().join("shop"), look).await, untouched);
 }

@@ -6,6 +6,7 @@ mod conversation;
 mod crashes;
 mod environments;
 mod file_tools;
+mod git;
 mod inputs;
 mod maintenance;
 mod projects;

@@ -295,6 +295,15 @@ async fn a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff() {
         json!([])
     );
 
+    let reset = format!(
+        "POST /api/sessions/{}/reset",
+        text(&api.get(&agent).await["session"])
+    );
+    assert_eq!(
+        api.refusal(&reset, json!({"commit": 1})).await,
+        "409 agent_state"
+    );
+
     // The note must not separate the pending question from its answer.
     api.send(&agent, "Go ahead").await;
     let turns = api.stopped(&agent, "idle").await["turns"].take();

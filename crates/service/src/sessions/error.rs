@@ -127,6 +127,11 @@ pub enum Error {
          transferred or deleted while the agent exists"
     )]
     HeldByAgent,
+    /// The reset would make an agent's diff revert the edits that a refresh brought.
+    #[error(
+        "an agent's workspace cannot be reset to a state before its last refresh: fork the agent at an earlier turn"
+    )]
+    BeforeRefresh,
     /// The session's run queue is full.
     #[error("{waiting_max} runs of this session are already waiting")]
     QueueFull {
@@ -322,7 +327,7 @@ impl CallerError for Error {
             Self::Moved => ErrorCode::SessionMoved,
             Self::Isolated | Self::LeaseExpired => ErrorCode::NoLeader,
             Self::TaskOver => ErrorCode::Cancelled,
-            Self::HeldByAgent => ErrorCode::AgentState,
+            Self::HeldByAgent | Self::BeforeRefresh => ErrorCode::AgentState,
             Self::MayHaveCalled => ErrorCode::OutcomeUnknown,
             Self::QueueFull { .. } => ErrorCode::QueueFull,
             Self::OverQuota(error) => error.code(),

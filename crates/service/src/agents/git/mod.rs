@@ -129,9 +129,6 @@ impl Agents {
         heap: Option<HeapId>,
         run: WorkspaceRun,
     ) -> Result<(Option<HeapId>, String), Error> {
-        if run.inputs.changes.is_empty() {
-            return Ok((heap, String::new()));
-        }
         let action = run.action;
         let failed = move |reason: &str| Error::Workspace {
             action,

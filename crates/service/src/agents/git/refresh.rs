@@ -183,6 +183,16 @@ impl Agents {
             return Ok(refreshed);
         }
 
+        // The base comes first, because the workspace cannot be reset to an older heap.
+        let run = WorkspaceRun {
+            action: ACTION,
+            inputs: plan.base.0,
+            script: None,
+        };
+        let (base, _) = self
+            .derive_heap(caller, &settings, workspace.base, run)
+            .await?;
+
         let (mut inputs, _references) = plan.workspace;
         if let Some((history, _)) = &mut plan.history.stored {
             inputs.changes.append(&mut history.changes);
@@ -199,14 +209,6 @@ impl Agents {
             .derive_heap(caller, &settings, workspace.head, run)
             .await?;
         refreshed.warnings.extend(output.lines().map(str::to_owned));
-        let run = WorkspaceRun {
-            action: ACTION,
-            inputs: plan.base.0,
-            script: None,
-        };
-        let (base, _) = self
-            .derive_heap(caller, &settings, workspace.base, run)
-            .await?;
 
         plan.applied.heap = head;
         let history = ApplyHistory::without_undo(plan.applied).encode();

@@ -30,6 +30,9 @@ impl Sessions {
         let (name, deadline) = (caller.name(name), caller.deadline());
         let record = self.record_of_name(&name, deadline).await?;
         let heap = self.heap_at(caller, &record, point).await?;
+        if !record.agent.is_empty() {
+            self.require_since_refresh(&record.agent, heap).await?;
+        }
         let mut engine_id = match heap {
             Some(heap) => self.commit_at(heap).await?.engine_id,
             None => Vec::new(),
@@ -47,6 +50,28 @@ impl Sessions {
         });
         let index = self.write(caller, reset, &name, heap, deadline).await?;
         self.info_after_write(&name, Some(index), deadline).await
+    }
+
+    async fn require_since_refresh(&self, agent: &str, heap: Option<HeapId>) -> Result<(), Error> {
+        let agent = self.inner.cluster.state().agent(agent).await?;
+        let agent = agent.filter(|agent| agent.base_heap != agent.history_heap);
+        let Some(base) = agent.and_then(|agent| HeapId::from_bytes(&agent.base_heap)) else {
+            return Ok(());
+        };
+        let base = self.commit_at(base).await?;
+        let target_ms = match heap {
+            Some(heap) => self.commit_at(heap).await?.committed_ms,
+            None => 0,
+        };
+        let is_template = base
+            .template
+            .as_ref()
+            .is_some_and(|template| template.heap_id == base.heap_id);
+        // A refresh commits the base outside any session, just before the workspace's new head.
+        if base.session_id.is_empty() && !is_template && target_ms < base.committed_ms {
+            return Err(Error::BeforeRefresh);
+        }
+        Ok(())
     }
 
     /// Renames a session.

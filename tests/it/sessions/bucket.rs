@@ -64,8 +64,13 @@ fn is_archived(metrics: &str) -> bool {
 async fn restores_sessions_from_bucket_alone() {
     let (_objects, server) = s3().await;
     let first = tempfile::tempdir().expect("a directory");
-    let node_1 = node(&server, first.path(), &[]).await;
+    // The bucket then has the first run in a history pack.
+    let config = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&config, "[history]\npack-after-secs = 1").expect("write the configuration");
+    let flags = ["--config", config.path().to_str().expect("UTF-8")];
+    let node_1 = node(&server, first.path(), &flags).await;
     run(&node_1, "counter", "globalThis.x = 41").await;
+    super::packing::wait_until_packed(&node_1, 1).await;
     let length = result_text(&node_1, "counter", LARGE).await;
     let (status, tag) = {
         let put = reqwest::Client::new().put(node_1.url("/api/tags/a"));

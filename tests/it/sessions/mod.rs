@@ -21,12 +21,14 @@ mod keys;
 mod mapped;
 pub mod mcp;
 mod mcp_replies;
+mod packing;
 mod persistence;
 #[path = "../../../crates/supervisor/src/session/tests/programs.rs"]
 pub mod programs;
 mod redeclaration;
 mod sqlite;
 mod transfer;
+mod trimming;
 pub mod twins;
 
 pub use cluster::exec_with_retries;

@@ -14,7 +14,7 @@ use super::engines::admin;
 use super::{delete, get, node_in, post, result_text, run};
 use crate::support::{Node, program, run as run_program, wait_until};
 
-async fn export(node: &Node, session: &str, query: &str) -> Vec<u8> {
+pub async fn export(node: &Node, session: &str, query: &str) -> Vec<u8> {
     let reply = node
         .get(&format!("/api/sessions/{session}/export{query}"))
         .await;
@@ -22,7 +22,7 @@ async fn export(node: &Node, session: &str, query: &str) -> Vec<u8> {
     reply.bytes().await.expect("a complete file").to_vec()
 }
 
-async fn import(node: &Node, session: &str, file: Vec<u8>) -> (StatusCode, Value) {
+pub async fn import(node: &Node, session: &str, file: Vec<u8>) -> (StatusCode, Value) {
     let request = Client::new().post(node.url(&format!("/api/sessions/{session}/import")));
     let reply = request.body(file).send().await.expect("a response");
     (reply.status(), reply.json().await.expect("JSON"))
@@ -69,7 +69,7 @@ fn without_its_first_commit(file: &[u8]) -> Vec<u8> {
                     sha256: encoder.sha256(),
                 }
             }
-            Record::Engine(_) | Record::Pack(_) | Record::Restrictions(_) => {}
+            Record::Engine(_) | Record::Pack(_) | Record::Restrictions(_) | Record::TrimmedRuns(_) => {}
         }
         let record = Some(record);
         forged.extend_from_slice(&encoder.record(&SessionFileRecord { record }));

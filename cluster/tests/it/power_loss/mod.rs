@@ -5,6 +5,7 @@
 //! `tests/power_loss/README.md` describes the library's model. The environment variables `POWER_LOSS_CRASHES` and
 //! `POWER_LOSS_SEED` set the number of crashes and the first seed.
 
+mod histories;
 mod journal;
 mod log_crash;
 mod log_model;

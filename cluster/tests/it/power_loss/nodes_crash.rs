@@ -17,6 +17,7 @@ use futures::future::{join_all, try_join_all};
 use tokio::runtime::Runtime;
 use tonic::service::Routes;
 
+use super::histories;
 use super::machine::VictimContext;
 use super::trial::{Subject, assert_fails_without_fdatasync, assert_survives};
 
@@ -149,7 +150,7 @@ async fn work(inside: &VictimContext) -> io::Result<()> {
             Ok(())
         }
     });
-    try_join_all(writers).await?;
+    tokio::try_join!(try_join_all(writers), Box::pin(histories::write(&nodes[0], &inside.desk)))?;
     join_all(nodes.iter().map(Cluster::shutdown)).await;
     Ok(())
 }
@@ -192,6 +193,8 @@ impl Subject for Nodes {
                 let state = node.linearizable(deadline).await;
                 let state =
                     state.map_err(|error| format!("cannot read from {:?}: {error:?}", node.name()))?;
+                let checked = histories::check(state, desk).await;
+                checked.map_err(|error| error.to_string())?;
                 for (name, allowed) in allowed(&story) {
                     let tag = state
                         .tag(&Name::from_stored(name))

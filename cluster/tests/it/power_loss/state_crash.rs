@@ -116,6 +116,7 @@ impl Subject for State {
                     "the rows after {next} entries differ from the reference"
                 ));
             }
+            crate::state::history::check(&found.reader).await;
             // The recovered state must keep working.
             found.apply(author.entries(next..next + 20)).await;
             right.apply(author.entries(next..next + 20)).await;

@@ -13,7 +13,7 @@ use super::commands::{
     create_session, decide, failure, finish, fire, hash, id, inbox_message, package, pin_import,
     record_apply, register, step, up,
 };
-use super::{agents, contributors, templates};
+use super::{agents, contributors, history, templates};
 use crate::rng::SeededRng;
 
 /// The log indexes at which the prelude claims a session and assigns tasks. They serve as fences.
@@ -25,6 +25,7 @@ const PROGRAM_ASSIGNED: u64 = 59;
 pub const APPROVALS_ASSIGNED: u64 = 68;
 pub const AGENT_ASSIGNED: u64 = 73;
 const AGENT_REASSIGNED: u64 = 88;
+pub const HISTORY_SESSION_CREATED: u64 = 103;
 /// The id of a task that is owned by `eve` instead of `admin`.
 const EVE_TASK_ID: &str = "task-of-eve";
 /// Number of recent proposals that remain unsettled and may be resent.
@@ -71,11 +72,12 @@ impl LogGenerator {
         };
         let level = match &kind {
             Kind::PinImport(_)
+            | Kind::ReserveWorkspace(_) | Kind::DiscardWorkspace(_) | Kind::PackHistory(_) | Kind::TrimHistory(_)
             | Kind::RecordApply(_)
             | Kind::AddContributors(_)
             | Kind::AcknowledgeNotifications(_)
             | Kind::HandOver(_) => 10,
-            Kind::CommitHeap(commit) if commit.contributors.is_some() => 10,
+            Kind::CommitHeap(commit) if commit.contributors.is_some() || commit.trimmed_runs > 0 => 10,
             Kind::AdvanceAgent(advance) if advance.notifies => 10,
             Kind::DecideApproval(decision) if decision.excludes_contributors => 10,
             Kind::PutTemplate(_) | Kind::DeleteTemplate(_) | Kind::MarkTemplateHeap(_) => 9,
@@ -148,7 +150,7 @@ fn membership() -> Membership {
 /// Returns commands of every kind, in a valid order. The first one is at log index 1.
 pub fn prelude() -> Vec<Kind> {
     let engine = || id(0);
-    vec![
+    let mut commands = vec![
         register(1),
         register(2),
         register(3),
@@ -407,7 +409,18 @@ pub fn prelude() -> Vec<Kind> {
             owner: "eve".to_owned(),
         }),
         contributors::decision(7, APPROVALS_ASSIGNED + 1, 1),
-    ]
+        Kind::ReserveWorkspace(proto::ReserveWorkspace {
+            name: "session-31".to_owned(),
+            node: 2,
+            incarnation: 1,
+        }),
+        Kind::CreateSession(create_session(31, 0)),
+        Kind::DiscardWorkspace(proto::DiscardWorkspace {
+            name: "session-31".to_owned(),
+        }),
+    ];
+    commands.extend(history::prelude_commands());
+    commands
 }
 
 fn notifying_checkpoint(checkpoint: u64, state: proto::AgentState) -> Kind {
@@ -425,7 +438,8 @@ fn random_command(draws: &mut SeededRng) -> Kind {
     let few = draws.below(6);
     let tag = format!("tag-{}", draws.below(40));
     let if_version = draws.once_in(4).then(|| draws.below(200));
-    match draws.below(40) {
+    match draws.below(50) {
+        40.. => history::random_command(draws),
         0 => register(node),
         1 => up(node, incarnation),
         2 => Kind::NodeDown(proto::NodeDown { node, incarnation }),

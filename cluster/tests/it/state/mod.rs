@@ -3,12 +3,13 @@
 mod agents;
 mod approvals;
 mod claims;
-mod commands;
+pub mod commands;
 mod compute;
 mod contributors;
 pub mod generator;
 mod golden;
 pub mod harness;
+pub mod history;
 mod levels;
 mod owners;
 mod packages;

@@ -12,7 +12,7 @@ use super::generator::{LogGenerator, prelude};
 use super::harness::StateHarness;
 
 /// Upper bound of the heap numbers used in generated logs.
-const HEAPS: u64 = 32;
+const HEAPS: u64 = 52;
 const ROWS_MAX: usize = 1000;
 
 /// Counts the references to each heap from commits, sessions, tags, tasks, agents and templates.
@@ -66,7 +66,8 @@ async fn recount_references(reader: &StateReader) -> BTreeMap<Vec<u8>, u64> {
     counts
 }
 
-async fn check(reader: &StateReader) -> u64 {
+pub async fn check(reader: &StateReader) -> u64 {
+    super::history::check(reader).await;
     let counts = recount_references(reader).await;
     let mut referred = 0;
     for heap in (0..HEAPS).map(id) {

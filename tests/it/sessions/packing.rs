@@ -64,7 +64,12 @@ async fn packed_history_serves_every_reader() {
     let (_, second) = node.exec(keyed.clone()).await;
     // One run has its code in a blob of its own, and one its delta.
     run(&node, "s", &format!("++n // {}", "x".repeat(20_000))).await;
-    run(&node, "s", "var big = Array.from({length: 50_000}, (_, i) => ({i})); ++n").await;
+    run(
+        &node,
+        "s",
+        "var big = Array.from({length: 50_000}, (_, i) => ({i})); ++n",
+    )
+    .await;
     run(&node, "s", "++n // confidential").await;
     let inline_log = log(&node, "s").await;
     let inline_file = export(&node, "s", "").await;
@@ -77,7 +82,12 @@ async fn packed_history_serves_every_reader() {
     let restored = root.path().join("restored");
     for arguments in [
         &["backup", "save", &backup][..],
-        &["backup", "restore", &backup, restored.to_str().expect("UTF-8")],
+        &[
+            "backup",
+            "restore",
+            &backup,
+            restored.to_str().expect("UTF-8"),
+        ],
     ] {
         let (code, _, errors) = admin(&directory, arguments).await;
         assert_eq!(code, Some(0), "{errors}");
@@ -90,13 +100,23 @@ async fn packed_history_serves_every_reader() {
         assert_eq!(replayed[field], second[field], "{replayed}");
     }
     assert_eq!(import(&copy, "imported", inline_file).await.0, 201);
-    let (_, branch) = copy.exec(json!({"heap": second["heap"], "code": "n"})).await;
+    let (_, branch) = copy
+        .exec(json!({"heap": second["heap"], "code": "n"}))
+        .await;
     assert_eq!(branch["result"], 2, "{branch}");
-    assert_eq!(post(&copy, "/api/sessions/s/reset", json!({"commit": 3})).await.0, 200);
+    assert_eq!(
+        post(&copy, "/api/sessions/s/reset", json!({"commit": 3}))
+            .await
+            .0,
+        200
+    );
     assert_eq!(result_text(&copy, "s", "n").await, "3");
     let migrate = ["session", "migrate", "s", "--force", "--url", &copy.url("")];
     let migrated = run_program(program().args(migrate)).await;
-    assert!(migrated.out.contains("4 runs, 0 differences"), "{migrated:?}");
+    assert!(
+        migrated.out.contains("4 runs, 0 differences"),
+        "{migrated:?}"
+    );
     drop(copy);
 
     // A deleted session loses its processes, and its runs leave the pack that a fork still uses.

@@ -69,7 +69,10 @@ fn without_its_first_commit(file: &[u8]) -> Vec<u8> {
                     sha256: encoder.sha256(),
                 }
             }
-            Record::Engine(_) | Record::Pack(_) | Record::Restrictions(_) | Record::TrimmedRuns(_) => {}
+            Record::Engine(_)
+            | Record::Pack(_)
+            | Record::Restrictions(_)
+            | Record::TrimmedRuns(_) => {}
         }
         let record = Some(record);
         forged.extend_from_slice(&encoder.record(&SessionFileRecord { record }));

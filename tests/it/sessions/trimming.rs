@@ -40,7 +40,9 @@ async fn limit_spares_what_others_need() {
     let client = Person::at(node.url(""));
 
     let tagged = increment(&node, "main", 1).await.remove(0);
-    client.succeeds("PUT /api/tags/early", json!({"heap": tagged})).await;
+    client
+        .succeeds("PUT /api/tags/early", json!({"heap": tagged}))
+        .await;
     let released = run(&node, "main", WRITE_FILE).await["heap"].take();
     increment(&node, "main", 3).await;
     let fork = json!({"name": "fork", "from": "main", "commit": 4});
@@ -53,48 +55,96 @@ async fn limit_spares_what_others_need() {
     increment(&node, "keyed", 3).await;
 
     let source = increment(&node, "source", 3).await.remove(2);
-    client.succeeds("PUT /api/templates/captured", json!({"heap": source})).await;
+    client
+        .succeeds("PUT /api/templates/captured", json!({"heap": source}))
+        .await;
     templates::put(&client, "base", "globalThis.n = 100").await;
-    client.succeeds("POST /api/sessions", json!({"name": "templated", "template": "base"})).await;
+    client
+        .succeeds(
+            "POST /api/sessions",
+            json!({"name": "templated", "template": "base"}),
+        )
+        .await;
     increment(&node, "templated", 4).await;
-    assert!(super::delete(&node, "/api/templates/base").await.is_success());
+    assert!(
+        super::delete(&node, "/api/templates/base")
+            .await
+            .is_success()
+    );
 
     increment(&node, "program", 3).await;
     let code = "for (let i = 0; i < 3; i++) { console.log('step', i); await sleep('1s') }";
-    let task = client.succeeds("POST /api/tasks", json!({"session": "program", "code": code})).await;
+    let task = client
+        .succeeds(
+            "POST /api/tasks",
+            json!({"session": "program", "code": code}),
+        )
+        .await;
     let task = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
-    wait_until("the task", async || get(&node, &task).await.1["status"] == "succeeded").await;
+    wait_until("the task", async || {
+        get(&node, &task).await.1["status"] == "succeeded"
+    })
+    .await;
     let steps = get(&node, &format!("{task}/steps")).await;
-    assert!(steps.1["steps"].as_array().map(Vec::len) > Some(2), "{steps:?}");
+    assert!(
+        steps.1["steps"].as_array().map(Vec::len) > Some(2),
+        "{steps:?}"
+    );
     kill(node).await;
 
     // Sessions are trimmed in the order of their names.
     let node = node_with(&directory, &format!("{EAGER}\nruns-max = 2")).await;
     wait_for_length(&node, "templated", 2).await;
     assert_eq!(admin(&directory, &["reclaim"]).await.0, Some(0));
-    assert_eq!(log(&node, "main").await, main_log[..3], "the fork needs run 3");
+    assert_eq!(
+        log(&node, "main").await,
+        main_log[..3],
+        "the fork needs run 3"
+    );
     assert_eq!(log(&node, "fork").await, main_log[1..3]);
     assert_eq!(log(&node, "keyed").await.len(), 4);
     assert_eq!(log(&node, "source").await.len(), 3);
-    assert_ne!(log(&node, "program").await.pop().expect("a run")["number"], 1);
+    assert_ne!(
+        log(&node, "program").await.pop().expect("a run")["number"],
+        1
+    );
     assert_eq!(get(&node, &format!("{task}/steps")).await, steps);
     let (_, replayed) = node.exec(keyed).await;
     for field in ["heap", "parent", "result"] {
         assert_eq!(replayed[field], first_reply[field], "{replayed}");
     }
-    assert_eq!(node.exec(json!({"heap": tagged, "code": "n"})).await.1["result"], 1);
-    assert_eq!(node.exec(json!({"heap": released, "code": "n"})).await.0, 404);
+    assert_eq!(
+        node.exec(json!({"heap": tagged, "code": "n"})).await.1["result"],
+        1
+    );
+    assert_eq!(
+        node.exec(json!({"heap": released, "code": "n"})).await.0,
+        404
+    );
     let (status, refused) = post(&node, "/api/sessions/main/reset", json!({"commit": 2})).await;
-    assert!(status == 404 && refused.to_string().contains("before run 3"), "{refused}");
+    assert!(
+        status == 404 && refused.to_string().contains("before run 3"),
+        "{refused}"
+    );
 
     let other = node_with(&root.path().join("other"), "").await;
     for (session, code, expected) in [("main", READ_FILE, "'7:4'"), ("templated", "n", "104")] {
         let (status, imported) = import(&other, session, export(&node, session, "").await).await;
         assert!(status == 201 && imported["commits"] == 5, "{imported}");
         for node in [&node, &other] {
-            let migrate = ["session", "migrate", session, "--force", "--url", &node.url("")];
+            let migrate = [
+                "session",
+                "migrate",
+                session,
+                "--force",
+                "--url",
+                &node.url(""),
+            ];
             let refused = run_program(program().args(migrate)).await;
-            assert!(refused.code != Some(0) && refused.err.contains("trimmed"), "{refused:?}");
+            assert!(
+                refused.code != Some(0) && refused.err.contains("trimmed"),
+                "{refused:?}"
+            );
             assert_eq!(result_text(node, session, code).await, expected);
         }
     }

@@ -19,7 +19,9 @@ const JOURNAL: &str = "histories";
 
 /// Commits a command and returns its log index.
 async fn propose(node: &Cluster, kind: Kind) -> io::Result<u64> {
-    let committed = node.propose(kind, Writer::default(), Instant::now() + TIMEOUT).await;
+    let committed = node
+        .propose(kind, Writer::default(), Instant::now() + TIMEOUT)
+        .await;
     let committed = committed.map_err(io::Error::other)?;
     match committed.reply.outcome {
         Some(Outcome::Refused(refused)) => Err(io::Error::other(format!("{refused:?}"))),
@@ -28,7 +30,10 @@ async fn propose(node: &Cluster, kind: Kind) -> io::Result<u64> {
 }
 
 pub async fn write(node: &Cluster, desk: &Path) -> io::Result<()> {
-    let mut journal = File::options().create(true).append(true).open(desk.join(JOURNAL))?;
+    let mut journal = File::options()
+        .create(true)
+        .append(true)
+        .open(desk.join(JOURNAL))?;
     let engine = proto::PutEngine {
         id: id(0),
         v8_version: "15.2".to_owned(),
@@ -95,7 +100,9 @@ pub async fn check(state: &StateReader, desk: &Path) -> io::Result<()> {
             _ => true,
         };
         if !(has_payload && has_base && is_present) {
-            return Err(io::Error::other(format!("{heap} was {event}, but is {commit:?}")));
+            return Err(io::Error::other(format!(
+                "{heap} was {event}, but is {commit:?}"
+            )));
         }
     }
     Ok(())

@@ -150,7 +150,10 @@ async fn work(inside: &VictimContext) -> io::Result<()> {
             Ok(())
         }
     });
-    tokio::try_join!(try_join_all(writers), Box::pin(histories::write(&nodes[0], &inside.desk)))?;
+    tokio::try_join!(
+        try_join_all(writers),
+        Box::pin(histories::write(&nodes[0], &inside.desk))
+    )?;
     join_all(nodes.iter().map(Cluster::shutdown)).await;
     Ok(())
 }

@@ -72,12 +72,19 @@ impl LogGenerator {
         };
         let level = match &kind {
             Kind::PinImport(_)
-            | Kind::ReserveWorkspace(_) | Kind::DiscardWorkspace(_) | Kind::PackHistory(_) | Kind::TrimHistory(_)
+            | Kind::ReserveWorkspace(_)
+            | Kind::DiscardWorkspace(_)
+            | Kind::PackHistory(_)
+            | Kind::TrimHistory(_)
             | Kind::RecordApply(_)
             | Kind::AddContributors(_)
             | Kind::AcknowledgeNotifications(_)
             | Kind::HandOver(_) => 10,
-            Kind::CommitHeap(commit) if commit.contributors.is_some() || commit.trimmed_runs > 0 => 10,
+            Kind::CommitHeap(commit)
+                if commit.contributors.is_some() || commit.trimmed_runs > 0 =>
+            {
+                10
+            }
             Kind::AdvanceAgent(advance) if advance.notifies => 10,
             Kind::DecideApproval(decision) if decision.excludes_contributors => 10,
             Kind::PutTemplate(_) | Kind::DeleteTemplate(_) | Kind::MarkTemplateHeap(_) => 9,

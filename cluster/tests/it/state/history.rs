@@ -110,7 +110,11 @@ pub fn random_command(draws: &mut SeededRng) -> Kind {
     let blob = BLOBS.start + draws.below(4);
     match draws.below(16) {
         0 => put_blob(blob),
-        1 | 2 => pack(blob, &[heap, parent_of(heap)], Some(BLOBS.start + draws.below(4))),
+        1 | 2 => pack(
+            blob,
+            &[heap, parent_of(heap)],
+            Some(BLOBS.start + draws.below(4)),
+        ),
         3 | 4 => image(id(heap)),
         5 | 6 => trim(heap, HISTORY_SESSION_CREATED),
         7 => collect(1 + draws.below(3) as u32, u64::MAX),
@@ -144,7 +148,10 @@ pub async fn check(reader: &StateReader) {
         while ancestors.insert(next.clone()) {
             next = commit_of(&next).await.expect("an ancestor").parent;
         }
-        assert!(next.is_empty() && ancestors.contains(commit.template_heap()), "{commit:?}");
+        assert!(
+            next.is_empty() && ancestors.contains(commit.template_heap()),
+            "{commit:?}"
+        );
         stored_bytes += commit.stored_bytes;
         referenced.extend(image.map(|image| image.blob));
         referenced.extend(commit.packs);
@@ -162,12 +169,18 @@ pub async fn check(reader: &StateReader) {
 async fn after_prelude() -> (tempfile::TempDir, StateHarness) {
     let directory = tempfile::tempdir().expect("create a temporary directory");
     let mut state = StateHarness::open(directory.path()).expect("open the state");
-    state.apply(LogGenerator { seed: 1 }.entries(0..prelude().len() as u64 + 1)).await;
+    state
+        .apply(LogGenerator { seed: 1 }.entries(0..prelude().len() as u64 + 1))
+        .await;
     (directory, state)
 }
 
 async fn apply(state: &mut StateHarness, kind: Kind) {
-    let owner = if matches!(kind, Kind::CommitHeap(_)) { OWNER } else { "" };
+    let owner = if matches!(kind, Kind::CommitHeap(_)) {
+        OWNER
+    } else {
+        ""
+    };
     let command = proto::Command {
         level: HISTORY_PACKS,
         owner: owner.to_owned(),
@@ -188,7 +201,10 @@ async fn stale_packs_and_trims_lose_nothing() {
     let commit = async |heap| reader.commit(&id(heap)).await.unwrap();
     let first = commit(42).await.unwrap();
     assert_eq!((first.number, first.trimmed_runs), (5, 4));
-    assert_eq!((first.run_parent(), &first.packs[..]), (&id(41)[..], &[hash(41)][..]));
+    assert_eq!(
+        (first.run_parent(), &first.packs[..]),
+        (&id(41)[..], &[hash(41)][..])
+    );
     assert!(first.contributors.unwrap().contains("author"));
     assert_eq!(commit(40).await, None, "one command collects a chain");
     assert_eq!(reader.sparse_packs(&[], 9).await.unwrap(), [hash(42)]);
@@ -199,14 +215,20 @@ async fn stale_packs_and_trims_lose_nothing() {
         ("the blob is not durable", pack(43, &[43], None)),
         ("there is no image", trim(43, HISTORY_SESSION_CREATED)),
         ("the trim is repeated", trim(42, HISTORY_SESSION_CREATED)),
-        ("the commit is repeated", Kind::CommitHeap(inline_commit(42))),
+        (
+            "the commit is repeated",
+            Kind::CommitHeap(inline_commit(42)),
+        ),
     ] {
         apply(&mut state, refused).await;
         assert_eq!(state.hash(), before, "{why}");
     }
     apply(&mut state, image(id(43))).await;
     apply(&mut state, trim(43, HISTORY_SESSION_CREATED - 1)).await;
-    assert!(!commit(43).await.unwrap().is_trimmed(), "the fence is stale");
+    assert!(
+        !commit(43).await.unwrap().is_trimmed(),
+        "the fence is stale"
+    );
 
     // A former leader's pack names a collected commit and one that is packed already.
     let usage = reader.owner(OWNER).await.unwrap();

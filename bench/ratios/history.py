@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+"""Measures what a session's history adds to the replicated state, and the rate of runs beside an older build.
+
+Fails if the state grows by more than 300 bytes a run, or if a session has lost a run after a restart.
+"""
+
+import argparse
+import contextlib
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness import TARGET, Client, listening_address, running, wait_for
+
+SCRIPT = """const rows = Array.from({length: 100}, (_, id) => ({id, name: `row ${id}`, score: Math.random()}));
+rows.sort((a, b) => a.score - b.score);
+globalThis.count = (globalThis.count ?? 0) + 1"""
+SESSIONS = [f"s{number}" for number in range(4)]
+STATE_BYTES_PER_RUN_MAX = 300
+ROUNDS = 10
+# The baseline stores every delta, so it runs only this many per session and round.
+COMPARED_RUNS_MAX = 250
+PACK_TIMEOUT_SECS = 300
+
+
+@dataclass
+class Node:
+    program: Path
+    directory: Path
+    address: str
+
+    def rate(self, runs_per_session: int) -> float:
+        def client(session: str) -> None:
+            connection = Client(self.address)
+            for _ in range(runs_per_session):
+                connection.run(SCRIPT, session=session)
+
+        started = time.monotonic()
+        with ThreadPoolExecutor(len(SESSIONS)) as pool:
+            list(pool.map(client, SESSIONS))
+        return runs_per_session * len(SESSIONS) / (time.monotonic() - started)
+
+    def packed_runs(self) -> int:
+        connection = Client(self.address)
+        connection.request("GET", "/metrics")
+        lines = connection.getresponse().read().decode().splitlines()
+        return next(int(line.split()[1]) for line in lines if line.startswith("mcp_v8_history_packed_runs_total"))
+
+    def disk_mb(self, name: str) -> int:
+        # du fails if a temporary file disappears, but still prints the total.
+        return int(subprocess.run(["du", "-sm", self.directory / name], capture_output=True, check=False).stdout.split()[0])
+
+    def state_bytes(self) -> int:
+        """Returns the size of a snapshot, which has the keys and values of all rows."""
+        command = [str(self.program), "admin", "--directory-path", str(self.directory), "--timeout-secs", "600", "snapshot"]
+        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+        return max(file.stat().st_size for file in (self.directory / "snapshots").iterdir())
+
+
+@contextlib.contextmanager
+def start(program: Path, directory: Path, config: str = "") -> Iterator[Node]:
+    file = directory.with_suffix(".toml")
+    file.write_text(config)
+    with running(program, "--http-port", "0", "--verify-states=false", "--config", file, "--directory-path", directory) as lines:
+        address = listening_address(lines)
+        wait_for(address, "/api/sessions")
+        yield Node(program, directory, address)
+
+
+def fill(current: Node, baseline: Node, runs_per_round: int) -> None:
+    compared = min(runs_per_round, COMPARED_RUNS_MAX)
+    print("| Runs | `state/`, MiB | `blobs/`, MiB | Runs/s | Baseline: runs | `state/`, MiB | Runs/s |")
+    print("|---:|---:|---:|---:|---:|---:|---:|")
+    ratios = []
+    for number in range(1, ROUNDS + 1):
+        current.rate(runs_per_round - compared)
+        order = (current, baseline) if number % 2 else (baseline, current)
+        rates = {node.address: node.rate(compared) for node in order}
+        ratios.append(rates[current.address] / rates[baseline.address])
+        cells = [number * runs_per_round * len(SESSIONS), current.disk_mb("state"), current.disk_mb("blobs"), rates[current.address]]
+        cells += [number * compared * len(SESSIONS), baseline.disk_mb("state"), rates[baseline.address]]
+        print("|", " | ".join(f"{cell:,.0f}" for cell in cells), "|", flush=True)
+    print(f"\n* Rate relative to the baseline: {statistics.median(ratios):.2f} (rounds: {min(ratios):.2f} to {max(ratios):.2f})")
+    print(f"* State of the baseline: {baseline.state_bytes() / (ROUNDS * compared * len(SESSIONS)):,.0f} bytes a run")
+
+
+def measure(program: Path, baseline_program: Path, work: Path, runs_per_round: int) -> None:
+    runs = ROUNDS * runs_per_round * len(SESSIONS)
+    with start(program, work / "current") as current, start(baseline_program, work / "baseline") as baseline:
+        fill(current, baseline, runs_per_round)
+        print(f"* State right after the load: {current.state_bytes() / runs:,.0f} bytes a run")
+        unpacked = runs - current.packed_runs()
+    # This setting saves waiting five minutes for the last runs.
+    with start(program, work / "current", "[history]\npack-after-secs = 1") as current:
+        deadline = time.monotonic() + PACK_TIMEOUT_SECS
+        while current.packed_runs() < unpacked:
+            if time.monotonic() > deadline:
+                sys.exit(f"the last {unpacked} runs were not packed")
+            time.sleep(0.5)
+        bytes_per_run = current.state_bytes() / runs
+        print(f"* State with the last {unpacked} runs packed: {bytes_per_run:,.0f} bytes a run")
+        counts = [Client(current.address).run("count", session=session)["result"] for session in SESSIONS]
+    if sum(counts) != runs:
+        sys.exit(f"the sessions counted {counts} runs instead of {runs}")
+    if bytes_per_run > STATE_BYTES_PER_RUN_MAX:
+        sys.exit(f"the state has more than {STATE_BYTES_PER_RUN_MAX} bytes a run")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", type=Path)
+    parser.add_argument("baseline", type=Path)
+    parser.add_argument("--runs", type=int, default=200_000)
+    parser.add_argument("--work", type=Path, default=TARGET, help="a directory with 20 KB of free space per run")
+    options = parser.parse_args()
+    runs_per_round = max(1, options.runs // (ROUNDS * len(SESSIONS)))
+    with tempfile.TemporaryDirectory(dir=options.work) as work:
+        measure(options.program.resolve(), options.baseline.resolve(), Path(work).resolve(), runs_per_round)
+
+
+if __name__ == "__main__":
+    main()

@@ -291,6 +291,13 @@ impl WarmPool {
         live.update_memory_usage();
     }
 
+    /// Locks the state of the session that was last seen under `name`, unless it is in use.
+    pub fn lock_if_idle(&self, name: &str) -> Option<OwnedMutexGuard<SlotState>> {
+        let id = self.id(name)?;
+        let state = Arc::clone(&self.slots().get(&id)?.state);
+        state.try_lock_owned().ok()
+    }
+
     /// Takes the warm process of a heap that belongs to no session.
     pub fn take_branch(&self, heap: &HeapId) -> Option<WarmProcess> {
         self.branches().remove(heap).map(|(_, live)| live)

@@ -105,6 +105,36 @@ enum Source {
 }
 
 impl Entry {
+    /// A directory whose metadata is unknown.
+    pub(crate) fn directory(name: String) -> Self {
+        Self {
+            name,
+            kind: EntryKind::Directory,
+            mode: 0,
+            target: None,
+            bytes: 0,
+            modified_ms: 0,
+            tag: ContentTag::default(),
+            packed: Vec::new(),
+            pieces: Vec::new(),
+        }
+    }
+
+    /// A file that is one range of a pack, and whose metadata is unknown.
+    pub(crate) fn in_pack(name: String, bytes: u64, pack: BlobId, offset: usize) -> Self {
+        Self {
+            kind: EntryKind::File,
+            bytes,
+            packed: vec![Extent {
+                start: 0,
+                end: bytes,
+                pack,
+                offset,
+            }],
+            ..Self::directory(name)
+        }
+    }
+
     /// Whether two files are stored identically, which proves that their contents are equal without reading them.
     pub fn is_stored_like(&self, other: &Self) -> bool {
         self.bytes == other.bytes && self.packed == other.packed && self.pieces == other.pieces

@@ -222,13 +222,13 @@ impl Session {
             timeout: COLLECTION_TIMEOUT,
             ..Collection::default()
         };
-        let ran = self.run_once(&frame, &limits, &mut collection, outside, &cancel);
+        let ran = self.run_once(&frame, &limits, &mut collection, outside, &cancel, true);
         let (mut ended, mut successor) = ran.await?;
         let may_repeat = !cancel.is_cancelled() && !outside.called_out();
         if successor.is_err() && collection.has_begun && may_repeat {
             run::keep_garbage(&mut frame);
             let cpu = ended.cpu;
-            let ran = self.run_once(&frame, &limits, &mut collection, outside, &cancel);
+            let ran = self.run_once(&frame, &limits, &mut collection, outside, &cancel, true);
             (ended, successor) = ran.await?;
             ended.cpu += cpu;
         }
@@ -239,6 +239,35 @@ impl Session {
         })
     }
 
+    /// Runs a request in a fork and discards its changes, without the cost of collecting garbage and capturing them.
+    ///
+    /// # Errors
+    /// No fork was available. The code has not run.
+    #[boxed]
+    pub async fn inspect(&mut self, request: RunRequest) -> Result<FinishedRun, SessionError> {
+        let limits = request.limits;
+        let mut frame = run::frame(request);
+        if let Some(worker_protocol::to_worker::Frame::Run(run)) = &mut frame.frame {
+            run.keep_garbage = true;
+        }
+        let mut collection = Collection {
+            timeout: COLLECTION_TIMEOUT,
+            ..Collection::default()
+        };
+        let cancel = CancellationToken::new();
+        let (ended, _) = self
+            .run_once(
+                &frame,
+                &limits,
+                &mut collection,
+                &crate::NullHost,
+                &cancel,
+                false,
+            )
+            .await?;
+        Ok(ended)
+    }
+
     async fn run_once(
         &mut self,
         frame: &ToWorker,
@@ -246,6 +275,7 @@ impl Session {
         collection: &mut Collection,
         outside: &dyn RunHost,
         cancel: &CancellationToken,
+        may_commit: bool,
     ) -> Result<(FinishedRun, Result<Successor, CommitRefusal>), SessionError> {
         // Wait for the fork of an aborted run. Until it is ready it is untracked, and would look unauthorized.
         if let Some(undecided) = self.undecided.take() {
@@ -297,7 +327,7 @@ impl Session {
             cpu,
         };
         let mut successor = match &ended.outcome {
-            Outcome::Done(done) if run::should_commit(frame, done) => {
+            Outcome::Done(done) if may_commit && run::should_commit(frame, done) => {
                 self.capture(ready, limits.memory_bytes_max, share).await
             }
             _ => {

@@ -118,7 +118,7 @@ impl Files {
         let permit = Arc::clone(&self.views).acquire_owned().await;
         let (engine, heap) = Box::pin(self.sessions()?.engine_and_head(caller, session)).await?;
         Ok(FileView {
-            tree: SessionTree::new(self.clone(), engine, heap, cancel),
+            tree: SessionTree::new(self.clone(), caller.name(session), engine, heap, cancel),
             mounts: MountedFiles {
                 workspaces: self.workspaces().clone(),
                 access,

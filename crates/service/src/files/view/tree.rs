@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cluster::names::Name;
 use futures::TryStreamExt as _;
 use serde::Deserialize;
 use serde_json::json;
+use storage::BlobId;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use worker_protocol::Packing;
@@ -14,10 +16,51 @@ use worker_protocol::Packing;
 use super::{Directory, Inode, ViewError, below, join};
 use crate::files::{Error, Files};
 use crate::sessions::HeapId;
-use crate::workspace::{Entry, EntryKind, Failure, FileLookup, Refusal};
+use crate::workspace::{Entry, EntryKind, Failure, Refusal};
 
 /// Maximum number of a path's ancestors that are listed in one query.
 const ANCESTORS_MAX: usize = 16;
+
+/// A [`crate::workspace::FileLookup`] in which engines after 0.3.0 abbreviate most files.
+#[derive(Deserialize)]
+struct Listing {
+    itself: Entry,
+    below: Vec<Entry>,
+    #[serde(default)]
+    brief: BriefEntries,
+}
+
+/// The directories, and the files that are one range of a pack.
+#[derive(Default, Deserialize)]
+struct BriefEntries {
+    directories: Vec<String>,
+    files: Vec<String>,
+    /// Each file's size, position in `packs`, and offset.
+    ranges: Vec<usize>,
+    packs: Vec<BlobId>,
+}
+
+impl Listing {
+    fn into_entries(self) -> impl Iterator<Item = Entry> {
+        let BriefEntries {
+            directories,
+            files,
+            ranges,
+            packs,
+        } = self.brief;
+        let mut numbers = ranges.into_iter();
+        let files = files.into_iter().map_while(move |name| {
+            let bytes = numbers.next()? as u64;
+            let pack = *packs.get(numbers.next()?)?;
+            Some(Entry::in_pack(name, bytes, pack, numbers.next()?))
+        });
+        directories
+            .into_iter()
+            .map(Entry::directory)
+            .chain(self.below)
+            .chain(files)
+    }
+}
 
 #[derive(Deserialize)]
 struct LookupFailure {
@@ -34,6 +77,7 @@ struct Depth<'a> {
 
 pub(super) struct SessionTree {
     files: Files,
+    session: Name,
     engine: Vec<u8>,
     heap: Option<HeapId>,
     runtime: Handle,
@@ -48,12 +92,14 @@ pub(super) struct SessionTree {
 impl SessionTree {
     pub fn new(
         files: Files,
+        session: Name,
         engine: Vec<u8>,
         heap: Option<HeapId>,
         cancel: CancellationToken,
     ) -> Self {
         Self {
             files,
+            session,
             engine,
             heap,
             runtime: Handle::current(),
@@ -132,14 +178,14 @@ impl SessionTree {
 
     /// Caches every path that the worker finds. Fails if it does not find all of them.
     fn load(&mut self, paths: &[&str], depth: Depth<'_>) -> Result<(), ViewError> {
-        let lookups: Vec<Result<FileLookup, LookupFailure>> =
+        let lookups: Vec<Result<Listing, LookupFailure>> =
             serde_json::from_str(&self.query(paths, depth)?)
                 .map_err(|_| Error::from(Refusal::NoFiles))?;
         let mut result = Ok(());
         for (path, lookup) in paths.iter().zip(lookups) {
             match lookup {
                 Ok(found) if found.itself.kind == EntryKind::Directory => {
-                    self.add_directory(path, found.below, depth)
+                    self.add_directory(path, found, depth)
                 }
                 Ok(found) => drop(self.located.insert((*path).to_owned(), found.itself)),
                 Err(failure) => result = Err(Failure::new("EIO", failure.why).into()),
@@ -149,12 +195,13 @@ impl SessionTree {
     }
 
     fn query(&self, paths: &[&str], depth: Depth<'_>) -> Result<String, ViewError> {
-        // Every engine resolves these paths against /workspace. Those up to 0.3.0 ignore `skip`.
+        // Every engine resolves these paths against /workspace. Those up to 0.3.0 ignore `brief` and `skip`.
         let relative: Vec<_> = paths.iter().map(|path| format!("..{path}")).collect();
         let query = json!({
             "paths": relative,
             "deep": depth.is_recursive,
             "all_contents": depth.with_contents,
+            "brief": true,
             "skip": depth.skipped,
         });
         let (inspection, mut settings) = self.files.inspection(query.to_string());
@@ -166,12 +213,20 @@ impl SessionTree {
         let sessions = self.files.sessions()?.clone();
         let engine = self.engine.clone();
         let heap = self.heap;
+        let session = self.session.clone();
         if self.cancel.is_cancelled() {
             return Err(ViewError::Cancelled);
         }
         // The task ends by the inspection's time limit, and returns its process even if the view is cancelled.
         let task = self.runtime.spawn(async move {
-            Box::pin(sessions.inspect_at(Some(&engine[..]), heap, inspection, Some(settings))).await
+            Box::pin(sessions.inspect_borrowing(
+                Some(&session),
+                Some(&engine[..]),
+                heap,
+                inspection,
+                Some(settings),
+            ))
+            .await
         });
         let Some(Ok(done)) = self.runtime.block_on(self.cancel.run_until_cancelled(task)) else {
             return Err(ViewError::Cancelled);
@@ -183,9 +238,12 @@ impl SessionTree {
     }
 
     /// Caches a listing in which each directory precedes its entries.
-    fn add_directory(&mut self, top: &str, entries: Vec<Entry>, depth: Depth<'_>) {
+    fn add_directory(&mut self, top: &str, listing: Listing, depth: Depth<'_>) {
         let mut directories = HashMap::from([(String::new(), BTreeMap::new())]);
-        for entry in entries {
+        if depth.with_contents {
+            self.located.reserve(listing.brief.files.len());
+        }
+        for entry in listing.into_entries() {
             let (parent, name) = entry.name.rsplit_once('/').unwrap_or(("", &entry.name));
             // The worker is not trusted to report valid names.
             let Some(siblings) = directories

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use cluster::names::Name;
 use common::caller::Caller;
-use tokio_util::sync::CancellationToken;
 use worker_protocol::{Done, RunFileSettings};
 
 use crate::sessions::{Error, HeapId, Inner, Sessions};
 use supervisor::session::SessionError;
-use supervisor::{EngineId, Language, NullHost, Outcome, RunAction, RunLimits, RunRequest};
+use supervisor::{EngineId, Language, Outcome, RunAction, RunLimits, RunRequest};
 
 /// Maximum number of concurrent inspections. Each needs a process in addition to those of admitted runs.
 pub(in crate::sessions) const INSPECTIONS_MAX: usize = 2;
@@ -83,6 +83,20 @@ impl Sessions {
         look: HeapInspection,
         files: Option<RunFileSettings>,
     ) -> Result<Done, Error> {
+        self.inspect_borrowing(None, engine, heap, look, files)
+            .await
+    }
+
+    /// Like [`Self::inspect_at`], but saves a restore if the session `lender` has an idle process of that heap on this
+    /// node. The session's runs wait meanwhile.
+    pub(crate) async fn inspect_borrowing(
+        &self,
+        lender: Option<&Name>,
+        engine: Option<&[u8]>,
+        heap: Option<HeapId>,
+        look: HeapInspection,
+        files: Option<RunFileSettings>,
+    ) -> Result<Done, Error> {
         let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.inner.looks.acquire()).await;
         let _permit = permit.map_err(|_| Error::QueueFull {
             waiting_max: INSPECTIONS_MAX,
@@ -99,7 +113,10 @@ impl Sessions {
             program: None,
             files,
         };
-        let (_, outcome) = self.inner.inspect_heap(engine, heap, request).await?;
+        let outcome = match Box::pin(self.inner.run_borrowed(lender, heap, &request)).await {
+            Some(outcome) => outcome,
+            None => self.inner.inspect_heap(engine, heap, request).await?.1,
+        };
         match outcome {
             Outcome::Done(done) => Ok(done),
             outcome => Err(Error::Unavailable {
@@ -110,6 +127,22 @@ impl Sessions {
 }
 
 impl Inner {
+    async fn run_borrowed(
+        &self,
+        lender: Option<&Name>,
+        heap: Option<HeapId>,
+        request: &RunRequest,
+    ) -> Option<Outcome> {
+        let mut state = self.warm.lock_if_idle(lender?.as_stored())?;
+        let live = state
+            .live
+            .as_mut()
+            .filter(|live| heap == Some(HeapId(live.session.state().0)))?;
+        let mut request = request.clone();
+        request.limits = self.limits_in(live, request.limits);
+        Some(live.session.inspect(request).await.ok()?.outcome)
+    }
+
     /// Runs a request in a heap and discards the changes. Returns the heap's engine and the outcome.
     pub(in crate::sessions) async fn inspect_heap(
         &self,
@@ -144,22 +177,15 @@ impl Inner {
         };
         self.sync_with_template(&mut live).await?;
         request.limits = self.limits_in(&live, request.limits);
-        let mut attempt = live
-            .session
-            .run(request.clone(), &NullHost, CancellationToken::new())
-            .await;
+        let mut attempt = live.session.inspect(request.clone()).await;
         if matches!(attempt, Err(SessionError::Gone)) {
             // A warm process may have died while idle.
             live = self.open(engine, heap).await?;
-            attempt = live
-                .session
-                .run(request, &NullHost, CancellationToken::new())
-                .await;
+            attempt = live.session.inspect(request).await;
         }
         let ended = attempt.map_err(|error| Error::Unavailable {
             reason: error.to_string().into(),
         })?;
-        let ended = ended.abort();
         let engine = live.session.engine().id();
         match heap {
             Some(heap) => self.warm.put_branch(heap, live),

@@ -17,7 +17,7 @@ class PrivateMap extends Map {
     return ObjectSetPrototypeOf(MapPrototypeEntries(this), iteratorPrototype);
   }
 }
-for (const name of ["delete", "get", "has", "set", "size"]) {
+for (const name of ["delete", "forEach", "get", "has", "set", "size"]) {
   Object.defineProperty(PrivateMap.prototype, name, Object.getOwnPropertyDescriptors(Map.prototype)[name]);
 }
 

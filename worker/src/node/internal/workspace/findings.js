@@ -1,14 +1,14 @@
 // What is told of a workspace to who is outside. Of bytes that lie in packs only the place is told: the node has them.
 
 const { ROOT } = require("internal:cwd");
-const { join, toBase64 } = require("internal:workspace/builtins");
+const { PrivateMap, join, toBase64 } = require("internal:workspace/builtins");
 const { refusal } = require("internal:workspace/changes");
 const { PIECE_BYTES, indexesOf } = require("internal:workspace/contents");
 const { logOf, sizeOf, tagOf } = require("internal:workspace/database_logs");
 const { EIO, ENOENT } = require("internal:workspace/failures");
 const { FOLLOW, get } = require("internal:workspace/paths");
 const { compareNames } = require("internal:workspace/tree");
-const { ArrayPrototypeSort, JSONStringify, ObjectHasOwn, ObjectSetPrototypeOf, list } = internal.primordials;
+const { ArrayPrototypeSort, JSONStringify, ObjectHasOwn, ObjectSetPrototypeOf, ReflectGetPrototypeOf, list } = internal.primordials;
 
 // This module loads after user code, which may have put a read-only property with an export's name on `Object.prototype`.
 ObjectSetPrototypeOf(exports, null);
@@ -74,14 +74,62 @@ const entryOf = (itself, path, name, withContents) => {
 };
 
 /**
+ * Lists a directory in any order, as the fields of a JSON object. Directories, and files that are one range of a pack, go
+ * into flat lists without metadata. This code runs cold, where one `JSON.stringify` is much faster than a string for each.
+ * @param {Node} directory
+ * @param {string} top
+ * @param {(before: string, name: string) => boolean} isEntered
+ * @param {boolean} withContents
+ */
+const briefFields = (directory, top, isEntered, withContents) => {
+  const below = list();
+  const directories = list();
+  const files = list();
+  // Each file's size, position in `packs`, and offset.
+  const ranges = list();
+  const packs = list();
+  let lastPack = "";
+  let before = "";
+  /** @param {Node} node @param {string} name */
+  const visit = (node, name) => {
+    const { contents } = node;
+    const extent = contents?.packed?.length === 1 && node.log === null ? contents.packed[0] : undefined;
+    if (extent?.start === 0 && extent.end === contents.size) {
+      if (extent.pack !== lastPack) packs[packs.length] = lastPack = extent.pack;
+      files[files.length] = before + name;
+      ranges[ranges.length] = extent.end;
+      ranges[ranges.length] = packs.length - 1;
+      ranges[ranges.length] = extent.offset;
+    } else if (node.entries === null) {
+      below[below.length] = entryOf(node, `${top}/${before}${name}`, before + name, withContents);
+    } else {
+      directories[directories.length] = before + name;
+      if (isEntered(before, name)) enter(node, `${before}${name}/`);
+    }
+  };
+  /** @param {Node} node @param {string} prefix */
+  const enter = ({ entries }, prefix) => {
+    const outer = before;
+    before = prefix;
+    if (ReflectGetPrototypeOf(entries) === PrivateMap.prototype) entries.forEach(visit);
+    else for (const child of entries) visit(child[1], child[0]);
+    before = outer;
+  };
+  enter(directory, "");
+  return `"below":[${join(below, ",")}],"brief":${JSONStringify({ __proto__: null, directories, files, ranges, packs })}`;
+};
+
+/**
  * Returns, as JSON, the entry at each path and its children or, with `deep`, its descendants. Directories with a name
  * in `skip` are listed but not entered. There, a leading slash marks a path below the listed directory.
- * @param {{ paths: string[], deep: boolean, all_contents: boolean, skip?: string[] }} query
+ * With `brief`, directories are listed by `briefFields`.
+ * @param {{ paths: string[], deep: boolean, brief?: boolean, all_contents: boolean, skip?: string[] }} query
  */
 exports.find = (query) => {
-  const { paths, deep, all_contents: allContents, skip = [] } = ObjectSetPrototypeOf(query, null);
+  const { paths, deep, brief, all_contents: allContents, skip = [] } = ObjectSetPrototypeOf(query, null);
   const isSkipped = { __proto__: null };
   for (let i = 0; i < skip.length; i++) isSkipped[skip[i]] = true;
+  const isEntered = (before, name) => deep && !isSkipped[name] && !isSkipped[`/${before}${name}`];
   return arrayJson(paths, (path) => {
     const top = `${ROOT}/${path}`;
     const below = list();
@@ -92,11 +140,12 @@ exports.find = (query) => {
       for (let i = 0; i < children.length; i++) {
         const { 0: name, 1: node } = children[i];
         below[below.length] = entryOf(node, `${top}/${before}${name}`, before + name, allContents);
-        if (deep && node.entries !== null && !isSkipped[name] && !isSkipped[`/${before}${name}`]) walk(`${before}${name}/`);
+        if (node.entries !== null && isEntered(before, name)) walk(`${before}${name}/`);
       }
     };
     try {
       const node = nodeAt(top);
+      if (node.entries !== null && brief) return `{"Ok":{"itself":${entryOf(node, top, path, true)},${briefFields(node, top, isEntered, allContents)}}}`;
       if (node.entries !== null) walk("");
       return `{"Ok":{"itself":${entryOf(node, top, path, true)},"below":[${join(below, ",")}]}}`;
     } catch (failure) {

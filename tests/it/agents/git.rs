@@ -139,7 +139,7 @@ async fn git_sees_each_kind_of_checkout_as_on_the_host() {
     }
     let fixture = Fixture::start().await;
     let layouts = "git clone -q shop ../allowed/main; git -C ../allowed/main worktree add -q $PWD/worktree
-        git clone -q --depth 1 file://$PWD/shop shallow; git -C shallow checkout -q --detach
+        git clone -q --depth 1 file://$PWD/shop shallow; git -C shallow checkout -q --detach; git -C shallow update-index --index-version 4
         git clone -q --shared shop super; cd super; git submodule -q add $PWD/../shop lib; git submodule -q add $PWD/../shop unused
         git commit -qm modules; git submodule -q deinit unused; echo dirty >>lib/a; git update-index --split-index; cd ..
         git init -q --object-format=sha256 unborn; echo a >unborn/a; git -C unborn add a
@@ -155,8 +155,16 @@ async fn git_sees_each_kind_of_checkout_as_on_the_host() {
             fixture.host(project, DESCRIBE).await,
             "{project}"
         );
+        if project == "unborn" {
+            inside(&fixture.api, &agent, "echo b >.gitignore; git mv a b").await;
+            assert_eq!(
+                fixture.changed(&agent).await,
+                json!([".gitignore", "a", "b"])
+            );
+        }
         if project == "super" {
-            inside(&fixture.api, &agent, "echo more >>lib/b").await;
+            inside(&fixture.api, &agent, "git -C lib mv b .env").await;
+            assert_eq!(fixture.changed(&agent).await, json!(["lib/.env", "lib/b"]));
             fixture
                 .assert_refused(&agent, "apply --branch x", "submodule lib")
                 .await;

@@ -89,7 +89,7 @@ impl Projects {
         }
         if !new_paths.is_empty() {
             let mut rules = self.workspace_rules(&before, &after, &applied).await?;
-            // The workspace's first commit has all files of the template, even ignored ones.
+            // In release 0.3.0, the first commit has all files of the template, even ignored ones.
             rules
                 .tracked
                 .retain(|path| !template.contains_key(&*path.to_string_lossy()));
@@ -211,11 +211,25 @@ impl Projects {
             };
             rules.ignore_files.insert(path.to_owned(), change);
         }
-        let index = after
-            .get(".git/index")
-            .filter(|index| index.bytes <= INDEX_BYTES_MAX);
-        if let Some(index) = self.version(index).await? {
-            rules.tracked = blocking(move || repository::workspace_index(&index.bytes)).await;
+        // A repository that the agent has cloned into an ignored directory does not count.
+        let submodules = before
+            .keys()
+            .filter_map(|path| path.strip_suffix(".git/HEAD"));
+        let prefixes: Vec<&str> = std::iter::once("")
+            .chain(submodules.filter(|prefix| prefix.ends_with('/')))
+            .collect();
+        let mut bytes_left = INDEX_BYTES_MAX;
+        for prefix in prefixes {
+            let index = after
+                .get(&format!("{prefix}.git/index"))
+                .filter(|index| index.bytes <= bytes_left);
+            bytes_left -= size(index);
+            if let Some(index) = self.version(index).await? {
+                let paths = blocking(move || repository::workspace_index(&index.bytes)).await;
+                rules
+                    .tracked
+                    .extend(paths.iter().map(|path| Path::new(prefix).join(path)));
+            }
         }
         Ok(rules)
     }

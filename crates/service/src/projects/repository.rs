@@ -14,6 +14,7 @@ use std::time::SystemTime;
 use gix_config::Source;
 use gix_config::file::{Metadata, includes, init};
 use gix_config::path::interpolate;
+use sha2::{Digest as _, Sha256};
 
 /// Maximum size of a file of ignore rules.
 pub(super) const RULES_BYTES_MAX: u64 = 4 << 20;
@@ -83,10 +84,15 @@ pub(super) fn workspace_index(bytes: &[u8]) -> BTreeSet<PathBuf> {
     if bytes.starts_with(b"DIRC\0\0\0\x04") && bytes.len() > COMPRESSED_INDEX_BYTES_MAX {
         return BTreeSet::new();
     }
+    let hash = match bytes.split_last_chunk::<32>() {
+        Some((body, checksum)) if Sha256::digest(body)[..] == checksum[..] => {
+            gix_hash::Kind::Sha256
+        }
+        _ => gix_hash::Kind::Sha1,
+    };
     let parse = || {
         let time = SystemTime::UNIX_EPOCH.into();
-        let parsed =
-            gix_index::State::from_bytes(bytes, time, gix_hash::Kind::Sha1, index_options());
+        let parsed = gix_index::State::from_bytes(bytes, time, hash, index_options());
         Some(index_paths(&parsed.ok()?.0, Path::new("")))
     };
     std::panic::catch_unwind(parse)

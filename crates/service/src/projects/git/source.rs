@@ -194,8 +194,17 @@ impl SourceRepository {
         let mut submodules = BTreeSet::new();
         for name in private.names(".")? {
             if name == "index" || name.starts_with("sharedindex.") {
-                let index = private.read(&name)?;
-                submodules.extend(gitlinks(&index, &settings)?);
+                let mut index = private.read(&name)?;
+                let state = parse_index(&index, &settings)?;
+                submodules.extend(gitlinks(&state));
+                // The diff does not read a large index in version 4 from a workspace.
+                if name == "index"
+                    && state.version() == gix_index::Version::V4
+                    && state.link().is_none()
+                    && !state.is_sparse()
+                {
+                    index = uncompressed_index(state)?;
+                }
                 files.push((name, index));
             }
         }
@@ -268,7 +277,28 @@ fn configuration(settings: &gix_config::File) -> String {
 }
 
 /// The paths of the submodules in an index.
-fn gitlinks(index: &[u8], settings: &gix_config::File) -> io::Result<Vec<String>> {
+fn gitlinks(index: &gix_index::State) -> Vec<String> {
+    let entries = index
+        .entries()
+        .iter()
+        .filter(|entry| entry.mode.is_submodule());
+    let paths = entries.map(|entry| entry.path(index).to_string());
+    paths.filter(|path| is_plain_path(path)).collect()
+}
+
+fn uncompressed_index(index: gix_index::State) -> io::Result<Bytes> {
+    let options = gix_index::write::Options {
+        extensions: gix_index::write::Extensions::None,
+        skip_hash: false,
+    };
+    let mut bytes = Vec::new();
+    gix_index::File::from_state(index, "index")
+        .write_to(&mut bytes, options)
+        .map_err(|error| io::Error::other(error.to_string()))?;
+    Ok(bytes.into())
+}
+
+fn parse_index(index: &[u8], settings: &gix_config::File) -> io::Result<gix_index::State> {
     let hash = match settings.string("extensions.objectFormat") {
         Some(format) if format == "sha256" => gix_hash::Kind::Sha256,
         _ => gix_hash::Kind::Sha1,
@@ -277,12 +307,7 @@ fn gitlinks(index: &[u8], settings: &gix_config::File) -> io::Result<Vec<String>
         let time = SystemTime::UNIX_EPOCH.into();
         let (state, _) =
             gix_index::State::from_bytes(index, time, hash, repository::index_options()).ok()?;
-        let entries = state
-            .entries()
-            .iter()
-            .filter(|entry| entry.mode.is_submodule());
-        let paths = entries.map(|entry| entry.path(&state).to_string());
-        Some(paths.filter(|path| is_plain_path(path)).collect::<Vec<_>>())
+        Some(state)
     };
     std::panic::catch_unwind(parse)
         .ok()

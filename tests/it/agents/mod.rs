@@ -7,6 +7,7 @@ mod crashes;
 mod environments;
 mod file_tools;
 mod git;
+mod history_limit;
 mod inputs;
 mod maintenance;
 mod projects;

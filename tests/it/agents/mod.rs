@@ -10,6 +10,8 @@ mod git;
 mod history_limit;
 mod inputs;
 mod maintenance;
+mod doctor;
+mod model_failures;
 mod projects;
 mod run_options;
 mod workspaces;

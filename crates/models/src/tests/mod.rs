@@ -4,6 +4,7 @@ mod calls;
 mod configuration;
 mod decoding;
 mod providers;
+mod replay;
 
 use std::sync::Arc;
 

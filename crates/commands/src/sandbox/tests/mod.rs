@@ -1,6 +1,7 @@
 //! Tests that run real commands. They need bubblewrap, user namespaces, curl and perl.
 
 mod confinement;
+mod defaults;
 mod limits;
 mod network;
 #[path = "../../../../../tests/it/support/confinement.rs"]

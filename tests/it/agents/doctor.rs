@@ -25,19 +25,40 @@ async fn the_printed_settings_make_a_hidden_interpreter_work() {
     }
     let home = tempfile::tempdir().unwrap();
     std::fs::set_permissions(&home, std::fs::Permissions::from_mode(0o700)).unwrap();
-    let made = std::process::Command::new("bash").args(["-ec", FIXTURE]).current_dir(&home).status();
+    let made = std::process::Command::new("bash")
+        .args(["-ec", FIXTURE])
+        .current_dir(&home)
+        .status();
     assert!(made.unwrap().success());
     let config = home.path().join("config.toml");
     let projects = home.path().join("projects");
-    let flags = ["--allow-commands", "--config", config.to_str().unwrap(), "--projects-path", projects.to_str().unwrap()];
+    let flags = [
+        "--allow-commands",
+        "--config",
+        config.to_str().unwrap(),
+        "--projects-path",
+        projects.to_str().unwrap(),
+    ];
     let steps = json!([call("bash", json!({"command": ".venv/bin/python"})), {"text": "{result}"}]);
     let model = StandIn::start(json!({"try it": steps})).await;
     let doctor = async |arguments: &[&str], key: &str| {
         let mut command = program();
-        command.args(["doctor", "--json"]).args(flags).args(arguments);
-        let output = command.envs(model.env()).env("ANTHROPIC_API_KEY", key).output().await.unwrap();
-        let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
-        assert_eq!(output.status.code(), Some(i32::from(report["warnings"] != json!([]))));
+        command
+            .args(["doctor", "--json"])
+            .args(flags)
+            .args(arguments);
+        let output = command
+            .envs(model.env())
+            .env("ANTHROPIC_API_KEY", key)
+            .output()
+            .await
+            .unwrap();
+        let report: Value =
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+        assert_eq!(
+            output.status.code(),
+            Some(i32::from(report["warnings"] != json!([])))
+        );
         report
     };
     let run_agent = async || {
@@ -45,11 +66,17 @@ async fn the_printed_settings_make_a_hidden_interpreter_work() {
         let request = json!({"prompt": "try it", "project": "shop", "model": MODEL});
         let created = api.json("POST /api/agents", request).await;
         let agent = api.stopped(&path_of(&created), "idle").await;
-        (created["warnings"].clone(), text(&agent["answer"]).contains("forty-two"))
+        (
+            created["warnings"].clone(),
+            text(&agent["answer"]).contains("forty-two"),
+        )
     };
 
     let report = doctor(&["--project", "shop"], StandIn::KEY).await;
-    assert_eq!(report["warnings"][0]["code"], "toolchain_hidden", "{report}");
+    assert_eq!(
+        report["warnings"][0]["code"], "toolchain_hidden",
+        "{report}"
+    );
     assert_eq!(model.control("/requests", json!({})).await, json!([]));
     assert_eq!(run_agent().await, (report["warnings"].clone(), false));
 

@@ -4,13 +4,13 @@
 mod applies;
 mod conversation;
 mod crashes;
+mod doctor;
 mod environments;
 mod file_tools;
 mod git;
 mod history_limit;
 mod inputs;
 mod maintenance;
-mod doctor;
 mod model_failures;
 mod projects;
 mod run_options;

@@ -21,7 +21,10 @@ fn reply(content: &str, reason: Option<&str>) -> Response {
 }
 
 fn error(status: StatusCode, code: &str) -> Response {
-    (status, json!({"error": {"code": code, "message": "the cause"}}).to_string())
+    (
+        status,
+        json!({"error": {"code": code, "message": "the cause"}}).to_string(),
+    )
 }
 
 #[tokio::test]
@@ -37,12 +40,17 @@ async fn unusable_replies_and_lasting_errors_end_with_their_reason() {
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move { axum::serve(listener, router).await });
     let config = tempfile::NamedTempFile::new().unwrap();
-    let settings = format!("[models]\nretries = 0\n[models.chat]\nbase-url = 'http://{address}'\nheaders.x-team = 'blue'");
+    let settings = format!(
+        "[models]\nretries = 0\n[models.chat]\nbase-url = 'http://{address}'\nheaders.x-team = 'blue'"
+    );
     std::fs::write(&config, settings).unwrap();
     let others = StandIn::start(json!({})).await;
     let (_node, api) = start_node(&others, &["--config", config.path().to_str().unwrap()]).await;
     let start = async |responses: Vec<Response>| {
-        assert_eq!(std::mem::replace(&mut *queue.lock().unwrap(), responses), []);
+        assert_eq!(
+            std::mem::replace(&mut *queue.lock().unwrap(), responses),
+            []
+        );
         api.start(json!({"prompt": "go", "model": "chat/m"})).await
     };
 
@@ -52,12 +60,32 @@ async fn unusable_replies_and_lasting_errors_end_with_their_reason() {
     let full = stream(json!({"content": "Long"}), Some("length"), 32_000);
     let rejected = error(StatusCode::BAD_REQUEST, "order");
     for (responses, status, expected) in [
-        (vec![empty.clone(), malformed.clone(), answer.clone()], "idle", "Whole."),
+        (
+            vec![empty.clone(), malformed.clone(), answer.clone()],
+            "idle",
+            "Whole.",
+        ),
         (vec![empty; 3], "failed", "was empty"),
-        (vec![malformed; 3], "failed", "malformed tool call (the cause)"),
-        (vec![reply("", Some("length")); 3], "failed", "4096 tokens of an assumed context window of 32768"),
-        (vec![reply("", Some("content_filter"))], "failed", "refused to answer (content_filter)"),
-        (vec![full, rejected, reply("Summary", None), answer.clone()], "idle", "Whole."),
+        (
+            vec![malformed; 3],
+            "failed",
+            "malformed tool call (the cause)",
+        ),
+        (
+            vec![reply("", Some("length")); 3],
+            "failed",
+            "4096 tokens of an assumed context window of 32768",
+        ),
+        (
+            vec![reply("", Some("content_filter"))],
+            "failed",
+            "refused to answer (content_filter)",
+        ),
+        (
+            vec![full, rejected, reply("Summary", None), answer.clone()],
+            "idle",
+            "Whole.",
+        ),
     ] {
         let agent = api.stopped(&start(responses).await, status).await;
         let outcome = agent.get("answer").unwrap_or(&agent["error"]);
@@ -73,7 +101,10 @@ async fn unusable_replies_and_lasting_errors_end_with_their_reason() {
         api.send(&agent, "again").await;
     }
     let failed = api.stopped(&agent, "failed").await;
-    assert!(text(&failed["error"]).contains("the cause; 6 calls"), "{failed}");
+    assert!(
+        text(&failed["error"]).contains("the cause; 6 calls"),
+        "{failed}"
+    );
     queue.lock().unwrap().push(answer);
     api.send(&agent, "it is fixed").await;
     assert_eq!(api.stopped(&agent, "idle").await["answer"], "Whole.");

@@ -17,7 +17,10 @@ async fn git_service_lookups_and_sanitizers_work() {
         getent protocols tcp >/dev/null
         echo 'int main(void) { return 0; }' | cc -fsanitize=address -x c -
         ./a.out";
-    assert_eq!(Fixture::new(|_| {}).await.stdout(script).await, "user@localhost\n");
+    assert_eq!(
+        Fixture::new(|_| {}).await.stdout(script).await,
+        "user@localhost\n"
+    );
 }
 
 #[tokio::test]
@@ -46,7 +49,10 @@ async fn namespaces_stay_denied_with_a_bubblewrap_that_cannot_disable_them() {
     let wrapper = directory.path().join("bwrap");
     // A child writes the file. Another thread's child could inherit our descriptor, and the file would be busy.
     let script = "#!/bin/sh\n[ \"$1\" = --help ] || exec bwrap \"$@\"\nbwrap --help | grep -v disable-userns\n";
-    let written = std::process::Command::new("sh").args(["-c", "printf %s \"$0\" >\"$1\"", script]).arg(&wrapper).status();
+    let written = std::process::Command::new("sh")
+        .args(["-c", "printf %s \"$0\" >\"$1\"", script])
+        .arg(&wrapper)
+        .status();
     assert!(written.unwrap().success());
     for path in [directory.path(), &wrapper] {
         fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
@@ -54,5 +60,8 @@ async fn namespaces_stay_denied_with_a_bubblewrap_that_cannot_disable_them() {
     let fixture = Fixture::new(|config| config.bubblewrap = Some(wrapper)).await;
     assert!(fixture.sandbox.0.lacks_disable_userns);
     let output = fixture.run("unshare --user true").await;
-    assert!(output.stderr.contains("Operation not permitted"), "{output:?}");
+    assert!(
+        output.stderr.contains("Operation not permitted"),
+        "{output:?}"
+    );
 }

@@ -137,6 +137,7 @@ interface Agent {
   events: number;
   usage: { input_tokens: number; output_tokens: number; cache_read_tokens?: number; cache_write_tokens?: number };
   cost_usd?: number;
+  warnings?: { code: string; message: string; configuration?: string }[];
   waiting?: { reason: string; message: string; task_id?: string; until?: string };
   error?: string;
   updated_at: string;

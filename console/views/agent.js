@@ -202,7 +202,9 @@ export async function agentView(view) {
     const workspace = h("a", { href: address("sessions", it.session, { owner: ownerOf({ belongs_to: it.owner }, me), tab: "files" }) }, "Workspace");
     return [badge(it.status), metaItems(it.project, it.model, plural(it.turns, "turn"), costOf(it), origin, workspace)];
   });
-  const showState = liveRegion(state, (/** @type {Pick<Agent, "status" | "waiting" | "error">} */ { status, waiting, error }) => [
+  const showState = liveRegion(state, (/** @type {Pick<Agent, "status" | "waiting" | "error" | "warnings">} */ { status, waiting, error, warnings }) => [
+    warnings && h("details", "", h("summary", "", `Setup warnings (${warnings.length})`), ...warnings.map((warning) =>
+      h("div", "", h("p", "", withCode(capitalize(warning.message))), warning.configuration && h("pre", "", warning.configuration)))),
     status === "running" && h("p", "working", "Working…"),
     waiting && !waiting.task_id && notice("warn", withCode(capitalize(waiting.message))),
     error && notice("bad", withCode(capitalize(error))),
@@ -214,7 +216,7 @@ export async function agentView(view) {
     const isAtEnd = scroller.scrollHeight - scroller.scrollTop - scroller.clientHeight < 48;
     showSummary(agent);
     showActions({ isActive: agent.status === "running" || Boolean(agent.waiting?.task_id ?? agent.waiting?.until), project: agent.project });
-    showState({ status: agent.status, waiting: agent.waiting, error: agent.error });
+    showState({ status: agent.status, waiting: agent.waiting, error: agent.error, warnings: agent.warnings });
     showRows(rowsOf(events));
     markSelected(timeline, selected);
     earlier.hidden = shownAfter === 0;

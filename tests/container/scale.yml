@@ -10,6 +10,9 @@ x-node: &node
     MCP_V8_ELECTION_MS_MAX: "3000"
     MCP_V8_NODE_LEASE_SECS: "10"
     MCP_V8_RUNS_READY: "1"
+    # Sessions move to new nodes only when the run slots are full.
+    MCP_V8_RUNS_MAX: "1"
+    MCP_V8_RUNS_WAITING_MAX: "0"
   healthcheck:
     interval: 60s
 

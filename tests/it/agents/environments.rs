@@ -142,7 +142,7 @@ async fn installed_environments_run_the_workspaces_code() {
                 );
             }
             "c" => assert!(workspace.warning("setup_failed").contains("no compiler")),
-            _ => {}
+            _ => assert_eq!(workspace.run("bash", "echo $UV_NO_SYNC").await, "1\n"),
         }
         let diff = api.diff(&workspace.path).await;
         assert_eq!(diff.matches("diff --git").count(), 1, "{diff}");

@@ -47,7 +47,8 @@ impl CopyPlan {
                 &self.copied[..],
             ),
             (
-                "The installed packages in these directories are read-only links to the original project",
+                "The installed packages in these directories are read-only links to the original project, so \
+                 they do not see your changes if they import one of its packages",
                 &self.linked[..],
             ),
             (

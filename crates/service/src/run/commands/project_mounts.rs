@@ -1,4 +1,4 @@
-//! Hides from a command the projects that its owner may not read.
+//! Hides from a command the projects that its owner may not read, and presents the workspace as its project.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,6 +6,10 @@ use std::path::{Path, PathBuf};
 use commands::{CommandSpec, ExtraMount};
 use common::config::{CommandsConfig, ProjectAccess};
 use common::erased::spawn_blocking;
+
+/// Without this variable, `uv run` downloads a build backend to reinstall the project. It compares the status change
+/// time of `pyproject.toml`, which no copy can preserve.
+const UV_NO_SYNC: &str = "UV_NO_SYNC";
 
 /// Covers each view of the projects directory, and mounts the readable projects again. A project that is created
 /// while the command runs therefore stays hidden. Then redirects the path of the workspace's own `project`.
@@ -15,6 +19,12 @@ pub(super) async fn arrange(
     access: ProjectAccess,
     project: Option<PathBuf>,
 ) -> io::Result<CommandSpec> {
+    let is_offline = config.allow_net.is_empty() || spec.host_lists.iter().any(Vec::is_empty);
+    if project.is_some() && is_offline && !config.env.contains_key(UV_NO_SYNC) {
+        spec.env
+            .entry(UV_NO_SYNC.to_owned())
+            .or_insert_with(|| "1".to_owned());
+    }
     let views = host_views(config);
     let restricted = spawn_blocking(move || -> io::Result<CommandSpec> {
         if let Some(root) = access.restricted_root() {

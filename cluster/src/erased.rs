@@ -8,11 +8,8 @@ use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// Makes an `async fn` return a boxed future. Use it on large functions that other crates await.
-///
-/// The body becomes an `async move` block, so an argument that it does not use is dropped before the future runs.
-pub use async_recursion::async_recursion as boxed;
 use futures::FutureExt as _;
+pub use macros::{boxed, grpc_service};
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::task::TaskTracker;
 

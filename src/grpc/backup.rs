@@ -20,14 +20,14 @@ impl BackupService {
     }
 }
 
-#[tonic::async_trait]
+#[cluster::erased::grpc_service]
 impl Backup for BackupService {
     type SaveStream = BoxStream<'static, Result<SaveBackupReply, Status>>;
 
     async fn save(
         &self,
         request: Request<SaveBackupRequest>,
-    ) -> Result<Response<Self::SaveStream>, Status> {
+    ) -> Result<Response<BoxStream<'static, Result<SaveBackupReply, Status>>>, Status> {
         let have = request.into_inner().have;
         let (hashes, rest) = have.as_chunks::<32>();
         if !rest.is_empty() {

@@ -25,7 +25,7 @@ impl BlobsService {
     }
 }
 
-#[tonic::async_trait]
+#[cluster::erased::grpc_service]
 impl blobs_server::Blobs for BlobsService {
     async fn put(
         &self,
@@ -60,7 +60,7 @@ impl blobs_server::Blobs for BlobsService {
     async fn get(
         &self,
         request: Request<GetBlobRequest>,
-    ) -> Result<Response<Self::GetStream>, Status> {
+    ) -> Result<Response<BoxStream<'static, Result<BlobChunk, Status>>>, Status> {
         let GetBlobRequest { hash, relay } = request.into_inner();
         let id = id(&hash)?;
         let bytes = if relay {

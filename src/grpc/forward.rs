@@ -91,7 +91,7 @@ impl ForwardService {
     }
 }
 
-#[tonic::async_trait]
+#[cluster::erased::grpc_service]
 impl forward_server::Forward for ForwardService {
     async fn call(
         &self,
@@ -130,7 +130,7 @@ impl forward_server::Forward for ForwardService {
     async fn follow(
         &self,
         request: Request<FollowRequest>,
-    ) -> Result<Response<Self::FollowStream>, Status> {
+    ) -> Result<Response<BoxStream<'static, Result<FollowItem, Status>>>, Status> {
         let caller = Caller::of_peer(request.metadata().as_ref());
         let FollowRequest {
             execution_id,

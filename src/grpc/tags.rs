@@ -59,7 +59,7 @@ impl TagsService {
 
 type Reply<T> = Result<Response<T>, Status>;
 
-#[tonic::async_trait]
+#[cluster::erased::grpc_service]
 impl tags_server::Tags for TagsService {
     async fn put(&self, request: Request<PutTagRequest>) -> Reply<PutTagResponse> {
         let caller = self.caller(request.metadata(), Role::User).await?;

@@ -46,7 +46,7 @@ impl PeerService {
 
 type ProposeReplies = Pin<Box<dyn Stream<Item = Result<ProposeReply, Status>> + Send>>;
 
-#[tonic::async_trait]
+#[crate::erased::grpc_service]
 impl Peer for PeerService {
     async fn identify(
         &self,

@@ -26,10 +26,10 @@ pub struct Target<'a> {
 /// # Errors
 /// A running cluster uses the bucket, the archive is incomplete or damaged, or a bucket or disk operation fails.
 #[boxed]
-pub async fn restore<'a>(
-    bucket: &'a Bucket,
+pub async fn restore(
+    bucket: &Bucket,
     claim: &Claim,
-    target: Target<'a>,
+    target: Target<'_>,
 ) -> Result<Option<RestoredCluster>, Error> {
     let Some(claimant) = claim.read().await? else {
         return Ok(None);

@@ -202,10 +202,10 @@ impl Files {
     /// # Errors
     /// Fails if the upload is invalid or too large, the node is busy, a precondition is not met, or the run fails.
     #[boxed]
-    pub async fn write<'a>(
-        &'a self,
+    pub async fn write(
+        &self,
         caller: &Caller,
-        target: FileTarget<'a>,
+        target: FileTarget<'_>,
         upload: Upload,
     ) -> Result<FileWriteResult, Error> {
         self.sessions()?;
@@ -233,11 +233,7 @@ impl Files {
     /// # Errors
     /// Fails if the session does not exist, the workspace rejects the removal, or the run fails.
     #[boxed]
-    pub async fn remove<'a>(
-        &'a self,
-        caller: &Caller,
-        target: FileTarget<'a>,
-    ) -> Result<(), Error> {
+    pub async fn remove(&self, caller: &Caller, target: FileTarget<'_>) -> Result<(), Error> {
         // Check first, because the run would create a missing session.
         self.sessions()?.require(caller, target.session).await?;
         let changes = vec![Change {

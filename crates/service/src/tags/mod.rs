@@ -208,10 +208,10 @@ impl Tags {
     /// # Errors
     /// Fails if `limit` is out of range or the cluster state cannot be read.
     #[boxed]
-    pub async fn list<'a>(
-        &'a self,
+    pub async fn list(
+        &self,
         caller: &Caller,
-        filter: Filter<'a>,
+        filter: Filter<'_>,
         limit: usize,
         freshness: Freshness,
     ) -> Result<TagPage, Error> {

@@ -23,6 +23,8 @@ async fn an_agent_fixes_a_project_from_inside_its_sandbox() {
             bash(look),
             fix(),
             bash("sh test.sh && touch run.log && git status --short"),
+            bash("seq 20000"),
+            bash("grep -x 10000 /tmp/output/*"),
             {"text": "Fixed the sign."},
         ],
         "a comment": [bash("echo '# adds' >> total.sh")],
@@ -43,6 +45,7 @@ async fn an_agent_fixes_a_project_from_inside_its_sandbox() {
     assert!(results[1].starts_with("installed writable"), "{results:?}");
     assert!(!results[1].contains(".env"), "{results:?}");
     assert_eq!(results[3].trim(), "M total.sh");
+assert_eq!(results[5].trim(), "10000");
     assert_eq!(api.diff(&agent).await, FIX);
     let first = &requests(&model, "failing test").await[0]["body"];
     assert!(first["system"].to_string().contains("Prices are in cents."));

@@ -28,7 +28,7 @@ enum CopyLocation {
     Stream,
     /// A local path.
     Here(PathBuf),
-    /// A path in a session's workspace. An empty path is the workspace root.
+    /// A path in a session's workspace or `/tmp`. An empty path is the workspace root.
     There { session: String, path: String },
 }
 
@@ -175,11 +175,13 @@ impl SessionCopy<'_> {
             Some(name) if !only_contents => utf8_name(name)?,
             _ => "",
         };
-        let into_directory =
-            matches!(file, "" | ".") || file.ends_with('/') || self.is_directory(file).await?;
+        let into_directory = matches!(file, "" | "." | "/tmp")
+            || file.ends_with('/')
+            || self.is_directory(file).await?;
         let file = file.trim_end_matches('/');
         let file = if file == "." { "" } else { file };
         let to = match into_directory {
+            true if Path::new(file).starts_with("/tmp") => format!("{file}/{name}"),
             true => [file, name].join("/").trim_matches('/').to_owned(),
             false => file.to_owned(),
         };
@@ -268,7 +270,6 @@ mod tests {
         assert_eq!(CopyLocation::parse("s:a/b:c"), there("s", "a/b:c"));
         assert_eq!(CopyLocation::parse("s:/workspace/a"), there("s", "a"));
         assert_eq!(CopyLocation::parse("s:"), there("s", ""));
-        // It is left to the server to reject a path outside the workspace.
         assert_eq!(CopyLocation::parse("s:/tmp/a"), there("s", "/tmp/a"));
         assert_eq!(CopyLocation::parse("-"), CopyLocation::Stream);
         for here in ["a/b", "./s:a", "/s:a", ":a"] {

@@ -45,7 +45,7 @@ async fn an_agent_fixes_a_project_from_inside_its_sandbox() {
     assert!(results[1].starts_with("installed writable"), "{results:?}");
     assert!(!results[1].contains(".env"), "{results:?}");
     assert_eq!(results[3].trim(), "M total.sh");
-assert_eq!(results[5].trim(), "10000");
+    assert_eq!(results[5].trim(), "10000");
     assert_eq!(api.diff(&agent).await, FIX);
     let first = &requests(&model, "failing test").await[0]["body"];
     assert!(first["system"].to_string().contains("Prices are in cents."));

@@ -6,6 +6,7 @@ use reqwest::Client;
 use serde_json::{Value, json};
 
 use super::{ShellNode, bash_with};
+use crate::support::{program, run};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn persistent_directories_are_files_of_the_session() {
@@ -95,6 +96,16 @@ async fn persistent_directories_are_files_of_the_session() {
         .post("/api/sessions/s/reset", json!({"heap": first["heap"]}))
         .await;
     assert_eq!(shell.output("s", show).await, "123123\n");
+
+    let local = shell.directory.path().join("config.toml");
+    let copied = run(program().args(["session", "cp"]).arg(local).args([
+        "s:/tmp",
+        "--url",
+        &shell.node.url(""),
+    ]))
+    .await;
+    assert_eq!(copied.code, Some(0), "{copied:?}");
+    shell.output("s", "test -f /tmp/config.toml").await;
 
     // The option outlasts a step of a durable program.
     let code =

@@ -165,7 +165,7 @@ impl Decoder for MessagesDecoder {
             "refusal" => StopReason::Refusal,
             _ => StopReason::EndTurn,
         };
-        let blocks = self.blocks.into_iter().filter_map(PartialBlock::finish);
+        let blocks = self.blocks.into_iter().map(PartialBlock::finish);
         let reasons = [
             text(&self.stop_details, "category"),
             text(&self.stop_details, "explanation"),
@@ -194,7 +194,7 @@ impl PartialBlock {
         }
     }
 
-    fn finish(self) -> Option<Block> {
+    fn finish(self) -> Block {
         let mut native = Value::Object(self.fields);
         let mut input = native["input"].clone();
         if !self.input_json.is_empty() {
@@ -205,7 +205,8 @@ impl PartialBlock {
         }
         let content = match text(&native, "type") {
             // The API sends empty text blocks, but does not accept them.
-            "text" => Content::Text(non_blank(text(&native, "text"))?.to_owned()),
+            "text" if non_blank(text(&native, "text")).is_none() => Content::Blank(text(&native, "text").to_owned()),
+"text" => Content::Text(text(&native, "text").to_owned()),
             "thinking" | "redacted_thinking" => Content::Thinking,
             "tool_use" => Content::Call(ToolCall {
                 id: text(&native, "id").to_owned(),
@@ -214,6 +215,6 @@ impl PartialBlock {
             }),
             _ => Content::Other,
         };
-        Some(Block { native, content })
+        Block { native, content }
     }
 }

@@ -133,6 +133,8 @@ struct Block {
 
 enum Content {
     Text(String),
+    /// White space that separates other text, but is not sent back.
+    Blank(String),
     Thinking,
     Call(ToolCall),
     Other,
@@ -159,16 +161,16 @@ fn reply(
     };
     // Providers reject a turn that ends with thinking.
     while blocks
-        .pop_if(|it| matches!(it.content, Content::Thinking))
+        .pop_if(|it| matches!(it.content, Content::Thinking | Content::Blank(_)))
         .is_some()
     {}
 
     let mut message = AssistantMessage::default();
     let mut native = Vec::new();
     for block in blocks {
-        native.push(RawJson::new(&block.native));
+        if !matches!(block.content, Content::Blank(_)) {native.push(RawJson::new(&block.native));}
         match block.content {
-            Content::Text(text) => message.text.push_str(&text),
+            Content::Text(text) | Content::Blank(text) => message.text.push_str(&text),
             Content::Call(call) => message.tool_calls.push(call),
             Content::Thinking | Content::Other => {}
         }
@@ -215,6 +217,8 @@ fn local_id(suffix: impl Display) -> String {
 fn parse_arguments(text: &str) -> Value {
     match json_text::parse(turns::non_blank(text).unwrap_or("{}")) {
         Ok(object @ Value::Object(_)) => object,
+// Groq sends this for a call without arguments.
+Ok(Value::Null) => serde_json::json!({}),
         _ => text.into(),
     }
 }

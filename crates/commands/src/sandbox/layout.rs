@@ -236,6 +236,8 @@ pub(super) fn base_environment(config: &CommandsConfig) -> BTreeMap<String, Stri
         ("USER", "user"),
         ("LANG", "C.UTF-8"),
         ("TERM", "dumb"),
+        // A git that is installed outside `/usr/bin` would look elsewhere.
+        ("GIT_CONFIG_SYSTEM", "/etc/gitconfig"),
         // The leak check needs `ptrace`, so every program built with AddressSanitizer would fail when it exits.
         ("LSAN_OPTIONS", "detect_leaks=0"),
     ];

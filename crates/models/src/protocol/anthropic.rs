@@ -205,8 +205,10 @@ impl PartialBlock {
         }
         let content = match text(&native, "type") {
             // The API sends empty text blocks, but does not accept them.
-            "text" if non_blank(text(&native, "text")).is_none() => Content::Blank(text(&native, "text").to_owned()),
-"text" => Content::Text(text(&native, "text").to_owned()),
+            "text" if non_blank(text(&native, "text")).is_none() => {
+                Content::Blank(text(&native, "text").to_owned())
+            }
+            "text" => Content::Text(text(&native, "text").to_owned()),
             "thinking" | "redacted_thinking" => Content::Thinking,
             "tool_use" => Content::Call(ToolCall {
                 id: text(&native, "id").to_owned(),

@@ -242,7 +242,8 @@ impl PartialCall {
         };
         let input = parse_arguments(&self.arguments);
         // Servers parse earlier arguments for their chat template, so malformed ones would fail every later request.
-        let arguments = non_blank(&self.arguments).filter(|_| input.as_object().is_some_and(|fields| !fields.is_empty()));
+        let arguments = non_blank(&self.arguments)
+            .filter(|_| input.as_object().is_some_and(|fields| !fields.is_empty()));
         let mut native = Value::Object(self.extra);
         native["id"] = id.as_str().into();
         native["type"] = "function".into();

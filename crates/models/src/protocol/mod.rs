@@ -168,7 +168,9 @@ fn reply(
     let mut message = AssistantMessage::default();
     let mut native = Vec::new();
     for block in blocks {
-        if !matches!(block.content, Content::Blank(_)) {native.push(RawJson::new(&block.native));}
+        if !matches!(block.content, Content::Blank(_)) {
+            native.push(RawJson::new(&block.native));
+        }
         match block.content {
             Content::Text(text) | Content::Blank(text) => message.text.push_str(&text),
             Content::Call(call) => message.tool_calls.push(call),
@@ -217,8 +219,8 @@ fn local_id(suffix: impl Display) -> String {
 fn parse_arguments(text: &str) -> Value {
     match json_text::parse(turns::non_blank(text).unwrap_or("{}")) {
         Ok(object @ Value::Object(_)) => object,
-// Groq sends this for a call without arguments.
-Ok(Value::Null) => serde_json::json!({}),
+        // Groq sends this for a call without arguments.
+        Ok(Value::Null) => serde_json::json!({}),
         _ => text.into(),
     }
 }

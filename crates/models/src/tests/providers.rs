@@ -304,10 +304,18 @@ fn reads_headers_and_the_other_key_variables() {
 fn null_arguments_and_blank_blocks_are_read_but_not_sent_back() {
     let reply = chat(&[json!({"tool_calls": [{"function": {"name": "f", "arguments": "null"}}]})]);
     assert_eq!(reply.message.tool_calls[0].input, json!({}));
-    assert_eq!(native(&reply)["tool_calls"][0]["function"]["arguments"], "{}");
+    assert_eq!(
+        native(&reply)["tool_calls"][0]["function"]["arguments"],
+        "{}"
+    );
 
     let block = |text: &str| json!({"type": "content_block_start", "content_block": {"type": "text", "text": text}});
-    let events = [block("a"), block(" "), block("b"), json!({"type": "message_stop"})];
+    let events = [
+        block("a"),
+        block(" "),
+        block("b"),
+        json!({"type": "message_stop"}),
+    ];
     let message = decode(&offline(), "anthropic/m", &events).unwrap().message;
     assert_eq!(message.text, "a b");
     assert_eq!(message.native.unwrap().blocks.len(), 2);

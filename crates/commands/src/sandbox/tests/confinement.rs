@@ -35,7 +35,10 @@ async fn the_environment_has_nothing_of_the_node() {
     }
     let fixture = Fixture::new(|_| {}).await;
     let names = fixture.stdout("echo $(compgen -e)").await;
-    assert_eq!(names, "HOME LANG LSAN_OPTIONS PATH PWD SHLVL TERM USER\n");
+    assert_eq!(
+        names,
+        "GIT_CONFIG_SYSTEM HOME LANG LSAN_OPTIONS PATH PWD SHLVL TERM USER\n"
+    );
     let data = fixture.data.path().to_str().unwrap();
     assert!(
         !fixture

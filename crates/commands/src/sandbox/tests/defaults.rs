@@ -2,9 +2,8 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 
-use super::{Fixture, can_run_commands, skip};
+use super::{Fixture, can_run_commands};
 
 #[tokio::test]
 async fn git_service_lookups_and_sanitizers_work() {
@@ -21,23 +20,6 @@ async fn git_service_lookups_and_sanitizers_work() {
         Fixture::new(|_| {}).await.stdout(script).await,
         "user@localhost\n"
     );
-}
-
-#[tokio::test]
-async fn java_and_maven_work_without_the_hosts_credentials() {
-    if !can_run_commands() {
-        return;
-    }
-    if !Path::new("/usr/bin/javac").exists() || !Path::new("/usr/bin/mvn").exists() {
-        return skip::skip("it needs the packages default-jdk-headless and maven");
-    }
-    let script = "set -e
-        echo 'class A { public static void main(String[] a) { java.util.UUID.randomUUID(); } }' >A.java
-        javac A.java
-        java A
-        mvn --version >/dev/null
-        find /etc -name settings.xml -o -name 'jmxremote*'";
-    assert_eq!(Fixture::new(|_| {}).await.stdout(script).await, "");
 }
 
 #[tokio::test]

@@ -102,7 +102,7 @@ class ComputeNode(Node):
     role_flags = ("--compute",)
 
     def was_removed(self) -> bool:
-        return self.process.poll() == 1 and "start it again" in self.log()[-1]
+        return bool(self.process.poll()) and "start it again" in self.log()[-1]
 
     def restart_if_removed(self) -> None:
         if self.was_removed():

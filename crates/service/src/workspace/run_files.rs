@@ -16,7 +16,7 @@ use worker_protocol::{BlockingCall, Operation, Packing, RunFileSettings, Topic};
 
 use super::staged::StagedPacks;
 use super::{
-    Conditions, Failure, FileContents, FileInputs, FilePath, FileQuery, Packer, RunPackages,
+    Change, Conditions, Failure, FileContents, FileInputs, FilePath, FileQuery, Packer, RunPackages,
     Workspaces, mounts,
 };
 use crate::blobs::{PACK_BYTES_MAX, Pack, ReferenceGuard};
@@ -69,6 +69,12 @@ pub struct Workspace {
     packages: Box<dyn RunPackages>,
     /// The first read that failed because a pack was temporarily unreachable.
     outage: OnceLock<Failure>,
+}
+
+#[derive(Serialize)]
+struct ChangeRequest<'a> {
+    changes: &'a [Change],
+    conditions: &'a Conditions,
 }
 
 #[derive(Deserialize)]
@@ -161,8 +167,8 @@ impl Workspace {
         let given = packer.finish().expect("the callback cannot fail");
         let changes = &mut locked(&self.inputs).0.changes;
         changes.extend(given.changes);
-        let encode =
-            || json!({"changes": changes, "conditions": file_request.conditions}).to_string();
+        let request = ChangeRequest { changes, conditions: &file_request.conditions };
+        let encode = || serde_json::to_string(&request).expect("plain data serializes to JSON");
         file_request.has_changes().then(encode)
     }
 

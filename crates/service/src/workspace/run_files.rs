@@ -16,8 +16,8 @@ use worker_protocol::{BlockingCall, Operation, Packing, RunFileSettings, Topic};
 
 use super::staged::StagedPacks;
 use super::{
-    Change, Conditions, Failure, FileContents, FileInputs, FilePath, FileQuery, Packer, RunPackages,
-    Workspaces, mounts,
+    Change, Conditions, Failure, FileContents, FileInputs, FilePath, FileQuery, Packer,
+    RunPackages, Workspaces, mounts,
 };
 use crate::blobs::{PACK_BYTES_MAX, Pack, ReferenceGuard};
 use crate::sessions;
@@ -167,7 +167,10 @@ impl Workspace {
         let given = packer.finish().expect("the callback cannot fail");
         let changes = &mut locked(&self.inputs).0.changes;
         changes.extend(given.changes);
-        let request = ChangeRequest { changes, conditions: &file_request.conditions };
+        let request = ChangeRequest {
+            changes,
+            conditions: &file_request.conditions,
+        };
         let encode = || serde_json::to_string(&request).expect("plain data serializes to JSON");
         file_request.has_changes().then(encode)
     }

@@ -46,6 +46,7 @@ fn finds_dependencies_at_any_depth_and_under_any_name() {
         ("node_modules/a/node_modules/b/index.js", ""),
         ("packages/web/node_modules/c/index.js", ""),
         ("api/.venv/.gitignore", "*"),
+        (".pytest_cache/.gitignore", "*"),
         ("env3/pyvenv.cfg", ""),
         ("build/node_modules/d/index.js", ""),
         (".venv/committed.py", ""),
@@ -59,7 +60,12 @@ fn finds_dependencies_at_any_depth_and_under_any_name() {
         "packages/web/node_modules",
     ];
     assert_eq!(plan.copied, expected);
-    assert_eq!(plan.left_out, ["build"]);
+    assert_eq!(plan.left_out, [".pytest_cache", "build"]);
+    assert!(
+        plan.tracked
+            .iter()
+            .all(|entry| entry.path != ".pytest_cache")
+    );
     assert!(
         plan.excluded.contains("api/.venv/new.py") && !plan.excluded.contains(".venv/committed.py")
     );

@@ -1,5 +1,6 @@
 //! Lists a project's files without following links. All functions block.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
@@ -7,7 +8,9 @@ use rustix::fs::{self, AtFlags, FileType};
 use rustix::io::Errno;
 
 use crate::projects::Error;
-use crate::projects::directory::{ProjectDirectory, is_absent, is_git_path, is_staging_path};
+use crate::projects::directory::{
+    ProjectDirectory, is_absent, is_git_path, is_staging_path, parents,
+};
 use crate::projects::ignore::{PathFilter, WorkspaceRules};
 
 /// Each entry counts as at least this size, so that a size limit also bounds their number.
@@ -156,8 +159,32 @@ impl ProjectListing {
             }
         }
         sort(&mut listing.tracked);
+        listing.collapse_self_ignoring();
         sort(&mut listing.ignored);
         Ok(listing)
+    }
+
+    /// Treats a directory as ignored if its own `.gitignore` hides all of it. Given an empty copy, a tool such as
+    /// pytest would not write that file again.
+    fn collapse_self_ignoring(&mut self) {
+        let directories: BTreeSet<String> = self
+            .ignored
+            .iter()
+            .filter_map(|entry| entry.path.strip_suffix("/.gitignore"))
+            .filter(|directory| !self.has_tracked_files(directory))
+            .map(str::to_owned)
+            .collect();
+        if directories.is_empty() {
+            return;
+        }
+        let is_outside =
+            |entry: &ProjectEntry| !parents(&entry.path).any(|parent| directories.contains(parent));
+        self.ignored.retain(is_outside);
+        self.tracked.retain(is_outside);
+        self.ignored.extend(
+            self.tracked
+                .extract_if(.., |entry| directories.contains(&entry.path)),
+        );
     }
 
     /// Whether a directory holds a tracked file or link, at any depth.

@@ -73,7 +73,7 @@ async fn limit_spares_what_others_need() {
     );
 
     increment(&node, "program", 3).await;
-    let code = "for (let i = 0; i < 3; i++) { console.log('step', i); await sleep('1s') }";
+    let code = "for (let i = 0; i < 3; i++) { console.log('step', i); await signal('go') }";
     let task = client
         .succeeds(
             "POST /api/tasks",
@@ -81,6 +81,13 @@ async fn limit_spares_what_others_need() {
         )
         .await;
     let task = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
+    for step in 0..3 {
+        wait_until("a step", async || {
+            let (_, listed) = get(&node, &format!("{task}/steps")).await;
+            listed["steps"].as_array().map(Vec::len) > Some(step)
+        }).await;
+        client.succeeds(&format!("POST {task}/signals/go"), json!(step)).await;
+    }
     wait_until("the task", async || {
         get(&node, &task).await.1["status"] == "succeeded"
     })

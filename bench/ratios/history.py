@@ -18,7 +18,7 @@ from pathlib import Path
 
 from harness import TARGET, Client, listening_address, running, wait_for
 
-SCRIPT = """const rows = Array.from({length: 100}, (_, id) => ({id, name: `row ${id}`, score: Math.random()}));
+SCRIPT = """const rows = Array.from({length: 100}, (_, id) => ({id, score: Math.random()}));
 rows.sort((a, b) => a.score - b.score);
 globalThis.count = (globalThis.count ?? 0) + 1"""
 SESSIONS = [f"s{number}" for number in range(4)]
@@ -90,9 +90,9 @@ def fill(current: Node, baseline: Node, runs_per_round: int) -> None:
     print(f"* State of the baseline: {baseline.state_bytes() / (ROUNDS * compared * len(SESSIONS)):,.0f} bytes a run")
 
 
-def measure(program: Path, baseline_program: Path, work: Path, runs_per_round: int) -> None:
+def measure(program: Path, baseline_program: Path, baseline_config: str, work: Path, runs_per_round: int) -> None:
     runs = ROUNDS * runs_per_round * len(SESSIONS)
-    with start(program, work / "current") as current, start(baseline_program, work / "baseline") as baseline:
+    with start(program, work / "current") as current, start(baseline_program, work / "baseline", baseline_config) as baseline:
         fill(current, baseline, runs_per_round)
         print(f"* State right after the load: {current.state_bytes() / runs:,.0f} bytes a run")
         unpacked = runs - current.packed_runs()
@@ -116,12 +116,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path)
     parser.add_argument("baseline", type=Path)
+    parser.add_argument("--baseline-config", default="", help="TOML, such as history.pack=false")
     parser.add_argument("--runs", type=int, default=200_000)
-    parser.add_argument("--work", type=Path, default=TARGET, help="a directory with 20 KB of free space per run")
+    parser.add_argument("--work", type=Path, default=TARGET, help="a directory with 35 KB of free space per run")
     options = parser.parse_args()
     runs_per_round = max(1, options.runs // (ROUNDS * len(SESSIONS)))
     with tempfile.TemporaryDirectory(dir=options.work) as work:
-        measure(options.program.resolve(), options.baseline.resolve(), Path(work).resolve(), runs_per_round)
+        measure(options.program.resolve(), options.baseline.resolve(), options.baseline_config, Path(work).resolve(), runs_per_round)
 
 
 if __name__ == "__main__":

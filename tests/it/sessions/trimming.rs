@@ -85,8 +85,11 @@ async fn limit_spares_what_others_need() {
         wait_until("a step", async || {
             let (_, listed) = get(&node, &format!("{task}/steps")).await;
             listed["steps"].as_array().map(Vec::len) > Some(step)
-        }).await;
-        client.succeeds(&format!("POST {task}/signals/go"), json!(step)).await;
+        })
+        .await;
+        client
+            .succeeds(&format!("POST {task}/signals/go"), json!(step))
+            .await;
     }
     wait_until("the task", async || {
         get(&node, &task).await.1["status"] == "succeeded"

@@ -38,13 +38,24 @@ impl Route {
 
     /// Returns one route for each IP address of the host, or the plain route unless the host has several.
     pub async fn resolve(address: &str) -> Vec<Self> {
-        let ips = resolve_ips(address).await;
-        if ips.len() < 2 {
-            return vec![Self::to(address)];
+        let plain = Self::to(address);
+        let sockets = plain.sockets().await;
+        if sockets.len() < 2 {
+            return vec![plain];
         }
-        ips.into_iter()
-            .map(|ip| Self::through(address, ip))
+        sockets
+            .into_iter()
+            .map(|socket| Self::through(address, socket.ip()))
             .collect()
+    }
+
+    /// The socket addresses that this route leads to; empty if its host cannot be resolved in time.
+    pub async fn sockets(&self) -> BTreeSet<SocketAddr> {
+        let lookup = tokio::net::lookup_host(self.to_string());
+        match tokio::time::timeout(RESOLVE_TIMEOUT, lookup).await {
+            Ok(Ok(found)) => found.take(ADDRESSES_MAX).collect(),
+            Ok(Err(_)) | Err(_) => BTreeSet::new(),
+        }
     }
 }
 
@@ -70,17 +81,6 @@ pub(crate) async fn host_ip(listener: SocketAddr) -> Option<IpAddr> {
     addresses
         .find(|found| !found.ip().is_loopback() && (found.is_ipv4() || listener.is_ipv6()))
         .map(|found| found.ip())
-}
-
-async fn resolve_ips(address: &str) -> BTreeSet<IpAddr> {
-    let lookup = tokio::net::lookup_host(address.to_owned());
-    match tokio::time::timeout(RESOLVE_TIMEOUT, lookup).await {
-        Ok(Ok(found)) => found
-            .take(ADDRESSES_MAX)
-            .map(|socket| socket.ip())
-            .collect(),
-        Ok(Err(_)) | Err(_) => BTreeSet::new(),
-    }
 }
 
 #[cfg(test)]

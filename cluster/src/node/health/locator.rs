@@ -59,8 +59,9 @@ pub(in crate::node) async fn locator_loop(core: Arc<Core>) {
         let mut suspects = core.connectivity.unreachable(Instant::now());
         suspects.extend(core.peers.detoured_nodes());
         // Learners are not probed, but they report when the leader does not reach them.
+        let voters = core.voters();
         for (node, origin) in &origins {
-            if !origin.is_connected {
+            if !origin.is_connected && !voters.contains(node) {
                 suspects.insert(*node);
             }
         }
@@ -84,7 +85,7 @@ async fn locate(core: &Core, node: u64, origin: Option<&ProbeOrigin>, seeds: &[P
     let Some(member) = core.peers.find(node) else {
         return;
     };
-    let mut candidates = Vec::from_iter(core.peers.route(node));
+    let mut candidates = Vec::new();
     let listed = core
         .options
         .peers
@@ -101,9 +102,20 @@ async fn locate(core: &Core, node: u64, origin: Option<&ProbeOrigin>, seeds: &[P
     }
     let seed = seeds.iter().find(|seed| seed.node == node);
     candidates.extend(seed.map(|seed| seed.route.clone()));
-    let mut routes = vec![Route::to(&member.address)];
+    let recorded = Route::to(&member.address);
+    let mut routes = vec![recorded.clone()];
+    routes.extend(
+        core.peers
+            .route(node)
+            .filter(|current| *current != recorded),
+    );
     for candidate in candidates {
-        if !routes.contains(&candidate) {
+        if routes.contains(&candidate) {
+            continue;
+        }
+        // Another name for the same socket cannot help, and switching to it would reconnect to a node that is only slow.
+        let known = recorded.sockets().await;
+        if !candidate.sockets().await.is_subset(&known) {
             routes.push(candidate);
         }
     }

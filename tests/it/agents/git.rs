@@ -133,11 +133,18 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn git_sees_each_kind_of_checkout_as_on_the_host() {
+async fn history_branches_and_refreshes_agree_with_git() {
     if !can_run_commands() {
         return;
     }
     let fixture = Fixture::start().await;
+    Box::pin(git_sees_each_kind_of_checkout_as_on_the_host(&fixture)).await;
+    Box::pin(the_result_becomes_a_branch_even_after_the_project_drops_its_history(&fixture)).await;
+    fixture.host("", SHOP).await;
+    Box::pin(a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff(&fixture)).await;
+}
+
+async fn git_sees_each_kind_of_checkout_as_on_the_host(fixture: &Fixture) {
     let layouts = "git clone -q shop ../allowed/main; git -C ../allowed/main worktree add -q $PWD/worktree
         git clone -q --depth 1 file://$PWD/shop shallow; git -C shallow checkout -q --detach; git -C shallow update-index --index-version 4
         git clone -q --shared shop super; cd super; git submodule -q add $PWD/../shop lib; git submodule -q add $PWD/../shop unused
@@ -178,12 +185,11 @@ async fn git_sees_each_kind_of_checkout_as_on_the_host() {
         let agent = fixture.agent(project).await;
         let warnings = fixture.api.get(&agent).await["warnings"].take();
         let warning = warnings
-            .as_array()
-            .unwrap()
+            .as_array().expect("a list")
             .iter()
             .find(|warning| warning["code"] == "git_history_missing");
         assert!(
-            text(&warning.unwrap()["configuration"]).contains(remedy),
+            text(&warning.expect("a warning")["configuration"]).contains(remedy),
             "{warnings}"
         );
         let script = "git fsck --strict; git verify-pack .git/objects/pack/*.idx; git status -s; git log --all --format='%s %T'";
@@ -195,12 +201,7 @@ async fn git_sees_each_kind_of_checkout_as_on_the_host() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_result_becomes_a_branch_even_after_the_project_drops_its_history() {
-    if !can_run_commands() {
-        return;
-    }
-    let fixture = Fixture::start().await;
+async fn the_result_becomes_a_branch_even_after_the_project_drops_its_history(fixture: &Fixture) {
     let checksums = "find .git -type f | sort | xargs cksum";
     let before = fixture.host("shop", checksums).await;
     let agent = fixture.agent("shop").await;
@@ -222,9 +223,9 @@ async fn the_result_becomes_a_branch_even_after_the_project_drops_its_history() 
     inside(&fixture.api, &agent, work).await;
     assert_eq!(fixture.host("shop", checksums).await, before);
 
-    let fetched = fixture.cli(&agent, "apply --branch fix").await.unwrap();
+    let fetched = fixture.cli(&agent, "apply --branch fix").await.expect("the command succeeds");
     assert_eq!(
-        fixture.cli(&agent, "apply --branch fix").await.unwrap(),
+        fixture.cli(&agent, "apply --branch fix").await.expect("the command succeeds"),
         fetched
     );
     assert_eq!(
@@ -246,7 +247,7 @@ async fn the_result_becomes_a_branch_even_after_the_project_drops_its_history() 
     fixture
         .cli(&agent, "apply --branch fix --force")
         .await
-        .unwrap();
+        .expect("the command succeeds");
 
     let prune = "git branch -qD fix; git commit -q --amend -m other; git reflog expire --expire=now --all; git gc -q --prune=now";
     fixture.host("shop", prune).await;
@@ -256,7 +257,7 @@ async fn the_result_becomes_a_branch_even_after_the_project_drops_its_history() 
     fixture
         .cli(&agent, "apply --branch fix --full")
         .await
-        .unwrap();
+        .expect("the command succeeds");
     assert_eq!(
         fixture
             .host("shop", "git fsck --no-dangling; git log --format=%s fix")
@@ -268,12 +269,7 @@ async fn the_result_becomes_a_branch_even_after_the_project_drops_its_history() 
     assert!(fixture.api.diff(&agent).await.contains("+10\n+11\n"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff() {
-    if !can_run_commands() {
-        return;
-    }
-    let fixture = Fixture::start().await;
+async fn a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff(fixture: &Fixture) {
     let api = &fixture.api;
     let agent = fixture.agent("shop").await;
     inside(api, &agent, "sed -i s/1/one/ a").await;
@@ -285,7 +281,7 @@ async fn a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff() {
         git tag v2; git branch -qD side/old; sed -i s/9/nine/ a; git gc -q";
     fixture.host("shop", edits).await;
     assert_eq!(
-        fixture.cli(&agent, "refresh").await.unwrap(),
+        fixture.cli(&agent, "refresh").await.expect("the command succeeds"),
         "Changed 4 files in the workspace\n  a\n  d\n  d/x\n  two\nUpdated the git history\n"
     );
     assert_eq!(
@@ -316,8 +312,8 @@ async fn a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff() {
     api.send(&agent, "Go ahead").await;
     let turns = api.stopped(&agent, "idle").await["turns"].take();
     let sent =
-        requests(&fixture.model, "ask me").await.pop().unwrap()["body"]["messages"].to_string();
-    assert!(sent.find("Go ahead").unwrap() < sent.find("Changed files: a").unwrap());
+        requests(&fixture.model, "ask me").await.pop().expect("the model received it")["body"]["messages"].to_string();
+    assert!(sent.find("Go ahead").expect("the model received it") < sent.find("Changed files: a").expect("the model received it"));
     for (turn, expected) in [(json!(1), ""), (turns, diff)] {
         let fork = path_of(
             &api.json(&format!("POST {agent}/fork"), json!({"turn": turn}))

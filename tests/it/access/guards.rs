@@ -59,7 +59,11 @@ async fn only_readers_reach_a_project() {
     }
     let models = StandIn::start(json!({})).await;
     let config = format!("{READERS}[commands]\nmounts = ['all', 'inner']");
-    let (server, _files) = start_node(&models, &config).await;
+    let (server, files) = start_node(&models, &config).await;
+    let mut git = tokio::process::Command::new("git");
+    git.args(["init", "-q", "--separate-git-dir=payroll/history", "shop"]);
+    let output = crate::support::run(git.current_dir(files.path().join("all/projects"))).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     for (name, is_reader) in [("alice", true), ("bob", false)] {
         let person = server.person(name, &[]).await;
         let listed = person.get("/api/projects").await.to_string();
@@ -67,6 +71,11 @@ async fn only_readers_reach_a_project() {
         let new = json!({"prompt": "hello", "project": "payroll"});
         let (status, reply) = person.ask("POST /api/agents", new).await;
         assert_eq!(status, if is_reader { 201 } else { 403 }, "{reply}");
+        let (_, agent) = run_agent(&person, json!({"prompt": "hello", "project": "shop"})).await;
+        let lacks_history = agent["warnings"]
+            .to_string()
+            .contains("git_history_missing");
+        assert_eq!(lacks_history, !is_reader, "{agent}");
         for path in [
             "projects/payroll",
             "all/projects/payroll",

@@ -166,7 +166,9 @@ async fn a_package_a_temporary_file_and_a_commit_survive_but_not_in_an_earlier_f
     assert_eq!(shell(&projects.path().join("shop"), look).await, untouched);
 
     shell(projects.path(), "echo later >shop/later").await;
-    let refreshed = api.json(&format!("POST {agent}/refresh"), Value::Null).await;
+    let refreshed = api
+        .json(&format!("POST {agent}/refresh"), Value::Null)
+        .await;
     assert_eq!(refreshed["files_changed"], json!(["later"]));
     let (_, bundle) = api.text(&format!("POST {agent}/bundle"), Value::Null).await;
     assert!(bundle.starts_with("# v2 git bundle"), "{bundle}");

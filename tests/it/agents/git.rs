@@ -141,7 +141,10 @@ async fn history_branches_and_refreshes_agree_with_git() {
     Box::pin(git_sees_each_kind_of_checkout_as_on_the_host(&fixture)).await;
     Box::pin(the_result_becomes_a_branch_even_after_the_project_drops_its_history(&fixture)).await;
     fixture.host("", SHOP).await;
-    Box::pin(a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff(&fixture)).await;
+    Box::pin(a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff(
+        &fixture,
+    ))
+    .await;
 }
 
 async fn git_sees_each_kind_of_checkout_as_on_the_host(fixture: &Fixture) {
@@ -185,7 +188,8 @@ async fn git_sees_each_kind_of_checkout_as_on_the_host(fixture: &Fixture) {
         let agent = fixture.agent(project).await;
         let warnings = fixture.api.get(&agent).await["warnings"].take();
         let warning = warnings
-            .as_array().expect("a list")
+            .as_array()
+            .expect("a list")
             .iter()
             .find(|warning| warning["code"] == "git_history_missing");
         assert!(
@@ -223,9 +227,15 @@ async fn the_result_becomes_a_branch_even_after_the_project_drops_its_history(fi
     inside(&fixture.api, &agent, work).await;
     assert_eq!(fixture.host("shop", checksums).await, before);
 
-    let fetched = fixture.cli(&agent, "apply --branch fix").await.expect("the command succeeds");
+    let fetched = fixture
+        .cli(&agent, "apply --branch fix")
+        .await
+        .expect("the command succeeds");
     assert_eq!(
-        fixture.cli(&agent, "apply --branch fix").await.expect("the command succeeds"),
+        fixture
+            .cli(&agent, "apply --branch fix")
+            .await
+            .expect("the command succeeds"),
         fetched
     );
     assert_eq!(
@@ -281,7 +291,10 @@ async fn a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff(fixture: &F
         git tag v2; git branch -qD side/old; sed -i s/9/nine/ a; git gc -q";
     fixture.host("shop", edits).await;
     assert_eq!(
-        fixture.cli(&agent, "refresh").await.expect("the command succeeds"),
+        fixture
+            .cli(&agent, "refresh")
+            .await
+            .expect("the command succeeds"),
         "Changed 4 files in the workspace\n  a\n  d\n  d/x\n  two\nUpdated the git history\n"
     );
     assert_eq!(
@@ -311,9 +324,17 @@ async fn a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff(fixture: &F
     // The note must not separate the pending question from its answer.
     api.send(&agent, "Go ahead").await;
     let turns = api.stopped(&agent, "idle").await["turns"].take();
-    let sent =
-        requests(&fixture.model, "ask me").await.pop().expect("the model received it")["body"]["messages"].to_string();
-    assert!(sent.find("Go ahead").expect("the model received it") < sent.find("Changed files: a").expect("the model received it"));
+    let sent = requests(&fixture.model, "ask me")
+        .await
+        .pop()
+        .expect("the model received it")["body"]["messages"]
+        .to_string();
+    assert!(
+        sent.find("Go ahead").expect("the model received it")
+            < sent
+                .find("Changed files: a")
+                .expect("the model received it")
+    );
     for (turn, expected) in [(json!(1), ""), (turns, diff)] {
         let fork = path_of(
             &api.json(&format!("POST {agent}/fork"), json!({"turn": turn}))

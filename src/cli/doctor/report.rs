@@ -28,7 +28,8 @@ impl Report {
             let mut header = "";
             for line in text.lines().filter(|line| !line.is_empty()) {
                 if line.starts_with('[') {
-                    header = line;
+                    // Without the bracket, a table sorts before its subtables.
+                    header = line.trim_end_matches(']');
                 }
                 let lines = tables.entry(header).or_default();
                 let key = line.split(" = ").next();

@@ -97,7 +97,8 @@ async fn version(sandbox: &Sandbox, name: &str, workspace: &Path) -> anyhow::Res
             .read_to_end(&mut bytes)
             .await?;
     }
-    let output = String::from_utf8_lossy(&bytes);
+    // Maven resets the colours even without a terminal.
+    let output = String::from_utf8_lossy(&bytes).replace("\x1b[0m", "");
     let line: String = output
         .trim()
         .lines()

@@ -59,9 +59,10 @@ impl Scope {
     }
 
     fn includes(&self, path: &Path, is_directory: bool) -> bool {
-        if !self.ignores(path, is_directory) {
-            return true;
-        }
+        !self.ignores(path, is_directory) || self.is_indexed(path, is_directory)
+    }
+
+    fn is_indexed(&self, path: &Path, is_directory: bool) -> bool {
         let bounds = (Bound::Included(path), Bound::Unbounded);
         let next = self.repository.tracked.range::<Path, _>(bounds).next();
         next.is_some_and(|tracked| tracked == path || (is_directory && tracked.starts_with(path)))
@@ -133,6 +134,12 @@ impl<'a> PathFilter<'a> {
         let path = self.root.join(path);
         let scope = self.scope(path.parent().expect("the path is below the root"))?;
         Ok(scope.includes(&path, is_directory))
+    }
+
+    /// Whether git's index has a file below this directory.
+    pub fn has_indexed_files(&mut self, directory: &Path) -> Result<bool, Error> {
+        let directory = self.root.join(directory);
+        Ok(self.scope(&directory)?.is_indexed(&directory, true))
     }
 
     fn git_directory(&self, tree: &Path) -> Option<PathBuf> {

@@ -42,11 +42,13 @@ fn environment(plan: &CopyPlan) -> Vec<String> {
 fn finds_dependencies_at_any_depth_and_under_any_name() {
     let root = tempfile::tempdir().unwrap();
     let files = [
-        (".gitignore", "node_modules/\n/build\nenv3/\n"),
+        (".gitignore", "node_modules/\n/build\n"),
         ("node_modules/a/node_modules/b/index.js", ""),
         ("packages/web/node_modules/c/index.js", ""),
         ("api/.venv/.gitignore", "*"),
         (".pytest_cache/.gitignore", "*"),
+        ("mixed/pyvenv.cfg", ""),
+        ("mixed/main.py", ""),
         ("env3/pyvenv.cfg", ""),
         ("build/node_modules/d/index.js", ""),
         (".venv/committed.py", ""),

@@ -12,6 +12,7 @@ use crate::projects::directory::{
     ProjectDirectory, is_absent, is_git_path, is_staging_path, parents,
 };
 use crate::projects::ignore::{PathFilter, WorkspaceRules};
+use crate::run::VENV_MARKER;
 
 /// Each entry counts as at least this size, so that a size limit also bounds their number.
 const ENTRY_BYTES_MIN: u64 = 512;
@@ -136,7 +137,21 @@ impl ProjectListing {
         let mut listing = Self::default();
         let mut directories = vec![".".to_owned()];
         while let Some(directory) = directories.pop() {
-            for entry in list(project, &directory).map_err(|errno| Error::io(&directory, errno))? {
+            let entries =
+                list(project, &directory).map_err(|errno| Error::io(&directory, errno))?;
+            // Before Python 3.13, a virtual environment does not ignore itself, and many projects have no rule for it.
+            if directory != "."
+                && is_only_venv(&entries)
+                && !filter.has_indexed_files(Path::new(&directory))?
+            {
+                listing.ignored.extend(
+                    listing
+                        .tracked
+                        .extract_if(.., |entry| entry.path == directory),
+                );
+                continue;
+            }
+            for entry in entries {
                 if !filter.includes(Path::new(&entry.path), entry.is_directory())? {
                     listing.ignored.push(entry);
                     continue;
@@ -196,6 +211,18 @@ impl ProjectListing {
             .take_while(|entry| entry.path.starts_with(&prefix))
             .any(|entry| !entry.is_directory())
     }
+}
+
+/// Whether a directory holds a virtual environment and no sources, which `python -m venv .` would mix with it.
+fn is_only_venv(entries: &[ProjectEntry]) -> bool {
+    let names = || entries.iter().map(|entry| split(&entry.path).1);
+    names().any(|name| name == VENV_MARKER)
+        && names().all(|name| {
+            matches!(
+                name,
+                VENV_MARKER | "bin" | "etc" | "include" | "lib" | "lib64" | "man" | "share"
+            )
+        })
 }
 
 pub(super) fn sort(entries: &mut [ProjectEntry]) {

@@ -30,7 +30,7 @@ enum RequiredCredentials {
     Key(Audience, ResourceKind),
 }
 
-const TABLE: [(&str, RequiredCredentials); 45] = [
+const TABLE: [(&str, RequiredCredentials); 46] = [
     (
         "Tags/Put",
         RequiredCredentials::Key(Audience::Users, ResourceKind::Nothing),
@@ -78,6 +78,7 @@ const TABLE: [(&str, RequiredCredentials); 45] = [
     ("Peer/Identify", RequiredCredentials::Secret),
     ("Peer/Adopt", RequiredCredentials::Secret),
     ("Peer/Join", RequiredCredentials::Secret),
+    ("Peer/Leave", RequiredCredentials::Secret),
     ("Peer/Probe", RequiredCredentials::Secret),
     ("Peer/Promote", RequiredCredentials::Secret),
     ("Peer/Propose", RequiredCredentials::Secret),

@@ -4,6 +4,7 @@ use cluster::state::PROJECT_ENVIRONMENTS;
 use common::caller::Caller;
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
+use common::util::hex;
 use futures::TryStreamExt as _;
 use models::Model;
 
@@ -12,7 +13,8 @@ use super::record::AgentSettings;
 use super::reservation::workspace_name;
 use super::{AgentWarning, Agents, Budget, Error, NewAgent, prompt, tools};
 use crate::allowlists::Allowlists;
-use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, SessionOptions};
+use crate::run::{ExecutionRequest, Language};
+use crate::sessions::{DEFAULT_TEMPLATE, HeapId, Point, SessionOptions, Target};
 use crate::workspace::{EntryKind, FilePath};
 
 /// How much of the workspace's instructions goes into the system prompt.
@@ -77,6 +79,9 @@ impl Agents {
         settings: &mut AgentSettings,
     ) -> Result<Vec<String>, Error> {
         self.settle_project(project).await?;
+        if settings.template_heap.is_some() && self.may_run_commands(caller) {
+            Box::pin(self.require_engine_with_commands(caller, session)).await?;
+        }
         // An older member would apply changes in the copies of ignored files to the project.
         let may_copy_ignored = self.state().member_below(PROJECT_ENVIRONMENTS).is_none();
         let mut copy = Box::pin(self.0.projects.copy_into(
@@ -97,6 +102,27 @@ impl Agents {
             );
         }
         Ok(copy.notes)
+    }
+
+    /// Fails if a template's engine is too old for commands. Only running one reveals that.
+    async fn require_engine_with_commands(
+        &self,
+        caller: &Caller,
+        session: &str,
+    ) -> Result<(), Error> {
+        let parts = &self.0.parts;
+        let info = parts.executions.sessions()?.info(caller, session).await?;
+        if info.engine != hex::encode(&parts.workers.engine().id().0) {
+            let request = ExecutionRequest {
+                code: "true".to_owned(),
+                language: Language::Bash,
+                target: Some(Target::Session(caller.name(session))),
+                role: Some(super::tool_role(caller)),
+                ..ExecutionRequest::new(caller)
+            };
+            Box::pin(parts.executions.run(request, None)).await?;
+        }
+        Ok(())
     }
 
     /// Fills a new workspace and writes the first event.

@@ -27,9 +27,11 @@ async fn recovers_new_cluster_from_one_surviving_node() {
     assert_eq!(run_in(&fleet, "globalThis.n = 1").await, 1);
     assert_eq!(run_in(&fleet, LARGE).await, 30_000);
     for number in 0..20 {
-        fleet
-            .put(number % 3, &format!("tag-{number}"), json!(number))
-            .await;
+        let name = format!("tag-{number}");
+        wait_until("a tag to be acknowledged", PATIENCE, async || {
+            fleet.put(number % 3, &name, json!(number)).await.status() == 200
+        })
+        .await;
     }
     fleet.assert_same_state().await;
     // Blobs need not be on every node, but the node that ran the session has a copy.

@@ -135,8 +135,8 @@ async fn a_package_a_temporary_file_and_a_commit_survive_but_not_in_an_earlier_f
         echo tax >requirements.txt && git add . && git commit -qm second";
     let [look_step, work_step] =
         [look, work].map(|command| call("bash", json!({"command": command})));
-    let model =
-        StandIn::start(json!({"install": [look_step, work_step, held(look_step.clone())]})).await;
+    let steps = json!([look_step, work_step, held(look_step.clone()), look_step]);
+    let model = StandIn::start(json!({"install": steps})).await;
     let mut fleet = start_fleet(&model, projects.path()).await;
     let api = Api(fleet.members[0].url(""));
     let agent = api
@@ -155,7 +155,10 @@ async fn a_package_a_temporary_file_and_a_commit_survive_but_not_in_an_earlier_f
     model.control("/release", json!({})).await;
     api.stopped(&agent, "idle").await;
     let results = api.texts(&agent, "tool_result").await;
-    assert_eq!(results[2].trim(), "19\nplan\nsecond\nfirst", "{results:?}");
+    // If the killed node was the leader, the election can interrupt one command.
+    let is_interrupted = results[2].starts_with("interrupted, outcome unknown");
+    let survived = &results[if is_interrupted { 3 } else { 2 }];
+    assert_eq!(survived.trim(), "19\nplan\nsecond\nfirst", "{results:?}");
 
     let fork = path_of(
         &api.json(&format!("POST {agent}/fork"), json!({"turn": 1}))

@@ -184,6 +184,13 @@ impl LoopHost {
                             errno: None,
                         }
                     }
+                    // The attempt that started the command cancelled it when it lost the agent's task.
+                    _ if request.only_found
+                        && reply.status == Status::Cancelled
+                        && !self.transcript.is_interrupted() =>
+                    {
+                        return Ok(None);
+                    }
                     _ => return Ok(Some(reply)),
                 },
                 Err(error) => error,

@@ -1,0 +1,30 @@
+"""The loss of a node. The file name puts these tests last, because the cluster then has one node fewer."""
+
+import re
+
+from browser import ConsoleTest
+from playwright.sync_api import expect
+
+
+class FailoverTest(ConsoleTest):
+    def test_node_is_killed_in_mid_stream(self) -> None:
+        ask = "signal('go', { question: 'Go?', schema: { const: 'Go' } })"
+        task = self.create_task(f"console.log('before'); await {ask}; console.log('after')")
+        page = self.open("root", "cluster")
+        self.sees("seen from n1")
+        self.check_accessibility()
+        self.go(f"tasks/{task}")
+        expect(page.get_by_role("log")).to_have_text("before")
+        expect(page.get_by_role("button", name="Go", exact=True)).to_be_visible()
+        # The banner can be gone again before an assertion would see it.
+        record = "it => new MutationObserver(() => (it.dataset.seen ||= it.textContent)).observe(it, { childList: true })"
+        page.locator(".banner").evaluate(record)
+        self.system.nodes["n1"].kill()
+        expect(page.locator(".banner")).to_have_attribute("data-seen", re.compile("Reconnecting"))
+        self.click("Go")
+        expect(page.locator(".page-header .badge")).to_have_text("Succeeded")
+        expect(page.get_by_role("log").locator(".line")).to_have_text(["before", "after"])
+        expect(page.locator(".banner")).to_be_empty()
+        self.go("cluster")
+        self.sees("No answer from n1")
+        expect(page.get_by_role("row").filter(has_text="n1").first).to_contain_text("Unreachable")

@@ -59,6 +59,16 @@ export function formatClock(time) {
 }
 
 /**
+ * A local date and time such as "2026-12-28 18:15:00", on the same clock as `formatClock`.
+ * @param {string} time An RFC 3339 time.
+ */
+export function formatDateTime(time) {
+  const date = new Date(time);
+  const day = [date.getFullYear(), date.getMonth() + 1, date.getDate()].map((part) => String(part).padStart(2, "0"));
+  return `${day.join("-")} ${formatClock(time)}`;
+}
+
+/**
  * Turns an identifier such as `timed_out` into "Timed out".
  * @param {string} identifier
  */

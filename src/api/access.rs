@@ -72,7 +72,8 @@ async fn authorize_and_run(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let only_reads = matches!(*request.method(), Method::GET | Method::HEAD);
+    let only_reads = matches!(*request.method(), Method::GET | Method::HEAD)
+        || request.uri().path() == super::markdown::PATH;
     if !only_reads
         && !MCP_PATHS.contains(&request.uri().path())
         && let Err(forbidden) = caller.require(Role::User)

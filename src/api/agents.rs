@@ -8,7 +8,7 @@ use common::caller::Caller;
 use serde::Deserialize;
 use service::Services;
 use service::agents::{
-    Agent, AgentFork, AgentList, AgentMessage, AgentStatus, CreatedAgent, NewAgent,
+    Agent, AgentFork, AgentForks, AgentList, AgentMessage, AgentStatus, CreatedAgent, NewAgent,
 };
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
@@ -36,6 +36,7 @@ pub fn routes() -> OpenApiRouter<Services> {
         .routes(routes!(get, delete))
         .routes(routes!(send))
         .routes(routes!(fork))
+        .routes(routes!(forks))
         .routes(routes!(cancel))
         .merge(super::agent_output::routes())
         .merge(super::agent_git::routes())
@@ -201,6 +202,25 @@ pub async fn fork(
     exec::merge_idempotency_key(&headers, &mut fork.idempotency_key)?;
     let created = state.agents.fork(&caller, &id, fork).await?;
     Ok(created_response(created))
+}
+
+/// List an agent's forks.
+///
+/// Returns every agent that descends from the same original as this one, including the original.
+#[utoipa::path(
+    get,
+    path = "/api/agents/{id}/forks",
+    operation_id = "listAgentForks",
+    tag = "agents",
+    params(("id" = String, Path, description = "The agent id")),
+    responses((status = 200, description = "The related agents", body = AgentForks), ReadProblems)
+)]
+pub async fn forks(
+    State(state): State<Services>,
+    caller: Caller,
+    Path(id): Path<String>,
+) -> Result<Json<AgentForks>, Problem> {
+    Ok(Json(state.agents.forks(&caller, &id).await?))
 }
 
 /// Cancel an agent.

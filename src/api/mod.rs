@@ -25,7 +25,10 @@ mod forks;
 mod guard;
 mod health;
 mod input;
+mod keys;
 mod live;
+mod markdown;
+mod nodes;
 mod observe;
 pub(crate) mod openapi;
 mod owners;
@@ -41,6 +44,7 @@ mod tags;
 mod task_events;
 mod tasks;
 mod templates;
+mod tool_search;
 
 use std::any::Any;
 
@@ -75,6 +79,10 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(projects::routes())
         .merge(tags::routes())
         .merge(templates::routes())
+        .merge(tool_search::routes())
+        .merge(markdown::routes())
+        .merge(nodes::routes())
+        .merge(keys::routes())
         .merge(owners::routes())
         .merge(access::routes())
         .merge(about::routes())

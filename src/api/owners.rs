@@ -84,7 +84,7 @@ pub async fn me(
     }))
 }
 
-fn ms(time: SystemTime) -> u64 {
+pub(super) fn ms(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

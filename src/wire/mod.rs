@@ -10,6 +10,7 @@ mod execution;
 mod file;
 mod hand_over;
 mod list;
+pub(crate) mod markdown;
 mod new_task;
 mod output;
 mod program;

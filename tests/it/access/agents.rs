@@ -22,6 +22,7 @@ pub fn routes() -> Vec<(&'static str, Audience, Value)> {
         ("GET /api/agents/{id}", ItsReaders, Value::Null),
         ("GET /api/agents/{id}/events", ItsReaders, Value::Null),
         ("GET /api/agents/{id}/log", ItsReaders, Value::Null),
+        ("GET /api/agents/{id}/forks", ItsReaders, Value::Null),
         ("GET /api/agents/{id}/diff", ItsReaders, Value::Null),
         ("GET /api/agents/{id}/report", ItsReaders, Value::Null),
         ("POST /api/agents/{id}/undo", ItsUsers, Value::Null),

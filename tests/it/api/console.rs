@@ -96,6 +96,29 @@ async fn no_ui_turns_the_console_off() {
     assert_eq!(get(&server, "/ui/", &[]).await.status(), 404);
 }
 
+#[tokio::test]
+async fn markdown_limits_and_nodes_behind_a_proxy() {
+    let server = TestServer::start(&["--public-url", "https://js.example.com"]);
+    let parsed = post(&server, "/api/markdown", json!({"texts": ["", "---"]})).await;
+    assert_eq!(
+        parsed["documents"],
+        json!([{"nodes": []}, {"nodes": [{"kind": "rule", "depth": 0}]}])
+    );
+    for texts in [vec![String::new(); 101], vec!["a".repeat(150_000); 2]] {
+        let response = server
+            .post_json("/api/markdown", &json!({ "texts": texts }))
+            .await;
+        assert_eq!(problem(response).await["field"], "texts");
+    }
+
+    let (_, list) = server.status_and_json("/api/nodes").await;
+    assert_eq!(list["nodes"][0]["name"], list["answered_by"]);
+    assert!(
+        list["answered_by"].is_string() && list["nodes"][0]["url"].is_null(),
+        "{list}"
+    );
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_fork_trees_and_cluster_status() {
     let directory = tempfile::tempdir().expect("a directory");

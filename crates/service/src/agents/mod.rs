@@ -2,7 +2,7 @@
 //!
 //! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff and report;
 //!   `apply`: apply and undo; `git`: the repository, bundles and refreshes; `notify`: the webhook.
-//! * `validation`: checks of requests; `draft`: a new agent's workspace.
+//! * `validation`: checks of requests; `draft`: a new agent's workspace; `forks`: related agents.
 //! * `checks`: warnings about the model and the toolchains.
 //! * `reservation`: deletes a workspace whose agent is never created.
 //! * `record`, `events`: the stored forms; `transcript`: the model's view of the events.
@@ -23,6 +23,7 @@ mod error;
 mod events;
 mod file_calls;
 mod follow;
+mod forks;
 mod git;
 mod guards;
 mod host;
@@ -67,6 +68,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::apply::ProjectRecovery;
 pub use self::error::Error;
 use self::follow::DeltaChannels;
+pub use self::forks::AgentForks;
 pub use self::git::{ConflictHandling, RefreshedWorkspace};
 use self::notify::LocalEvents;
 use self::running_call::RunningCall;

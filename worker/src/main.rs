@@ -16,6 +16,7 @@ mod sandbox;
 mod source;
 mod start;
 mod svg;
+mod wait_trace;
 mod zlib;
 mod zygote;
 

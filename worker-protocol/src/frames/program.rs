@@ -67,3 +67,59 @@ pub struct Pause {}
 /// Cancels the program by rejecting everything that it is waiting for.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Cancel {}
+
+/// The parts of a slice's timeline that only the worker knows.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct WaitTrace {
+    /// The host calls that started.
+    #[prost(message, repeated, tag = "1")]
+    pub calls: Vec<CallSite>,
+    /// The sleeps that started.
+    #[prost(message, repeated, tag = "2")]
+    pub sleeps: Vec<SleepStart>,
+    /// The sleeps that ended, including those of earlier slices.
+    #[prost(message, repeated, tag = "3")]
+    pub wakes: Vec<SleepEnd>,
+}
+
+/// The origin of a host call.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct CallSite {
+    /// The call's id.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// The line in the submitted code, or 0 if it is unknown.
+    #[prost(uint32, tag = "2")]
+    pub line: u32,
+}
+
+/// The start of a `sleep`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SleepStart {
+    /// The id of the sleep's timer.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// The line in the submitted code, or 0 if it is unknown.
+    #[prost(uint32, tag = "2")]
+    pub line: u32,
+    /// The start, in milliseconds since 1970.
+    #[prost(uint64, tag = "3")]
+    pub started_ms: u64,
+    /// The requested duration.
+    #[prost(uint64, tag = "4")]
+    pub duration_ms: u64,
+}
+
+/// The end of a `sleep`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SleepEnd {
+    /// The [`SleepStart::id`].
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// The end, in milliseconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub ended_ms: u64,
+    /// The sleep was aborted or its task was cancelled.
+    #[prost(bool, tag = "3")]
+    pub is_aborted: bool,
+}

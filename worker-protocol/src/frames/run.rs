@@ -151,6 +151,9 @@ pub struct Done {
     /// Set if a durable program paused instead of finishing.
     #[prost(message, optional, boxed, tag = "10")]
     pub paused: Option<Box<super::Paused>>,
+    /// The call sites and sleeps of a durable program's slice. Workers up to 0.3.0 report none.
+    #[prost(message, optional, boxed, tag = "15")]
+    pub wait_trace: Option<Box<super::WaitTrace>>,
 }
 
 /// A global variable and a summary of its value.

@@ -62,7 +62,7 @@ impl Isolate<'_, '_, '_> {
         let hides_input = self.prelude.start_run(self.scope, run);
         self.prelude.set_secret_names(self.scope, &run.secret_names);
         self.prelude.set_features(self.scope, &run.features_json);
-        let done = self.evaluator(|evaluator| {
+        let mut done = self.evaluator(|evaluator| {
             if run.ask() == RunAction::Globals {
                 return evaluator.globals();
             }
@@ -74,6 +74,9 @@ impl Isolate<'_, '_, '_> {
             evaluator.evaluate_and_drain(run, run.language())
         });
         self.state.console.borrow_mut().end_run();
+        if run.program.is_some() {
+            done.wait_trace = crate::wait_trace::take();
+        }
         done
     }
 

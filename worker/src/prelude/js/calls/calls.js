@@ -6,9 +6,9 @@ const {
   JSONParse, JSONStringify, Map, MapPrototypeClear, MapPrototypeDelete, MapPrototypeGet, MapPrototypeGetSize,
   MapPrototypeSet, MapPrototypeValues, MapIteratorPrototypeNext, ObjectHasOwn, TypeError, define, list,
 } = internal.primordials;
-const { closeCall, sendPiece, shared, wantPiece } = host;
+const { closeCall, sendPiece, shared, traceCall, wantPiece } = host;
 let { callNode } = host;
-const { LEFT, pauseHooks } = internal;
+const { LEFT, PROGRAM, pauseHooks } = internal;
 
 /**
  * What the node tells of a call, and when.
@@ -96,6 +96,7 @@ internal.openCall = (operation, request, body, listener) => {
   MapPrototypeSet(open, call.id, call);
   count(call, 1);
   if (call.local === undefined) callNode(call.id, operation, json, body);
+  if (call.local === undefined && shared[PROGRAM] !== 0) traceCall(call.id);
   return call;
 };
 internal.setLocalCallRouter = (router) => void (routeLocally = router);

@@ -9,7 +9,7 @@ const {
   LEFT, PROGRAM, TIMEOUT_MS, addAbortAlgorithm, addBackgroundTimer, clearTimers, endCalls,
   pauseHooks, pending, removeAbortAlgorithm, removeTimer, toWaitMs,
 } = internal;
-const { isPromiseAwaited, isPromiseWanted, shared } = host;
+const { isPromiseAwaited, isPromiseWanted, shared, traceSleep, traceWake } = host;
 const { AbortSignal: { prototype: { throwIfAborted } }, DOMException } = globalThis;
 const { exec } = RegExp.prototype;
 const { forEach } = Map.prototype;
@@ -60,14 +60,16 @@ const { sleep } = {
       if (shared[PROGRAM] === 0 && shared[TIMEOUT_MS] > 0 && ms > shared[TIMEOUT_MS]) {
         throw new RangeError(`sleep: this run's timeout is ${shared[TIMEOUT_MS]} ms. To wait longer, ${IN_A_TASK}`);
       }
-      const forget = () => {
+      const forget = (isAborted) => {
+        if (isTraced) traceWake(id, isAborted);
         removeTimer(id);
         MapPrototypeDelete(sleeps, id);
         unlisten();
       };
-      const end = (reason) => (forget(), reject(reason));
+      const end = (reason) => (forget(true), reject(reason));
       const unlisten = abortable(options, end);
-      const id = addBackgroundTimer(() => resolve(forget()), ms);
+      const id = addBackgroundTimer(() => resolve(forget(false)), ms);
+      const isTraced = shared[PROGRAM] !== 0 && traceSleep(id, ms);
       entry = { begun: new Error(), end, promise: undefined };
       MapPrototypeSet(sleeps, id, entry);
     });

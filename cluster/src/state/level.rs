@@ -90,6 +90,9 @@ pub const AGENT_NOTIFICATIONS: u32 = 10;
 /// First level at which histories are packed and trimmed, and at which one command can collect a chain of heaps.
 pub const HISTORY_PACKS: u32 = 10;
 
+/// First level at which a schedule can be paused and triggered.
+const SCHEDULE_CONTROL: u32 = 10;
+
 /// Returns the level at which a command records more than it does at its required level, or 0. The command carries
 /// this level once all members support it.
 pub(crate) fn preferred_level(kind: &Kind, principal: &str) -> u32 {
@@ -112,6 +115,8 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
     match kind {
         Kind::PackHistory(_) | Kind::TrimHistory(_) => HISTORY_PACKS,
         Kind::CommitHeap(command) if command.trimmed_runs > 0 => HISTORY_PACKS,
+        Kind::PauseSchedule(_) | Kind::TriggerSchedule(_) => SCHEDULE_CONTROL,
+        Kind::CreateTask(command) if command.contributors.is_some() => CONTRIBUTORS,
         Kind::AddContributors(_) => CONTRIBUTORS,
         Kind::CommitHeap(command) if command.contributors.is_some() => CONTRIBUTORS,
         Kind::CreateAgent(command) if command.contributors.is_some() => CONTRIBUTORS,

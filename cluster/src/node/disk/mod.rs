@@ -256,6 +256,7 @@ fn is_allowed_on_low_disk(kind: &Kind) -> bool {
             | Kind::DeleteSession(_)
             | Kind::DeleteTask(_)
             | Kind::CancelTask(_)
+            | Kind::PauseSchedule(_)
             | Kind::FinishTask(_)
             | Kind::ExpireTasks(_)
             | Kind::AcknowledgeNotifications(_)

@@ -279,6 +279,8 @@ fn dispatch<V: View>(
         Kind::CancelTask(command) => tasks::cancel(rows, context, &command),
         Kind::DeleteTask(command) => tasks::delete(rows, context, &command),
         Kind::FireTask(command) => schedules::fire(rows, context, command),
+        Kind::PauseSchedule(command) => schedules::pause(rows, context, &command),
+        Kind::TriggerSchedule(command) => schedules::trigger(rows, context, &command),
         Kind::CreateAgent(command) => agents::create(rows, context, command),
         Kind::MessageAgent(command) => agents::message(rows, context, command),
         Kind::AdvanceAgent(command) => agents::advance(rows, context, command),

@@ -64,6 +64,25 @@ fn retry_at_ms(task: &TaskRecord, failures: u32, now_ms: u64) -> u64 {
     now_ms.saturating_add(pause.min(task.backoff_ms_max.max(task.backoff_ms)))
 }
 
+/// Rejects a new task if too many are unfinished.
+pub(super) fn require_capacity<V: View>(
+    rows: &mut Transaction<V>,
+    live_max: u64,
+    waiting_max: u64,
+) -> Result<(), Abort> {
+    if live_max > 0 {
+        let counts = counts(rows)?;
+        let live = counts.scheduled + counts.queued + counts.running;
+        if live >= live_max {
+            return refuse_as(Reason::Full, live);
+        }
+        if (1..=counts.waiting).contains(&waiting_max) {
+            return refuse_as(Reason::Full, counts.waiting);
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn create<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,
@@ -115,16 +134,7 @@ pub(super) fn create<V: View>(
         require(same, Reason::Exists)?;
         return Ok(created(command.id, true));
     }
-    if command.live_max > 0 {
-        let counts = counts(rows)?;
-        let live = counts.scheduled + counts.queued + counts.running;
-        if live >= command.live_max {
-            return refuse_as(Reason::Full, live);
-        }
-        if (1..=counts.waiting).contains(&command.waiting_max) {
-            return refuse_as(Reason::Full, counts.waiting);
-        }
-    }
+    require_capacity(rows, command.live_max, command.waiting_max)?;
     idempotency::remember(rows, context, &request, command.id.as_bytes())?;
     blobs::add_reference(rows, &command.request_blob)?;
     let state = match command.cron.is_empty() {
@@ -156,6 +166,7 @@ pub(super) fn create<V: View>(
         skips_overlap: command.skips_overlap,
         requires: command.requires,
         prefers: command.prefers,
+        contributors: command.contributors,
         owner: context.owner.to_owned(),
         ..TaskRecord::default()
     };

@@ -76,6 +76,8 @@ impl LogGenerator {
             | Kind::DiscardWorkspace(_)
             | Kind::PackHistory(_)
             | Kind::TrimHistory(_)
+            | Kind::PauseSchedule(_)
+            | Kind::TriggerSchedule(_)
             | Kind::RecordApply(_)
             | Kind::AddContributors(_)
             | Kind::AcknowledgeNotifications(_)
@@ -85,6 +87,7 @@ impl LogGenerator {
             {
                 10
             }
+            Kind::CreateTask(task) if task.contributors.is_some() => 10,
             Kind::AdvanceAgent(advance) if advance.notifies => 10,
             Kind::DecideApproval(decision) if decision.excludes_contributors => 10,
             Kind::PutTemplate(_) | Kind::DeleteTemplate(_) | Kind::MarkTemplateHeap(_) => 9,
@@ -427,7 +430,33 @@ pub fn prelude() -> Vec<Kind> {
         }),
     ];
     commands.extend(history::prelude_commands());
+    commands.extend([
+        Kind::CreateTask(proto::CreateTask {
+            contributors: Some(proto::Contributors::of("author")),
+            ..create_scheduled(60)
+        }),
+        pause_schedule(60, 0),
+        trigger_schedule(60),
+        pause_schedule(60, 2000),
+    ]);
     commands
+}
+
+fn pause_schedule(task: u64, resume_at_ms: u64) -> Kind {
+    Kind::PauseSchedule(proto::PauseSchedule {
+        id: format!("task-{task}"),
+        resume_at_ms,
+        recent_runs_ms: vec![1000],
+    })
+}
+
+fn trigger_schedule(task: u64) -> Kind {
+    Kind::TriggerSchedule(proto::TriggerSchedule {
+        id: format!("task-{task}"),
+        idempotency_key: "now".to_owned(),
+        live_max: 1000,
+        waiting_max: 1000,
+    })
 }
 
 fn notifying_checkpoint(checkpoint: u64, state: proto::AgentState) -> Kind {
@@ -539,6 +568,8 @@ fn random_command(draws: &mut SeededRng) -> Kind {
         }),
         21 => Kind::CommitHeap(branch(1 + few, draws.below(7))),
         23 => Kind::CreateTask(create_scheduled(few)),
+        24 if draws.once_in(4) => pause_schedule(few, draws.below(2) * (1000 + few)),
+        24 if draws.once_in(4) => trigger_schedule(few),
         24 => Kind::FireTask(fire(few, 1000 + few + draws.below(3))),
         25 => Kind::ExpireTasks(proto::ExpireTasks {
             before_ms: 1_700_000_000_000 + draws.below(4000),

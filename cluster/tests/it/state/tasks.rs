@@ -467,3 +467,44 @@ async fn change_wakes_its_own_watchers_and_a_snapshot_wakes_all() {
     assert_eq!(woken(&on_follower), on_follower.len());
     assert_eq!(woken(&[scheduling]), 1);
 }
+
+#[tokio::test]
+async fn pause_fences_an_occurrence_and_triggers_get_distinct_ids() {
+    let mut tasks = TaskFixture::new().await;
+    let hourly = |task: &mut proto::CreateTask| {
+        task.cron = "0 * * * *".to_owned();
+        task.run_at_ms = 1000;
+    };
+    tasks.create("task-1", hourly).await;
+    let pause = |resume_at_ms| {
+        Kind::PauseSchedule(proto::PauseSchedule {
+            id: "task-1".to_owned(),
+            resume_at_ms,
+            recent_runs_ms: Vec::new(),
+        })
+    };
+    tasks.apply(pause(0)).await;
+    tasks
+        .apply(Kind::FireTask(super::commands::fire(1, 1000)))
+        .await;
+    assert_eq!(tasks.counts().await, [1, 0, 0, 0]);
+    for key in ["a", "a", "b", "over the limit"] {
+        let trigger = proto::TriggerSchedule {
+            id: "task-1".to_owned(),
+            idempotency_key: key.to_owned(),
+            live_max: 3,
+            waiting_max: 0,
+        };
+        tasks.apply(Kind::TriggerSchedule(trigger)).await;
+    }
+    assert_eq!(tasks.counts().await, [1, 2, 0, 0]);
+    // A repeated resume must not skip an occurrence.
+    tasks.apply(pause(5000)).await;
+    tasks.apply(pause(6000)).await;
+    let schedule = tasks.get("task-1").await.unwrap();
+    assert_eq!(schedule.run_at_ms, 5000);
+    assert_eq!(
+        schedule.recent_runs_ms,
+        [tasks.now_ms + 3, tasks.now_ms + 1]
+    );
+}

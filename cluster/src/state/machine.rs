@@ -13,6 +13,7 @@ use super::history_events::HistoryEvents;
 use super::options::StateOptions;
 use super::reader::{Shared, StateReader};
 use super::row_watchers::RowWatchers;
+use super::session_index::SessionChanges;
 use super::snapshot::{self, SnapshotReader};
 use super::snapshot_file::SnapshotFile;
 use super::snapshots::Snapshot;
@@ -57,6 +58,9 @@ impl StateMachine {
             scheduling: watch::Sender::new(()),
             watchers: RowWatchers::new(),
             history: HistoryEvents::new(),
+            session_index: Arc::default(),
+            session_changes: SessionChanges::default(),
+            history_sizes: Arc::default(),
             waiting,
             store,
         });
@@ -126,6 +130,7 @@ impl StateMachine {
             shared.keys.send_replace(Arc::new(keys));
             shared.refresh_templates()?;
             shared.waiting.replace(TaskQueue::load(&shared.store)?);
+            shared.session_changes.invalidate();
             shared.applied.send_replace(shared.store.applied());
             shared.scheduling.send_replace(());
             shared.watchers.notify_all();
@@ -153,6 +158,7 @@ impl Shared {
             self.refresh_templates()?;
         }
         let affects_scheduling = self.waiting.change(&touched.tasks)?;
+        self.session_changes.record(&touched.sessions);
         self.applied.send_replace(self.store.applied());
         let tasks = touched.tasks.iter().map(|(key, _)| key);
         for key in tasks.chain(&touched.agents) {

@@ -16,6 +16,7 @@ mod options;
 mod raft_impl;
 mod reader;
 mod row_watchers;
+mod session_index;
 mod snapshot;
 mod snapshot_file;
 mod snapshots;
@@ -51,6 +52,7 @@ pub(crate) use self::level::{
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
 pub use self::reader::{LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, StateReader};
+pub use self::session_index::{SessionMatch, SessionSearch};
 pub(crate) use self::snapshot::read_snapshot;
 pub use self::snapshot_file::{SnapshotFile, SnapshotWriter};
 pub use self::store::{CompactionStats, OpenError, SnapshotFault, StoreError};

@@ -3,6 +3,7 @@
 mod agents;
 mod architectures;
 mod history;
+mod session_search;
 mod sessions;
 mod tasks;
 
@@ -21,6 +22,7 @@ use super::hash::StateHash;
 use super::history_events::HistoryEvents;
 use super::machine::blocking;
 use super::row_watchers::RowWatchers;
+use super::session_index::{SessionChanges, SessionIndex};
 use super::snapshot;
 use super::snapshot_file::SnapshotFile;
 use super::store::{CompactionStats, Store, StoreError};
@@ -55,6 +57,12 @@ pub(super) struct Shared {
     pub watchers: RowWatchers,
     /// The subscribers to new commits and deleted sessions.
     pub history: HistoryEvents,
+    /// The index for session searches.
+    pub session_index: Arc<tokio::sync::Mutex<SessionIndex>>,
+    /// The sessions that are out of date in that index.
+    pub session_changes: SessionChanges,
+    /// A cache of the sizes of histories.
+    pub history_sizes: Arc<tokio::sync::Mutex<session_search::HistorySizes>>,
     /// The scheduling index of queued and running tasks.
     pub waiting: TaskQueue,
 }

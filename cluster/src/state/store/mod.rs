@@ -104,6 +104,8 @@ pub struct ChangeSummary {
     pub new_commits: Vec<Bytes>,
     /// The last values of the deleted session rows.
     pub deleted_sessions: Vec<Bytes>,
+    /// The keys of the changed session rows.
+    pub sessions: Vec<Bytes>,
     /// The keys of the changed agent rows.
     pub agents: Vec<Bytes>,
     /// The changed task rows with their new values.
@@ -192,6 +194,9 @@ impl Store {
         touched.keys |= changes.iter().any(Change::is_of_key);
         touched.templates |= changes.iter().any(Change::is_of_template);
         for change in &changes {
+            if matches!(Table::of(&change.key), Some(Table::Sessions)) {
+                touched.sessions.push(change.key.clone());
+            }
             match (Table::of(&change.key), &change.old, &change.new) {
                 (Some(Table::Commits), None, Some(row)) => touched.new_commits.push(row.clone()),
                 (Some(Table::Sessions), Some(row), None) => {

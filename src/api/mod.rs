@@ -25,6 +25,7 @@ mod forks;
 mod guard;
 mod health;
 mod input;
+mod inspection;
 mod keys;
 mod live;
 mod markdown;
@@ -70,6 +71,7 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(events::routes())
         .merge(sessions::routes())
         .merge(forks::routes())
+        .merge(inspection::routes())
         .merge(files::routes())
         .merge(packages::routes())
         .merge(tasks::routes())

@@ -472,7 +472,7 @@ pub async fn import(
 }
 
 /// Parses a query parameter as a point in a session's history, expanding an abbreviated heap hash.
-async fn point(
+pub(super) async fn point(
     sessions: &Sessions,
     caller: &Caller,
     field: &str,

@@ -20,6 +20,7 @@ mod session;
 mod tag;
 mod task;
 mod template;
+mod variables;
 
 pub use approval::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
 pub use common::util::clock::rfc3339;
@@ -45,3 +46,4 @@ pub use session::{
 pub use tag::{PutTagBody, TagBody, TagListBody, TagVersionBody};
 pub use task::{FailedAttemptBody, ReportBody, ScheduledRunBody, TaskBody, TaskListBody};
 pub use template::{PutTemplateBody, TemplateListBody};
+pub use variables::{VariableBody, VariableListBody};

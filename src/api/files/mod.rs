@@ -25,13 +25,14 @@ use self::conditions::{
 };
 use self::range::{RequestedRange, requested_range};
 use super::exec::merge_idempotency_key;
+use super::inspection::point_at;
 use super::openapi::problems;
 use super::{Problem, input};
 use crate::wire::{DirectoryBody, FILE_KIND};
 
 problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound FileNotFound FileConflict FileChanged RangeNotSatisfiable
-        HeapDamaged HeapTooLarge EngineUnavailable Unavailable QueueFull NotMember NoLeader Lagging;
+        HeapNotFound HeapDamaged HeapTooLarge EngineUnavailable Unavailable QueueFull NotMember NoLeader Lagging;
     WriteProblems: InvalidRequest BodyTooLarge UnsupportedMediaType SessionsOff SessionNotFound FileNotFound FileConflict FileChanged
         WorkspaceFull IdempotencyConflict QueueFull QuotaExceeded OlderMember Draining Unavailable NotMember HeapMismatch
         SessionMoved EngineUnavailable HeapDamaged HeapTooLarge NotDurable NodeUnreachable NoLeader Lagging Overloaded
@@ -55,6 +56,8 @@ pub fn routes() -> OpenApiRouter<Services> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ListQuery {
+    /// The state to read: `head` (the default), a heap, or a run number.
+    at: Option<String>,
     /// Include the contents of subdirectories.
     #[serde(default)]
     recursive: bool,
@@ -81,7 +84,7 @@ enum Format {
 
 /// List the files of a session.
 ///
-/// Lists the workspace as of the session's current heap. Does not wait for a run in progress.
+/// Lists the workspace as of the session's current heap, or of `at`. Does not wait for a run in progress.
 #[utoipa::path(
     get,
     path = "/api/sessions/{name}/files",
@@ -320,8 +323,9 @@ async fn serve_path(
     uri: &Uri,
 ) -> Result<Response, Problem> {
     let query: ListQuery = input::query(uri)?;
+    let point = point_at(state, caller, query.at).await?;
     let (kind, mut response) = if let Some(Format::Tar) = query.format {
-        let body = Body::from_stream(state.files.archive(caller, session, &path).await?);
+        let body = Body::from_stream(state.files.archive(caller, session, point, &path).await?);
         (
             "archive",
             ([(header::CONTENT_TYPE, "application/x-tar")], body).into_response(),
@@ -329,7 +333,7 @@ async fn serve_path(
     } else {
         let found = state
             .files
-            .find(caller, session, &path, query.recursive)
+            .find_at(caller, session, point, &path, query.recursive)
             .await?;
         match found.itself.kind {
             EntryKind::File => (

@@ -74,6 +74,12 @@ fn table() -> Vec<Row> {
         plain("GET /api/sessions/{name}/reflog", Readers, Session),
         plain("GET /api/sessions/{name}/packages", ItsReaders, Session),
         plain("GET /api/sessions/{name}/forks", ItsReaders, Session),
+        plain("GET /api/sessions/{name}/variables", ItsReaders, Session),
+        plain(
+            "GET /api/sessions/{name}/tables/{path}",
+            ItsReaders,
+            Session,
+        ),
         plain("GET /api/sessions/{name}/diff", ItsReaders, Session),
         plain("GET /api/sessions/{name}/export", ItsReaders, Session),
         plain("GET /api/sessions/{name}/files", ItsReaders, Session),
@@ -183,6 +189,7 @@ async fn routes_match_access_table() {
         let name = cast.make(thing, &format!("thing-{number}")).await;
         let what = route.replace("{id}/approvals/{approval_id}", &name);
         let what = what.replace("{name}", &name).replace("{id}", &name);
+        let what = what.replace("tables/{path}", "tables/empty.db");
         let what = what.replace("{path}", "file").replace("{step}", "1");
         let mut for_all = None;
         for who in CallerKind::ALL {

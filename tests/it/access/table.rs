@@ -136,7 +136,8 @@ impl TestCallers {
         match thing {
             ResourceKind::Nothing => {}
             ResourceKind::Session => {
-                let code = "globalThis.n = 1; require('node:fs').writeFileSync('file', 'text')";
+                let code = "globalThis.n = 1; require('node:fs').writeFileSync('file', 'text');
+                    require('node:fs').writeFileSync('empty.db', '')";
                 owner.runs(name, code).await;
             }
             ResourceKind::Template => {

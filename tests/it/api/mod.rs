@@ -7,6 +7,7 @@ mod exec;
 mod executions;
 mod guard;
 mod idempotency;
+mod inspection;
 mod operations;
 mod output;
 mod queue;

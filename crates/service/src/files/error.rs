@@ -61,6 +61,14 @@ pub enum Error {
         /// The value received.
         given: String,
     },
+    /// SQLite cannot read the file or the requested table.
+    #[error("cannot preview {path:?} as a SQLite database: {why}")]
+    Database {
+        /// The file's path.
+        path: FilePath,
+        /// SQLite's error message, or the limit that was exceeded.
+        why: String,
+    },
     /// The workspace rejected the operation.
     #[error(transparent)]
     Refused(#[from] Refusal),
@@ -127,6 +135,7 @@ impl CallerError for Error {
             | Self::Sparse { .. }
             | Self::Body { .. } => ErrorCode::InvalidRequest,
             Self::TooLarge { .. } | Self::TooMany { .. } => ErrorCode::BodyTooLarge,
+            Self::Database { .. } => ErrorCode::FileConflict,
             Self::Busy { .. } => ErrorCode::QueueFull,
             Self::Refused(refusal) => refusal.code(),
             Self::Unread(_) => ErrorCode::Unavailable,
@@ -152,6 +161,7 @@ impl CallerError for Error {
             }
             Self::TooLarge { .. } => Some("an operator can raise --workspace-mb"),
             Self::TooMany { .. } => Some("omit the files that the code does not need"),
+            Self::Database { .. } => Some("download the file, or query it with `node:sqlite`"),
             Self::UnknownState { .. } => None,
             Self::Refused(refusal) => refusal.hint(),
             Self::Busy { .. } | Self::Unread(_) | Self::BrokeOff { .. } => {

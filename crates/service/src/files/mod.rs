@@ -2,12 +2,13 @@
 //!
 //! The directory tree lives in the memory of the session's process. A change to the tree is therefore a run, and is
 //! subject to the session lock, quotas, commits, the log and migration like any other run. A lookup is a read-only
-//! inspection of the session's head, which is never committed and does not wait for runs. File contents travel directly
+//! inspection of a heap, which is never committed and does not wait for runs. File contents travel directly
 //! between the caller and blob storage, without passing through a worker.
 
 mod archive;
 mod batch;
 mod compare;
+mod database;
 mod error;
 mod patch_limits;
 mod upload;
@@ -28,12 +29,13 @@ use worker_protocol::RunFileSettings;
 
 pub(crate) use self::batch::{FileBatch, FileSource, StoredBatches};
 pub use self::compare::{DiffRequest, FileDifference, SessionDiff};
+pub use self::database::DatabasePreview;
 pub use self::error::Error;
 pub use self::patch_limits::PatchOmission;
 pub use self::upload::{Upload, UploadFormat};
 use super::executions::Executions;
 use super::run::{ExecutionRequest, Language};
-use super::sessions::{self, HeapId, HeapInspection, Sessions, Target};
+use super::sessions::{self, HeapId, HeapInspection, Point, Sessions, Target};
 use super::workspace::{
     Change, ChangeKind, Conditions, ContentTag, Entry, FileInputs, FileLookup, FilePath, FileQuery,
     Refusal, RunFileRequest, Workspaces,
@@ -112,10 +114,26 @@ impl Files {
         path: &FilePath,
         deep: bool,
     ) -> Result<FileLookup, Error> {
+        self.find_at(caller, session, Point::Head, path, deep).await
+    }
+
+    /// Like [`Self::find`], at any point in the session's history.
+    ///
+    /// # Errors
+    /// Fails if the session, point or path does not exist, or if the session cannot be inspected.
+    pub async fn find_at(
+        &self,
+        caller: &Caller,
+        session: &str,
+        point: Point,
+        path: &FilePath,
+        deep: bool,
+    ) -> Result<FileLookup, Error> {
         let paths = std::slice::from_ref(path);
         self.lookup(
             caller,
             session,
+            point,
             FileQuery {
                 paths,
                 deep,
@@ -147,12 +165,14 @@ impl Files {
         &self,
         caller: &Caller,
         session: &str,
+        point: Point,
         path: &FilePath,
     ) -> Result<Download, Error> {
         let paths = std::slice::from_ref(path);
         let found = self.lookup(
             caller,
             session,
+            point,
             FileQuery {
                 paths,
                 deep: true,
@@ -166,12 +186,13 @@ impl Files {
         &self,
         caller: &Caller,
         session: &str,
+        point: Point,
         wanted: FileQuery<'_>,
     ) -> Result<FileLookup, Error> {
         let (look, terms) = self.inspection(wanted.json());
         let done = self
             .sessions()?
-            .inspect_with(caller, session, look, Some(terms));
+            .inspect_with(caller, session, point, look, Some(terms));
         // Boxed because the future that waits for the cluster and a process is large.
         let done = Box::pin(done).await?;
         Ok(FileLookup::parse_all(&done)?

@@ -13,6 +13,7 @@ mod events;
 mod execution;
 mod execution_error;
 mod features;
+mod file_script;
 #[cfg(test)]
 pub(crate) mod golden_requests;
 #[cfg(test)]

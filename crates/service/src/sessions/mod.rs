@@ -57,6 +57,7 @@ pub use self::history::forks::{ForkNode, ForkTree};
 pub use self::history::inspect::HeapInspection;
 pub use self::history::reflog::SessionReflogEntry;
 pub(crate) use self::history::retained_parent;
+pub use self::history::variables::{Variable, Variables};
 pub use self::history::{Commit, CommitPage, MalformedPoint, Point, SessionInfo, SessionPage};
 pub use self::lock::{EarlierRun, RunOutcome, Scope, SessionLock, StatefulRun};
 use self::metrics::SessionMetrics;

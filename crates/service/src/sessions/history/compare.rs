@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cluster::names::Name;
 use common::caller::Caller;
 use common::util::hex;
 use worker_protocol::{Global, Language};
@@ -89,8 +90,8 @@ impl Sessions {
         let _place = permit.map_err(|_| Error::QueueFull {
             waiting_max: COMPARISONS_MAX,
         })?;
-        let before = self.inner.globals(from, limits).await?;
-        let after = self.inner.globals(to, limits).await?;
+        let before = self.inner.globals(None, from, limits).await?;
+        let after = self.inner.globals(None, to, limits).await?;
         Ok(Comparison {
             from,
             to,
@@ -100,9 +101,11 @@ impl Sessions {
 }
 
 impl Inner {
-    /// Returns a heap's globals without running code in the heap or changing it.
-    async fn globals(
+    /// Returns a heap's globals without running code in the heap or changing it. Uses the idle process of the session
+    /// `lender` if that holds the heap.
+    pub(super) async fn globals(
         &self,
+        lender: Option<&Name>,
         heap: Option<HeapId>,
         limits: RunLimits,
     ) -> Result<BTreeMap<String, Global>, Error> {
@@ -121,13 +124,15 @@ impl Inner {
             program: None,
             files: None,
         };
+        let borrowed = Box::pin(self.run_borrowed(lender, Some(heap), &request)).await;
+        if let Some(Outcome::Done(done)) = borrowed
+            && done.globals_told
+        {
+            return Ok(by_name(done.globals));
+        }
         let (engine, outcome) = self.inspect_heap(None, Some(heap), request).await?;
         match outcome {
-            Outcome::Done(done) if done.globals_told => Ok(done
-                .globals
-                .into_iter()
-                .map(|global| (global.name.clone(), global))
-                .collect()),
+            Outcome::Done(done) if done.globals_told => Ok(by_name(done.globals)),
             Outcome::Done(_) => Err(Error::Engine {
                 engine: hex::encode(&engine.0),
                 reason: "the engine does not support listing a heap's global variables".into(),
@@ -137,6 +142,14 @@ impl Inner {
             }),
         }
     }
+}
+
+/// A declaration is listed after the global property that it shadows, and so replaces it.
+fn by_name(globals: Vec<Global>) -> BTreeMap<String, Global> {
+    globals
+        .into_iter()
+        .map(|global| (global.name.clone(), global))
+        .collect()
 }
 
 fn differences(

@@ -6,6 +6,7 @@ use cluster::names::Name;
 use common::caller::Caller;
 use worker_protocol::{Done, RunFileSettings};
 
+use super::Point;
 use crate::sessions::{Error, HeapId, Inner, Sessions};
 use supervisor::session::SessionError;
 use supervisor::{EngineId, Language, Outcome, RunAction, RunLimits, RunRequest};
@@ -45,11 +46,13 @@ impl Sessions {
         name: &str,
         look: HeapInspection,
     ) -> Result<Option<String>, Error> {
-        let done = self.inspect_with(caller, name, look, None).await?;
+        let done = self
+            .inspect_with(caller, name, Point::Head, look, None)
+            .await?;
         Ok(done.result_json.filter(|_| done.error.is_none()))
     }
 
-    /// Like [`Self::inspect`], but accepts a file query and returns the worker's full response.
+    /// Like [`Self::inspect`], but accepts a point and a file query, and returns the worker's full response.
     ///
     /// # Errors
     /// Fails if the session does not exist, its heap cannot be inspected, or the wait for other inspections times out.
@@ -57,11 +60,15 @@ impl Sessions {
         &self,
         caller: &Caller,
         name: &str,
+        point: Point,
         look: HeapInspection,
         files: Option<RunFileSettings>,
     ) -> Result<Done, Error> {
-        let (engine, heap) = self.engine_and_head(caller, name).await?;
-        self.inspect_at(Some(&engine[..]), heap, look, files).await
+        let record = self.record(caller, name).await?;
+        let heap = self.heap_at(caller, &record, point).await?;
+        // A heap outside the session's history may have another engine.
+        let engine = (!matches!(point, Point::Heap(_))).then_some(&record.engine_id[..]);
+        self.inspect_at(engine, heap, look, files).await
     }
 
     /// Returns what [`Self::inspect_at`] needs to inspect a session's present state, even if that is empty.
@@ -127,7 +134,7 @@ impl Sessions {
 }
 
 impl Inner {
-    async fn run_borrowed(
+    pub(super) async fn run_borrowed(
         &self,
         lender: Option<&Name>,
         heap: Option<HeapId>,

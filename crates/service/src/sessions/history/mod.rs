@@ -10,6 +10,7 @@ pub(super) mod reach;
 pub(super) mod reflog;
 mod remote_inspection;
 mod replies;
+pub(super) mod variables;
 
 use std::time::Instant;
 
@@ -314,8 +315,9 @@ impl Sessions {
         while let Some(heap) = at {
             let commit = self.commit_at(heap).await?;
             last = last.max(commit.number);
+            let commit = self.inner.cluster.state().ancestor(commit, number).await?;
             if commit.number == number {
-                return Ok(Some(heap));
+                return HeapId::from_record(&commit.heap_id);
             }
             if commit.number < number {
                 break;

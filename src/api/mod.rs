@@ -42,6 +42,7 @@ mod projects;
 mod public_url;
 mod sessions;
 mod tags;
+mod task_controls;
 mod task_events;
 mod tasks;
 mod templates;

@@ -1,4 +1,4 @@
-//! Routes for durable programs: sending signals, listing steps and resuming from a step.
+//! Routes for durable programs: sending signals, listing steps and events, and resuming from a step.
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -17,12 +17,13 @@ use super::exec::header_key;
 use super::input::{self, BufferedBody};
 use super::openapi::problems;
 use super::tasks::{created_response, task_id};
-use crate::wire::{StepListBody, TaskBody};
+use crate::wire::{StepListBody, TaskBody, TimelineBody};
 
 problems! {
     SignalProblems: InvalidRequest InvalidJson BodyTooLarge TaskNotFound TaskState IdempotencyConflict QueueFull OlderMember
         NotDurable NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown;
-    StepsProblems: InvalidRequest TaskNotFound SessionsOff HeapDamaged Unavailable NotMember NoLeader Lagging;
+    StepsProblems: InvalidRequest TaskNotFound SessionsOff HeapDamaged HeapNotFound NotDurable Unavailable NotMember NoLeader
+        Lagging;
     ResumeProblems: InvalidRequest TaskNotFound TaskState SessionsOff SessionNotFound IdempotencyConflict TooManyTasks
         QuotaExceeded NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown;
 }
@@ -32,6 +33,7 @@ pub fn routes() -> OpenApiRouter<Services> {
     OpenApiRouter::default()
         .routes(routes!(signal))
         .routes(routes!(steps))
+        .routes(routes!(timeline))
         .routes(routes!(resume_step))
         .routes(routes!(resume_session))
 }
@@ -124,6 +126,47 @@ pub async fn steps(
         .tasks
         .steps(&caller, &id, query.before, query.limit.unwrap_or(100));
     Ok(Json(steps.await?.into()))
+}
+
+/// Query parameters for a timeline.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct TimelineQuery {
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
+    /// The number of events after which a page ends (default 100, at most 1000). The events of one step stay together,
+    /// so a page can have more.
+    #[param(minimum = 1, maximum = 1000)]
+    limit: Option<usize>,
+}
+
+/// Read the timeline of a task.
+///
+/// Returns one event for each call, sleep, signal, question, approval, failed attempt and move to another node. The
+/// first page has the latest events, including those in progress. An event appears once the task takes a step or ends.
+#[utoipa::path(
+    get,
+    path = "/api/tasks/{id}/timeline",
+    operation_id = "taskTimeline",
+    tag = "tasks",
+    params(("id" = String, Path, description = "The task's id"), TimelineQuery),
+    responses((status = 200, description = "A page of events", body = TimelineBody), StepsProblems)
+)]
+pub async fn timeline(
+    State(state): State<Services>,
+    caller: Caller,
+    Path(id): Path<String>,
+    uri: Uri,
+) -> Result<Json<TimelineBody>, Problem> {
+    let id = task_id(&id)?;
+    let query: TimelineQuery = input::query(&uri)?;
+    let until = query.cursor.as_deref().map(str::parse::<u64>).transpose();
+    let until = until
+        .map_err(|_| Problem::invalid("cursor", service::tasks::MalformedTaskCursor.to_string()))?;
+    let limit = query.limit.unwrap_or(100);
+    let page = state.tasks.timeline(&caller, &id, until, limit).await?;
+    Ok(Json(page.into()))
 }
 
 /// Resume from a step as a new task.

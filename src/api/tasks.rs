@@ -41,10 +41,12 @@ pub fn routes() -> OpenApiRouter<Services> {
         .routes(routes!(cancel))
         .routes(routes!(chown))
         .merge(super::programs::routes())
+        .merge(super::task_controls::routes())
         .merge(super::approvals::routes())
 }
 
 const LIST_LIMIT: usize = 100;
+const SEARCH_CHARS_MAX: usize = 256;
 
 /// Query parameters for listing tasks.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -62,6 +64,15 @@ pub struct ListQuery {
     /// Return only tasks that have an open question for a person.
     #[serde(default)]
     has_question: bool,
+    /// Return only tasks that wait for a timer, a signal or an approval (`true`), or only the others (`false`).
+    waiting: Option<bool>,
+    /// Return only tasks in whose name, code, session or labels each of these words occurs, ignoring case. A word also
+    /// matches the start of an id. Of code that is long or has files, only the first line is searched.
+    #[param(max_length = 256)]
+    search: Option<String>,
+    /// Omit the tasks that schedules created, and return each schedule with its `runs`.
+    #[serde(default)]
+    group_schedules: bool,
     /// The `next_cursor` of the previous page.
     cursor: Option<String>,
     /// Maximum number of tasks to return: 100 by default, at most 1000.
@@ -165,6 +176,14 @@ pub async fn list(
     uri: Uri,
 ) -> Result<Json<TaskListBody>, Problem> {
     let query: ListQuery = input::query(&uri)?;
+    if query
+        .search
+        .as_ref()
+        .is_some_and(|text| text.chars().count() > SEARCH_CHARS_MAX)
+    {
+        let detail = format!("search can have at most {SEARCH_CHARS_MAX} characters");
+        return Err(Problem::invalid("search", detail));
+    }
     let filter = TaskFilter {
         status: query.status,
         session: query.session,
@@ -174,6 +193,9 @@ pub async fn list(
             .map_or(Ok(BTreeMap::new()), labels)?,
         parent: query.parent.as_deref().map(task_id).transpose()?,
         has_question: query.has_question,
+        is_waiting: query.waiting,
+        search: query.search,
+        groups_schedules: query.group_schedules,
     };
     let after = query.cursor.as_deref().map(str::parse).transpose();
     let after = after.map_err(|error: service::tasks::MalformedTaskCursor| {

@@ -31,6 +31,7 @@ mod stdin_probe;
 mod tag;
 mod task;
 mod task_text;
+mod task_timeline;
 mod template;
 
 use std::future::Future;

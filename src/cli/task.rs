@@ -51,6 +51,12 @@ pub enum TaskCommand {
         /// List only tasks with this label; may be repeated
         #[arg(long = "label", value_name = "NAME=VALUE", value_parser = label)]
         labels: Vec<(String, String)>,
+        /// List only tasks with these words in their name, code, session or labels
+        #[arg(long, value_name = "WORDS")]
+        search: Option<String>,
+        /// List only tasks that wait for a timer, a signal or an approval
+        #[arg(long)]
+        waiting: bool,
         /// Maximum number of tasks to list
         #[arg(long, value_name = "N", default_value_t = 100)]
         limit: usize,
@@ -67,6 +73,37 @@ pub enum TaskCommand {
     },
     /// Print a task's console output
     Log {
+        #[arg(value_name = "TASK")]
+        task: String,
+    },
+    /// List a task's calls, sleeps, questions, approvals and moves between nodes
+    Timeline {
+        #[arg(value_name = "TASK")]
+        task: String,
+        /// List about this many of the latest events
+        #[arg(long, value_name = "N", default_value_t = 100)]
+        limit: usize,
+    },
+    /// Run a finished task again as a new task, and print the new id
+    Rerun {
+        #[arg(value_name = "TASK")]
+        task: String,
+        /// Run it even if that may repeat side effects
+        #[arg(long)]
+        force: bool,
+    },
+    /// Pause a schedule
+    Pause {
+        #[arg(value_name = "TASK")]
+        task: String,
+    },
+    /// Resume a paused schedule at its next occurrence
+    Resume {
+        #[arg(value_name = "TASK")]
+        task: String,
+    },
+    /// Run a schedule now, and print the new task's id
+    Trigger {
         #[arg(value_name = "TASK")]
         task: String,
     },
@@ -126,6 +163,9 @@ pub struct CreateArgs {
     /// The code, a file that contains it, or `-` for standard input
     #[arg(value_name = "CODE", required_unless_present = "from")]
     code: Option<String>,
+    /// Name the task, for lists and search
+    #[arg(long, value_name = "NAME", conflicts_with = "from")]
+    name: Option<String>,
     /// Set the language; auto uses the file extension, or else tries JavaScript and then TypeScript
     #[arg(long, value_enum, default_value_t = LanguageArg::Auto)]
     language: LanguageArg,
@@ -214,8 +254,39 @@ pub async fn task(args: TaskArgs) -> anyhow::Result<Exit> {
             status,
             session,
             labels,
+            search,
+            waiting,
             limit,
-        } => client.list(status, session, labels, limit).await,
+        } => {
+            let waiting = waiting.then(|| "true".to_owned());
+            let filters = [
+                ("status", status),
+                ("session", session),
+                ("search", search),
+                ("waiting", waiting),
+            ];
+            client.list(filters, labels, limit).await
+        }
+        TaskCommand::Timeline { task, limit } => {
+            super::task_timeline::print(&client.server, &path(&task, "/timeline"), limit).await
+        }
+        TaskCommand::Rerun { task, force } => {
+            let path = path(&task, &format!("/rerun?force={force}"));
+            submit_task(&client.server, &path, Bytes::new()).await
+        }
+        TaskCommand::Pause { task } => {
+            client
+                .show(Method::POST, &path(&task, "/pause"), None)
+                .await
+        }
+        TaskCommand::Resume { task } => {
+            client
+                .show(Method::POST, &path(&task, "/resume"), None)
+                .await
+        }
+        TaskCommand::Trigger { task } => {
+            submit_task(&client.server, &path(&task, "/trigger"), Bytes::new()).await
+        }
         TaskCommand::Show { task } => client.show(Method::GET, &path(&task, ""), None).await,
         TaskCommand::Wait { task } => client.wait(&task).await,
         TaskCommand::Log { task } => client.log(&task).await,
@@ -318,6 +389,7 @@ impl Tasks {
             Err(error) => return Ok(usage_error(&error)),
         };
         let body = NewTaskBody {
+            name: args.name,
             code: source.code,
             language: Some(source.language.into()),
             input,
@@ -345,8 +417,7 @@ impl Tasks {
 
     async fn list(
         &self,
-        status: Option<String>,
-        session: Option<String>,
+        filters: [(&str, Option<String>); 4],
         labels: Vec<(String, String)>,
         limit: usize,
     ) -> anyhow::Result<Exit> {
@@ -356,7 +427,7 @@ impl Tasks {
             .map(|(name, value)| format!("{name}={value}"))
             .collect();
         let labels = (!labels.is_empty()).then(|| labels.join(","));
-        for (name, value) in [("status", status), ("session", session), ("labels", labels)] {
+        for (name, value) in filters.into_iter().chain([("labels", labels)]) {
             if let Some(value) = value {
                 filter.push_str(&format!("&{name}={}", percent_encode(&value)));
             }

@@ -33,21 +33,25 @@ fn one_line(text: &str) -> String {
 pub fn write_details(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()> {
     let optional = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
     writeln!(out, "task      {}", task.task_id)?;
+    if let Some(name) = &task.name {
+        writeln!(out, "name      {}", one_line(name))?;
+    }
     writeln!(out, "status    {}", task.status.as_str())?;
     if let Some(cron) = &task.cron {
         let zone = task.time_zone.as_deref().unwrap_or("UTC");
         let next = match task.status {
+            _ if task.paused => ", paused".to_owned(),
             TaskStatus::Scheduled => format!(", next {}", task.run_at),
             _ => String::new(),
         };
         writeln!(out, "times     {cron} ({zone}){next}")?;
         for run in &task.runs {
-            let error = run.error.as_deref();
-            let error = error.map_or(String::new(), |error| format!("  {}", one_line(error)));
+            let outcome = run.error.as_deref().or(run.result_text.as_deref());
+            let outcome = outcome.map_or(String::new(), |text| format!("  {}", one_line(text)));
             let status = run.status.as_str();
             writeln!(
                 out,
-                "run       {}  {status:<9}  {}{error}",
+                "run       {}  {status:<9}  {}{outcome}",
                 run.run_at, run.task_id
             )?;
         }
@@ -67,6 +71,9 @@ pub fn write_details(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()>
     }
     for line in task.waiting.iter().flat_map(|it| it.lines()) {
         writeln!(out, "waits     {}", one_line(&line))?;
+    }
+    if let Some(line) = task.waiting.as_ref().and_then(|waiting| waiting.line) {
+        writeln!(out, "line      {line}")?;
     }
     if let Some(count) = task.signals_kept {
         writeln!(

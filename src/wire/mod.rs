@@ -20,6 +20,7 @@ mod session;
 mod tag;
 mod task;
 mod template;
+mod timeline;
 mod variables;
 
 pub use approval::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
@@ -46,4 +47,5 @@ pub use session::{
 pub use tag::{PutTagBody, TagBody, TagListBody, TagVersionBody};
 pub use task::{FailedAttemptBody, ReportBody, ScheduledRunBody, TaskBody, TaskListBody};
 pub use template::{PutTemplateBody, TemplateListBody};
+pub use timeline::{TimelineBody, TimelineEventBody};
 pub use variables::{VariableBody, VariableListBody};

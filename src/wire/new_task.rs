@@ -79,6 +79,10 @@ with_run_options! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub template: Option<String>,
     } then {
+        /// A name for lists and search. It need not be unique.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schema(min_length = 1, max_length = 128)]
+        pub name: Option<String>,
         /// Earliest start time (RFC 3339). Excludes `delay_ms` and `cron`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(format = DateTime)]
@@ -156,6 +160,7 @@ impl NewTaskBody {
             ..run_options.into()
         };
         Ok(NewTask {
+            name: self.name,
             requires: Vec::new(),
             request: request.into_request(caller)?,
             when,

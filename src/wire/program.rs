@@ -15,6 +15,9 @@ use super::{ApprovalBody, rfc3339};
 pub struct WaitingBody {
     /// Holds no process or node.
     pub parked: bool,
+    /// The line of the code at which it waits; omitted in lists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<u32>,
     /// When it wakes up (RFC 3339, UTC).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
@@ -84,6 +87,7 @@ impl WaitingBody {
             has_result,
             note: (has_result && waits_only_for_timer).then(|| format!("waits {TIMER_ONLY_NOTE}")),
             parked: progress.is_parked,
+            line: progress.line,
             until: progress.until_ms.map(rfc3339),
             signals: signals.collect(),
             approvals: progress.approvals.iter().map(Into::into).collect(),

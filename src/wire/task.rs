@@ -8,6 +8,7 @@ use egress::CallRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use service::run::program::timeline::excerpt;
 use service::run::{Status, StoredReply};
 use service::tasks::{FailedAttempt, Task, TaskPage, TaskStatus};
 use service::workspace::{FileContents, Picture};
@@ -36,6 +37,9 @@ use super::{ErrorBody, WaitingBody, rfc3339};
 pub struct TaskBody {
     /// Task id.
     pub task_id: String,
+    /// The name that it was created with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The status; all but `scheduled`, `queued` and `running` are final.
     pub status: TaskStatus,
     /// The code; omitted in lists if long.
@@ -59,6 +63,9 @@ pub struct TaskBody {
     /// Time zone for `cron`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
+    /// The schedule is paused, and `run_at` is the start of the pause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
     /// The `cron` task that created it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
@@ -88,6 +95,12 @@ pub struct TaskBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub finished_at: Option<String>,
+    /// Milliseconds from its first start to its end, including waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duration_ms: Option<u64>,
+    /// It may have had side effects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub called_out: bool,
     /// The resulting heap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heap: Option<String>,
@@ -119,7 +132,7 @@ pub struct TaskBody {
     /// The last ten failed attempts, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_attempts: Vec<FailedAttemptBody>,
-    /// The last five tasks created by this `cron` task, newest first; omitted in lists.
+    /// The last five tasks created by this `cron` task, newest first; in lists only with `group_schedules`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub runs: Vec<ScheduledRunBody>,
     /// Warnings for the caller.
@@ -161,6 +174,12 @@ pub struct ScheduledRunBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub finished_at: Option<String>,
+    /// Milliseconds from its first start to its end, including waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duration_ms: Option<u64>,
+    /// The start of its result; omitted if its report is large.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result_text: Option<String>,
     /// Why its last attempt failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -244,6 +263,8 @@ impl From<FailedAttempt> for FailedAttemptBody {
 
 impl From<Task> for ScheduledRunBody {
     fn from(mut task: Task) -> Self {
+        let duration_ms = task.duration_ms();
+        let result = task.report.take().and_then(|report| report.result_text);
         let last = match task.status {
             TaskStatus::Succeeded => None,
             _ => task.failed_attempts.pop(),
@@ -255,12 +276,15 @@ impl From<Task> for ScheduledRunBody {
             run_at: rfc3339(task.id.due_ms().unwrap_or(task.run_at_ms)),
             finished_at: task.finished_ms.map(rfc3339),
             error: last.map(|attempt| attempt.message),
+            duration_ms,
+            result_text: result.as_deref().map(excerpt),
         }
     }
 }
 
 impl From<Task> for TaskBody {
     fn from(task: Task) -> Self {
+        let duration_ms = task.duration_ms();
         let is_lost = !task.is_kept && !task.status.is_final();
         let (progress, has_ended) = (task.progress, task.status.is_final());
         let has_result = task
@@ -282,6 +306,10 @@ impl From<Task> for TaskBody {
                 Vec::new()
             },
             belongs_to: task.belongs_to.non_admin_name(),
+            name: task.name,
+            paused: task.is_paused,
+            called_out: task.called_out,
+            duration_ms,
             summary: task.summary,
             failed_attempts: task.failed_attempts.into_iter().map(Into::into).collect(),
             runs: task.runs.into_iter().map(Into::into).collect(),

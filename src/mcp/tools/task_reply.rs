@@ -188,6 +188,9 @@ mod tests {
     fn task(output: String) -> Task {
         Task {
             id: TaskId::random(),
+            name: None,
+            is_paused: false,
+            called_out: false,
             status: TaskStatus::Succeeded,
             code: Some("1".to_owned()),
             summary: "1".to_owned(),

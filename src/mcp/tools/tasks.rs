@@ -92,6 +92,7 @@ fn labels_property() -> Value {
 fn properties(config: &RunConfig, has_sessions: bool) -> Value {
     let mut properties = brief_run_properties(config, has_sessions);
     let own = json!({
+        "name": { "type": "string" },
         "delay_ms": { "type": "integer" },
         "deadline": { "type": "string", "description": "Time limit for the whole task, including waits, such as 30d" },
         "run_at": { "type": "string", "description": "Start time, such as 2026-01-02T03:04:05Z" },
@@ -132,6 +133,7 @@ pub(super) async fn call(
 async fn create(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResult, ToolError> {
     // Take the task-specific arguments first. The rest are parsed as for run_js.
     let own = NewTaskBody {
+        name: arguments.text("name")?,
         run_at: arguments.text("run_at")?,
         delay_ms: arguments.number("delay_ms")?,
         cron: arguments.text("cron")?,

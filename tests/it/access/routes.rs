@@ -148,6 +148,23 @@ fn table() -> Vec<Row> {
             ResourceKind::Approval,
             json!({"approve": false}),
         ),
+        plain("GET /api/tasks/{id}/timeline", ItsReaders, Task),
+        plain("POST /api/tasks/{id}/rerun", ItsUsers, Task),
+        plain(
+            "POST /api/tasks/{id}/pause",
+            ItsUsers,
+            ResourceKind::Schedule,
+        ),
+        plain(
+            "POST /api/tasks/{id}/resume",
+            ItsUsers,
+            ResourceKind::Schedule,
+        ),
+        plain(
+            "POST /api/tasks/{id}/trigger",
+            ItsUsers,
+            ResourceKind::Schedule,
+        ),
         plain("POST /api/tasks/{id}/cancel", ItsUsers, LaterTask),
         ("POST /api/tasks/{id}/chown", Admins, LaterTask, to()),
     ]

@@ -186,6 +186,9 @@ impl TestCallers {
                 .await;
                 return format!("{id}/approvals/{}", approval.as_str().expect("an id"));
             }
+            ResourceKind::Schedule => {
+                return task(json!({"code": "1", "cron": "0 0 29 2 *"})).await;
+            }
             ResourceKind::LaterTask => {
                 return task(json!({"code": "1", "delay_ms": 3_600_000})).await;
             }
@@ -211,6 +214,8 @@ pub enum ResourceKind {
     Task,
     /// A task that has not started.
     LaterTask,
+    /// A schedule that is not due.
+    Schedule,
     /// A task that has committed a step.
     Program,
     /// A task that waits for approval, addressed as `TASK/approvals/APPROVAL`.

@@ -96,6 +96,8 @@ struct ExecutionWire {
     delivered: Option<Arc<RunAttachments>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     exit_code: Option<i32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    timeline: Option<Arc<super::program::timeline::TimelineSegment>>,
 }
 
 impl From<Execution> for ExecutionWire {
@@ -122,6 +124,7 @@ impl From<Execution> for ExecutionWire {
             calls: reply.calls,
             delivered: reply.delivered,
             exit_code: reply.exit_code,
+            timeline: reply.timeline,
         }
     }
 }
@@ -150,6 +153,7 @@ impl From<ExecutionWire> for Execution {
                 calls: wire.calls,
                 delivered: wire.delivered,
                 exit_code: wire.exit_code,
+                timeline: wire.timeline,
                 ..StoredReply::new(wire.status)
             },
         }

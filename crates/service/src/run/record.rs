@@ -401,6 +401,7 @@ impl ExecutionRecord {
         (summary.reply.result, summary.reply.result_text) = (None, None);
         summary.reply.calls = Vec::new();
         summary.reply.delivered = None;
+        summary.reply.timeline = None;
         summary
     }
 }
@@ -427,6 +428,7 @@ impl StoredReply {
         });
         let warnings = self.warnings.iter().map(String::len).sum::<usize>();
         let files = self.delivered.as_ref().map_or(0, |it| it.bytes());
-        (RECORD_BYTES + result + text + error + warnings + files) as u64
+        let timeline = self.timeline.as_ref().map_or(0, |segment| segment.bytes());
+        (RECORD_BYTES + result + text + error + warnings + files + timeline) as u64
     }
 }

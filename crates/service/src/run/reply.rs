@@ -58,6 +58,9 @@ pub struct StoredReply {
     /// Set if the run was a slice of a durable program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<Arc<super::program::Step>>,
+    /// The timeline events of a durable program's slice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<Arc<super::program::timeline::TimelineSegment>>,
     /// The run's inputs, needed to replay it. Only set in the commits of a session.
     #[serde(default, skip_serializing_if = "RunInputs::is_empty")]
     pub given: RunInputs,
@@ -146,6 +149,7 @@ impl StoredReply {
             calls: Vec::new(),
             delivered: None,
             step: None,
+            timeline: None,
             given: RunInputs::default(),
         }
     }

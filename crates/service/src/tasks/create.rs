@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{CreateTask, Reason, Refused};
+use cluster::proto::{Contributors, CreateTask, Reason, Refused};
 use cluster::state::{are_labels, is_name};
 use common::caller::Caller;
 use common::erased::boxed;
@@ -22,6 +22,8 @@ use crate::sessions::{HeapId, Target};
 
 /// Maximum length of an idempotency key, in bytes.
 const KEY_BYTES_MAX: usize = 255;
+/// Maximum length of a task's name, in bytes.
+const NAME_BYTES_MAX: usize = 128;
 
 /// The result of a request to create a task.
 #[derive(Clone, Debug)]
@@ -41,6 +43,17 @@ impl Tasks {
     /// been created anyway.
     #[boxed]
     pub async fn create(&self, caller: &Caller, new: NewTask) -> Result<CreatedTask, Error> {
+        self.create_with_contributors(caller, new, None).await
+    }
+
+    /// Creates a task whose code comes from `contributors`, who cannot decide its approvals.
+    #[boxed]
+    pub(super) async fn create_with_contributors(
+        &self,
+        caller: &Caller,
+        new: NewTask,
+        contributors: Option<Contributors>,
+    ) -> Result<CreatedTask, Error> {
         let deadline = caller.deadline();
         self.check(&new)?;
         let inner = &*self.inner;
@@ -69,6 +82,7 @@ impl Tasks {
         requirements::add_needs(&mut command, needs);
         let mut command = CreateTask {
             request_digest: digest,
+            contributors,
             attempts_max: command.failures_max.saturating_add(LOSSES_MAX),
             live_max: inner.config.live_max,
             waiting_max: inner.config.waiting_max,
@@ -131,11 +145,14 @@ impl Tasks {
         if request.target.is_some() && !self.inner.executions.has_sessions() {
             return Err(sessions::Error::Off.into());
         }
-        if let Some(key) = &request.idempotency_key
-            && (key.is_empty() || key.len() > KEY_BYTES_MAX || key.chars().any(char::is_control))
+        check_key(request.idempotency_key.as_deref())?;
+        if let Some(name) = &new.name
+            && (name.trim().is_empty()
+                || name.len() > NAME_BYTES_MAX
+                || name.chars().any(char::is_control))
         {
-            let reason = "an idempotency key must be 1 to 255 bytes without control characters";
-            return field("idempotency_key", reason);
+            let reason = "a task's name must be 1 to 128 bytes of text without control characters";
+            return field("name", reason);
         }
         if !are_labels(&new.labels) {
             return Err(Error::Labels);
@@ -164,6 +181,19 @@ impl Tasks {
     }
 }
 
+pub(super) fn check_key(key: Option<&str>) -> Result<(), Error> {
+    if let Some(key) = key
+        && (key.is_empty() || key.len() > KEY_BYTES_MAX || key.chars().any(char::is_control))
+    {
+        let reason = "an idempotency key must be 1 to 255 bytes without control characters";
+        return Err(Error::Field {
+            field: "idempotency_key",
+            reason: reason.to_owned(),
+        });
+    }
+    Ok(())
+}
+
 /// Hashes a request, to detect that an idempotency key is reused for a different one.
 fn digest(new: &NewTask) -> [u8; 32] {
     // The role is not part of what was asked, and older nodes do not hash it.
@@ -180,6 +210,9 @@ fn digest(new: &NewTask) -> [u8; 32] {
     // Hash these newer fields only when they are set, so that the digests of other requests do not change.
     if new.deadline_ms > 0 || new.skips_overlap {
         json.extend(format!("{} {}", new.deadline_ms, new.skips_overlap).bytes());
+    }
+    if let Some(name) = &new.name {
+        json.extend(format!("\nname {name}").bytes());
     }
     Sha256::digest(json).into()
 }

@@ -101,6 +101,9 @@ pub enum Error {
     /// The blob with the task's code, input or report could not be stored or read.
     #[error("cannot store or read the task's data: {0}")]
     Blobs(Arc<blobs::Error>),
+    /// The caller's role is insufficient.
+    #[error(transparent)]
+    Forbidden(#[from] common::caller::Forbidden),
     /// The owner has reached a quota.
     #[error(transparent)]
     OverQuota(#[from] OverQuota),
@@ -164,6 +167,29 @@ pub enum StateConflict {
     /// The task belongs to an agent.
     #[error("the task belongs to an agent: send the agent a message, or fork the agent")]
     OfAgent,
+    /// A task other than an active schedule was paused, resumed or triggered.
+    #[error("only a schedule that has not been cancelled can be paused, resumed or triggered")]
+    NotSchedule,
+    /// A schedule that skips overlaps was triggered during its previous task.
+    #[error(
+        "the schedule skips overlapping runs, and its previous task is unfinished: wait for that task or cancel it"
+    )]
+    TriggerOverlap,
+    /// A schedule was run again.
+    #[error("the task is a schedule: trigger it, or run one of its tasks again")]
+    RerunSchedule,
+    /// An unfinished task was run again.
+    #[error("the task has not finished: cancel it or wait for it, then run it again")]
+    RerunUnfinished,
+    /// A task without code of its own was run again.
+    #[error("the task continued another task's step: resume from that step again")]
+    RerunContinuation,
+    /// A task with side effects was run again without confirmation.
+    #[error(
+        "the task may have had side effects, which a new run would repeat: check its timeline, then confirm with \
+         `force=true` or `--force`"
+    )]
+    RerunSideEffects,
 }
 
 impl CallerError for Error {
@@ -174,6 +200,7 @@ impl CallerError for Error {
                 ErrorCode::TaskState
             }
             Self::Approval(error) => error.code(),
+            Self::Forbidden(error) => error.code(),
             Self::SignalsFull => ErrorCode::QueueFull,
             Self::Full { .. } | Self::TooFast { .. } => ErrorCode::TooManyTasks,
             Self::Field { .. } | Self::Schedule(_) | Self::Labels | Self::Limit { .. } => {
@@ -193,6 +220,7 @@ impl CallerError for Error {
     fn hint(&self) -> Option<&'static str> {
         match self {
             Self::Approval(error) => return error.hint(),
+            Self::Forbidden(error) => return error.hint(),
             Self::Run(error) => return error.hint(),
             Self::Session(error) => return error.hint(),
             Self::Schedule(MalformedSchedule::Zone { .. }) => {

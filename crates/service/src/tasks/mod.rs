@@ -11,18 +11,21 @@ pub mod approvals;
 mod create;
 mod end;
 mod error;
+mod filter;
 mod follow;
 mod metrics;
 mod progress;
 mod rate_limiter;
 mod record;
 mod requirements;
+mod rerun;
 mod runner;
 mod schedules;
 mod signals;
 mod step_index;
 mod steps;
 mod stop;
+mod timeline;
 mod types;
 mod unfinished;
 
@@ -54,6 +57,7 @@ pub use self::runner::Runner;
 pub use self::signals::Signal;
 use self::step_index::StepIndex;
 pub use self::steps::TaskLog;
+pub use self::timeline::TimelinePage;
 pub use self::types::{
     FailedAttempt, MalformedTaskCursor, MalformedTaskId, NewTask, Task, TaskCursor, TaskFilter,
     TaskId, TaskPage, TaskStatus, When,
@@ -194,11 +198,9 @@ impl Tasks {
     async fn load_local(&self, id: &TaskId) -> Result<Task, Error> {
         let record = self.inner.cluster.state().task(id.as_str()).await?;
         let record = record.ok_or_else(|| Error::NotFound { id: id.clone() })?;
-        let report = match (&record.report[..], &record.report_blob[..]) {
-            ([], []) => None,
-            ([], blob) => Some(self.inner.blob(blob).await?.to_vec()),
-            (report, _) => Some(report.to_vec()),
-        };
+        let report = self.inner.report_of(&record).await?;
+        let engine_warning = self.inner.engine_warning(&record).await?;
+        let has_own_code = !record::continues_another_task(&record);
         let long = match record.request_blob.is_empty() {
             true => None,
             false => Some(self.inner.long_request(&record).await?),
@@ -212,9 +214,10 @@ impl Tasks {
         let mut task = self.render(record)?;
         task.code = Some(code);
         task.runs = runs;
+        task.progress.warnings.extend(engine_warning);
         task.is_kept = self.inner.is_kept;
         task.report = match report {
-            Some(report) => Some(StoredReply::decode(&report).map_err(|_| Error::Record)?),
+            Some(report) => Some(report),
             None if task.status == TaskStatus::Dead => Some(task.dead_report()),
             None => None,
         };
@@ -231,6 +234,10 @@ impl Tasks {
                     approval.load_arguments(step, APPROVAL_ARGUMENTS_BYTES_MAX);
                 }
             }
+            let segment = taken.as_ref().and_then(|step| step.reply.timeline.as_ref());
+            task.progress.line = segment
+                .and_then(|segment| segment.waiting_line())
+                .filter(|_| has_own_code);
             task.report = taken
                 .map(|it| it.reply)
                 .filter(|it| it.result_text.is_some());
@@ -259,7 +266,7 @@ impl Tasks {
             return Err(Error::Limit { given: limit, max });
         }
         self.inner.cluster.linearizable(caller.deadline()).await?;
-        if filter.has_question || filter.status.is_some_and(|it| !it.is_final()) {
+        if filter.excludes_finished() {
             let page = self.list_unfinished(caller, filter, after.as_ref(), limit);
             if let Some(page) = Box::pin(page).await? {
                 return Ok(page);
@@ -290,7 +297,7 @@ impl Tasks {
                     id: record.id.clone(),
                 });
                 if caller.lists(&record.owner) && filter.matches(&record)? {
-                    tasks.push(self.render(record)?);
+                    tasks.push(self.list_row(record, filter).await?);
                 }
             }
             if !page.more {
@@ -444,24 +451,17 @@ impl Inner {
         Ok(self.blobs.get(id).await?)
     }
 
+    async fn report_of(&self, record: &TaskRecord) -> Result<Option<StoredReply>, Error> {
+        let report = match (&record.report[..], &record.report_blob[..]) {
+            ([], []) => return Ok(None),
+            ([], blob) => StoredReply::decode(&self.blob(blob).await?),
+            (report, _) => StoredReply::decode(report),
+        };
+        report.map(Some).map_err(|_| Error::Record)
+    }
+
     async fn long_request(&self, record: &TaskRecord) -> Result<LongRequest, Error> {
         let blob = self.blob(&record.request_blob).await?;
         serde_json::from_slice(&blob).map_err(|_| Error::Record)
-    }
-}
-
-impl TaskFilter {
-    fn matches(&self, record: &TaskRecord) -> Result<bool, Error> {
-        let has = |(name, value): (&String, &String)| record.labels.get(name) == Some(value);
-        let parent = self.parent.as_ref();
-        let session = Name::from_stored(&record.session);
-        Ok(self.session.as_ref().is_none_or(|it| it == session.plain())
-            && parent.is_none_or(|it| it.as_str() == record.parent)
-            && self.labels.iter().all(has)
-            && (!self.has_question || progress::has_question(record)?)
-            && match self.status {
-                Some(status) => record::status(record)? == status,
-                None => true,
-            })
     }
 }

@@ -13,6 +13,8 @@ use crate::sessions::HeapId;
 pub struct Progress {
     /// The number of steps taken.
     pub steps: u64,
+    /// The line of the code at which the program waits. `None` in a list.
+    pub line: Option<u32>,
     /// Whether the program is suspended and not on any node.
     pub is_parked: bool,
     /// When a timer or timeout resumes the program, in milliseconds since the Unix epoch.
@@ -52,6 +54,7 @@ impl Progress {
             .filter(|_| task.state() != TaskState::Succeeded);
         Self {
             steps: program.steps,
+            line: None,
             is_parked,
             until_ms: Some(task.run_at_ms.saturating_add(program.ahead_ms.into()))
                 .filter(|ms| is_parked && *ms < u64::MAX),

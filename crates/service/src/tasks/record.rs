@@ -31,6 +31,8 @@ pub(super) struct TaskOptions {
     role: Option<Role>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     template: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
     /// The summary of the code, if the code itself is in a blob.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     summary: String,
@@ -73,6 +75,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         run: request.options,
         role: request.role,
         template: request.template,
+        name: new.name,
         resumes: request.program,
         summary: match fits {
             true => String::new(),
@@ -123,6 +126,20 @@ fn options(record: &TaskRecord) -> Result<TaskOptions, Error> {
         true => Ok(TaskOptions::default()),
         false => serde_json::from_slice(&record.options).map_err(|_| Error::Record),
     }
+}
+
+pub(super) fn name(record: &TaskRecord) -> Option<String> {
+    options(record).ok()?.name
+}
+
+/// The summary of code that is stored in a blob. Empty for other tasks.
+pub(super) fn stored_summary(record: &TaskRecord) -> String {
+    options(record).unwrap_or_default().summary
+}
+
+/// Whether the task was created from another task's step, and so has no code of its own.
+pub(super) fn continues_another_task(record: &TaskRecord) -> bool {
+    options(record).is_ok_and(|options| options.resumes.is_some())
 }
 
 /// Whether the task has not finished, and may have more rights than a user.
@@ -254,7 +271,13 @@ pub(super) fn status(record: &TaskRecord) -> Result<TaskStatus, Error> {
 }
 
 /// Builds the caller's view of a task, without its report.
-pub(super) fn task(record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task, Error> {
+pub(super) fn task(mut record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task, Error> {
+    let task_name = name(&record);
+    let is_paused = record.is_paused();
+    // A paused schedule has no next time, even after it is cancelled.
+    if !record.cron.is_empty() && record.run_at_ms == u64::MAX {
+        record.run_at_ms = record.changed_ms;
+    }
     let status = status(&record)?;
     let progress = Progress::of(&record, status.is_final());
     let given = |text: String| (!text.is_empty()).then_some(text);
@@ -267,7 +290,7 @@ pub(super) fn task(record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task, Err
         node.map(|node| node.name.clone())
     };
     let summary = match record.code.is_empty() {
-        true => options(&record).unwrap_or_default().summary,
+        true => stored_summary(&record),
         false => summary(&record.code),
     };
     let failed_attempts = record.failed_attempts.into_iter().map(|it| FailedAttempt {
@@ -279,6 +302,9 @@ pub(super) fn task(record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task, Err
         message: it.message,
     });
     Ok(Task {
+        name: task_name,
+        is_paused,
+        called_out: record.called_out,
         summary,
         failed_attempts: failed_attempts.collect(),
         runs: Vec::new(),
@@ -325,6 +351,7 @@ mod tests {
     fn new(code: String, input: Option<&str>, target: Option<Target>) -> NewTask {
         let input = input.map(|json| Arc::from(RawValue::from_string(json.to_owned()).unwrap()));
         NewTask {
+            name: None,
             deadline_ms: 0,
             skips_overlap: false,
             requires: Vec::new(),

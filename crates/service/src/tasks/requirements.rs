@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use cluster::proto::{CreateTask, TaskRecord};
+use cluster::proto::{CreateTask, TaskRecord, TaskState};
 use cluster::state::{APPROVALS, CAPABILITIES_MAX};
 
 use super::{Error, Inner};
@@ -14,6 +14,8 @@ use crate::run::{ExecutionRequest, Language};
 
 /// The capability of a node that has network rules with `approve = true`.
 pub(super) const APPROVAL_RULES: &str = "approval-rules";
+/// How long a task runs without a step before it reports that the engine is not stored yet.
+const ENGINE_WARNING_DELAY_MS: u64 = 2000;
 /// Maximum length of a server name that is recognized in source code.
 const SERVER_BYTES_MAX: usize = 64;
 
@@ -95,6 +97,26 @@ impl Inner {
         let present = self.executions.runs().capabilities();
         let missing = task.requires.iter().find(|it| !present.contains(it));
         missing.map(String::as_str)
+    }
+
+    /// Explains why the first task of a new or upgraded cluster is slow to take its first step.
+    pub(super) async fn engine_warning(&self, task: &TaskRecord) -> Result<Option<String>, Error> {
+        if task.state() != TaskState::Running
+            || task.program.is_some()
+            || super::now_ms() < task.started_ms.saturating_add(ENGINE_WARNING_DELAY_MS)
+        {
+            return Ok(None);
+        }
+        let state = self.cluster.state();
+        let nodes = state.known_nodes();
+        let Some(node) = nodes.iter().find(|node| node.id == task.owner_node) else {
+            return Ok(None);
+        };
+        let engine = state.engine(&node.engine_id).await?;
+        let warning = "the cluster has not finished storing its engine, which it does once for each version: until then, \
+                       the task cannot be suspended, ask a person, or make a call with side effects";
+        let is_storing = engine.is_some_and(|engine| engine.worker_blob.is_empty());
+        Ok(is_storing.then(|| warning.to_owned()))
     }
 
     /// Moves the session of a task with requirements to this node. The leader assigns such a task to a node other than

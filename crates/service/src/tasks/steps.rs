@@ -84,7 +84,7 @@ impl Tasks {
         Ok(steps)
     }
 
-    async fn heap_of(&self, task: &TaskRecord, step: u64) -> Result<HeapId, Error> {
+    pub(super) async fn heap_of(&self, task: &TaskRecord, step: u64) -> Result<HeapId, Error> {
         if task.is_agent_loop() {
             return Err(Error::WrongState(super::StateConflict::OfAgent));
         }

@@ -15,6 +15,8 @@ use crate::run::{ExecutionId, ExecutionRequest, StoredReply};
 /// A request to create a task.
 #[derive(Clone, Debug)]
 pub struct NewTask {
+    /// A name for people. It need not be unique.
+    pub name: Option<String>,
     /// The code to run and its target. The request's idempotency key applies to the task.
     pub request: ExecutionRequest,
     /// When to run.
@@ -39,6 +41,7 @@ impl NewTask {
     /// Creates a request for a task that runs once, as soon as a node has capacity.
     pub fn once(request: ExecutionRequest) -> Self {
         Self {
+            name: None,
             request,
             when: When::Now,
             retries: 0,
@@ -129,6 +132,12 @@ impl TaskStatus {
 pub struct Task {
     /// The task's id.
     pub id: TaskId,
+    /// The name that its creator gave it.
+    pub name: Option<String>,
+    /// Whether the task is a schedule that is paused.
+    pub is_paused: bool,
+    /// Whether the task may have had side effects.
+    pub called_out: bool,
     /// The task's status.
     pub status: TaskStatus,
     /// The source code. `None` in a list if the code is stored in a blob.
@@ -173,7 +182,7 @@ pub struct Task {
     pub report: Option<StoredReply>,
     /// The latest unsuccessful attempts, oldest first.
     pub failed_attempts: Vec<FailedAttempt>,
-    /// The latest tasks that this schedule created, newest first. Empty in a list.
+    /// The latest tasks that this schedule created, newest first. A list has them only if it groups schedules.
     pub runs: Vec<Task>,
     /// Whether the node that answered stores tasks on a persistent disk.
     pub is_kept: bool,
@@ -199,6 +208,15 @@ pub struct FailedAttempt {
 }
 
 impl Task {
+    /// The time from the start of the first recorded attempt to the end of the task.
+    pub fn duration_ms(&self) -> Option<u64> {
+        let first = self.failed_attempts.first();
+        let started_ms = first
+            .map(|attempt| attempt.started_ms)
+            .or(self.started_ms)?;
+        Some(self.finished_ms?.saturating_sub(started_ms))
+    }
+
     /// Builds the report of a dead task, which has no stored report.
     pub(super) fn dead_report(&self) -> StoredReply {
         let lost = self.attempts.saturating_sub(self.failures);
@@ -226,6 +244,12 @@ pub struct TaskFilter {
     pub parent: Option<TaskId>,
     /// Only tasks that have an open question for a person.
     pub has_question: bool,
+    /// Only tasks that wait for a timer, a signal or an approval, or only those that do not.
+    pub is_waiting: Option<bool>,
+    /// Only tasks that contain all of these words.
+    pub search: Option<String>,
+    /// Omit the tasks that schedules created, and report the latest of them with each schedule.
+    pub groups_schedules: bool,
 }
 
 /// A page of tasks, newest first.

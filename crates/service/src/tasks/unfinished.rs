@@ -58,8 +58,10 @@ impl Tasks {
             created_ms: last.created_ms,
             id: last.id.clone(),
         });
-        let tasks = records.into_iter().map(|record| self.render(record));
-        let tasks = tasks.collect::<Result<_, _>>()?;
+        let mut tasks = Vec::new();
+        for record in records {
+            tasks.push(self.list_row(record, filter).await?);
+        }
         Ok(Some(TaskPage { tasks, next }))
     }
 }

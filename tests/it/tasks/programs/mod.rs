@@ -10,6 +10,7 @@ mod races;
 mod releases;
 mod schemas;
 mod steps;
+mod timeline;
 mod twins;
 mod upgrades;
 mod waits;

@@ -9,7 +9,7 @@
 //! * `pending_calls`: the pending calls, which outlive a slice; `call_task`: performs one call.
 //! * `inbox`: reads and writes the inbox; `recover`: resolves calls that were in flight when a node was lost.
 //! * `signal_request`: parses a wait for a signal; `schema`: validates a signal; `delivery`: matches signals to waits.
-//! * `history`: reads the steps of a task.
+//! * `history`: reads the steps of a task; `timeline`: records its calls and waits for people to read.
 
 mod call_task;
 mod delivery;
@@ -22,6 +22,7 @@ mod schema;
 mod signal_request;
 mod slice;
 mod step;
+pub mod timeline;
 
 pub(super) use drive::drive;
 pub use history::{CommittedStep, load_step, output_page};

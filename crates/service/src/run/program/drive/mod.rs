@@ -172,6 +172,7 @@ impl Program<'_> {
             self.terms.woken_ms = task.run_at_ms.min(task.changed_ms);
             let program = task.program.as_deref().ok_or(Error::Record)?;
             self.pending_calls.table().secrets = program.secrets.iter().cloned().collect();
+            self.pending_calls.table().timeline.restore(&taken, program);
             let recovery = Recovery {
                 pending_calls: &self.pending_calls,
                 inbox: &self.inbox,
@@ -248,6 +249,10 @@ impl Program<'_> {
         };
         self.cpu += ended.cpu;
         record.record_cpu(self.cpu);
+        self.pending_calls
+            .table()
+            .timeline
+            .add_slice(&ended.outcome, &slice.call_context.call_log);
         let paused = match (&ended.outcome, &attempt) {
             (Outcome::Done(done), Ok(_)) => done.paused.as_deref().cloned(),
             _ => None,
@@ -353,6 +358,12 @@ impl Program<'_> {
                 waits.ahead_ms = WAKE_AHEAD_MS.min(inner.config.programs.park_ms / 4) as u32;
             }
             waits.calls_out = !released.is_empty();
+            let timer_ms = waits.wake_ms.and(paused.timer_ms).filter(|_| !moves);
+            table.timeline.end_approvals(&waits.approvals);
+            let segment = table
+                .timeline
+                .take_step(self.steps + 1, &released, timer_ms);
+            reply.timeline = Some(Arc::new(segment));
             (released, table.to_step(), waits)
         };
         self.steps += 1;
@@ -414,6 +425,7 @@ impl Program<'_> {
     ) -> Result<ExecutionEnd, Error> {
         let FinishGuard { inner, record, .. } = self.guard;
         reply.warnings.extend(self.delivery.discarded().warnings());
+        reply.timeline = self.pending_calls.table().timeline.take_last(self.steps);
         if self.told_before.is_some() {
             let last = (
                 std::mem::take(&mut reply.output),

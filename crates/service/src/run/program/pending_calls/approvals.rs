@@ -144,6 +144,7 @@ impl PendingCallTable {
 
     /// Applies the decisions in the task's record. An approved call is sent after the next step; a denied one fails.
     pub fn apply_decisions(&mut self, approvals: &[TaskApproval]) {
+        self.timeline.set_approvals(approvals);
         let waiting = self.open.values();
         let waiting = waiting.filter(|it| it.awaits_approval() && !it.is_reported);
         let decided = waiting.filter_map(|it| Some((it.call.id, it.call.decision(approvals)?)));

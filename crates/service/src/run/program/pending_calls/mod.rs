@@ -25,6 +25,7 @@ use super::call_task::CallTask;
 use super::inbox::TaskInbox;
 use super::signal_request;
 use super::step::{OpenCall, Stage, failed_answer};
+use super::timeline::TimelineRecorder;
 use crate::capability::capability_of_tool_call;
 use crate::workspace::Base64;
 
@@ -68,6 +69,7 @@ pub(super) struct PendingCallTable {
     moves: Relocation,
     /// The capabilities of the MCP servers that the program has called on this node.
     pub called_servers: BTreeSet<String>,
+    pub timeline: TimelineRecorder,
 }
 
 struct PendingCallEntry {
@@ -85,6 +87,12 @@ struct PendingCallEntry {
 
 impl PendingCalls {
     pub fn new(inbox: TaskInbox, call_factory: CallFactory, config: ProgramsConfig) -> Self {
+        let nodes = inbox.cluster.state().known_nodes();
+        let node = nodes
+            .iter()
+            .find(|node| Some(node.id) == inbox.cluster.node());
+        let node_name = node.map(|node| node.name.clone()).unwrap_or_default();
+        let timeline = TimelineRecorder::new(node_name, inbox.task.fence);
         Self(Arc::new_cyclic(|itself| {
             Mutex::new(PendingCallTable {
                 itself: itself.clone(),
@@ -107,6 +115,7 @@ impl PendingCalls {
                 abandoned: Vec::new(),
                 moves: Relocation::No,
                 called_servers: BTreeSet::new(),
+                timeline,
             })
         }))
     }
@@ -252,6 +261,7 @@ impl PendingCallTable {
     }
 
     fn put(&mut self, call: OpenCall) {
+        self.timeline.begin_call(&call);
         self.open.insert(
             call.id,
             PendingCallEntry {
@@ -266,6 +276,9 @@ impl PendingCallTable {
     }
 
     fn end(&mut self, id: u32) {
+        if let Some(entry) = self.open.get(&id) {
+            self.timeline.end_call(&entry.call, &entry.call_log);
+        }
         let ended = self
             .open
             .remove(&id)
@@ -342,6 +355,7 @@ impl PendingCallTable {
 
     /// Delivers a frame with the time of its event, or queues the frame if no slice is running.
     pub fn deliver_at(&mut self, time_ms: u64, frame: Frame) {
+        self.timeline.observe(&frame, time_ms);
         let Some(to_code) = self.to_code.clone() else {
             return self.held.push((time_ms, frame));
         };

@@ -99,7 +99,7 @@ struct MemberBody {
 struct McpServerBody {
     /// The server's name in the configuration.
     name: String,
-    /// `stdio` or `http`.
+    /// `stdio`, `http` or `sse`.
     transport: String,
     /// `stopped`, `starting`, `running` or `failed`.
     state: String,

@@ -94,6 +94,7 @@ fn unknown(names: impl Iterator<Item = String>) -> Vec<String> {
             .get_arguments()
             .filter_map(|arg| arg.get_long().map(variable))
             .chain(ALIASES.iter().map(|(_, name)| (*name).to_owned()))
+            .chain([mcp_client::LOGIN_KEY_VARIABLE.to_owned()])
             .chain(CLIENT_VARIABLES.map(str::to_owned))
             .collect();
     let names: Vec<String> = names.collect();

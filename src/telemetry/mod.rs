@@ -48,6 +48,8 @@ pub fn start(
                 "{level},rmcp=error,openraft=error,h2=error,aws_config=error,opentelemetry=error"
             ))
         });
+    // This module logs authorization codes and ID tokens.
+    let filter = filter.add_directive("rmcp::transport::auth=off".parse()?);
     let log = tracing_subscriber::fmt::layer().with_writer(io::stderr);
     let log = match format {
         LogFormat::Text => log

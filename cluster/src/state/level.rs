@@ -63,6 +63,9 @@ pub const HANDOVERS: u32 = 10;
 /// First level with the session option `persist_tmp`, file requests for `/tmp`, and the options of `bash` runs.
 pub const COMMAND_OPTIONS: u32 = 10;
 
+/// First level with logins to other MCP servers.
+pub const SERVER_LOGINS: u32 = 10;
+
 /// First level with compute nodes.
 pub(crate) const COMPUTE_NODES: u32 = 10;
 
@@ -150,6 +153,7 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
         Kind::CreateTask(command) if command.deadline_ms > 0 || command.skips_overlap => PROGRAMS,
         Kind::CancelTask(command) if command.grace_ms > 0 || !command.report.is_empty() => PROGRAMS,
         Kind::CommitHeap(command) if !command.packs.is_empty() => PACKS,
+        Kind::PutServerLogin(_) => SERVER_LOGINS,
         Kind::PinImport(_) => IMPORT_PINS,
         Kind::RecordApply(_) | Kind::RefreshAgent(_) => PROJECT_GUARDS,
         Kind::PutPackage(_) => PACKS,

@@ -196,6 +196,11 @@ pub(super) fn setting(name: &str) -> Bytes {
     Table::Settings.key(&[name.as_bytes()])
 }
 
+/// The key of the login to an MCP server.
+pub(super) fn server_login(name: &str) -> Bytes {
+    Table::Meta.key(&[b"server-login/", name.as_bytes()])
+}
+
 /// A tag's key.
 pub(super) fn tag(name: &str) -> Bytes {
     Table::Tags.key(&[name.as_bytes()])

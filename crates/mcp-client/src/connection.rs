@@ -1,35 +1,30 @@
-//! One connection to a server: the handshake, tool lists and calls.
+//! One connection to a server: its tool lists and calls.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use common::config::ServerTransport;
 use common::erased::TrackerExt as _;
 use egress::TaskLease;
 use rmcp::model::{
-    CallToolRequest, CallToolRequestParams, CancelledNotificationParam, ClientCapabilities,
-    ClientConfig, ClientRequest, ErrorData, Implementation, PaginatedRequestParams,
-    ProtocolVersion, RequestId, ServerResult, SubscriptionFilter,
+    CallToolRequest, CallToolRequestParams, CancelledNotificationParam, ClientRequest, ErrorData,
+    PaginatedRequestParams, RequestId, ServerResult, SubscriptionFilter,
 };
-use rmcp::service::{
-    ClientCacheConfig, ClientInitializeError, ClientLifecycleMode, PeerRequestOptions,
-    RunningService, serve_client_with_lifecycle_and_ct,
-};
-use rmcp::transport::{DynamicTransportError, Transport};
+use rmcp::service::{ClientCacheConfig, PeerRequestOptions};
 use rmcp::{Peer, RoleClient, ServiceError};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::events::{Events, ObservedTransport};
-use crate::http::{self, HttpFailure, TransportError};
+use crate::events::Events;
+use crate::handshake::{EXIT_DELAY_MAX, Established, Service, end_reason, establish, http_failure};
+use crate::http::HttpFailure;
 use crate::incoming::OVERSIZED_REPLY;
 use crate::outgoing::OutgoingCall;
-use crate::process::{self, ExitWatch};
+use crate::process::ExitWatch;
 use crate::server::Server;
 use crate::{Arguments, Catalog, ErrorKind, Tool};
 
@@ -39,8 +34,6 @@ const TOOLS_MAX: usize = 10_000;
 const LIST_BYTES_MAX: usize = 32 << 20;
 /// How long a call waits for its reply after the server has printed a malformed one.
 const GARBAGE_GRACE: Duration = Duration::from_secs(5);
-/// How long a process's exit and the end of its output may be apart.
-const EXIT_DELAY_MAX: Duration = Duration::from_secs(2);
 /// Maximum number of requests for one call, if the server keeps asking to be called again with its state.
 const ROUNDS_MAX: u32 = 20;
 /// The pause between those requests grows by this much each time.
@@ -62,59 +55,16 @@ pub(crate) struct Connection {
     _stop: DropGuard,
 }
 
-/// Why a handshake failed.
-struct HandshakeError {
-    reason: String,
-    /// The server replied with a refusal, so it may speak another protocol version.
-    is_refusal: bool,
-}
-
 impl Connection {
     /// Connects and completes the handshake. The error is the cause with its remedy.
-    ///
-    /// `initialize` comes first, because some servers exit or stay silent when their first request is anything else. A
-    /// server that has only the stateless protocol refuses it, and is then asked for `server/discover`.
     pub async fn open(server: &Arc<Server>) -> Result<Self, String> {
-        let first = match Box::pin(Self::open_with(server, ClientLifecycleMode::Initialize)).await {
-            Err(error) if error.is_refusal => error.reason,
-            outcome => return outcome.map_err(|error| error.reason),
-        };
-        let preferred_versions = vec![ProtocolVersion::LATEST];
-        let mode = ClientLifecycleMode::Discover { preferred_versions };
-        let second = Box::pin(Self::open_with(server, mode)).await;
-        second.map_err(|second| match second.reason == first {
-            true => first,
-            false => format!("{first}; with the newer protocol, {}", second.reason),
-        })
-    }
-
-    async fn open_with(
-        server: &Arc<Server>,
-        mode: ClientLifecycleMode,
-    ) -> Result<Self, HandshakeError> {
-        let failed = |reason| HandshakeError {
-            reason,
-            is_refusal: false,
-        };
-        let stop = server.host.stop.child_token();
-        let guard = stop.clone().drop_guard();
-        let events = Arc::new(Events::default());
-        let (service, exit) = match &server.config.transport {
-            ServerTransport::Stdio(settings) => {
-                let spawned = process::spawn(server, settings, &events, stop.clone());
-                let (transport, exit) = spawned.map_err(failed)?;
-                (handshake(transport, &events, mode, &stop).await, Some(exit))
-            }
-            ServerTransport::Http(settings) => {
-                let transport = http::transport(server, settings).await;
-                let transport = transport.map_err(|error| failed(error.to_string()))?;
-                (handshake(transport, &events, mode, &stop).await, None)
-            }
-        };
-        let service = match service {
-            Ok(service) => service,
-            Err(error) => return Err(explain_handshake(server, *error, exit.as_ref()).await),
-        };
+        let Established {
+            service,
+            events,
+            exit,
+            stop,
+            guard,
+        } = establish(server).await?;
         let peer = service.peer().clone();
         // The pool caches the whole list, and must see errors instead of stale pages.
         let no_cache = ClientCacheConfig::disabled();
@@ -425,68 +375,6 @@ impl Drop for OpenCall<'_> {
         let is_suspect = &connection.is_suspect;
         is_suspect.store(!self.has_reply, Ordering::Relaxed);
     }
-}
-
-type Service = RunningService<RoleClient, ClientConfig>;
-
-/// The client declares no capabilities, so rmcp declines a server's questions.
-async fn handshake<T: Transport<RoleClient> + 'static>(
-    inner: T,
-    events: &Arc<Events>,
-    mode: ClientLifecycleMode,
-    stop: &CancellationToken,
-) -> Result<Service, Box<ClientInitializeError>> {
-    let events = Arc::clone(events);
-    let transport = ObservedTransport { inner, events };
-    let identity = Implementation::new("mcp-v8", env!("CARGO_PKG_VERSION"));
-    let client = ClientConfig::new(ClientCapabilities::default(), identity)
-        .with_protocol_version(ProtocolVersion::LATEST_WITH_INITIALIZE);
-    let starting = serve_client_with_lifecycle_and_ct(client, transport, mode, stop.child_token());
-    Box::pin(starting).await.map_err(Box::new)
-}
-
-async fn explain_handshake(
-    server: &Server,
-    error: ClientInitializeError,
-    exit: Option<&ExitWatch>,
-) -> HandshakeError {
-    let (reason, is_refusal) = match &error {
-        ClientInitializeError::JsonRpcError(ErrorData { message, .. }) => {
-            (format!("it refused the handshake: {message}"), true)
-        }
-        ClientInitializeError::TransportError { error, .. } if exit.is_none() => {
-            match http_failure(error) {
-                Some(failure @ HttpFailure::Status(refusal)) => (
-                    failure.to_string(),
-                    matches!(refusal.status.as_u16(), 400 | 404),
-                ),
-                Some(failure) => (failure.to_string(), false),
-                None => (error.error.to_string(), false),
-            }
-        }
-        ClientInitializeError::TransportError { .. }
-        | ClientInitializeError::ConnectionClosed(_) => (end_reason(exit).await, false),
-        error => (format!("the handshake failed: {error}"), false),
-    };
-    let reason = server.excerpt(reason.as_bytes());
-    HandshakeError { reason, is_refusal }
-}
-
-fn http_failure(error: &DynamicTransportError) -> Option<&HttpFailure> {
-    match error.error.downcast_ref::<TransportError>()? {
-        TransportError::Client(failure) => Some(failure),
-        _ => None,
-    }
-}
-
-/// Describes why a connection has ended, with the exit status if the server is a process.
-async fn end_reason(exit: Option<&ExitWatch>) -> String {
-    if let Some(exit) = exit
-        && let Ok(reason) = timeout(EXIT_DELAY_MAX, exit.reason()).await
-    {
-        return reason;
-    }
-    "it closed the connection".to_owned()
 }
 
 /// Keeps rmcp's service running until the connection is dropped or the server ends it.

@@ -23,7 +23,9 @@ pub(crate) fn parse(server: &Server, bytes: &[u8]) -> Option<ServerJsonRpcMessag
 
 /// Returns the text for rmcp to parse, or `None` if the message is not JSON-RPC.
 pub(crate) fn rewrite(server: &Server, bytes: &[u8]) -> Option<String> {
-    let text = String::from_utf8_lossy(bytes);
+    // rmcp can log whole messages.
+    let redacted = server.tokens.redact(bytes);
+    let text = String::from_utf8_lossy(redacted.as_deref().unwrap_or(bytes));
     let document = Document::parse(text.trim_start_matches('\u{feff}')).ok()?;
     let message = document.root();
     let version = message.get("jsonrpc")?.approximate();

@@ -2,8 +2,8 @@
 //!
 //! * `servers`: [`McpServers`], the entry point; `catalog`: tools and callers; `error`: failures.
 //! * `pool`: one slot for each server and owner, with limits, backoff and idle timeouts.
-//! * `connection`: the handshake, tool lists and calls of one connection; `events`: what its server does unasked.
-//! * `stdio` with `process`, and `http` with `event_stream` and `refusal`: the two transports.
+//! * `handshake` and `connection`: opening a connection, its tool lists and calls; `events`: what its server does unasked.
+//! * `stdio` with `process`, and `http` with `event_stream` and `refusal`: the transports; `oauth`: logins and tokens.
 //! * `incoming` and `outgoing`, built on `json`: carry arguments and results through rmcp unchanged.
 //! * `server`: the state that a server's connections share; `status` and `metrics`: reports for operators.
 
@@ -12,11 +12,13 @@ mod connection;
 mod error;
 mod event_stream;
 mod events;
+mod handshake;
 mod http;
 mod incoming;
 pub mod index;
 mod json;
 mod metrics;
+mod oauth;
 mod outgoing;
 mod pool;
 mod process;
@@ -29,6 +31,9 @@ mod stdio;
 pub use catalog::{Catalog, Tool, ToolCaller};
 pub use error::{Error, ErrorKind};
 pub use metrics::McpMetrics;
+pub use oauth::{
+    KeyError, LOGIN_KEY_VARIABLE, LoginProblem, LoginPrompt, LoginStatus, Logout, OAuthError,
+};
 pub use outgoing::Arguments;
 pub use servers::McpServers;
 pub use status::{ServerState, ServerStatus};

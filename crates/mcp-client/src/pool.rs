@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::DropGuard;
 
 use crate::connection::Connection;
+use crate::oauth::Authorizer;
 use crate::server::Server;
 use crate::{Catalog, ErrorKind, ToolCaller};
 
@@ -33,6 +34,8 @@ struct SlotKey {
     server: String,
     owner: Option<Owner>,
     session: Option<String>,
+    /// A new login may be another account's, and must not wait for the backoff of the previous one.
+    login: Option<u64>,
 }
 
 /// A connection with its tool list.
@@ -101,7 +104,11 @@ impl Pool {
         server: &Arc<Server>,
         caller: &ToolCaller,
     ) -> Result<(Ready, Lease), ErrorKind> {
-        let (mut state, lease) = self.prepare(server, SlotKey::new(server, caller))?;
+        let login = match Authorizer::of(server) {
+            Some(authorizer) => Box::pin(authorizer.login_id()).await,
+            None => None,
+        };
+        let (mut state, lease) = self.prepare(server, SlotKey::new(server, caller, login))?;
         let is_settled =
             |state: &SlotState| matches!(state, SlotState::Ready(_) | SlotState::Failed { .. });
         let settled = state.wait_for(is_settled).await.map(|state| state.clone());
@@ -126,6 +133,9 @@ impl Pool {
                 None => return Ok(slot.lease()),
             },
             None => {
+                slots.retain(|other, slot| {
+                    other.server != key.server || other.login == key.login || slot.is_leased()
+                });
                 let max = server.host.limits.connections_max;
                 if slots.len() >= max {
                     let evicted = eviction_candidate(&slots);
@@ -173,7 +183,7 @@ impl Pool {
 }
 
 impl SlotKey {
-    fn new(server: &Server, caller: &ToolCaller) -> Self {
+    fn new(server: &Server, caller: &ToolCaller, login: Option<u64>) -> Self {
         let (owner, session) = match server.config.sharing {
             ServerSharing::Shared => (None, None),
             ServerSharing::PerOwner => (Some(caller.owner.clone()), None),
@@ -183,6 +193,7 @@ impl SlotKey {
             server: server.config.name.clone(),
             owner,
             session,
+            login,
         }
     }
 }

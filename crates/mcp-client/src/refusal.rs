@@ -3,8 +3,13 @@
 use std::fmt;
 use std::time::Duration;
 
+use common::config::OAuthGrant;
 use hyper::header::WWW_AUTHENTICATE;
 use hyper::{HeaderMap, StatusCode};
+use rmcp::transport::auth::WWWAuthenticateParams;
+use url::Url;
+
+use crate::server::Server;
 
 /// The delay after a 429 without `Retry-After`.
 const RETRY_DELAY_DEFAULT: Duration = Duration::from_secs(1);
@@ -13,7 +18,8 @@ const RETRY_DELAY_DEFAULT: Duration = Duration::from_secs(1);
 pub(crate) struct Refusal {
     pub status: StatusCode,
     /// The body is the JSON-RPC reply to the request, so a handler may have processed it.
-    is_reply: bool,
+    pub is_reply: bool,
+    remedy: String,
     retry_after: Option<Duration>,
     challenge: String,
     body: String,
@@ -22,6 +28,7 @@ pub(crate) struct Refusal {
 impl Refusal {
     /// `excerpt` makes the server's text fit for a message.
     pub fn new(
+        server: &Server,
         status: StatusCode,
         headers: &HeaderMap,
         body: &[u8],
@@ -34,6 +41,7 @@ impl Refusal {
         Self {
             status,
             is_reply,
+            remedy: remedy(server, status, headers),
             retry_after: egress::net::retry_after(headers),
             challenge: challenge.unwrap_or_default(),
             body: excerpt(body),
@@ -58,20 +66,62 @@ impl Refusal {
         matches!(self.status.as_u16(), 400 | 404)
             && (body.contains("session") || body.contains("not initialized"))
     }
+}
 
-    fn remedy(&self) -> &'static str {
-        match self.status.as_u16() {
-            401 | 403 => {
-                "; check the credentials in `headers` (signing in with OAuth is not supported)"
-            }
-            300..=399 => "; set `url` to the address that it redirects to",
-            404 | 405 => {
-                "; `url` must be a streamable HTTP endpoint, usually /mcp (the older SSE transport needs a stdio \
-                 bridge such as `npx mcp-remote URL`)"
-            }
-            _ => "",
-        }
+fn remedy(server: &Server, status: StatusCode, headers: &HeaderMap) -> String {
+    match status.as_u16() {
+        401 | 403 => credentials_remedy(server, missing_scopes(headers)),
+        300..=399 => "; set `url` to the address that it redirects to".to_owned(),
+        404 | 405 => "; `url` must be a streamable HTTP endpoint (usually /mcp) or an SSE endpoint"
+            .to_owned(),
+        _ => String::new(),
     }
+}
+
+fn credentials_remedy(server: &Server, missing_scopes: Option<String>) -> String {
+    let Some(oauth) = server.config.oauth() else {
+        return "; check the credentials in `headers`".to_owned();
+    };
+    let name = &server.config.name;
+    match (
+        oauth.grant,
+        missing_scopes.map(|scopes| server.excerpt(scopes.as_bytes())),
+    ) {
+        (OAuthGrant::ClientCredentials, Some(scopes)) => {
+            format!("; add {scopes} to `oauth.scopes`")
+        }
+        (OAuthGrant::ClientCredentials, None) => {
+            "; check the client's permissions and `oauth.scopes`".to_owned()
+        }
+        _ if server.host.logins.get().is_none() => {
+            "; check the credentials in `headers`, or pass --url to use a node's OAuth login"
+                .to_owned()
+        }
+        (_, Some(scopes)) => {
+            format!("; an operator must run `mcp-v8 admin login {name} --scope {scopes}`")
+        }
+        (_, None) => format!(
+            "; an operator must run `mcp-v8 admin login {name}`, or check the credentials in `headers`"
+        ),
+    }
+}
+
+/// The comma-separated scopes of an `insufficient_scope` challenge, if they are safe to paste into a shell.
+fn missing_scopes(headers: &HeaderMap) -> Option<String> {
+    // The base only resolves the metadata URL, which is not used here.
+    let base = Url::parse("http://localhost").ok()?;
+    let challenge =
+        WWWAuthenticateParams::parse(headers.get(WWW_AUTHENTICATE)?.to_str().ok()?, &base);
+    let scopes = challenge
+        .scope
+        .as_deref()?
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(",");
+    let is_plain = scopes
+        .chars()
+        .all(|letter| letter.is_ascii_alphanumeric() || ",.:/_-".contains(letter));
+    (challenge.is_insufficient_scope() && is_plain && !scopes.is_empty()).then_some(scopes)
 }
 
 impl fmt::Display for Refusal {
@@ -79,8 +129,7 @@ impl fmt::Display for Refusal {
         write!(
             formatter,
             "it responded with HTTP {}{}",
-            self.status,
-            self.remedy()
+            self.status, self.remedy
         )?;
         if let Some(delay) = self.retry_after {
             write!(formatter, "; retry after {} s", delay.as_secs())?;

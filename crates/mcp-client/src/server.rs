@@ -1,16 +1,17 @@
 //! The state that all connections to one server share: its settings, secrets and diagnostics.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use common::config::{SecretText, ServerConfig, Template, ToolLimits};
 use common::net::http_client::HttpClient;
-use egress::secrets::Secrets;
+use egress::secrets::{Secrets, TokenRedactor};
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::oauth::{LoginStore, OAuthCache};
 use crate::{McpMetrics, ServerState, ServerStatus};
 
 /// The number of output lines that are kept for each server.
@@ -23,6 +24,8 @@ pub(crate) struct Host {
     pub limits: ToolLimits,
     pub secrets: Arc<Secrets>,
     pub http: HttpClient,
+    /// Unset in `mcp-v8 exec`, which has no replicated state.
+    pub logins: OnceLock<LoginStore>,
     pub metrics: McpMetrics,
     /// All background tasks. Each one ends soon after `stop` is cancelled.
     pub tasks: TaskTracker,
@@ -34,6 +37,8 @@ pub(crate) struct Server {
     pub config: Arc<ServerConfig>,
     pub host: Arc<Host>,
     pub connections: IntGauge,
+    pub oauth: OAuthCache,
+    pub tokens: TokenRedactor,
     calls: IntCounterVec,
     seconds: Histogram,
     failures: IntCounter,
@@ -59,6 +64,8 @@ impl Server {
             seconds: metrics.seconds.with_label_values(&label),
             failures: metrics.failures.with_label_values(&label),
             diagnostics: Mutex::default(),
+            oauth: OAuthCache::default(),
+            tokens: TokenRedactor::default(),
             config,
             host,
         }
@@ -82,8 +89,16 @@ impl Server {
         })
     }
 
-    /// Replaces the values of this server's secrets with their placeholders.
+    /// Redacts these OAuth credentials from now on.
+    pub fn hide_tokens(&self, tokens: &[Option<&str>]) {
+        for token in tokens.iter().flatten() {
+            self.tokens.add(token);
+        }
+    }
+
+    /// Replaces this server's secrets and tokens with placeholders.
     pub fn redact(&self, bytes: Vec<u8>) -> Vec<u8> {
+        let bytes = self.tokens.redact(&bytes).unwrap_or(bytes);
         match self.host.secrets.redactor_for(&self.config.secret_names()) {
             Some(redactor) => redactor.header(&bytes),
             None => bytes,

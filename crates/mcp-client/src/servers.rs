@@ -1,9 +1,10 @@
 //! The node's MCP servers: access checks, tool lists and calls.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cluster::node::Cluster;
 use common::caller::{Owner, Role};
 use common::config::{Config, ServerConfig, ToolsConfig};
 use common::erased::TrackerExt as _;
@@ -11,9 +12,11 @@ use common::net::authorities::{CaFileError, read_ca_file};
 use common::net::http_client::HttpClient;
 use common::net::proxy::Proxies;
 use egress::{Egress, TaskLease};
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::oauth::{Authorizer, LoginPrompt, LoginStatus, LoginStore, Logout, OAuthError};
 use crate::pool::Pool;
 use crate::server::{Host, Server};
 use crate::{Arguments, Catalog, Error, ErrorKind, McpMetrics, ServerStatus, ToolCaller};
@@ -45,6 +48,7 @@ impl McpServers {
             limits: config.tools.limits,
             secrets: Arc::clone(egress.secrets()),
             http: HttpClient::new(Proxies::from_environment(), roots),
+            logins: OnceLock::new(),
             metrics: McpMetrics::new(),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
@@ -64,6 +68,67 @@ impl McpServers {
             host,
             pool,
         })))
+    }
+
+    /// Enables OAuth logins, which the cluster stores.
+    pub fn store_logins_in(&self, cluster: Cluster) {
+        let key_file = self.0.config.login_key_file.clone();
+        self.0
+            .host
+            .logins
+            .get_or_init(|| LoginStore { cluster, key_file });
+    }
+
+    /// Starts an operator's login. `redirect_uri` applies unless the server's settings have one.
+    pub fn begin_login<'a>(
+        &'a self,
+        server: &'a str,
+        redirect_uri: &'a str,
+        extra_scopes: &'a [String],
+    ) -> BoxFuture<'a, Result<LoginPrompt, OAuthError>> {
+        Box::pin(async move {
+            let authorizer = self.authorizer(server)?;
+            authorizer.begin_login(redirect_uri, extra_scopes).await
+        })
+    }
+
+    /// Completes the login that this node started, given the address to which the browser returned.
+    pub fn finish_login<'a>(
+        &'a self,
+        server: &'a str,
+        callback_url: &'a str,
+    ) -> BoxFuture<'a, Result<(), OAuthError>> {
+        Box::pin(async move { self.authorizer(server)?.finish_login(callback_url).await })
+    }
+
+    /// Deletes a login on all nodes.
+    pub fn logout<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<Logout, OAuthError>> {
+        Box::pin(async move {
+            let store = self.0.host.logins.get().ok_or(OAuthError::NotLoggedIn)?;
+            store.logout(server, self.authorizer(server).ok()).await
+        })
+    }
+
+    /// The state of a server's login on this node.
+    pub fn login_status<'a>(&'a self, server: &'a str) -> BoxFuture<'a, LoginStatus> {
+        Box::pin(async move {
+            match self.authorizer(server) {
+                Ok(authorizer) => authorizer.status().await,
+                Err(_) => LoginStatus::default(),
+            }
+        })
+    }
+
+    fn authorizer(&self, name: &str) -> Result<Authorizer, OAuthError> {
+        let server = self
+            .0
+            .servers
+            .iter()
+            .find(|server| server.config.name == name);
+        let server = server.ok_or_else(|| OAuthError::UnknownServer {
+            server: name.to_owned(),
+        })?;
+        Authorizer::of(server).ok_or(OAuthError::NotApplicable)
     }
 
     /// The servers' settings, and the rules and limits of `[tools]`.

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 pub struct ServerStatus {
     /// The server's name.
     pub name: String,
-    /// `stdio` or `http`.
+    /// `stdio`, `http` or `sse`.
     pub transport: &'static str,
     /// Which callers share a connection: `shared`, `owner` or `session`.
     pub sharing: &'static str,

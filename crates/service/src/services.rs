@@ -120,6 +120,7 @@ impl Services {
         let audit = config.access.audit.as_ref().map(Audit::open).transpose()?;
         let audit = audit.map(|audit| audit.with_node(cluster.name().as_str()));
         let mcp_servers = McpServers::new(&config, &egress).map_err(std::io::Error::other)?;
+        mcp_servers.store_logins_in(cluster.clone());
         let quotas = Quotas::new(config.access.quotas.clone());
         let (here, elsewhere) = (quotas.clone(), quotas.clone());
         let stored = quotas.clone();

@@ -193,11 +193,27 @@ pub enum AdminCommand {
     Reclaim,
     /// Count the cluster's sessions, heaps, tasks, agents, templates, tags and blobs
     Contents,
-    /// Show the MCP servers that code may call: their state, tool count and last lines of standard error
+    /// Show the MCP servers that code may call: their state, login, tool count and last lines of standard error
     Servers {
         /// Start each server first, and exit with code 1 if any fails
         #[arg(long)]
         start: bool,
+    },
+    /// Log in to an MCP server with OAuth, for all nodes and all callers that may use the server
+    Login {
+        /// The server's name, as `admin servers` shows it
+        server: String,
+        /// Request these scopes in addition to those of the current login, comma-separated
+        #[arg(long, value_name = "SCOPES", value_delimiter = ',')]
+        scope: Vec<String>,
+        /// Log in through this member, if the endpoint does not have the server
+        #[arg(long, value_name = "MEMBER")]
+        node: Option<String>,
+    },
+    /// Delete the login to an MCP server, and ask its provider to revoke the token
+    Logout {
+        /// The server's name
+        server: String,
     },
     /// Show each node's blob copies, including missing, damaged and unneeded ones [default: report without checking]
     Blobs {

@@ -9,6 +9,8 @@ mod engines;
 mod error;
 mod location;
 mod log;
+mod login;
+mod login_callback;
 mod maintenance;
 mod members;
 mod perf;
@@ -119,6 +121,20 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
         AdminCommand::Reclaim => reclaim::reclaim(&connection, form).await,
         AdminCommand::Contents => contents::contents(&connection, form).await,
         AdminCommand::Servers { start } => servers::servers(&connection, form, *start).await,
+        AdminCommand::Login {
+            server,
+            scope,
+            node,
+        } => {
+            Box::pin(login::login(
+                &args.connection,
+                server,
+                scope,
+                node.as_deref(),
+            ))
+            .await
+        }
+        AdminCommand::Logout { server } => login::logout(&connection, form, server).await,
         AdminCommand::Blobs { command } => {
             let looks_after = matches!(command, Some(BlobsCommand::Check));
             blobs::blobs(&connection, form, looks_after).await

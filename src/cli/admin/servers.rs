@@ -30,6 +30,8 @@ struct ServerRow {
     failures: u64,
     last_error: Option<String>,
     stderr: Vec<String>,
+    login: Option<String>,
+    login_detail: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -95,6 +97,8 @@ impl ServerRow {
             failures: status.failures,
             last_error: non_empty(status.last_error),
             stderr: status.stderr,
+            login: non_empty(status.login),
+            login_detail: non_empty(status.login_detail),
         }
     }
 
@@ -110,6 +114,7 @@ impl ServerRow {
             self.calls.to_string(),
             self.failures.to_string(),
             or_dash(self.protocol_version.clone()),
+            or_dash(self.login.clone()),
         ]
     }
 }
@@ -126,6 +131,7 @@ impl Report {
             "CALLS",
             "FAILURES",
             "PROTOCOL",
+            "LOGIN",
         ];
         let rows: Vec<_> = self.servers.iter().map(ServerRow::cells).collect();
         let mut sections = vec![match rows.is_empty() {
@@ -134,6 +140,9 @@ impl Report {
         }];
         for server in &self.servers {
             let (name, node) = (&server.name, &server.node);
+            if let Some(detail) = &server.login_detail {
+                sections.push(format!("Login to {name} on {node}: {detail}"));
+            }
             if let Some(error) = &server.last_error {
                 sections.push(format!("Last failure of {name} on {node}: {error}"));
             }

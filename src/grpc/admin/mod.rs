@@ -11,14 +11,15 @@ use cluster::proto::admin_server::Admin;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{
-    AddEngineReply, AddEngineRequest, AddMemberReply, AddMemberRequest, BlobStandingReply,
-    BlobStandingRequest, ChangeMemberReply, ChangeMemberRequest, CompactReply, CompactRequest,
-    ContentsReply, ContentsRequest, CreateKeyReply, CreateKeyRequest, ListEnginesReply,
-    ListEnginesRequest, ListKeysReply, ListKeysRequest, MemberChange, MoveLeadReply,
-    MoveLeadRequest, NodeStatusReply, NodeStatusRequest, PurgeLogReply, PurgeLogRequest,
-    ReclaimReply, ReclaimRequest, RevokeKeyReply, RevokeKeyRequest, SetDrainingReply,
-    SetDrainingRequest, SetEngineReply, SetEngineRequest, SetNodeDraining, StateHashReply,
-    StateHashRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
+    AddEngineReply, AddEngineRequest, AddMemberReply, AddMemberRequest, BeginMcpLoginReply,
+    BeginMcpLoginRequest, BlobStandingReply, BlobStandingRequest, ChangeMemberReply,
+    ChangeMemberRequest, CompactReply, CompactRequest, ContentsReply, ContentsRequest,
+    CreateKeyReply, CreateKeyRequest, FinishMcpLoginReply, FinishMcpLoginRequest, ListEnginesReply,
+    ListEnginesRequest, ListKeysReply, ListKeysRequest, McpLogoutReply, McpLogoutRequest,
+    MemberChange, MoveLeadReply, MoveLeadRequest, NodeStatusReply, NodeStatusRequest,
+    PurgeLogReply, PurgeLogRequest, ReclaimReply, ReclaimRequest, RevokeKeyReply, RevokeKeyRequest,
+    SetDrainingReply, SetDrainingRequest, SetEngineReply, SetEngineRequest, SetNodeDraining,
+    StateHashReply, StateHashRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
 };
 use service::access::{KeyError, Keys};
 use service::blobs::GRACE;
@@ -329,6 +330,49 @@ impl Admin for AdminService {
         here_or_relay!(self, request, Destination::Named, list_mcp_servers);
         let reply = mcp_servers::list(&self.services.mcp_servers, request.start).await;
         Ok(Response::new(reply))
+    }
+
+    async fn begin_mcp_login(
+        &self,
+        request: Request<BeginMcpLoginRequest>,
+    ) -> Reply<BeginMcpLoginReply> {
+        mcp_servers::audit(&request.get_ref().server);
+        here_or_relay!(self, request, Destination::Named, begin_mcp_login);
+        let servers = &self.services.mcp_servers;
+        let prompt = servers
+            .begin_login(&request.server, &request.redirect_uri, &request.scopes)
+            .await;
+        let prompt = prompt.map_err(mcp_servers::login_failed)?;
+        Ok(Response::new(BeginMcpLoginReply {
+            node: self.services.cluster.name().to_string(),
+            authorization_url: prompt.authorization_url,
+            redirect_uri: prompt.redirect_uri,
+        }))
+    }
+
+    async fn finish_mcp_login(
+        &self,
+        request: Request<FinishMcpLoginRequest>,
+    ) -> Reply<FinishMcpLoginReply> {
+        mcp_servers::audit(&request.get_ref().server);
+        here_or_relay!(self, request, Destination::Named, finish_mcp_login);
+        let servers = &self.services.mcp_servers;
+        let finished = servers
+            .finish_login(&request.server, &request.callback_url)
+            .await;
+        finished.map_err(mcp_servers::login_failed)?;
+        Ok(Response::new(FinishMcpLoginReply {}))
+    }
+
+    async fn mcp_logout(&self, request: Request<McpLogoutRequest>) -> Reply<McpLogoutReply> {
+        let server = request.into_inner().server;
+        mcp_servers::audit(&server);
+        let logout = self.services.mcp_servers.logout(&server).await;
+        let logout = logout.map_err(mcp_servers::login_failed)?;
+        Ok(Response::new(McpLogoutReply {
+            existed: logout.existed,
+            revoked: logout.revoked,
+        }))
     }
 
     async fn create_key(&self, request: Request<CreateKeyRequest>) -> Reply<CreateKeyReply> {

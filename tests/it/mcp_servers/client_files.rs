@@ -64,7 +64,7 @@ fn recorded(setup: &Setup, name: &str) -> Value {
 async fn usable_entries_start_and_status_names_the_others() {
     let setup = Setup::new();
     let editor = r#"{"servers": {
-        "legacy": {"type": "sse", "url": "https://a.test/${secret:KEY}"},
+        "legacy": {"type": "ws", "url": "https://a.test/${secret:KEY}"},
         "prompt": {"command": "a", "args": ["${input:key}"]},
         "own": {"command": "~/bin/server", "args": ["own", "A:${AUTH}", "${UNSET:-${AUTH}}"], "timeout": "60",
                 "env": {"AUTH": "x", "NONE": null}, "transport": {"type": "stdio"}},

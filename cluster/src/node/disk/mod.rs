@@ -246,7 +246,7 @@ impl Disk {
     }
 }
 
-/// Whether a low disk accepts this write: it frees space, or tracks membership or liveness.
+/// Whether a low disk accepts this write: it frees space, tracks membership or liveness, or saves a rotated token.
 fn is_allowed_on_low_disk(kind: &Kind) -> bool {
     matches!(
         kind,
@@ -263,6 +263,7 @@ fn is_allowed_on_low_disk(kind: &Kind) -> bool {
             | Kind::ExpireIdempotencyKeys(_)
             | Kind::CollectGarbage(_)
             | Kind::PinImport(crate::proto::PinImport { release: true, .. })
+            | Kind::PutServerLogin(_)
             | Kind::RegisterNode(_)
             | Kind::NodeUp(_)
             | Kind::NodeDown(_)

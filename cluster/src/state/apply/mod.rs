@@ -32,6 +32,7 @@ mod packages;
 mod programs;
 mod quorum;
 mod schedules;
+mod server_logins;
 mod sessions;
 mod settings;
 mod settlement;
@@ -293,6 +294,7 @@ fn dispatch<V: View>(
         Kind::MarkTemplateHeap(command) => {
             templates::mark(rows, &command.heap_id, command.memory_bytes).map(|_| done())
         }
+        Kind::PutServerLogin(command) => server_logins::put(rows, context, command),
         Kind::PinImport(command) => import_pins::pin(rows, context, command),
         Kind::RefreshAgent(command) => agent_projects::refresh(rows, context, command),
         Kind::RecordApply(command) => agent_projects::record_apply(rows, context, command),

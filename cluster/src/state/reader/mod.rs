@@ -32,7 +32,8 @@ use super::templates::TemplateIndex;
 use crate::erased::boxed;
 use crate::names::Name;
 use crate::proto::{
-    BlobRecord, EngineRecord, NodeRecord, OwnerRecord, PackageRecord, SettingRecord, TagRecord,
+    BlobRecord, EngineRecord, NodeRecord, OwnerRecord, PackageRecord, ServerLoginRecord,
+    SettingRecord, TagRecord,
 };
 use crate::types::{LogId, StoredMembership};
 
@@ -343,6 +344,15 @@ impl StateReader {
     /// Fails if the database cannot be read or a row is corrupt.
     pub async fn settings(&self) -> Result<Page<SettingRecord>, StoreError> {
         self.page(table::setting(""), None, PAGE_ROWS_MAX).await
+    }
+
+    /// Looks up the encrypted login to an MCP server.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
+    pub async fn server_login(&self, name: &str) -> Result<Option<ServerLoginRecord>, StoreError> {
+        self.record(table::server_login(name)).await
     }
 
     /// Looks up an engine by id.

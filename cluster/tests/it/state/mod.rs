@@ -15,6 +15,7 @@ mod owners;
 mod packages;
 mod references;
 mod replicas;
+mod server_logins;
 mod snapshots;
 mod tasks;
 mod templates;

@@ -92,6 +92,9 @@ pub struct Target {
     /// The agent's project.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,
+    /// The MCP server of a login or logout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
     /// The approval that the request decides.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approval: Option<String>,
@@ -106,7 +109,7 @@ impl Target {
         *self == Self::default()
     }
 
-    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 9] {
+    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 10] {
         let Self {
             belongs_to: _,
             session,
@@ -117,11 +120,12 @@ impl Target {
             heap,
             agent,
             project,
+            server,
             approval,
             decision: _,
         } = self;
         [
-            session, tag, template, task, execution, heap, agent, project, approval,
+            session, tag, template, task, execution, heap, agent, project, server, approval,
         ]
     }
 }

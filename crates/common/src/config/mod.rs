@@ -74,6 +74,7 @@ pub use sources::settings::Settings;
 pub use table_schemas::table_schemas;
 pub use templates::{TemplatesConfig, TemplatesError, TemplatesTable};
 pub use tools::error::{ServerProblem, ToolsError};
+pub use tools::oauth::{OAuthGrant, OAuthSettings, SigningAlgorithm};
 pub use tools::pattern::ToolPattern;
 pub use tools::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport, StdioServer};
 pub use tools::variables::Template;

@@ -13,6 +13,7 @@ mod placeholder;
 mod replace;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod values;
 
 use std::collections::{HashMap, HashSet};
@@ -27,6 +28,7 @@ use url::Url;
 use self::fill::{SecretInjector, WithheldReason, user_and_password};
 use self::placeholder::{names_in, placeholder};
 use self::replace::{Replacer, Stream};
+pub use self::tokens::TokenRedactor;
 pub use self::values::{Reason, SecretError};
 use self::values::{SEARCHED_BYTES_MIN, Value, Values};
 use super::Failure;

@@ -23,15 +23,13 @@ const INTERFACE_KEYS: [&str; 9] = [
     "version",
 ];
 /// Keys of Codex that have no effect here. Unlike other unknown keys, they are no error in the `--config` file.
-const CODEX_KEYS: [&str; 10] = [
+const CODEX_KEYS: [&str; 8] = [
     "auth",
     "default_tools_approval_mode",
     "environment_id",
     "experimental_environment",
-    "oauth",
     "oauth_resource",
     "required",
-    "scopes",
     "supports_parallel_tool_calls",
     "tools",
 ];
@@ -95,9 +93,7 @@ impl ServerEntry {
                 Err(error) => error.to_string(),
             };
             let Some((_, advice)) = unknown_key::key_and_advice(&message) else {
-                // Serde's messages quote the offending value, which may be a credential.
-                let expected = message.rfind("expected").map(|start| &message[start..]);
-                let expected = expected.unwrap_or("it is set twice").to_owned();
+                let expected = expectation(&message).to_owned();
                 return Err(ServerProblem::Value { key, expected });
             };
             if origin == Origin::ConfigFile && !CODEX_KEYS.contains(&key.as_str()) {
@@ -118,6 +114,13 @@ impl ServerEntry {
         }
         Ok(table)
     }
+}
+
+/// The end of a message from serde, whose start quotes the offending value, which may be a credential.
+pub(super) fn expectation(message: &str) -> &str {
+    message
+        .rfind("expected")
+        .map_or("it is set twice", |start| &message[start..])
 }
 
 fn normalize(entry: &mut Map<String, Value>) {

@@ -110,7 +110,7 @@ pub enum ServerProblem {
         expected: String,
     },
     /// The server has neither a command nor a URL, or both.
-    #[error("set either `command` (stdio) or `url` (streamable HTTP), in agreement with `type`")]
+    #[error("set either `command` (stdio) or `url` (HTTP), in agreement with `type`")]
     Address,
     /// A key belongs to the other transport.
     #[error("`{key}` does not apply to the {transport} transport: remove it")]
@@ -120,11 +120,8 @@ pub enum ServerProblem {
         /// The server's transport.
         transport: &'static str,
     },
-    /// The transport is neither stdio nor streamable HTTP.
-    #[error(
-        "the transport {transport:?} is not supported: use the server's streamable HTTP endpoint (usually /mcp) with \
-         the type \"http\", or run a stdio bridge such as `npx mcp-remote URL` as the command"
-    )]
+    /// The transport is unknown.
+    #[error("the transport {transport:?} is not supported: use \"stdio\", \"http\" or \"sse\"")]
     Transport {
         /// The value of `type`.
         transport: String,

@@ -4,6 +4,7 @@ mod client_file;
 pub(super) mod entry;
 mod env_file;
 pub(super) mod error;
+pub(super) mod oauth;
 pub(super) mod pattern;
 pub(super) mod server;
 mod server_list;
@@ -13,6 +14,7 @@ mod tests;
 pub(super) mod variables;
 mod working_directory;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +47,8 @@ pub struct ToolsConfig {
     pub webhook: Option<Url>,
     /// Signs the events of `webhook`: a `whsec_` secret, or a table with its `env` or `file`.
     pub webhook_secret: Option<WebhookSecret>,
+    /// The file with the keys that encrypt OAuth logins.
+    pub login_key_file: Option<PathBuf>,
     /// Limits on calls and connections.
     pub limits: ToolLimits,
     /// Problems that do not prevent startup, for the log and `admin status`.
@@ -107,6 +111,8 @@ pub struct ToolsTable {
     webhook: Option<String>,
     /// Signs the events of `webhook`: a `whsec_` secret, or a table with its `env` or `file`.
     webhook_secret: Option<WebhookSecret>,
+    /// A file with the key that encrypts OAuth logins. Default: the key in `MCP_V8_LOGIN_KEY`.
+    login_key_file: Option<PathBuf>,
     /// Maximum tool calls of one run. Default: 10000.
     run_calls_max: Option<u64>,
     /// Maximum duration of a call. Default: 60.
@@ -210,6 +216,7 @@ impl ToolsConfig {
             approve_in_client: table.approve_in_client,
             webhook: webhook.transpose()?,
             webhook_secret: table.webhook_secret.clone(),
+            login_key_file: table.login_key_file.clone(),
             limits: table.limits()?,
             warnings,
             secret_names,

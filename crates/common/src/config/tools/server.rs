@@ -1,8 +1,10 @@
 //! The validated configuration of one MCP server.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::oauth::OAuthSettings;
 use super::pattern::glob_matches;
 use super::variables::Template;
 use crate::caller::{Owner, Role};
@@ -35,7 +37,7 @@ pub struct ServerConfig {
 pub enum ServerTransport {
     /// A child process that speaks MCP on its standard input and output.
     Stdio(StdioServer),
-    /// Streamable HTTP.
+    /// Streamable HTTP, or HTTP+SSE.
     Http(HttpServer),
 }
 
@@ -59,6 +61,10 @@ pub struct HttpServer {
     pub url: Template,
     /// Headers for every request.
     pub headers: Vec<(String, Template)>,
+    /// Whether HTTP+SSE is tried before streamable HTTP.
+    pub prefers_sse: bool,
+    /// `None` if OAuth is disabled, or `headers` has the credentials.
+    pub oauth: Option<Arc<OAuthSettings>>,
 }
 
 /// Which callers share a server's process or connection.
@@ -88,6 +94,7 @@ impl ServerTransport {
     pub fn as_str(&self) -> &'static str {
         match self {
             Self::Stdio(_) => "stdio",
+            Self::Http(http) if http.prefers_sse => "sse",
             Self::Http(_) => "http",
         }
     }
@@ -106,6 +113,14 @@ impl ServerConfig {
     pub fn offers(&self, tool: &str) -> bool {
         let any_matches = |globs: &[String]| globs.iter().any(|glob| glob_matches(glob, tool));
         self.include_tools.as_deref().is_none_or(any_matches) && !any_matches(&self.exclude_tools)
+    }
+
+    /// The OAuth settings, if the server may use OAuth.
+    pub fn oauth(&self) -> Option<&Arc<OAuthSettings>> {
+        match &self.transport {
+            ServerTransport::Stdio(_) => None,
+            ServerTransport::Http(http) => http.oauth.as_ref(),
+        }
     }
 
     /// The names of the secrets that the server receives.

@@ -4,13 +4,16 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::header::{HeaderName, HeaderValue};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::error::ServerProblem;
+use super::oauth::{OAuthSettings, OAuthTable};
 use super::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport, StdioServer};
 use super::variables::{Template, Variables};
 use super::working_directory::needs_workspace;
@@ -23,10 +26,10 @@ const NAME_BYTES_MAX: usize = 64;
 const REMOTE_LAUNCHERS: [&str; 4] = ["ssh", "docker", "podman", "kubectl"];
 
 /// A server's settings before validation.
-#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(in crate::config) struct ServerTable {
-    /// `stdio` or `http`. Default: follows from `command` or `url`.
+    /// `stdio`, `http` or `sse`. Default: follows from `command` or `url`.
     #[serde(rename = "type", alias = "transport")]
     transport: Option<String>,
     /// Whether the entry is used. Default: true.
@@ -49,7 +52,7 @@ pub(in crate::config) struct ServerTable {
     /// The program's working directory.
     cwd: Option<String>,
 
-    /// The endpoint of a streamable HTTP server.
+    /// The endpoint of an HTTP server.
     #[serde(alias = "httpUrl", alias = "serverUrl")]
     url: Option<SecretText>,
     /// Headers for every request.
@@ -64,6 +67,11 @@ pub(in crate::config) struct ServerTable {
     /// A bearer token.
     #[serde(alias = "bearer_token")]
     bearer_token: Option<SecretText>,
+    /// OAuth settings, or `false`. Most servers need none for `mcp-v8 admin login`.
+    #[schemars(with = "Option<OAuthTable>")]
+    oauth: Option<Value>,
+    /// Further scopes for `oauth.scopes`, as Codex writes them.
+    scopes: Vec<String>,
 
     /// The tools to offer. `*` matches any text. Default: all.
     #[serde(
@@ -116,7 +124,7 @@ fn is_name_character(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || letter == '_' || letter == '-'
 }
 
-fn invalid(key: &str, expected: impl ToString) -> ServerProblem {
+pub(super) fn invalid(key: &str, expected: impl ToString) -> ServerProblem {
     ServerProblem::Value {
         key: key.to_owned(),
         expected: expected.to_string(),
@@ -191,7 +199,7 @@ impl ServerTable {
                 .as_str()
             {
                 "stdio" | "local" => false,
-                "http" | "streamablehttp" | "streamable" | "remote" => true,
+                "http" | "streamablehttp" | "streamable" | "remote" | "sse" => true,
                 _ => {
                     return Err(ServerProblem::Transport {
                         transport: transport.clone(),
@@ -258,6 +266,10 @@ impl ServerTable {
         variables: &Variables<'_>,
         warnings: &mut Vec<String>,
     ) -> Result<StdioServer, ServerProblem> {
+        if self.oauth.is_some() || !self.scopes.is_empty() {
+            warnings
+                .push("ignoring `oauth` and `scopes`, which apply only to HTTP servers".to_owned());
+        }
         if !self.headers.is_empty() {
             let (key, transport) = ("headers", "stdio");
             return Err(ServerProblem::WrongTransport { key, transport });
@@ -351,7 +363,44 @@ impl ServerTable {
                 return Err(invalid("headers", expected));
             }
         }
-        Ok(HttpServer { url, headers })
+        let has_credentials = headers
+            .iter()
+            .any(|(name, _)| name.eq_ignore_ascii_case("authorization"));
+        let oauth = if has_credentials {
+            if self.oauth.as_ref().is_some_and(Value::is_object) {
+                warnings.push(
+                    "ignoring `oauth`, because the server has an Authorization header".to_owned(),
+                );
+            }
+            None
+        } else {
+            self.oauth(&variables, warnings)?
+        };
+        let prefers_sse = self
+            .transport
+            .as_ref()
+            .is_some_and(|name| name.eq_ignore_ascii_case("sse"));
+        Ok(HttpServer {
+            url,
+            headers,
+            prefers_sse,
+            oauth,
+        })
+    }
+
+    fn oauth(
+        &self,
+        variables: &Variables<'_>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<Arc<OAuthSettings>>, ServerProblem> {
+        let table = match &self.oauth {
+            Some(value) => OAuthTable::parse(value, warnings)?,
+            None => OAuthTable::default(),
+        };
+        Ok(table.validate(variables)?.map(|mut settings| {
+            settings.scopes.extend_from_slice(&self.scopes);
+            Arc::new(settings)
+        }))
     }
 }
 

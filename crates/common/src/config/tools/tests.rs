@@ -142,8 +142,24 @@ fn errors_name_the_remedy_and_no_value() {
             "either `command`",
         ),
         (
-            r#"{"type": "sse", "url": "http://a.test/sse"}"#,
-            "mcp-remote",
+            r#"{"type": "ws", "url": "http://a.test"}"#,
+            "is not supported",
+        ),
+        (
+            r#"{"url": "http://a.test", "oauth": "hunter2"}"#,
+            "a table or false",
+        ),
+        (
+            r#"{"url": "http://a.test", "oauth": {"grant": "hunter2"}}"#,
+            "`oauth.grant` is not valid",
+        ),
+        (
+            r#"{"url": "http://a.test", "oauth": {"clientSecret": "hunter2"}}"#,
+            "`client-id` is missing",
+        ),
+        (
+            r#"{"url": "http://a.test", "oauth": {"grant": "client_credentials"}}"#,
+            "either `client-secret`",
         ),
         (r#"{"url": "ws://a.test/hunter2"}"#, "https:// URL"),
         (r#"{"url": "http://a:hunter2@a.test"}"#, "`headers` instead"),
@@ -267,4 +283,31 @@ fn expansion_accepts_any_text() {
             Err(error) => assert!(text.contains("${"), "{text}: {error}"),
         }
     }
+}
+
+#[test]
+fn reads_the_oauth_settings_of_other_clients() {
+    let json = r#"{"mcpServers": {
+        "a": {"type": "sse", "url": "http://a.test", "scopes": ["z"],
+              "oauth": {"clientId": "id", "callbackPort": 81, "scope": "x y", "audiences": []}},
+        "b": {"url": "http://a.test", "oauth": false},
+        "c": {"url": "http://a.test", "bearer_token": "t"},
+        "d": {"url": "http://a.test"}
+    }}"#;
+    let config = load("", json).unwrap();
+    let enabled: Vec<_> = config
+        .servers
+        .iter()
+        .map(|server| server.oauth().is_some())
+        .collect();
+    assert_eq!(enabled, [true, false, false, true]);
+    assert_eq!(config.servers[0].transport.as_str(), "sse");
+    let oauth = config.servers[0].oauth().unwrap();
+    assert_eq!(oauth.client_id.as_deref(), Some("id"));
+    assert_eq!(oauth.scopes, ["x", "y", "z"]);
+    assert_eq!(
+        oauth.redirect_uri.as_deref(),
+        Some("http://localhost:81/callback")
+    );
+    assert!(config.warnings.concat().contains("audiences"));
 }

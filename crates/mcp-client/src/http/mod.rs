@@ -1,5 +1,8 @@
 //! The streamable HTTP transport: rmcp's protocol logic on the node's own HTTP client.
 
+mod authorization;
+mod sse;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +17,7 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
-use rmcp::model::{ClientJsonRpcMessage, RequestId, ServerJsonRpcMessage};
+use rmcp::model::{ClientJsonRpcMessage, ClientRequest, RequestId, ServerJsonRpcMessage};
 use rmcp::transport::StreamableHttpClientTransport;
 use rmcp::transport::common::client_side_sse::ExponentialBackoff;
 use rmcp::transport::streamable_http_client::{
@@ -25,12 +28,15 @@ use serde_json::json;
 use sse_stream::Sse;
 use url::Url;
 
+pub(crate) use self::sse::SseTransport;
 use crate::event_stream::EventParser;
 use crate::outgoing::{self, OutgoingCall};
 use crate::refusal::Refusal;
 use crate::server::Server;
-use crate::{ErrorKind, incoming};
+use crate::{ErrorKind, OAuthError, incoming};
 
+pub(crate) const AGENT: &str = concat!("mcp-v8/", env!("CARGO_PKG_VERSION"));
+const MCP_METHOD: HeaderName = HeaderName::from_static("mcp-method");
 const SESSION_ID: HeaderName = HeaderName::from_static("mcp-session-id");
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 /// Maximum requests of one connection that await their response headers.
@@ -58,6 +64,14 @@ pub(crate) enum HttpFailure {
     Status(Box<Refusal>),
     #[error("the response is neither a JSON-RPC message nor an event stream; check `url`")]
     NotMcp,
+    #[error("its event stream has no `endpoint` event; check `url` and `type`")]
+    NoMessageEndpoint,
+    #[error(
+        "its `endpoint` event names another origin, to which no credentials are sent; check `url`"
+    )]
+    ForeignMessageEndpoint,
+    #[error(transparent)]
+    OAuth(#[from] OAuthError),
 }
 
 impl HttpFailure {
@@ -68,7 +82,11 @@ impl HttpFailure {
             Self::Http(HttpError::TooLong { bytes_max }) => ErrorKind::TooLarge {
                 bytes_max: *bytes_max,
             },
-            Self::Http(HttpError::Connect(_)) | Self::Secret => ErrorKind::Unavailable { reason },
+            Self::Http(HttpError::Connect(_))
+            | Self::Secret
+            | Self::NoMessageEndpoint
+            | Self::ForeignMessageEndpoint
+            | Self::OAuth(_) => ErrorKind::Unavailable { reason },
             Self::Status(refusal) if !refusal.status.is_server_error() => {
                 ErrorKind::Unavailable { reason }
             }
@@ -93,6 +111,8 @@ pub(crate) struct Endpoint {
     client: PersistentClient,
     /// Numbers the pings that test a session.
     probes: Arc<AtomicU64>,
+    /// The address for messages with the HTTP+SSE transport, whose replies arrive on its event stream.
+    message_url: Option<Arc<Url>>,
 }
 
 /// Creates the transport. Nothing is sent before the handshake.
@@ -100,14 +120,7 @@ pub(crate) async fn transport(
     server: &Arc<Server>,
     settings: &HttpServer,
 ) -> Result<StreamableHttpClientTransport<Endpoint>, HttpFailure> {
-    let uri = uri_of(&url_of(server, settings)?)?;
-    let client = server.host.http.persistent(&uri).await;
-    let endpoint = Endpoint {
-        server: Arc::clone(server),
-        settings: Arc::new(settings.clone()),
-        client: client.map_err(HttpError::from)?,
-        probes: Arc::default(),
-    };
+    let endpoint = Endpoint::new(server, settings).await?;
     let mut resumes = ExponentialBackoff::default();
     resumes.max_times = Some(RESUMES_MAX);
     // rmcp only logs this value and passes it back, so it gets the name instead of the URL.
@@ -117,7 +130,7 @@ pub(crate) async fn transport(
     Ok(StreamableHttpClientTransport::with_client(endpoint, config))
 }
 
-fn url_of(server: &Server, settings: &HttpServer) -> Result<Url, HttpFailure> {
+pub(crate) fn url_of(server: &Server, settings: &HttpServer) -> Result<Url, HttpFailure> {
     Url::parse(server.render(&settings.url).reveal()).map_err(|_| HttpFailure::Secret)
 }
 
@@ -126,16 +139,26 @@ fn uri_of(url: &Url) -> Result<Uri, HttpFailure> {
 }
 
 impl Endpoint {
+    async fn new(server: &Arc<Server>, settings: &HttpServer) -> Result<Self, HttpFailure> {
+        let uri = uri_of(&url_of(server, settings)?)?;
+        let client = server.host.http.persistent(&uri).await;
+        Ok(Self {
+            server: Arc::clone(server),
+            settings: Arc::new(settings.clone()),
+            client: client.map_err(HttpError::from)?,
+            probes: Arc::default(),
+            message_url: None,
+        })
+    }
+
     /// Sends a request. Secrets are filled in each time, so that a rotated value takes effect at once.
-    async fn send(
+    async fn send_once(
         &self,
-        method: Method,
-        session_id: Option<&str>,
-        protocol_headers: Headers,
-        body: Bytes,
+        method: &Method,
+        headers: &HeaderMap,
+        body: &Bytes,
         call: Option<&OutgoingCall>,
-    ) -> Result<Response<Incoming>, TransportError> {
-        let headers = self.headers(session_id, protocol_headers)?;
+    ) -> Result<Response<Incoming>, HttpFailure> {
         let send_to = |uri: Uri| {
             let mut request = Request::new(body.clone());
             *request.method_mut() = method.clone();
@@ -149,7 +172,10 @@ impl Endpoint {
                 None => self.client.send(request).boxed(),
             }
         };
-        let url = url_of(&self.server, &self.settings)?;
+        let url = match &self.message_url {
+            Some(url) => Url::clone(url),
+            None => url_of(&self.server, &self.settings)?,
+        };
         let mut response = send_to(uri_of(&url)?).await.map_err(HttpFailure::Http)?;
         if let Some(target) = same_origin_redirect(&url, &response) {
             response = send_to(uri_of(&target)?).await.map_err(HttpFailure::Http)?;
@@ -178,37 +204,10 @@ impl Endpoint {
             None => body.is_none(),
         };
         let body = body.unwrap_or_default();
-        let refusal = Refusal::new(status, &headers, &body, is_reply, &|text| {
-            self.excerpt(text)
+        let refusal = Refusal::new(&self.server, status, &headers, &body, is_reply, &|text| {
+            excerpt(&self.server, &self.settings, text)
         });
         (Box::new(refusal), message)
-    }
-
-    /// An error page may quote the request, whose URL and headers can hold credentials that are not secrets.
-    fn excerpt(&self, text: &[u8]) -> String {
-        let mut text = String::from_utf8_lossy(&self.server.redact(text.to_vec())).into_owned();
-        let mut hide = |part: &str| {
-            if part.len() >= CREDENTIAL_BYTES_MIN {
-                text = text.replace(part, "…");
-            }
-        };
-        if let Ok(url) = url_of(&self.server, &self.settings) {
-            url[url::Position::BeforePath..]
-                .split(['/', '?', '&', '='])
-                .for_each(&mut hide);
-            url.query_pairs().for_each(|(_, value)| hide(&value));
-        }
-        for (_, value) in &self.settings.headers {
-            hide(
-                self.server
-                    .render(value)
-                    .reveal()
-                    .rsplit(' ')
-                    .next()
-                    .unwrap_or_default(),
-            );
-        }
-        self.server.excerpt(text.as_bytes())
     }
 
     /// Whether a request was refused because the server does not know its session, and so did not run.
@@ -246,7 +245,7 @@ impl Endpoint {
         response: Response<Incoming>,
         id: Option<RequestId>,
     ) -> Result<StreamableHttpPostResponse, TransportError> {
-        if id.is_none() {
+        if id.is_none() || self.message_url.is_some() {
             return Ok(StreamableHttpPostResponse::Accepted);
         }
         let session_id = response.headers().get(SESSION_ID);
@@ -288,6 +287,9 @@ impl Endpoint {
             *has_failed = parsed.iter().any(Result::is_err);
             let events =
                 parsed.into_iter().map(|event| match (event, &request) {
+                    (Ok(event), None) if event.event.as_deref() == Some(sse::ENDPOINT_EVENT) => {
+                        Ok(event)
+                    }
                     (Ok(mut event), _) => {
                         event.data = event
                             .data
@@ -305,8 +307,7 @@ impl Endpoint {
 
     fn headers(&self, session_id: Option<&str>, extra: Headers) -> Result<HeaderMap, HttpFailure> {
         let mut headers = HeaderMap::new();
-        let agent = concat!("mcp-v8/", env!("CARGO_PKG_VERSION"));
-        headers.insert(USER_AGENT, HeaderValue::from_static(agent));
+        headers.insert(USER_AGENT, HeaderValue::from_static(AGENT));
         for (name, value) in &self.settings.headers {
             let name: HeaderName = name.parse().map_err(|_| HttpFailure::Secret)?;
             let value = self.server.render(value).reveal().parse::<HeaderValue>();
@@ -331,8 +332,35 @@ impl Endpoint {
     }
 }
 
+/// An error page may quote the request, whose URL and headers can hold credentials that are not secrets.
+pub(crate) fn excerpt(server: &Server, settings: &HttpServer, text: &[u8]) -> String {
+    let mut text = String::from_utf8_lossy(&server.redact(text.to_vec())).into_owned();
+    let mut hide = |part: &str| {
+        if part.len() >= CREDENTIAL_BYTES_MIN {
+            text = text.replace(part, "…");
+        }
+    };
+    if let Ok(url) = url_of(server, settings) {
+        url[url::Position::BeforePath..]
+            .split(['/', '?', '&', '='])
+            .for_each(&mut hide);
+        url.query_pairs().for_each(|(_, value)| hide(&value));
+    }
+    for (_, value) in &settings.headers {
+        hide(
+            server
+                .render(value)
+                .reveal()
+                .rsplit(' ')
+                .next()
+                .unwrap_or_default(),
+        );
+    }
+    server.excerpt(text.as_bytes())
+}
+
 /// Many servers redirect `/mcp` to `/mcp/`. Credentials never follow a redirect to another origin.
-fn same_origin_redirect(url: &Url, response: &Response<Incoming>) -> Option<Url> {
+pub(crate) fn same_origin_redirect(url: &Url, response: &Response<Incoming>) -> Option<Url> {
     if !matches!(response.status().as_u16(), 307 | 308) {
         return None;
     }
@@ -341,7 +369,7 @@ fn same_origin_redirect(url: &Url, response: &Response<Incoming>) -> Option<Url>
     (target.origin() == url.origin()).then_some(target)
 }
 
-fn is_event_stream(response: &Response<Incoming>) -> bool {
+pub(crate) fn is_event_stream(response: &Response<Incoming>) -> bool {
     let kind = response.headers().get(CONTENT_TYPE);
     let kind = kind.and_then(|value| value.to_str().ok());
     kind.is_some_and(|kind| kind.to_ascii_lowercase().starts_with("text/event-stream"))
@@ -356,8 +384,14 @@ impl StreamableHttpClient for Endpoint {
         message: ClientJsonRpcMessage,
         session_id: Option<Arc<str>>,
         _auth_header: Option<String>,
-        headers: Headers,
+        mut headers: Headers,
     ) -> Result<StreamableHttpPostResponse, TransportError> {
+        // rmcp adds this header only once it knows the protocol version, but a gateway may route by it.
+        if let ClientJsonRpcMessage::Request(envelope) = &message
+            && matches!(envelope.request, ClientRequest::InitializeRequest(_))
+        {
+            headers.insert(MCP_METHOD, HeaderValue::from_static("initialize"));
+        }
         let id = match &message {
             ClientJsonRpcMessage::Request(request) => Some(request.id.clone()),
             _ => None,
@@ -372,7 +406,7 @@ impl StreamableHttpClient for Endpoint {
                 session_id.as_deref(),
                 headers.clone(),
                 body.clone(),
-                call.as_ref(),
+                call.as_ref().zip(id.as_ref()),
             );
             let response = sending.await?;
             if response.status().is_success() {
@@ -397,7 +431,9 @@ impl StreamableHttpClient for Endpoint {
         match reply {
             // The error belongs to this request, even if the server could not read the id.
             Some(ServerJsonRpcMessage::Error(reply))
-                if id.is_some() && !matches!(refusal.status.as_u16(), 401 | 403 | 429) =>
+                if id.is_some()
+                    && self.message_url.is_none()
+                    && !matches!(refusal.status.as_u16(), 401 | 403 | 429) =>
             {
                 Ok(StreamableHttpPostResponse::Json(
                     ServerJsonRpcMessage::error(reply.error, id),
@@ -423,7 +459,8 @@ impl StreamableHttpClient for Endpoint {
             Bytes::new(),
             None,
         );
-        sending.await.map(drop)
+        sending.await?;
+        Ok(())
     }
 
     async fn get_stream(
@@ -444,7 +481,10 @@ impl StreamableHttpClient for Endpoint {
             Bytes::new(),
             None,
         );
-        let response = sending.await?;
+        let response = match sending.await {
+            Err(HttpFailure::Status(_)) => return Err(TransportError::ServerDoesNotSupportSse),
+            response => response?,
+        };
         match response.status() {
             StatusCode::NOT_FOUND if session_id.is_some() => Err(TransportError::SessionExpired),
             status if status.is_server_error() => {

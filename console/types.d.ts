@@ -15,6 +15,8 @@ interface RequestOptions {
   signal?: AbortSignal;
   /** Makes a write safe to retry, and so enables retries. */
   idempotencyKey?: string;
+  /** Marks a `POST` that changes nothing. */
+  isRead?: boolean;
 }
 
 /** What a view receives. `signal` aborts when the reader leaves the view. */
@@ -145,6 +147,7 @@ interface Agent {
 
 interface Inbox { approvals: Approval[]; questions: Question[]; agents: Agent[]; count: number; isPartial: boolean }
 
+interface NodeAddress { name: string; alive: boolean; url?: string }
 interface McpServer { name: string; transport: string; state: string; tools?: number; calls: number; failures: number; last_error?: string; stderr: string[] }
 interface Engine { id: string; v8_version: string; state: string; sessions: number; tasks: number; nodes: string[] }
 interface Member {
@@ -166,4 +169,4 @@ interface Member {
     executions_duration_us: number;
   };
 }
-interface Cluster { answered_by: string; leader?: string; nodes: Member[]; problems: string[]; engines?: Engine[] }
+interface Cluster { failures_tolerated?: number; answered_by: string; leader?: string; nodes: Member[]; problems: string[]; engines?: Engine[] }

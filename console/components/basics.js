@@ -2,15 +2,15 @@
 
 import { ApiError } from "../lib/api.js";
 import { fill, h, uniqueId } from "../lib/dom.js";
-import { capitalize, formatRelative, humanize } from "../lib/format.js";
+import { capitalize, formatDateTime, formatRelative, humanize } from "../lib/format.js";
 import { icon } from "./icons.js";
 
 /** The colour of each status. Other statuses are neutral. @type {Record<string, string[]>} */
 const TONES = {
-  good: ["completed", "succeeded", "idle", "healthy", "leader", "allowed", "added"],
+  good: ["completed", "succeeded", "finished", "healthy", "leader", "allowed", "added"],
   busy: ["running", "starting"],
   warn: ["waiting", "needs_input", "candidate", "drained", "low", "changed", "cancelling", "degraded"],
-  bad: ["failed", "dead", "crashed", "timed_out", "out_of_memory", "unreachable", "full", "removed", "forbidden"],
+  bad: ["failed", "dead", "crashed", "timed_out", "out_of_memory", "unreachable", "full", "removed", "forbidden", "expired"],
 };
 
 /** @param {string} status */
@@ -28,7 +28,7 @@ export function badge(status) {
  * @param {string} time
  */
 export function timeAgo(time) {
-  return h("time", { datetime: time, title: new Date(time).toLocaleString(), class: "relative" }, formatRelative(time));
+  return h("time", { datetime: time, title: formatDateTime(time), class: "relative" }, formatRelative(time));
 }
 
 export function refreshTimes() {

@@ -1,13 +1,16 @@
 // Highlighted code, the editor, and unified diffs.
 
+import { patchLines } from "../lib/diff.js";
 import { fill, h } from "../lib/dom.js";
 import { formatCount } from "../lib/format.js";
-import { tokenize } from "../lib/highlight.js";
+import { languageOf, tokenize } from "../lib/highlight.js";
 import { button } from "./actions.js";
 
 /** Longer text is cut until the reader asks for the rest. */
 const PREVIEW_LINES = 40;
 const PREVIEW_CHARS = 8000;
+const PATCH_PREVIEW_LINES = 200;
+const PATCH_HIGHLIGHTED_LINES_MAX = 2000;
 
 /**
  * @param {string} code
@@ -15,7 +18,7 @@ const PREVIEW_CHARS = 8000;
  */
 function highlight(code, language) {
   if (language === "bash" || language === "text") return code;
-  return tokenize(code).map(({ kind, text }) => (kind === "plain" ? text : h("span", `token-${kind}`, text)));
+  return tokenize(code, language).map(({ kind, text }) => (kind === "plain" ? text : h("span", `token-${kind}`, text)));
 }
 
 /**
@@ -46,14 +49,28 @@ export function codeBlock(code, language, lines) {
 }
 
 /**
+ * The numbers are attributes, so that copied text does not include them.
+ * @param {import("../lib/diff.js").PatchLine} line
+ * @param {string} language
+ */
+function patchLine({ kind, text, oldNumber, newNumber }, language) {
+  const code = text.slice(1);
+  // A hunk can begin inside a block comment, so each line is highlighted by itself.
+  const isComment = ["javascript", "compiled"].includes(language) && /^\s+\*(?: |\/|$)/.test(code);
+  const content = kind === "hunk" ? text : [h("span", "sign", text[0]), isComment ? h("span", "token-comment", code) : highlight(code, language)];
+  return h("span", { class: `line ${kind}`, "data-old": oldNumber, "data-new": newNumber }, h("span", "", content));
+}
+
+/**
  * The hunks of one file's unified diff.
  * @param {string} patch
+ * @param {string} [fileName] Selects the syntax colours.
  */
-export function patchBlock(patch) {
-  /** @type {Record<string, string>} */
-  const classes = { "+": "line added", "-": "line removed", "@": "line hunk" };
-  const hunks = patch.slice(Math.max(0, patch.search(/^@@/m)));
-  return clipped(hunks, "patch", (text) => text.split("\n").map((line) => h("span", classes[line[0]] ?? "line", `${line}\n`)), 200);
+export function patchBlock(patch, fileName) {
+  const hunks = patch.slice(Math.max(0, patch.search(/(?<=^|\n)@@/)));
+  const language = languageOf(fileName);
+  const render = (/** @type {string} */ text) => patchLines(text).map((line, index) => patchLine(line, index < PATCH_HIGHLIGHTED_LINES_MAX ? language : "text"));
+  return clipped(hunks, hunks.startsWith("@@") ? "patch numbered" : "patch", render, PATCH_PREVIEW_LINES);
 }
 
 /**

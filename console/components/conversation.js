@@ -1,17 +1,19 @@
 // An agent's conversation: messages, model turns, and tool calls with their results.
 
-import { fill, h, liveList, liveRegion } from "../lib/dom.js";
-import { plural } from "../lib/format.js";
-import { badge, disclosure } from "./basics.js";
+import { fill, h, liveList } from "../lib/dom.js";
+import { formatDateTime, plural } from "../lib/format.js";
+import { languageOf } from "../lib/highlight.js";
+import { button } from "./actions.js";
+import { badge, disclosure, timeAgo } from "./basics.js";
 import { clipped, codeBlock, patchBlock } from "./code.js";
-import { markdown } from "./markdown.js";
+import { markdown, streamedMarkdown } from "./markdown.js";
 import { isRecord, preview, valueTree } from "./value.js";
 
 /** The argument that best describes a call, in order of preference. */
 const MAIN_ARGUMENTS = ["command", "pattern", "file_path", "path", "question", "code"];
 
 /** @param {ToolCall} call */
-export function describeCall({ input }) {
+function describeCall({ input }) {
   const main = isRecord(input) && MAIN_ARGUMENTS.map((name) => input[name]).find((value) => typeof value === "string");
   return main ? main.trim().split("\n")[0].slice(0, 200) : preview(input);
 }
@@ -20,9 +22,9 @@ export function describeCall({ input }) {
 function callInput({ name, input }) {
   if (typeof input?.code === "string") return codeBlock(input.code);
   if (typeof input?.command === "string") return codeBlock(input.command, "bash");
-  if (name === "write" && typeof input?.content === "string") return codeBlock(input.content, "text");
+  if (name === "write" && typeof input?.content === "string") return codeBlock(input.content, languageOf(String(input.file_path)));
   if (name === "edit" && typeof input?.old_string === "string" && typeof input.new_string === "string") {
-    return patchBlock(`${input.old_string.replace(/^/gm, "-")}\n${input.new_string.replace(/^/gm, "+")}`);
+    return patchBlock(`${input.old_string.replace(/^/gm, "-")}\n${input.new_string.replace(/^/gm, "+")}`, String(input.file_path));
   }
   return valueTree(input);
 }
@@ -37,7 +39,8 @@ function callView(call, status, result) {
   return disclosure(summary, () => [callInput(call), result], { class: "tool-call" });
 }
 
-export function conversation() {
+/** @param {(turn: number) => void} [fork] */
+export function conversation(fork) {
   /** Where each call's result goes, by turn and call id. @type {WeakMap<Element, Map<string, HTMLElement[]>>} */
   const resultSlots = new WeakMap();
   const list = h("div", "conversation");
@@ -48,7 +51,7 @@ export function conversation() {
     if (event.type === "message") {
       const label = event.sender ? `Message from ${event.sender}` : "Message";
       const images = event.image_types && h("p", "help", `With ${plural(event.image_types.length, "image")}`);
-      return h("div", attributes, h("p", "label", label), clipped(event.text, "plain", (text) => text), images);
+      return h("div", attributes, h("p", "label", label, " · ", timeAgo(event.time)), clipped(event.text, "plain", (text) => text), images);
     }
     if (event.type !== "turn") {
       const title = event.type === "compaction" ? "Earlier turns were summarized" : "Note to the model";
@@ -61,14 +64,16 @@ export function conversation() {
       slots.set(`${event.turn}/${call.id}`, [status, result]);
       return callView(call, status, result);
     });
-    const element = h("div", attributes, h("p", "label", `Turn ${event.turn}`), event.text && markdown(event.text), calls);
+    const forkButton = fork && button("Fork", () => fork(event.turn ?? 0), { icon: "fork", kind: "quiet small", title: `Start another agent after turn ${event.turn}` });
+    const header = h("div", "row", h("p", { class: "label grow", title: formatDateTime(event.time) }, `Turn ${event.turn}`), forkButton);
+    const element = h("div", attributes, header, event.text && markdown(event.text), calls);
     resultSlots.set(element, slots);
     return element;
   }
 
   const showEvents = liveList(list, eventView, (event) => String(event.seq));
-  const draft = h("div", { class: "event draft", hidden: true });
-  const showDraftText = liveRegion(draft, markdown);
+  const draftText = streamedMarkdown();
+  const draft = h("div", { class: "event draft", hidden: true }, draftText.element);
   const output = h("pre", { class: "log", role: "group", "aria-label": "Output of the running call", hidden: true });
   return {
     element: h("div", "conversation", list, draft, output),
@@ -86,7 +91,7 @@ export function conversation() {
     /** Shows the part of a response that has streamed so far. @param {string} text */
     showDraft(text) {
       draft.hidden = !text;
-      showDraftText(text);
+      draftText.update(text);
     },
     /** Shows what the running call has printed. @param {string} text */
     showOutput(text) {

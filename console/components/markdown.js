@@ -1,54 +1,140 @@
-// Renders the small part of Markdown that models use most: paragraphs, headings, lists, code and bold text.
+// Builds elements from the syntax trees of `POST /api/markdown`.
 //
-// Links and images stay text. A model can be talked into putting data in a URL, and nothing here should request one.
+// A model can be talked into putting data in a URL. So an image becomes a link, and every link shows its host.
 
-import { h } from "../lib/dom.js";
-import { withCode } from "./basics.js";
+import { coalesced, post, sleep } from "../lib/api.js";
+import { fill, h } from "../lib/dom.js";
+import { languageOf } from "../lib/highlight.js";
 import { codeBlock } from "./code.js";
 
-const HEADING = /^#{1,6} +(.*)$/;
-const LIST_MARKER = /^\s*(?:[-*]|\d+\.) +/;
+/** The limits of one request. */
+const TEXTS_MAX = 100;
+const TOTAL_BYTES_MAX = 256 * 1024;
+/** Deeper nodes contribute only their text. */
+const DEPTH_MAX = 32;
+const DRAFT_PAUSE_MS = 200;
 
-/** @param {string} text */
-function inline(text) {
-  const bold = (/** @type {string} */ part) => part.split(/\*\*([^*\n]+)\*\*/).map((it, index) => (index % 2 ? h("strong", "", it) : it));
-  return withCode(text).map((part) => (typeof part === "string" ? bold(part) : part));
+/**
+ * @typedef {{ kind: string, depth: number, text?: string, number?: number, language?: string, url?: string, columns?: string[] }} SyntaxNode
+ * @typedef {SyntaxNode & { children: Tree[] }} Tree
+ */
+
+/** @type {Record<string, keyof HTMLElementTagNameMap>} */
+const TAGS = { paragraph: "p", quote: "blockquote", item: "li", emphasis: "em", strong: "strong", strikethrough: "del", code: "code", rule: "hr" };
+
+/** @param {SyntaxNode[]} nodes */
+function buildTrees(nodes) {
+  /** The latest list of siblings at each depth. @type {Tree[][]} */
+  const levels = [[]];
+  for (const node of nodes) {
+    /** @type {Tree[]} */
+    const children = [];
+    if (node.depth < DEPTH_MAX) levels[node.depth + 1] = children;
+    else if (node.text === undefined) continue;
+    levels[Math.min(node.depth, DEPTH_MAX)].push({ ...node, children });
+  }
+  return levels[0];
 }
 
 /**
- * Splits text at blank lines, around headings and around lists. Models often put no blank line before a list.
+ * @param {Tree} node
+ * @returns {string}
+ */
+function textOf(node) {
+  return node.text ?? node.children.map(textOf).join("");
+}
+
+/** @param {Tree} node */
+function renderLink(node) {
+  const label = node.kind === "image" ? `Image: ${textOf(node) || "no description"}` : node.children.map((child) => render({ ...child, url: undefined }));
+  if (!node.url) return label;
+  const link = h("a", { href: node.url, title: node.url, target: "_blank", rel: "noopener noreferrer" }, label);
+  return [link, link.host && link.text !== node.url && h("span", "help", ` (${link.host})`)];
+}
+
+/** @param {Tree} node */
+function renderTable({ children: [head, ...rows], columns = [] }) {
+  /** @type {(row: Tree, tag: "th" | "td") => Child} */
+  const renderRow = (row, tag) => h("tr", "", row.children.map((cell, index) => h(tag, { class: `align-${columns[index]}`, scope: tag === "th" && "col" }, render(cell))));
+  const table = h("table", "", h("thead", "", head && renderRow(head, "th")), h("tbody", "", rows.map((row) => renderRow(row, "td"))));
+  return h("div", { class: "table", tabindex: 0, role: "group", "aria-label": "Table" }, table);
+}
+
+/**
+ * @param {Tree} node
+ * @returns {Child}
+ */
+function render(node) {
+  const { kind, number } = node;
+  if (kind === "link" || kind === "image") return renderLink(node);
+  if (kind === "table") return renderTable(node);
+  if (kind === "code_block") return codeBlock(textOf(node), languageOf(node.language));
+  if (kind === "checked" || kind === "unchecked") return h("input", { type: "checkbox", disabled: true, checked: kind === "checked", "aria-label": "Done" });
+  const content = node.text ?? node.children.map(render);
+  if (kind === "list") return h(number === undefined ? "ul" : "ol", { start: number }, content);
+  // The page's own headings use the first two levels.
+  if (kind === "heading") return h(number === 1 ? "h3" : number === 2 ? "h4" : "h5", "", content);
+  return TAGS[kind] ? h(TAGS[kind], "", content) : content;
+}
+
+/** @type {{ text: string, bytes: number, resolve: (nodes?: SyntaxNode[]) => void }[]} */
+const queue = [];
+
+const sendQueue = coalesced(async () => {
+  while (queue.length) {
+    let count = 0;
+    for (let bytes = 0; count < Math.min(queue.length, TEXTS_MAX) && bytes + queue[count].bytes <= TOTAL_BYTES_MAX; count++) bytes += queue[count].bytes;
+    const batch = queue.splice(0, count);
+    // The source is readable too, so a failure is not reported. A 0.3.0 node lacks the route.
+    const reply = await post("/api/markdown", { texts: batch.map(({ text }) => text.toWellFormed()) }, { isRead: true }).catch(() => undefined);
+    for (const [index, { resolve }] of batch.entries()) resolve(reply?.documents[index].nodes);
+  }
+});
+
+/**
+ * The elements for a text, or its source if the node cannot parse it. Concurrent calls share a request.
  * @param {string} text
  */
-function blocksOf(text) {
-  /** @type {string[][]} */
-  const blocks = [];
-  let previousKind = "";
-  for (const line of text.split("\n")) {
-    const kind = line.trim() && (HEADING.test(line) ? "heading" : LIST_MARKER.test(line) ? "list" : "paragraph");
-    if (kind && (kind !== previousKind || kind === "heading")) blocks.push([]);
-    if (kind) blocks.at(-1)?.push(line);
-    previousKind = kind;
-  }
-  return blocks.map((lines) => lines.join("\n"));
-}
-
-/** @param {string} text */
-function block(text) {
-  const lines = text.split("\n");
-  if (lines.every((line) => LIST_MARKER.test(line))) {
-    const start = /^\s*(\d+)/.exec(text)?.[1];
-    return h(start ? "ol" : "ul", { start }, lines.map((line) => h("li", "", inline(line.replace(LIST_MARKER, "")))));
-  }
-  const heading = HEADING.exec(text);
-  return heading ? h("p", "strong", inline(heading[1])) : h("p", "", inline(text));
-}
-
-/** @param {string} text */
-export function markdown(text) {
-  const parts = text.split(/^```(.*)\n([\s\S]*?)(?:^``` *$|(?![\s\S]))/m);
-  const nodes = parts.map((part, index) => {
-    if (index % 3 === 0) return blocksOf(part).map(block);
-    return index % 3 === 2 && codeBlock(part, /^(?:[jt]sx?|javascript|typescript|json)$/.test(parts[index - 1]) ? "javascript" : "text");
+async function renderText(text) {
+  const bytes = new TextEncoder().encode(text).length;
+  if (!bytes || bytes > TOTAL_BYTES_MAX) return text;
+  /** @type {SyntaxNode[] | undefined} */
+  const nodes = await new Promise((resolve) => {
+    queue.push({ text, bytes, resolve });
+    sendQueue();
   });
-  return h("div", "prose", nodes);
+  return nodes ? buildTrees(nodes).map(render) : text;
+}
+
+/**
+ * Shows the source until the node has parsed it.
+ * @param {string} text
+ * @param {AbortSignal} [signal]
+ */
+export function markdown(text, signal) {
+  const element = h("div", "prose", text);
+  renderText(text).then((content) => signal?.aborted || fill(element, content));
+  return element;
+}
+
+/** Markdown that grows while a model writes it. */
+export function streamedMarkdown() {
+  const element = h("div", "prose");
+  let latest = "";
+  const refresh = coalesced(async () => {
+    const text = latest;
+    const content = await renderText(text);
+    if (latest.startsWith(text)) fill(element, content);
+    await sleep(DRAFT_PAUSE_MS);
+  });
+  return {
+    element,
+    /** @param {string} text */
+    update(text) {
+      if (text === latest) return;
+      if (!text.startsWith(latest)) fill(element);
+      latest = text;
+      refresh();
+    },
+  };
 }

@@ -121,7 +121,7 @@ export function noResponse(requestId) {
  * @param {string} path
  * @param {RequestOptions} options
  */
-export async function send(path, { method = "GET", query, json, body, headers, signal, idempotencyKey }) {
+export async function send(path, { method = "GET", query, json, body, headers, signal, idempotencyKey, isRead = method === "GET" }) {
   const token = storedToken();
   const requestId = randomId();
   const allHeaders = {
@@ -132,7 +132,7 @@ export async function send(path, { method = "GET", query, json, body, headers, s
     ...headers,
   };
   const timeout = new AbortController();
-  const timer = method === "GET" ? setTimeout(() => timeout.abort(), READ_TIMEOUT_MS) : undefined;
+  const timer = isRead ? setTimeout(() => timeout.abort(), READ_TIMEOUT_MS) : undefined;
   /** @type {Response} */
   let response;
   try {
@@ -148,7 +148,7 @@ export async function send(path, { method = "GET", query, json, body, headers, s
     throw noResponse(requestId);
   } finally {
     clearTimeout(timer);
-    if (method !== "GET") connection.dispatchEvent(new Event("write"));
+    if (!isRead) connection.dispatchEvent(new Event("write"));
   }
   if (response.ok) return response;
   if (response.status === 401) connection.dispatchEvent(new Event("unauthorized"));
@@ -205,7 +205,7 @@ export function exchange(path, options, read) {
       throw noResponse();
     });
   };
-  const isRepeatable = (options.method ?? "GET") === "GET" || options.idempotencyKey !== undefined;
+  const isRepeatable = (options.method ?? "GET") === "GET" || options.isRead || options.idempotencyKey !== undefined;
   return retry(attempt, options.signal, isRepeatable ? TRANSIENT_CODES : REFUSAL_CODES);
 }
 
@@ -218,6 +218,20 @@ export function exchange(path, options, read) {
 export async function request(path, options = {}) {
   const text = await exchange(path, options, (response) => response.text());
   return text ? parseJson(text) : undefined;
+}
+
+/**
+ * Like `request`, but returns undefined if this node does not offer the feature.
+ * @param {string} path
+ * @param {RequestOptions} options
+ */
+export async function requestOptional(path, options) {
+  try {
+    return await request(path, options);
+  } catch (error) {
+    if (hasCode(error, "not_found", "not_durable", "sessions_off", "older_member", "model_unavailable")) return undefined;
+    throw error;
+  }
 }
 
 /**

@@ -2,7 +2,7 @@
 //
 // It polls instead of streaming: its three lists would take half of a browser's connections to an HTTP/1.1 host.
 
-import { connection, hasCode, request } from "./api.js";
+import { connection, requestOptional } from "./api.js";
 import { untilVisible } from "./stream.js";
 
 const ITEMS_MAX = 100;
@@ -22,15 +22,12 @@ async function readList(name, filter, signal) {
   const items = [];
   /** @type {Query | undefined} */
   let position = {};
-  try {
-    for (let pages = 0; position && pages < PAGES_MAX && items.length < ITEMS_MAX; pages++) {
-      /** @type {Json} */
-      const page = await request(`/api/${name}`, { query: { ...filter, ...position, limit: ITEMS_MAX }, signal });
-      items.push(...page[name]);
-      position = page.next_cursor ? { cursor: page.next_cursor } : page.next && { after: page.next };
-    }
-  } catch (error) {
-    if (!hasCode(error, "not_found", "not_durable", "sessions_off", "older_member", "model_unavailable")) throw error;
+  for (let pages = 0; position && pages < PAGES_MAX && items.length < ITEMS_MAX; pages++) {
+    /** @type {Json} */
+    const page = await requestOptional(`/api/${name}`, { query: { ...filter, ...position, limit: ITEMS_MAX }, signal });
+    if (!page) break;
+    items.push(...page[name]);
+    position = page.next_cursor ? { cursor: page.next_cursor } : page.next && { after: page.next };
   }
   return { items, isPartial: Boolean(position?.cursor ?? position?.after) };
 }

@@ -1,10 +1,13 @@
 // Reads server-sent events with `fetch`. `EventSource` cannot send an Authorization header.
 
-import { ApiError, noResponse, retry, send } from "./api.js";
+import { ApiError, noResponse, retry, send, sleep } from "./api.js";
 import { parseJson } from "./json.js";
 
 /** The server sends a keep-alive comment every 15 seconds, so a longer silence means that the connection is dead. */
 const SILENCE_MS_MAX = 40_000;
+/** Between two polls, wait this many times as long as a poll took, up to the maximum. */
+const POLL_PAUSE_FACTOR = 5;
+const POLL_PAUSE_MS_MAX = 15_000;
 
 /** Parses the `text/event-stream` format incrementally. */
 export class EventParser {
@@ -42,6 +45,21 @@ export class EventParser {
 export async function untilVisible(signal) {
   while (document.hidden) {
     await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true, signal }));
+  }
+}
+
+/**
+ * Calls `read` repeatedly while the tab is visible, until it returns "stop" or `signal` aborts.
+ * @param {number} pauseMsMin
+ * @param {AbortSignal} signal
+ * @param {() => Promise<unknown>} read
+ */
+export async function poll(pauseMsMin, signal, read) {
+  for (;;) {
+    const startMs = performance.now();
+    if ((await read()) === "stop") return;
+    await sleep(Math.max(pauseMsMin, Math.min((performance.now() - startMs) * POLL_PAUSE_FACTOR, POLL_PAUSE_MS_MAX)), signal);
+    await untilVisible(signal);
   }
 }
 

@@ -6,7 +6,7 @@ import { pagedList } from "../components/table.js";
 import { address } from "../lib/address.js";
 import { post, randomId, request } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { formatCount, humanize } from "../lib/format.js";
+import { formatCount, humanize, shortId } from "../lib/format.js";
 
 const FILTERS = ["", "running", "waiting", "idle", "failed", "cancelled"];
 
@@ -17,6 +17,20 @@ const FILTERS = ["", "running", "waiting", "idle", "failed", "cancelled"];
 export function costOf({ usage, cost_usd }) {
   const tokens = `${formatCount(usage.input_tokens + usage.output_tokens + (usage.cache_read_tokens ?? 0) + (usage.cache_write_tokens ?? 0))} tokens`;
   return cost_usd === undefined ? tokens : `$${cost_usd.toFixed(cost_usd < 1 ? 3 : 2)} · ${tokens}`;
+}
+
+/**
+ * The status in a reader's terms.
+ * @param {Pick<Agent, "status" | "waiting">} agent
+ */
+export function agentStatus({ status, waiting }) {
+  if (waiting && (waiting.task_id || ["question", "budget"].includes(waiting.reason))) return "needs_input";
+  return status === "idle" ? "finished" : status;
+}
+
+/** @param {Agent} agent */
+function agentLink({ agent_id, title, forked_from }) {
+  return h("a", { href: address("agents", agent_id) }, forked_from && h("span", "muted", `Fork ${shortId(agent_id)} · `), title || agent_id);
 }
 
 /** @param {AbortSignal} signal */
@@ -41,7 +55,7 @@ async function openStartDialog(signal) {
 /** @param {View} view */
 export function agentsView({ root, query, signal, me }) {
   const status = query.get("status") ?? "";
-  const filters = FILTERS.map((it) => ({ label: humanize(it || "all"), href: address("agents", undefined, { status: it }), isCurrent: it === status }));
+  const filters = FILTERS.map((it) => ({ label: humanize(agentStatus({ status: it }) || "all"), href: address("agents", undefined, { status: it }), isCurrent: it === status }));
   const explanation = ["An agent changes a copy of your project, survives restarts, and can be rewound to any turn. The server needs a model key, such as ", h("code", "", "ANTHROPIC_API_KEY"), "."];
   const list = pagedList({
     label: "Agents",
@@ -50,14 +64,14 @@ export function agentsView({ root, query, signal, me }) {
     cursor: "cursor",
     read: (page) => [/** @type {Agent[]} */ (page.agents), page.next_cursor],
     columns: [
-      { title: "Agent", class: "primary", cell: (agent) => h("a", { href: address("agents", agent.agent_id) }, agent.title || agent.agent_id) },
-      { title: "Status", cell: (agent) => badge(agent.status) },
+      { title: "Agent", class: "primary", cell: agentLink },
+      { title: "Status", cell: (agent) => badge(agentStatus(agent)) },
       { title: "Project", class: "optional muted", cell: (agent) => agent.project },
       { title: "Turns", class: "numeric optional", cell: (agent) => formatCount(agent.turns) },
       { title: "Cost", class: "numeric optional muted", cell: costOf },
       { title: "Updated", class: "numeric optional muted", cell: (agent) => timeAgo(agent.updated_at) },
     ],
-    empty: status ? emptyState("chat", `No ${status} agents`, "Agents appear here as soon as they have this status.") : emptyState("chat", "No agents yet", explanation),
+    empty: status ? emptyState("chat", `No ${agentStatus({ status })} agents`, "Agents appear here as soon as they have this status.") : emptyState("chat", "No agents yet", explanation),
     signal,
   });
   const actions = me.role !== "viewer" && button("New agent", () => openStartDialog(signal), { icon: "plus", kind: "primary" });

@@ -3,6 +3,7 @@
 import { badge, disclosure, loading, metaItems, notice, pageHeader, section, showErrorIn, withCode } from "../components/basics.js";
 import { liveChart } from "../components/chart.js";
 import { liveTable, table } from "../components/table.js";
+import { address } from "../lib/address.js";
 import { request, sleep } from "../lib/api.js";
 import { h, liveRegion } from "../lib/dom.js";
 import { capitalize, formatBytes, formatCount, formatDuration, formatRounded, plural, shortId } from "../lib/format.js";
@@ -67,15 +68,41 @@ function engineTable(engines) {
   );
 }
 
-/** @type {import("../components/table.js").Column<McpServer & { node: string }>[]} */
+/** @typedef {(McpServer & { node: string })[]} ServerInstances One server, on each node that has it. */
+
+/** @param {ServerInstances} instances */
+function serverStates(instances) {
+  const states = Map.groupBy(instances.filter(({ state }) => state !== "stopped"), ({ state }) => state);
+  if (!states.size) return h("span", "muted", "Starts when used");
+  return [...states].map(([state, group]) => h("div", "", badge(state), h("span", "muted", ` on ${group.map(({ node }) => node).join(", ")}`)));
+}
+
+/** @type {import("../components/table.js").Column<ServerInstances>[]} */
 const SERVER_COLUMNS = [
-  { title: "Server", class: "primary", cell: (server) => [h("span", "strong", server.name), h("span", "muted", ` on ${server.node}`)] },
-  { title: "State", cell: (server) => badge(server.state) },
-  { title: "Transport", class: "optional muted", cell: (server) => server.transport },
-  { title: "Tools", class: "numeric", cell: (server) => server.tools },
-  { title: "Calls", class: "numeric optional", cell: (server) => formatCount(server.calls) },
-  { title: "Failures", class: "numeric optional", cell: (server) => formatCount(server.failures) },
+  { title: "Server", class: "primary", cell: ([{ name }]) => h("a", { href: address("tools", undefined, { search: name }) }, name) },
+  { title: "State", cell: serverStates },
+  { title: "Nodes", class: "numeric optional", cell: (instances) => instances.length },
+  { title: "Transport", class: "optional muted", cell: ([server]) => server.transport },
+  { title: "Tools", class: "numeric", cell: (instances) => instances.find(({ tools }) => tools !== undefined)?.tools ?? "–" },
+  { title: "Calls", class: "numeric optional", cell: (instances) => formatCount(instances.reduce((sum, { calls }) => sum + calls, 0)) },
+  { title: "Failures", class: "numeric optional", cell: (instances) => formatCount(instances.reduce((sum, { failures }) => sum + failures, 0)) },
 ];
+
+/**
+ * The figures that need only one poll.
+ * @param {Cluster} cluster
+ */
+function totalsOf({ nodes, failures_tolerated }) {
+  const statuses = nodes.flatMap(({ status }) => status ?? []);
+  const runs = statuses.reduce((sum, status) => sum + status.executions_finished, 0);
+  const durationMs = statuses.reduce((sum, status) => sum + status.executions_duration_us / 1000, 0);
+  return [
+    ["Nodes responding", `${statuses.length} of ${nodes.length}`],
+    ["Voters that can fail", String(failures_tolerated ?? "–")],
+    ["Runs since startup", formatCount(runs)],
+    ["Mean run time since startup", runs ? formatDuration(durationMs / runs) : "–"],
+  ];
+}
 
 /** @param {{ node: string, name: string, last_error?: string, stderr: string[] }[]} servers */
 function serverFailures(servers) {
@@ -112,11 +139,15 @@ export async function clusterView({ root, signal }) {
   const showFailures = liveRegion(failures, serverFailures);
   const showProblems = liveRegion(problems, (/** @type {string[]} */ texts) => texts.map((text) => notice("warn", withCode(/^(no|the|a) /.test(text) ? capitalize(text) : text))));
   const showSummary = liveRegion(summary, (/** @type {string[]} */ [health, ...rest]) => [badge(health), metaItems(...rest)]);
+  const totals = h("div", "stats");
+  const showTotals = liveRegion(totals, (/** @type {string[][]} */ figures) => figures.map(([title, value]) => h("div", "card", h("h2", "label", title), h("p", "figure", value))));
+  const charts = h("div", { class: "charts", hidden: true }, rate.element, latency.element);
   root.append(
     pageHeader("Cluster", { summary }),
     problems,
-    h("div", "charts", rate.element, latency.element),
+    totals,
     section("Nodes", nodes.element),
+    charts,
     section("MCP servers", servers.element, noServers, failures),
     section("Engines", engines),
   );
@@ -126,9 +157,10 @@ export async function clusterView({ root, signal }) {
     const leader = cluster.leader ? `leader ${cluster.leader}` : "no leader";
     showSummary([cluster.problems.length ? "degraded" : "healthy", plural(cluster.nodes.length, "node"), leader, `seen from ${cluster.answered_by}`]);
     showProblems(cluster.problems);
+    showTotals(totalsOf(cluster));
     nodes.update(cluster.nodes);
     const allServers = cluster.nodes.flatMap((node) => (node.mcp_servers ?? []).map((server) => ({ ...server, node: node.name })));
-    servers.update(allServers);
+    servers.update([...Map.groupBy(allServers, ({ name }) => name).values()]);
     servers.element.hidden = !allServers.length;
     noServers.hidden = allServers.length > 0;
     showFailures(allServers.filter((server) => server.state === "failed"));
@@ -138,6 +170,7 @@ export async function clusterView({ root, signal }) {
     const previous = cluster;
     cluster = await request("/api/cluster", { signal });
     const runs = runsBetween(previous, cluster);
+    if (runs.count) charts.hidden = false;
     rate.add((runs.count * 1000) / (performance.now() - polledMs));
     latency.add(runs.count ? runs.durationMs / runs.count : undefined);
     polledMs = performance.now();

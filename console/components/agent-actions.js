@@ -1,0 +1,102 @@
+// The buttons and dialogs that change an agent or its project.
+
+import { address, path } from "../lib/address.js";
+import { post, randomId, request } from "../lib/api.js";
+import { fill, h } from "../lib/dom.js";
+import { capitalize, plural } from "../lib/format.js";
+import { button, openDialog } from "./actions.js";
+import { field, notice, withCode } from "./basics.js";
+
+const NAMES_SHOWN_MAX = 10;
+
+/**
+ * @param {string[]} names
+ * @param {number} [count]
+ */
+function nameList(names, count = names.length) {
+  return `${names.slice(0, NAMES_SHOWN_MAX).join(", ")}${count > NAMES_SHOWN_MAX ? ", …" : ""}`;
+}
+
+/**
+ * @param {string} id
+ * @param {number} turn
+ */
+export function openForkDialog(id, turn) {
+  const text = h("textarea", { rows: 3, placeholder: "Try it another way" });
+  openDialog({
+    title: `Fork after turn ${turn}`,
+    content: field("Message (optional)", text, "A new agent starts with the conversation, files and variables of that turn. This agent does not change."),
+    confirm: "Fork the agent",
+    async action() {
+      const fork = await post(path`/api/agents/${id}/fork`, { turn, text: text.value || undefined }, { idempotencyKey: randomId() });
+      location.hash = address("agents", fork.agent_id);
+    },
+  });
+}
+
+/** @param {string} id */
+export function openDeleteDialog(id) {
+  openDialog({
+    title: "Delete this agent?",
+    content: h("p", "", "Its conversation and workspace are deleted. Changes that you have not applied are lost."),
+    confirm: "Delete",
+    kind: "danger",
+    async action() {
+      await request(path`/api/agents/${id}`, { method: "DELETE" });
+      location.hash = address("agents");
+    },
+  });
+}
+
+/**
+ * The buttons that move changes between an agent and its project. `outcome` shows the result of the last one.
+ * @param {Agent} agent
+ */
+export function projectActions({ agent_id, project }) {
+  const base = path`/api/agents/${agent_id}`;
+  const outcome = h("div", { class: "stack", role: "status" });
+  /** @type {(summary: string, warnings?: string[]) => void} */
+  const report = (summary, warnings = []) => {
+    fill(outcome, notice(warnings.length ? "warn" : "good", h("p", "", summary), warnings.map((warning) => h("p", "", withCode(capitalize(warning))))));
+  };
+  const apply = () =>
+    openDialog({
+      title: `Apply the changes to ${project}?`,
+      content: h("p", "", "The agent's changes are merged into the project's files. Nothing is written if they overlap with changes made there. To replace another fork's changes, undo those first."),
+      confirm: "Apply",
+      async action() {
+        const { files_changed, files_omitted, files_omitted_count: count } = await post(`${base}/apply`);
+        report(`Applied ${plural(files_changed.length, "file")} to ${project}.`, count ? [`Left out ${plural(count, "ignored file")}: ${nameList(files_omitted, count)}`] : []);
+      },
+    });
+  const undo = () =>
+    openDialog({
+      title: `Undo the last apply to ${project}?`,
+      content: h("p", "", "Its changes are taken out of the project's files. Later edits and the agent's workspace stay as they are."),
+      confirm: "Undo",
+      action: async () => report(`Restored ${plural((await post(`${base}/undo`)).files_changed.length, "file")} in ${project}.`),
+    });
+  const refresh = () => {
+    const marks = h("input", { type: "checkbox" });
+    openDialog({
+      title: `Refresh the workspace from ${project}?`,
+      content: [
+        h("p", "", "The project's later edits and commits are merged into the agent's workspace. The project does not change."),
+        h("label", "check", marks, "Write conflict markers if edits overlap"),
+      ],
+      confirm: "Refresh",
+      async action() {
+        const { files_changed, files_conflicted, history_changed, warnings } = await post(`${base}/refresh`, undefined, { query: { conflicts: marks.checked ? "mark" : "refuse" } });
+        const received = [files_changed.length && plural(files_changed.length, "file"), history_changed && "new Git history"].filter(Boolean).join(" and ");
+        const conflicts = files_conflicted.length ? [`Ask the agent to resolve the conflict markers in ${nameList(files_conflicted)}.`] : [];
+        report(received ? `The workspace received ${received}.` : "The workspace is up to date.", [...conflicts, ...warnings]);
+      },
+    });
+  };
+  return {
+    outcome,
+    refresh: button("Refresh", refresh, { kind: "quiet", title: "Merge the project's later edits into the workspace" }),
+    undo: button("Undo", undo, { kind: "quiet", title: "Take the last apply back" }),
+    apply: button("Apply", apply, { icon: "check", kind: "primary" }),
+  };
+}

@@ -5,7 +5,7 @@ declare namespace Prelude {
   interface Features {
     __proto__?: null;
     /** `approve` lists the patterns of the tools that need an approval. */
-    tools?: { servers: string[]; approve: string[] };
+    tools?: { servers: string[]; approve: string[]; client?: string[] };
     agent?: unknown;
     commands?: unknown;
   }

@@ -96,6 +96,9 @@ pub const HISTORY_PACKS: u32 = 10;
 /// First level at which a schedule can be paused and triggered.
 const SCHEDULE_CONTROL: u32 = 10;
 
+/// First level at which a request can declare tools that its client runs.
+pub const CLIENT_TOOLS: u32 = 10;
+
 /// Returns the level at which a command records more than it does at its required level, or 0. The command carries
 /// this level once all members support it.
 pub(crate) fn preferred_level(kind: &Kind, principal: &str) -> u32 {
@@ -116,6 +119,11 @@ pub(crate) fn preferred_level(kind: &Kind, principal: &str) -> u32 {
 /// requires [`OWNERS`], which this function does not check.
 pub(crate) fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::ClaimClientCalls(_) | Kind::AnswerClientCall(_) => CLIENT_TOOLS,
+        Kind::TaskStep(step) if !step.client_calls.is_empty() => CLIENT_TOOLS,
+        Kind::CommitHeap(proto::CommitHeap {
+            step: Some(step), ..
+        }) if !step.client_calls.is_empty() => CLIENT_TOOLS,
         Kind::PackHistory(_) | Kind::TrimHistory(_) => HISTORY_PACKS,
         Kind::CommitHeap(command) if command.trimmed_runs > 0 => HISTORY_PACKS,
         Kind::PauseSchedule(_) | Kind::TriggerSchedule(_) => SCHEDULE_CONTROL,

@@ -147,6 +147,11 @@ impl CallLogEntry {
         let _ = self.duration_ms.set(self.elapsed_ms());
     }
 
+    /// Records the duration of a call that began before this entry was created.
+    pub fn ended_after(&self, duration_ms: u64) {
+        let _ = self.duration_ms.set(duration_ms);
+    }
+
     fn elapsed_ms(&self) -> u64 {
         self.begun.elapsed().as_millis() as u64
     }

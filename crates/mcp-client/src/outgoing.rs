@@ -27,6 +27,11 @@ impl Arguments {
         Self::of(&Document::parse(json).map_err(|error| error.to_string())?)
     }
 
+    /// The JSON text to send.
+    pub fn json(&self) -> &str {
+        &self.json
+    }
+
     pub(crate) fn of(document: &Document) -> Result<Self, String> {
         // An approver and the server might each read a different one of two such fields.
         for object in document.nodes().filter(|node| node.is_object()) {

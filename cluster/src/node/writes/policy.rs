@@ -81,6 +81,8 @@ fn requires_archiving(kind: &Kind) -> bool {
             | Kind::TaskStep(_)
             | Kind::TellTask(_)
             | Kind::DecideApproval(_)
+            | Kind::ClaimClientCalls(_)
+            | Kind::AnswerClientCall(_)
             | Kind::AddContributors(_)
             | Kind::CreateAgent(_)
             | Kind::MessageAgent(_)

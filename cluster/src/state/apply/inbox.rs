@@ -49,11 +49,13 @@ pub(super) fn deliver<V: View>(
     };
     let is_awaited = match letter.kind() {
         LetterKind::Reply => {
-            program
+            let sent = program
                 .under_way
-                .extract_if(.., |it| it.call == letter.call)
-                .count()
-                > 0
+                .extract_if(.., |call| call.call == letter.call);
+            let offered = program
+                .client_calls
+                .extract_if(.., |call| call.call == letter.call);
+            sent.count() + offered.count() > 0
         }
         by => close(program, by, |ask| ask.call == letter.call),
     };

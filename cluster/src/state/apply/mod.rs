@@ -14,6 +14,7 @@ mod agents;
 mod approvals;
 mod attempts;
 mod blobs;
+mod client_calls;
 mod commits;
 mod contributors;
 mod engines;
@@ -275,6 +276,8 @@ fn dispatch<V: View>(
         Kind::FinishTask(command) => tasks::finish(rows, context, command, &[]),
         Kind::TaskStep(command) => programs::step(rows, context, command, None),
         Kind::TellTask(command) => inbox::deliver(rows, context, command),
+        Kind::ClaimClientCalls(command) => client_calls::claim(rows, context, &command),
+        Kind::AnswerClientCall(command) => client_calls::answer(rows, context, command),
         Kind::DecideApproval(command) => approvals::decide(rows, context, command),
         Kind::TaskCallsOut(command) => tasks::mark_called_out(rows, context, &command),
         Kind::CancelTask(command) => tasks::cancel(rows, context, &command),

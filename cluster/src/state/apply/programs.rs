@@ -18,8 +18,8 @@ use prost::Message as _;
 
 use super::task_rows::update;
 use super::{
-    Abort, Context, Outcome, StoreError, Transaction, View, approvals, done, engines, garbage,
-    inbox, limits, refuse, require,
+    Abort, Context, Outcome, StoreError, Transaction, View, approvals, client_calls, done, engines,
+    garbage, inbox, limits, refuse, require,
 };
 use crate::proto::{
     self, EngineState, LetterKind, Reason, SessionRecord, TaskProgram, TaskRecord, TaskState,
@@ -82,6 +82,8 @@ pub(super) fn step<V: View>(
     inbox::release_blobs(rows, context, &read)?;
     inbox::set_asks(&mut program, &mut task.signals, step.asks, context);
     approvals::replace(&mut program, step.approvals, context);
+    client_calls::replace(&mut program, step.client_calls, context);
+    program.wake_ms = 0;
     for capability in step.requires {
         if !task.requires.contains(&capability) && task.requires.len() < limits::CAPABILITIES_MAX {
             task.requires.push(capability);
@@ -115,6 +117,10 @@ pub(super) fn step<V: View>(
             0
         };
         task.run_at_ms = task.run_at_ms.saturating_sub(program.ahead_ms.into());
+        if !program.client_calls.is_empty() {
+            program.wake_ms = task.run_at_ms;
+            task.run_at_ms = task.run_at_ms.min(client_calls::next_expiry_ms(&program));
+        }
     }
     task.program = Some(program);
     write(rows, context, &before, task)
@@ -149,6 +155,7 @@ pub(super) fn write<V: View>(
 pub(super) fn wake(task: &mut TaskRecord, time_ms: u64) {
     if let Some(program) = &mut task.program {
         program.news = program.news.wrapping_add(1);
+        program.wake_ms = program.wake_ms.min(time_ms);
     }
     if task.state() == TaskState::Waiting {
         task.run_at_ms = task.run_at_ms.min(time_ms);

@@ -390,6 +390,9 @@ pub(super) fn cancel<V: View>(
         Some(program) if program.cancelling => return Ok(done()),
         Some(program) => {
             program.cancelling = true;
+            for call in &mut program.client_calls {
+                call.cancelled = true;
+            }
             inbox::close(program, LetterKind::Unspecified, |_| true);
             record.ends_ms = context.time_ms.saturating_add(command.grace_ms);
             programs::wake(&mut record, context.time_ms);

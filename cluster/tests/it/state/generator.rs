@@ -8,6 +8,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{self, EngineState, Origin};
 use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
+use super::client_calls;
 use super::commands::{
     approval_step, assign, branch, cancel, claim, commit, commit_step, create, create_scheduled,
     create_session, decide, failure, finish, fire, hash, id, inbox_message, package, pin_import,
@@ -71,6 +72,8 @@ impl LogGenerator {
             _ => "",
         };
         let level = match &kind {
+            Kind::ClaimClientCalls(_) | Kind::AnswerClientCall(_) => 10,
+            Kind::TaskStep(step) if !step.client_calls.is_empty() => 10,
             Kind::PinImport(_)
             | Kind::ReserveWorkspace(_)
             | Kind::DiscardWorkspace(_)
@@ -439,6 +442,12 @@ pub fn prelude() -> Vec<Kind> {
         trigger_schedule(60),
         pause_schedule(60, 2000),
     ]);
+    let offered = commands.len() as u64 + 1;
+    commands.extend([
+        Kind::TaskStep(client_calls::offer(1)),
+        client_calls::claim("a", 2),
+        client_calls::answer("a", offered),
+    ]);
     commands
 }
 
@@ -586,6 +595,7 @@ fn random_command(draws: &mut SeededRng) -> Kind {
                 false => commit_step(step, 21 + few % 2, 20 + few % 2),
             }
         }
+        29 if draws.once_in(4) => client_calls::claim(&tag, draws.below(3) as u32),
         29 => inbox_message(1 + few, 0, proto::LetterKind::Signal, draws.below(2) as u32),
         30 => cancel(1 + few, draws.below(2)),
         31 => pin_import(few % 2, &[draws.below(31), 1 + few], draws.once_in(2)),

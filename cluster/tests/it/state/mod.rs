@@ -3,6 +3,7 @@
 mod agents;
 mod approvals;
 mod claims;
+mod client_calls;
 pub mod commands;
 mod compute;
 mod contributors;

@@ -35,7 +35,7 @@ pub struct IndexedTool {
 }
 
 impl ToolIndex {
-    /// Indexes the tools that `server` has listed.
+    /// Indexes the tools that `server` has listed. With an empty `server`, they are direct members of `tools`.
     pub fn new(server: &str, catalog: &Catalog) -> Self {
         let index = |tool: &Tool| {
             Arc::new(IndexedTool {
@@ -76,11 +76,17 @@ impl IndexedTool {
 
     /// The name as `server.tool`.
     pub fn full_name(&self) -> String {
+        if self.server.is_empty() {
+            return self.name().to_owned();
+        }
         format!("{}.{}", self.server, self.name())
     }
 
     /// How code refers to the tool, such as `tools.github.search_issues`.
     pub fn expression(&self) -> String {
+        if self.server.is_empty() {
+            return format!("tools{}", names::accessor(self.name()));
+        }
         let (server, tool) = (names::accessor(&self.server), names::accessor(self.name()));
         format!("tools{server}{tool}")
     }

@@ -101,7 +101,7 @@ pub struct ToolLimits {
 pub struct ToolsTable {
     /// Patterns of the tools that have no side effects, or `"hints"` to trust each tool's `readOnlyHint`.
     safe: Option<SafeValue>,
-    /// Patterns of the tools whose calls wait for approval.
+    /// Patterns of the tools whose calls wait for approval. `client.NAME` matches a tool that a client declares.
     approve: Vec<String>,
     /// The approvers: a key's name, a token's subject, `owner:NAME` or `role:NAME`. Default: `["role:admin"]`.
     approvers: Option<Vec<String>>,
@@ -148,6 +148,9 @@ impl Default for ToolsConfig {
 }
 
 impl ToolsConfig {
+    /// The server name under which `approve` matches the tools that clients declare.
+    pub const CLIENT: &str = "client";
+
     /// Reads the servers' files, expands their variables from the environment, and validates the result.
     pub(super) fn new(settings: &Settings) -> Result<Self, ToolsError> {
         Self::with_environment(settings, &|name| std::env::var(name).ok())
@@ -182,7 +185,9 @@ impl ToolsConfig {
                     key,
                     pattern: text.clone(),
                 })?;
-                if !servers.iter().any(|it| pattern.matches_server(&it.name)) {
+                let is_for_clients =
+                    key == "approve" && text.split('.').next() == Some(Self::CLIENT);
+                if !is_for_clients && !servers.iter().any(|it| pattern.matches_server(&it.name)) {
                     warnings.push(format!(
                         "`{key}` in [tools] has the pattern {text:?}, which matches no MCP server of this node"
                     ));

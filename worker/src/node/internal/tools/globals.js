@@ -20,6 +20,9 @@ const PROBED_NAMES = ["then", "toJSON", "constructor", "$$typeof", "asymmetricMa
 /** @returns {string[]} */
 const servers = () => features().tools?.servers ?? [];
 
+/** The tools that the run's client has declared. @returns {string[]} */
+const clientTools = () => features().tools?.client ?? [];
+
 /** @param {string | symbol} key @returns {key is string} */
 const isName = (key) => typeof key === "string" && !PROBED_NAMES.includes(key) && !(key in Object.prototype);
 
@@ -111,12 +114,16 @@ const member = (key) => {
     const target = { hint: "Object.keys() lists the tools; searchTools(query) gives signatures" };
     return computed(target, () => toolsOf(server), (tool) => toolFunction(`${server}.${tool}`), (tool) => hasTool(server, tool));
   }
-  if (key.includes(".")) return toolFunction(key);
+  if (key.includes(".") || clientTools().map(normalize).includes(normalize(key))) return toolFunction(key);
   // Either a wrong server or a tool without its server.
   return computed(toolFunction(key), () => [], (tool) => toolFunction(`${key}.${tool}`));
 };
 
-exports.tools = computed({ hint: "ALL_TOOLS lists the tools; searchTools(query) gives signatures" }, () => [...servers()], member);
+exports.tools = computed(
+  { hint: "ALL_TOOLS lists the tools; searchTools(query) gives signatures" },
+  () => [...new Set([...servers(), ...clientTools()])],
+  member,
+);
 
 /**
  * @param {string} query

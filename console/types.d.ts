@@ -43,18 +43,53 @@ interface Outcome {
   output: string;
   result?: Json;
   result_text?: string;
+  exit_code?: number;
   error?: RunError;
   warnings?: string[];
   calls?: Call[];
   picture?: Picture;
   files?: Record<string, FileContents>;
 }
-interface Execution extends Outcome { session?: string; duration_ms?: number }
-interface Commit extends Outcome { heap: string; number: number; code: string; language: string; input?: Json; step_of?: string; committed_at: string }
+interface Execution extends Outcome { session?: string; heap?: string; parent?: string; duration_ms?: number }
+interface Commit extends Outcome {
+  heap: string;
+  parent?: string;
+  number: number;
+  code: string;
+  language: string;
+  input?: Json;
+  limits?: Record<string, number>;
+  called_out?: boolean;
+  step_of?: string;
+  delta_bytes: number;
+  committed_at: string;
+}
 
 /** `owner` is set if the session belongs to an owner other than the caller's. */
 interface SessionRef { name: string; owner?: string }
-interface Session { name: string; belongs_to?: string; heap?: string; commits: number; created_at: string }
+interface Session {
+  name: string;
+  session_id: string;
+  belongs_to?: string;
+  labels?: Record<string, string>;
+  heap?: string;
+  commits: number;
+  restore_bytes?: number;
+  history_bytes?: number;
+  created_at: string;
+  last_used_at?: string;
+}
+/** The state that the parts of a session's view share. */
+interface OpenSession extends SessionRef {
+  signal: AbortSignal;
+  canWrite: boolean;
+  latest: Session;
+  /** The selected run. Without one, the view follows the latest. */
+  run?: number;
+  select(run: number | undefined): void;
+}
+interface Variable { name: string; text: string; bytes: number }
+interface DatabasePreview { tables: string[]; table?: string; columns: string[]; rows: (string | null)[][]; truncated: boolean }
 interface ForkTree { sessions: { name: string; commits: number; forked_from?: string; forked_at?: number }[]; complete: boolean }
 interface Entry { name: string; kind: string; bytes?: number; modified_at: string }
 interface VariableChange {

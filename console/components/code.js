@@ -74,6 +74,38 @@ export function patchBlock(patch, fileName) {
 }
 
 /**
+ * One element for each line of code.
+ * @param {string} code
+ * @param {string} language
+ */
+export function highlightedLines(code, language) {
+  const lines = [h("div")];
+  const tokens = language === "bash" ? [{ kind: "plain", text: code }] : tokenize(code);
+  for (const { kind, text } of tokens) {
+    text.split("\n").forEach((part, index) => {
+      if (index > 0) lines.push(h("div"));
+      lines.at(-1)?.append(kind === "plain" ? part : h("span", `token-${kind}`, part));
+    });
+  }
+  return lines;
+}
+
+/**
+ * The code of a run, with a mark on the line that failed.
+ * @param {string} code
+ * @param {string} language
+ * @param {number} [failedLine]
+ */
+export function sourceBlock(code, language, failedLine) {
+  if (!failedLine) return codeBlock(code, language);
+  return clipped(code, "code", (text) => {
+    const lines = highlightedLines(text, language);
+    lines[failedLine - 1]?.classList.add("failed-line");
+    return lines;
+  });
+}
+
+/**
  * A code editor: a transparent text area on top of a highlighted copy of its text. The text area provides editing,
  * undo and accessibility. Tab moves the focus as usual, so that the editor is not a keyboard trap.
  * @param {{ onInput: (code: string) => void, language: () => string }} options
@@ -83,15 +115,8 @@ export function editor({ onInput, language }) {
   const mirror = h("div", { class: "mirror", "aria-hidden": "true" });
 
   function refresh() {
-    const lines = [h("div")];
-    const tokens = language() === "bash" ? [{ kind: "plain", text: input.value }] : tokenize(input.value);
-    for (const { kind, text } of tokens) {
-      text.split("\n").forEach((part, index) => {
-        if (index > 0) lines.push(h("div"));
-        lines.at(-1)?.append(kind === "plain" ? part : h("span", `token-${kind}`, part));
-      });
-    }
-    fill(mirror, lines);
+    fill(mirror, highlightedLines(input.value, language()));
+    input.removeAttribute("aria-description");
   }
 
   /** @param {string} text */
@@ -117,6 +142,15 @@ export function editor({ onInput, language }) {
     element: h("div", "editor", h("div", "editor-layers", mirror, input)),
     input,
     refresh,
+    /** Marks the line that failed, until the code changes. @param {number | undefined} number */
+    markLine(number) {
+      refresh();
+      const line = number && mirror.children[number - 1];
+      if (!line) return;
+      line.classList.add("failed-line");
+      input.setAttribute("aria-description", `Line ${number} failed`);
+      if (document.activeElement === input) line.scrollIntoView({ block: "nearest" });
+    },
     /** Replaces the code in a way that can be undone. @param {string} code */
     replace(code) {
       input.focus();

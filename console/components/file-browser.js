@@ -1,17 +1,20 @@
-// Browses a session's workspace, and previews text, pictures and CSV.
+// Browses a session's workspace at any point in its history, and previews its files.
 
 import { address } from "../lib/address.js";
-import { request } from "../lib/api.js";
+import { coalesced, hasCode, request } from "../lib/api.js";
 import { parseCsv } from "../lib/csv.js";
 import { fill, h } from "../lib/dom.js";
-import { fetchBlob, filePath, saveFile, toBase64, upload } from "../lib/files.js";
+import { fetchBlob, filePath, saveFile, toBase64 } from "../lib/files.js";
 import { formatBytes, formatCount, plural } from "../lib/format.js";
-import { button, fileDrop, toast } from "./actions.js";
-import { deferred, emptyState, metaItems, timeAgo } from "./basics.js";
+import { languageOf } from "../lib/highlight.js";
+import { button } from "./actions.js";
+import { deferred, disclosure, emptyState, errorNotice, loading, metaItems, showErrorIn, timeAgo } from "./basics.js";
 import { codeBlock } from "./code.js";
 import { icon } from "./icons.js";
+import { markdown } from "./markdown.js";
 import { dataTable, pictureView } from "./value.js";
 
+const SQLITE_HEADER = "SQLite format 3\0";
 const TEXT_BYTES_MAX = 256 << 10;
 const PICTURE_BYTES_MAX = 16 << 20;
 const CSV_ROWS_MAX = 200;
@@ -28,11 +31,37 @@ const PICTURE_TYPES = new Map([
 
 /**
  * @param {string} apiPath
+ * @param {RequestOptions} options
+ * @param {{ table?: string }} choice The reader's table, which stays selected while the slider moves.
+ */
+async function databasePreview(apiPath, options, choice) {
+  /** @type {(table?: string) => Promise<DatabasePreview>} */
+  const read = (table) => request(apiPath, { ...options, query: { ...options.query, table } });
+  /** @param {DatabasePreview} preview */
+  const rowsView = ({ table = "", columns, rows, truncated }) => [
+    dataTable(table, columns, rows),
+    h("p", "help", truncated ? `The preview shows the first ${plural(rows.length, "row")} and ${plural(columns.length, "column")}.` : plural(rows.length, "row")),
+  ];
+  // The chosen table may not exist at this point.
+  const first = await read(choice.table).catch((error) => (choice.table ? read() : Promise.reject(error)));
+  if (first.table === undefined) return h("p", "muted", "This database has no tables.");
+  const picker = h("select", "", first.tables.map((table) => h("option", { value: table, selected: table === first.table }, table)));
+  const rows = h("div", "stack", rowsView(first));
+  picker.addEventListener("change", () => {
+    choice.table = picker.value;
+    fill(rows, deferred(read(picker.value).then(rowsView)));
+  });
+  return [h("label", "inline-field", "Table", picker), rows];
+}
+
+/**
+ * @param {string} apiPath
  * @param {Entry} entry
  * @param {RequestOptions} options
+ * @param {() => Promise<Child>} asDatabase
  * @returns {Promise<Child>}
  */
-async function previewOf(apiPath, { name, bytes = 0 }, options) {
+async function previewOf(apiPath, { name, bytes = 0 }, options, asDatabase) {
   const extension = name.split(".").at(-1)?.toLowerCase() ?? "";
   const pictureType = PICTURE_TYPES.get(extension);
   if (pictureType && bytes <= PICTURE_BYTES_MAX) {
@@ -42,6 +71,7 @@ async function previewOf(apiPath, { name, bytes = 0 }, options) {
   const headers = isCut ? { Range: `bytes=0-${TEXT_BYTES_MAX - 1}` } : undefined;
   const text = await (await fetchBlob(apiPath, { ...options, headers })).text();
   if (text === "") return h("p", "muted", "This file is empty.");
+  if (text.startsWith(SQLITE_HEADER)) return asDatabase();
   if (text.includes("\0")) return h("p", "muted", "This binary file has no preview.");
   if (extension === "csv" || extension === "tsv") {
     const [titles = [], ...rows] = parseCsv(text, extension === "tsv" ? "\t" : ",", CSV_ROWS_MAX + 2);
@@ -49,73 +79,110 @@ async function previewOf(apiPath, { name, bytes = 0 }, options) {
     const grid = dataTable(name, titles.slice(0, CSV_COLUMNS_MAX), rows.slice(0, CSV_ROWS_MAX));
     return [grid, isPartial && h("p", "help", "The preview shows only the beginning of this file.")];
   }
-  const language = /^([cm]?[jt]sx?|json)$/.test(extension) ? "javascript" : "text";
-  return [codeBlock(text, language, 500), isCut && h("p", "help", `The preview shows the first ${formatBytes(TEXT_BYTES_MAX)}.`)];
+  const source = () => codeBlock(text, languageOf(name), 500);
+  const content = ["md", "markdown"].includes(extension) ? [markdown(text, options.signal), disclosure("Source", source)] : source();
+  return [content, isCut && h("p", "help", `The preview shows the first ${formatBytes(TEXT_BYTES_MAX)}.`)];
 }
 
 /**
- * @param {SessionRef} session
- * @param {View} view The `dir` and `file` parameters select the directory and the file in it.
+ * The `at` parameter of the selected point. The head is named by its heap, so that consecutive reads agree.
+ * @param {OpenSession} session
  */
-export function fileBrowser(session, { query, signal, me }) {
-  const directory = query.get("dir") ?? "";
-  const options = { query: { owner: session.owner }, signal };
-  const inside = (/** @type {string} */ name) => (directory ? `${directory}/${name}` : name);
-  /** @type {(dir: string, file?: string) => string} */
-  const href = (dir, file) => address("sessions", session.name, { owner: session.owner, tab: "files", dir, file });
+export function selectedPoint({ run, latest }) {
+  return run ?? latest.heap ?? 0;
+}
 
-  /**
-   * @param {Entry[]} entries
-   * @returns {HTMLElement[]}
-   */
-  function entryRows(entries) {
-    const rows = entries.slice(0, ENTRIES_PER_BATCH).map(({ name, kind, bytes }) => {
+/**
+ * @param {OpenSession} session
+ * @param {string} dir
+ * @param {string} [file]
+ */
+function browserAddress({ name, owner, run }, dir, file) {
+  return address("sessions", name, { owner, at: run, tab: "files", dir, file });
+}
+
+/**
+ * Links to the entries of a directory, with subdirectories first.
+ * @param {OpenSession} session
+ * @param {string} directory
+ * @param {Entry[]} entries
+ * @param {string | null} [selected]
+ */
+export function entryList(session, directory, entries, selected) {
+  /** @type {(remaining: Entry[]) => HTMLElement[]} */
+  function entryRows(remaining) {
+    const rows = remaining.slice(0, ENTRIES_PER_BATCH).map(({ name, kind, bytes }) => {
       const isDirectory = kind === "directory";
-      const attributes = { href: isDirectory ? href(inside(name)) : href(directory, name), "aria-current": name === query.get("file") && "true" };
+      const href = isDirectory ? browserAddress(session, directory ? `${directory}/${name}` : name) : browserAddress(session, directory, name);
       const size = bytes !== undefined && h("span", "muted", formatBytes(bytes));
-      return h("li", "", h("a", attributes, icon(isDirectory ? "folder" : "file"), h("span", "name", name), size));
+      return h("li", "", h("a", { href, "aria-current": name === selected && "true" }, icon(isDirectory ? "folder" : "file"), h("span", "name", name), size));
     });
-    const rest = entries.slice(ENTRIES_PER_BATCH);
+    const rest = remaining.slice(ENTRIES_PER_BATCH);
     if (!rest.length) return rows;
     /** @type {HTMLElement} */
     const more = h("li", "", button(`Show more (${formatCount(rest.length)} left)`, () => more.replaceWith(...entryRows(rest)), { kind: "quiet" }));
     return [...rows, more];
   }
+  return h("ul", "file-list", entryRows(entries.toSorted((a, b) => Number(b.kind === "directory") - Number(a.kind === "directory"))));
+}
 
-  /** @param {Entry} entry */
-  function fileView(entry) {
-    const apiPath = filePath(session.name, inside(entry.name));
+/**
+ * @param {OpenSession} session
+ * @param {HTMLElement} slider
+ * @param {URLSearchParams} query The `dir` and `file` parameters select the directory and the file in it.
+ */
+export function fileBrowser(session, slider, query) {
+  const directory = query.get("dir") ?? "";
+  const fileName = query.get("file");
+  const tableChoice = {};
+  const crumbs = h("nav", { class: "crumbs mono", "aria-label": "Directory" });
+  const listing = h("div", "stack", loading());
+  const preview = h("div", "stack");
+
+  /**
+   * @param {Entry} entry
+   * @param {RequestOptions} options
+   */
+  async function fileView(entry, options) {
+    const file = `${directory}/${entry.name}`;
+    const apiPath = filePath(session.name, file);
     const download = button("Download", async () => saveFile(entry.name, await fetchBlob(apiPath, options)), { icon: "download" });
     const details = h("div", "meta", metaItems(formatBytes(entry.bytes ?? 0), timeAgo(entry.modified_at)));
     const header = h("header", "row", h("div", "grow", h("h2", "", entry.name), details), download);
-    return h("div", "card stack", header, deferred(previewOf(apiPath, entry, options)));
+    const asDatabase = () => databasePreview(filePath(session.name, file, "tables"), options, tableChoice);
+    if (!preview.hasChildNodes()) fill(preview, h("div", "card stack", header, loading()));
+    return h("div", "card stack", header, await previewOf(apiPath, entry, options, asDatabase).catch(errorNotice));
   }
 
-  async function listing() {
-    /** @type {{ entries: Entry[] }} */
-    const { entries } = await request(filePath(session.name, directory), options);
-    if (!entries.length) return emptyState("folder", "No files here", "Files that the code writes to /workspace appear here. Drop a file on this page to upload it.");
-    entries.sort((a, b) => Number(b.kind === "directory") - Number(a.kind === "directory"));
-    const selected = entries.find((entry) => entry.name === query.get("file"));
-    const preview = selected ? fileView(selected) : emptyState("file", "Select a file", "Text, pictures and CSV files have a preview.");
-    const list = h("ul", { class: "card file-list", "aria-label": "Files" }, entryRows(entries));
+  /** @param {Entry[]} entries */
+  function placeholder(entries) {
+    if (fileName) return emptyState("file", "No such file at this point", `Move the slider to a run after which “${fileName}” exists.`);
+    if (entries.length) return emptyState("file", "Select a file", "Text, Markdown, pictures, CSV files and SQLite databases have a preview.");
+    return emptyState("folder", "No files here", ["Files that the code writes to /workspace appear here.", session.canWrite && " Drop a file on this page to upload it."]);
+  }
+
+  async function load() {
+    const options = { query: { owner: session.owner, at: selectedPoint(session) }, signal: session.signal };
+    const parts = directory.split("/").filter(Boolean);
+    fill(crumbs, ["workspace", ...parts].map((name, depth) => h("a", { href: browserAddress(session, parts.slice(0, depth).join("/")) }, name)));
+    /** @type {{ entries?: Entry[] }} */
+    const { entries = [] } = await request(filePath(session.name, directory), options).catch((error) => (hasCode(error, "file_not_found") ? {} : Promise.reject(error)));
+    fill(listing, entries.length > 0 && entryList(session, directory, entries, fileName));
     // Selecting a file renders the view again, which would lose the reader's place in the list.
-    requestAnimationFrame(() => {
-      const link = list.querySelector("[aria-current]");
-      if (link instanceof HTMLElement && document.activeElement?.contains(list)) link.focus();
-    });
-    return h("div", "split", list, preview);
+    const link = listing.querySelector("[aria-current]");
+    if (link instanceof HTMLElement && document.activeElement?.contains(listing)) link.focus();
+    const selected = entries.find((entry) => entry.name === fileName);
+    fill(preview, selected ? await fileView(selected, options) : placeholder(entries));
   }
 
-  const content = h("div", "", deferred(listing()));
-  const element = h("div", "stack drop-zone");
-  const receive = async (/** @type {File[]} */ files) => {
-    for (const file of files) await upload(session, inside(file.name), file);
-    toast(`Uploaded ${plural(files.length, "file")}`);
-    fill(content, deferred(listing()));
+  /** @param {unknown} error */
+  function showError(error) {
+    fill(listing);
+    showErrorIn(preview)(error);
+  }
+
+  return {
+    element: h("div", "split", h("div", "card inspector", slider, h("section", { "aria-label": "Files" }, crumbs, listing)), preview),
+    update: coalesced(() => load().catch(showError)),
   };
-  const parts = directory.split("/").filter(Boolean);
-  const crumbs = ["workspace", ...parts].map((name, depth) => h("a", { href: href(parts.slice(0, depth).join("/")) }, name));
-  const location = h("nav", { class: "crumbs grow mono", "aria-label": "Directory" }, crumbs);
-  return fill(element, h("div", "row", location, me.role !== "viewer" && fileDrop(element, receive)), content);
 }

@@ -22,6 +22,7 @@ const PATHS = {
   check: "M3 8.5l3.5 3.5L13 4.5",
   close: "M4 4l8 8M12 4l-8 8",
   alert: "M8 2 1.5 13.5h13zM8 6.5v3M8 11.5h.01",
+  edit: "M2.5 13.5 3 10.5l8-8L13.5 5l-8 8zM9.5 4 12 6.5",
   plus: "M8 3v10M3 8h10",
   home: "M2.5 7 8 2.2 13.5 7v6.5H10v-4H6v4H2.5z",
   plug: "M6 2v3M10 2v3M4 5h8v2.5a4 4 0 0 1-8 0zM8 11.5V14",

@@ -1,5 +1,6 @@
 // The parts of a run's outcome: console output, result, error, calls and returned files.
 
+import { parsePrinted, parsePrintedTable, restoreLostValues } from "../lib/console-text.js";
 import { fill, h } from "../lib/dom.js";
 import { saveFile } from "../lib/files.js";
 import { capitalize, formatBytes, formatCount, formatDuration, plural } from "../lib/format.js";
@@ -7,22 +8,27 @@ import { button } from "./actions.js";
 import { disclosure, notice, withCode } from "./basics.js";
 import { clipped } from "./code.js";
 import { table } from "./table.js";
-import { pictureView, valueView } from "./value.js";
+import { dataTable, pictureView, valueTree, valueView } from "./value.js";
 
 /** A live log shows at most this many lines, so that a script that prints without end cannot freeze the page. */
 const LIVE_LINES_MAX = 2000;
+/** Output with a table is cut later, because only a whole table can be parsed. */
+const TABLE_PREVIEW_LINES = 1100;
 
 /**
  * @param {string} text
  * @param {string} level
  */
 function logLine(text, level) {
+  const [titles, ...rows] = parsePrintedTable(text) ?? [];
+  if (titles) return dataTable("Printed table", titles, rows);
   return h("span", `line level-${level}`, `${text}\n`);
 }
 
 /** @param {string} output */
 function logLines(output) {
-  return output.split("\n").map((line) => {
+  // The lines of a `console.table` stay together.
+  return output.split(/(?<![┐│┤])\n|\n(?![│├└])/).map((line) => {
     const [prefix = "", level = "log"] = /^\[(INFO|WARN|ERROR)\] /.exec(line) ?? [];
     return logLine(line.slice(prefix.length), level.toLowerCase());
   });
@@ -30,7 +36,7 @@ function logLines(output) {
 
 /** @param {string} output */
 export function outputBlock(output) {
-  return output && clipped(output, "log", logLines);
+  return output && clipped(output, "log", logLines, output.includes("┌─") ? TABLE_PREVIEW_LINES : undefined);
 }
 
 /** Console output that grows, and stays scrolled to its end unless the reader has scrolled up. */
@@ -74,7 +80,7 @@ export function liveLog() {
 function runError({ name, message, stack, line, hint }) {
   return notice(
     "bad",
-    h("p", "strong mono", `${name}: ${message}`, line !== undefined && ` (line ${line})`),
+    h("p", "strong mono", `${name}: ${message}`, line !== undefined && ` (line\u00a0${line})`),
     hint && h("p", "", withCode(capitalize(hint))),
     stack?.includes("\n") && disclosure("Stack trace", () => h("pre", "text", stack)),
   );
@@ -117,7 +123,9 @@ function isLossy(result, text) {
 /** @param {Outcome} outcome */
 function resultView({ picture, result, result_text }) {
   if (picture) return pictureView(picture, "The result, an image");
-  if (result !== undefined && !isLossy(result, result_text)) return valueView(result);
+  const printed = typeof result === "string" ? undefined : parsePrinted(result_text ?? "");
+  if (result !== undefined && (printed || !isLossy(result, result_text))) return valueView(restoreLostValues(result, printed));
+  if (printed?.entries) return valueTree(printed);
   return result_text !== undefined && result_text !== "undefined" && clipped(result_text, "text", (text) => text);
 }
 
@@ -127,10 +135,10 @@ function resultView({ picture, result, result_text }) {
  * @returns {Child}
  */
 export function outcomeView(outcome) {
-  const { error, warnings = [], calls = [], files } = outcome;
+  const { error, warnings = [], calls = [], files, exit_code } = outcome;
   return [
     resultView(outcome),
-    error && runError(error),
+    error ? runError(error) : Boolean(exit_code) && notice("bad", `Exit code ${exit_code}`),
     warnings.map((warning) => notice("warn", withCode(capitalize(warning)))),
     files && returnedFiles(files),
     calls.length > 0 && disclosure(plural(calls.length, "call"), () => callTable(calls)),

@@ -29,5 +29,5 @@ export function searchField({ query, signal }, label, render) {
     timer = setTimeout(search, SEARCH_DELAY_MS);
   });
   search();
-  return { input, results };
+  return { input, results, search };
 }

@@ -1,5 +1,6 @@
 // Shows a JSON value as an expandable tree, a table or a picture.
 
+import { oneLine, PrintedValue } from "../lib/console-text.js";
 import { h } from "../lib/dom.js";
 import { formatCount, plural } from "../lib/format.js";
 import { isRawNumber, primitiveText } from "../lib/json.js";
@@ -19,7 +20,7 @@ const PICTURE_TYPES = ["image/png", "image/jpeg", "image/gif", "image/webp", "im
  * @returns {value is Record<string, Json>}
  */
 export function isRecord(value) {
-  return typeof value === "object" && value !== null && !Array.isArray(value) && !isRawNumber(value);
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !isRawNumber(value) && !(value instanceof PrintedValue);
 }
 
 /**
@@ -27,7 +28,7 @@ export function isRecord(value) {
  * @param {Json} value
  */
 export function preview(value) {
-  const text = JSON.stringify(value, null, 1)?.slice(0, 400).replace(/\n\s*/g, " ") ?? "";
+  const text = value instanceof PrintedValue ? oneLine(value.text) : (JSON.stringify(value, null, 1)?.slice(0, 400).replace(/\n\s*/g, " ") ?? "");
   return text.length > PREVIEW_CHARS_MAX ? `${text.slice(0, PREVIEW_CHARS_MAX)}…` : text;
 }
 
@@ -40,6 +41,28 @@ function showInvisible(text) {
 }
 
 /**
+ * @param {PrintedValue} value
+ * @param {number} openLevels
+ * @param {Child} label
+ */
+function printedNode(value, openLevels, label) {
+  const { text, entries } = value;
+  if (!entries?.length) return h("div", "leaf", label, h("span", /^['"`]/.test(text) ? "token-string" : "token-number", entries ? oneLine(text) : showInvisible(text)));
+  const kind = value.label || (text.endsWith("]") ? "Array" : "Object");
+  const summary = [label, h("span", "when-open muted", kind), h("span", "when-closed muted", preview(value))];
+  return disclosure(summary, () => printedChildren(value, entries.length > 12 ? 0 : openLevels - 1), { open: openLevels > 0 });
+}
+
+/**
+ * @param {PrintedValue} container
+ * @param {number} [openLevels]
+ * @returns {HTMLElement}
+ */
+export function printedChildren({ entries = [] }, openLevels = 0) {
+  return h("div", "tree", entries.map(([key, child]) => treeNode(child, openLevels, key || undefined)));
+}
+
+/**
  * @param {Json} value
  * @param {number} openLevels The number of levels that start expanded.
  * @param {string} [key]
@@ -47,6 +70,7 @@ function showInvisible(text) {
  */
 function treeNode(value, openLevels, key) {
   const label = key !== undefined && h("span", "key", `${showInvisible(key)}: `);
+  if (value instanceof PrintedValue) return printedNode(value, openLevels, label);
   if (typeof value === "string") return h("div", "leaf", label, h("span", "token-string", `"${showInvisible(value)}"`));
   if (typeof value !== "object" || value === null || isRawNumber(value)) return h("div", "leaf", label, h("span", "token-number", primitiveText(value ?? "null")));
   const entries = Object.entries(value);

@@ -242,3 +242,12 @@ export async function requestOptional(path, options) {
 export function post(path, json, options) {
   return request(path, { method: "POST", json, ...options });
 }
+
+/**
+ * Sends a write with its session's id, or without it if a cluster that is being upgraded refuses the id.
+ * @param {string | undefined} sessionId
+ * @param {(sessionId?: string) => Promise<Json>} write
+ */
+export function withSessionId(sessionId, write) {
+  return write(sessionId).catch((error) => (sessionId && hasCode(error, "older_member") ? write() : Promise.reject(error)));
+}

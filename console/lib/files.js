@@ -1,26 +1,28 @@
 // Moves files between the browser and the API.
 
 import { path } from "./address.js";
-import { exchange, randomId, request } from "./api.js";
+import { exchange, randomId, request, withSessionId } from "./api.js";
 import { h } from "./dom.js";
 
 /**
  * The API path of a file or directory in a session.
  * @param {string} session
  * @param {string} file
+ * @param {"files" | "tables"} [route]
  */
-export function filePath(session, file) {
+export function filePath(session, file, route = "files") {
   const segments = file.split("/").filter(Boolean);
-  return [path`/api/sessions/${session}/files`, ...segments.map(encodeURIComponent)].join("/");
+  return [path`/api/sessions/${session}/${route}`, ...segments.map(encodeURIComponent)].join("/");
 }
 
 /**
  * @param {SessionRef} session
  * @param {string} file
  * @param {Blob} contents
+ * @param {string} [sessionId] Makes the upload fail if the session was deleted.
  */
-export function upload({ name, owner }, file, contents) {
-  return request(filePath(name, file), { method: "PUT", query: { owner }, body: contents, idempotencyKey: randomId() });
+export function upload({ name, owner }, file, contents, sessionId) {
+  return withSessionId(sessionId, (id) => request(filePath(name, file), { method: "PUT", query: { owner, session_id: id }, body: contents, idempotencyKey: randomId() }));
 }
 
 /**

@@ -3,13 +3,13 @@
 import { button, copyText, fileDrop, reportError, toast } from "../components/actions.js";
 import { badge, errorNotice, metaItems, notice, pageHeader, showErrorIn } from "../components/basics.js";
 import { editor } from "../components/code.js";
+import { execute, languagePicker, runButtonFor, saveDraft } from "../components/execution.js";
 import { liveLog, outcomeView } from "../components/outcome.js";
-import { address, path, updateAddress } from "../lib/address.js";
+import { address, updateAddress } from "../lib/address.js";
 import { apiUrl, hasCode, post, randomId, request, storedToken } from "../lib/api.js";
 import { fill, h, reveal, uniqueId } from "../lib/dom.js";
 import { toBase64, upload } from "../lib/files.js";
 import { formatDuration, plural } from "../lib/format.js";
-import { follow } from "../lib/stream.js";
 import { EXAMPLES } from "./examples.js";
 
 const DRAFT_KEY = "mcp-v8.draft";
@@ -24,16 +24,6 @@ function curlCommand(url, body) {
   const quote = (/** @type {string} */ text) => `'${text.replaceAll("'", "'\\''")}'`;
   const authorization = storedToken() ? ['-H "Authorization: Bearer $MCP_V8_TOKEN"'] : [];
   return [`curl ${quote(url)}`, ...authorization, "-H 'Content-Type: application/json'", `-d ${quote(JSON.stringify(body))}`].join(" \\\n  ");
-}
-
-/** @param {string} code */
-function saveDraft(code) {
-  try {
-    sessionStorage.setItem(DRAFT_KEY, code);
-  } catch {
-    // The code exceeds the storage quota. An outdated draft would be worse than none.
-    sessionStorage.removeItem(DRAFT_KEY);
-  }
 }
 
 /**
@@ -62,9 +52,8 @@ export function playgroundView({ root, query, signal, me }) {
   const owner = query.get("owner") ?? undefined;
   const canRun = me.role !== "viewer";
   const session = sessionPicker(query.get("session") ?? "", { query: { owner: owner ?? me.owner }, signal });
-  const languages = [h("option", { value: "auto" }, "JS / TS"), h("option", { value: "bash" }, "Bash")];
-  const language = h("select", { "aria-label": "Language" }, languages);
-  const code = editor({ onInput: saveDraft, language: () => language.value });
+  const language = languagePicker();
+  const code = editor({ onInput: (text) => saveDraft(DRAFT_KEY, text), language: () => language.value });
   language.addEventListener("change", code.refresh);
   code.input.value = sessionStorage.getItem(DRAFT_KEY) ?? "";
   code.input.placeholder = "Write code here, or pick an example.";
@@ -75,8 +64,8 @@ export function playgroundView({ root, query, signal, me }) {
   const attachmentList = h("div", "actions attachments");
   const status = h("div", { class: "meta grow", role: "status" });
   const output = h("div", "stack pane-body");
-  const runButton = button("Run", run, { icon: "play", kind: "primary", title: "Ctrl+Enter" });
-  runButton.append(h("kbd", { "aria-hidden": "true" }, "Ctrl ↵"));
+  const page = h("div", "playground drop-zone");
+  const runButton = runButtonFor(page, run);
   const stopSlot = h("div", "actions");
   const examplesButton = button("Examples", showExamples, { kind: "quiet small" });
 
@@ -98,19 +87,13 @@ export function playgroundView({ root, query, signal, me }) {
     examplesButton.hidden = true;
     reveal(status);
     try {
-      const accepted = await post("/api/exec", body, { query: { owner }, headers: { Prefer: "respond-async" }, signal });
-      const base = path`/api/executions/${accepted.execution_id}`;
-      fill(stopSlot, button("Stop", () => post(`${base}/cancel`, undefined, { query: { owner } }), { icon: "stop", kind: "small" }));
-      await follow(`${base}/events`, { query: { owner }, signal }, (name, data) => {
-        if (name === "line") log.append(data.text, data.level);
-        if (name === "gap") log.append(`… ${plural(data.dropped, "line")} dropped`, "debug");
-        if (name === "end") showEnd(data, ending);
-      });
+      const execution = await execute(body, { owner, signal, log, stopSlot });
+      if (code.input.value === body.code) code.markLine(execution.error?.line);
+      showEnd(execution, ending);
     } catch (error) {
       fill(status, badge(hasCode(error, "execution_lost") ? "lost" : "failed"));
       showErrorIn(ending)(error);
     } finally {
-      fill(stopSlot);
       examplesButton.hidden = false;
     }
   }
@@ -151,13 +134,18 @@ export function playgroundView({ root, query, signal, me }) {
     toast(name ? `Uploaded ${plural(files.length, "file")} to ${name}` : `Attached ${plural(files.length, "file")} to the next runs`);
   }
 
+  /** @param {(typeof EXAMPLES)[number]} example */
+  function loadExample(example) {
+    language.value = "auto";
+    code.replace(example.code);
+    session.input.value = example.session ?? "";
+    updateAddress({ session: example.session, example: undefined });
+  }
+
   function showExamples() {
     const cards = EXAMPLES.map((example) => {
       const open = () => {
-        language.value = "auto";
-        code.replace(example.code);
-        session.input.value = example.session ?? "";
-        updateAddress({ session: example.session });
+        loadExample(example);
         if (canRun && example.isTask) runAsTask().catch(reportError);
         else if (canRun) runButton.click();
       };
@@ -168,12 +156,6 @@ export function playgroundView({ root, query, signal, me }) {
     examplesButton.hidden = true;
   }
 
-  const page = h("div", "playground drop-zone");
-  page.addEventListener("keydown", (event) => {
-    if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey) || !canRun) return;
-    event.preventDefault();
-    runButton.click();
-  });
   const copy = button("Copy as curl", () => copyText(curlCommand(apiUrl("/api/exec", { owner }), requestBody())), { icon: "copy" });
   const runActions = h("div", "pane-bar footer", runButton, button("Run as task", runAsTask, { title: "Run durably, in the background" }));
   fill(
@@ -189,4 +171,6 @@ export function playgroundView({ root, query, signal, me }) {
   );
   showExamples();
   root.append(page);
+  const linked = EXAMPLES[Number.parseInt(query.get("example") ?? "", 10)];
+  if (linked) loadExample(linked);
 }

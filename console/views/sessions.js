@@ -1,58 +1,68 @@
 // The list of sessions.
 
-import { emptyState, pageHeader, timeAgo } from "../components/basics.js";
+import { button, openDialog } from "../components/actions.js";
+import { emptyState, field, pageHeader, timeAgo } from "../components/basics.js";
+import { searchField } from "../components/search.js";
 import { pagedList } from "../components/table.js";
 import { address, ownerOf, updateAddress } from "../lib/address.js";
-import { fill, h } from "../lib/dom.js";
-import { formatCount, shortId } from "../lib/format.js";
+import { post } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { formatBytes, formatCount } from "../lib/format.js";
 
-const SEARCH_DELAY_MS = 150;
+/** @param {Session} session */
+export function labelBadges({ labels = {} }) {
+  return Object.entries(labels).map(([key, value]) => h("span", "badge neutral session-label name", value ? `${key}=${value}` : key));
+}
+
+/** @param {string | undefined} owner */
+function openCreateDialog(owner) {
+  const name = h("input", { type: "text", spellcheck: "false" });
+  openDialog({
+    title: "New session",
+    content: field("Name", name, "Leave it empty for a generated name."),
+    confirm: "Create",
+    async action() {
+      /** @type {Session} */
+      const session = await post("/api/sessions", { name: name.value || undefined }, { query: { owner } });
+      location.hash = address("sessions", session.name, { owner });
+    },
+  });
+}
 
 /** @param {View} view */
-export function sessionsView({ root, query, signal, me }) {
-  const search = h("input", { type: "search", "aria-label": "Name prefix", placeholder: "Names that start with…", value: query.get("prefix") });
-  const results = h("div");
-  let searcher = new AbortController();
+export function sessionsView(view) {
+  const { root, query, me } = view;
+  const owner = query.get("owner") ?? undefined;
+  const order = h("select", { "aria-label": "Order" }, h("option", { value: "recent" }, "Last used"), h("option", { value: "name", selected: query.get("order") === "name" }, "Name"));
 
   /** @type {import("../components/table.js").Column<Session>[]} */
   const columns = [
-    { title: "Name", class: "primary", cell: (it) => h("a", { href: address("sessions", it.name, { owner: ownerOf(it, me) }) }, it.name) },
-    { title: "Runs", class: "numeric", cell: (it) => formatCount(it.commits) },
-    { title: "Heap", class: "optional mono muted", cell: (it) => it.heap && shortId(it.heap) },
-    { title: "Owner", class: "optional muted", cell: (it) => it.belongs_to ?? "admin" },
-    { title: "Created", class: "numeric muted", cell: (it) => timeAgo(it.created_at) },
+    { title: "Name", class: "primary", cell: (session) => h("a", { href: address("sessions", session.name, { owner: ownerOf(session, me) }) }, session.name, labelBadges(session)) },
+    { title: "Runs", class: "numeric", cell: (session) => formatCount(session.commits) },
+    { title: "Size", class: "numeric optional", cell: (session) => formatBytes(session.history_bytes ?? 0) },
+    { title: "Last used", class: "numeric muted", cell: (session) => timeAgo(session.last_used_at ?? session.created_at) },
   ];
+  if (me.role === "admin" && me.proof !== "anonymous") columns.splice(1, 0, { title: "Owner", class: "optional muted", cell: (session) => session.belongs_to ?? "admin" });
 
-  function showResults() {
-    searcher.abort();
-    searcher = new AbortController();
-    const prefix = search.value;
-    const start = h("a", { class: "button primary", href: address("playground", undefined, { session: "demo" }) }, "Start one in the playground");
-    const empty = prefix
-      ? emptyState("layers", "No matching sessions", `No session's name starts with “${prefix}”.`)
-      : emptyState("layers", "No sessions yet", "A session keeps variables and files between runs. You can fork it or reset it to any earlier run.", start);
-    const list = pagedList({
+  const { input, results, search } = searchField(view, "Search names and labels", (text, signal) => {
+    const empty = text
+      ? emptyState("layers", "No matching sessions", `No name or label contains “${text}”.`)
+      : emptyState("layers", "No sessions yet", "A session keeps variables and files between runs. You can fork it or reset it to any earlier run.");
+    return pagedList({
       label: "Sessions",
       path: "/api/sessions",
-      query: { prefix, owner: query.get("owner") },
+      query: { search: text, order: order.value, sizes: true, owner },
       cursor: "after",
       read: (page) => [page.sessions, page.next_after],
       columns,
       empty,
-      signal: AbortSignal.any([signal, searcher.signal]),
+      signal,
     });
-    fill(results, list);
-  }
-
-  let timer = 0;
-  search.addEventListener("input", () => {
-    clearTimeout(timer);
-    timer = setTimeout(() => {
-      if (signal.aborted) return;
-      updateAddress({ prefix: search.value });
-      showResults();
-    }, SEARCH_DELAY_MS);
   });
-  showResults();
-  root.append(pageHeader("Sessions", { summary: query.has("owner") && `Owned by ${query.get("owner")}`, actions: search }), results);
+  order.addEventListener("change", () => {
+    updateAddress({ order: order.value });
+    search();
+  });
+  const create = me.role !== "viewer" && button("New session", () => openCreateDialog(owner), { icon: "plus", kind: "primary" });
+  root.append(pageHeader("Sessions", { summary: owner && `Owned by ${owner}`, actions: create }), h("div", "row session-filters", input, order), results);
 }

@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { inspect } from "node:util";
+import { parsePrinted, restoreLostValues } from "../../console/lib/console-text.js";
 import { parseCsv } from "../../console/lib/csv.js";
 import { tokenize } from "../../console/lib/highlight.js";
 import { EventParser } from "../../console/lib/stream.js";
@@ -48,4 +50,32 @@ test("events do not depend on how the stream is split", () => {
     }
     assert.deepEqual(parsed, events);
   }
+});
+
+test("printed values keep their structure, whatever their strings contain", () => {
+  const string = () => text([..."'\"`\\\n ,:[]{}a", " => ", "Map(1) {"], 30);
+  const generate = (depth) => {
+    const children = list(depth && below(4), () => generate(depth - 1));
+    const pairs = children.map((child, index) => [`k${index}${string()}`, child]);
+    const values = [children, new Set(children), new Map(pairs), Object.fromEntries(pairs), { __proto__: null, children }];
+    return [...values, string(), new Date(below(1e9)), NaN, /[a,]'/][below(9)];
+  };
+  const childrenOf = (value) => (value.values ? [...value.values()] : Object.values(value));
+  const shape = (value) => (typeof value === "object" ? childrenOf(value).map(shape) : []);
+  const parsedShape = ({ entries = [] }) => entries.map(([, child]) => parsedShape(child));
+  for (let i = 0; i < CASES; i++) {
+    const value = [generate(3)];
+    const printed = inspect(value, { depth: null });
+    assert.deepEqual(parsedShape(parsePrinted(printed) ?? {}), shape(value), printed);
+    assert.equal(parsePrinted(printed.slice(0, below(printed.length)))?.entries, undefined, printed);
+  }
+});
+
+test("a result takes only what JSON loses from its printed text", () => {
+  const plain = { deep: [[[[{ a: null }]]]], long: list(150, () => ({})), text: "Map(1) {", empty: [{}, [], null] };
+  const value = { plain, lost: [new Map([[1, 2]]), new RangeError("it's [wrong"), new Date(0), NaN] };
+  const restored = restoreLostValues(JSON.parse(JSON.stringify(value)), parsePrinted(inspect(value)));
+  assert.deepEqual(restored.plain, plain);
+  const starts = restored.lost.map((item) => item.text.split("\n")[0]);
+  assert.deepEqual(starts, ["Map(1) { 1 => 2 }", "RangeError: it's [wrong", "1970-01-01T00:00:00.000Z", "NaN"]);
 });

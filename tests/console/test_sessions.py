@@ -21,9 +21,10 @@ class SessionTest(ConsoleTest):
         self.run_code(f"({{ '{MARKUP}': ['{MARKUP}'] }})")
         self.sees_as_text(".tree .leaf")
         self.run_code("({ counts: new Map([['a', 1]]) })")
-        self.sees("'a' => 1")
+        expect(page.locator(".tree .leaf")).to_have_text("'a': 1")
         self.run_code(f"throw new Error('{MARKUP}')")
         self.sees_as_text(".notice")
+        self.sees_as_text(".editor .failed-line")
         self.run_code("""'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30" onload="alert(1)"/>'""")
         expect(page.locator("img.picture")).to_have_js_property("naturalWidth", 40)
 
@@ -47,18 +48,19 @@ class SessionTest(ConsoleTest):
             self.system.api("alice", "POST /api/exec", {"session": name, "code": code})
         # An admin reaches another owner's session.
         page = self.open("root", "sessions", color_scheme="dark")
-        page.get_by_label("Name prefix").fill("team/")
+        page.get_by_label("Search names and labels").fill("ONERROR team/")
         page.get_by_role("link", name=name).click()
-        first, second = page.locator(".cell").nth(0), page.locator(".cell").nth(1)
+        second = page.locator(".cell").nth(1)
         for selector in ("h1", ".cell .code", ".cell .log", ".cell .text", ".fork-tree"):
             self.sees_as_text(selector)
-        second.get_by_text("Changed variables and files").click()
+        second.locator(".run-changes summary").click()
         expect(second.get_by_role("row").filter(has_text="total")).to_have_text("total122")
         expect(second.locator(".patch .added")).to_have_text("+22")
         self.check_accessibility()
         self.assertEqual(self.system.api("alice", f"GET /api/sessions/{encoded}")["commits"], 2, "viewing ran code")
 
-        self.click("Fork from here", first)
+        self.click("Show the state after run 1")
+        self.click("Fork from here")
         page.get_by_label("Name of the new session").fill("what-if")
         self.confirm("Fork")
         expect(page.locator(".fork-tree li li")).to_contain_text("what-iffrom run 1")
@@ -67,12 +69,13 @@ class SessionTest(ConsoleTest):
         expect(page.locator(".cell")).to_have_count(3)
         expect(page.locator(".cell img.picture")).to_have_js_property("naturalWidth", 1)
         self.assertNotIn("picture", self.system.api("alice", "GET /api/sessions/what-if/log")["commits"][0])
-        self.click("Reset to here", first)
+        self.click("Show the state after run 1")
+        self.click("Reset to here")
         self.confirm("Reset")
         expect(page.locator(".cell")).to_have_count(1)
 
         page.get_by_role("link", name="Files").click()
-        self.sees("total.txt")
+        self.sees("Select a file")
         files = {
             f"{MARKUP}.csv": f'name,note\n"a, b",{MARKUP}\n',
             "page.html": "<p>loaded</p><script>document.title = 'ran'</script>",
@@ -99,7 +102,7 @@ class SessionTest(ConsoleTest):
         self.system.api("alice", "POST /api/exec", {"session": "page-00", "code": "0"})
         for number in range(1, 51):
             self.system.api("alice", "POST /api/sessions", {"name": f"page-{number:02}", "from": "page-00"})
-        page = self.open("alice", "sessions?prefix=page-")
+        page = self.open("alice", "sessions?search=page-&order=name")
         expect(page.locator("tbody tr")).to_have_count(50)
         self.click("Next")
         expect(page.locator("tbody a")).to_have_text(["page-50"])
@@ -113,6 +116,13 @@ class SessionTest(ConsoleTest):
         page.context.set_offline(False)
         expect(page.locator("tbody tr")).to_have_count(50)
         expect(page.locator(".banner")).to_be_empty()
+
+        page.get_by_label("Order").select_option("Last used")
+        expect(page.locator("tbody a").first).to_have_text("page-51")
+        self.system.api("alice", "POST /api/exec", {"session": "page-07", "code": "1"})
+        expect(page.locator("tbody a").first).to_have_text("page-07")
+        self.system.api("alice", "POST /api/sessions", {"name": "labelled", "labels": {"kind": f"page-{MARKUP}"}})
+        self.sees_as_text(".session-label")
 
         self.go("sessions/page-50")
         expect(page.locator(".fork-tree [aria-current] .name")).to_have_text("page-50")

@@ -1,0 +1,69 @@
+// Runs code and shows its output as it arrives. The playground and the notebook share this.
+
+import { path } from "../lib/address.js";
+import { post, withSessionId } from "../lib/api.js";
+import { fill, h } from "../lib/dom.js";
+import { plural } from "../lib/format.js";
+import { follow } from "../lib/stream.js";
+import { button } from "./actions.js";
+
+export function languagePicker() {
+  return h("select", { "aria-label": "Language" }, h("option", { value: "auto" }, "JS / TS"), h("option", { value: "bash" }, "Bash"));
+}
+
+/**
+ * Keeps unsent code for as long as the tab is open.
+ * @param {string} key
+ * @param {string} code
+ */
+export function saveDraft(key, code) {
+  try {
+    sessionStorage.setItem(key, code);
+  } catch {
+    // The code exceeds the storage quota. An outdated draft would be worse than none.
+    sessionStorage.removeItem(key);
+  }
+}
+
+/**
+ * A button that Ctrl+Enter inside `scope` also presses.
+ * @param {HTMLElement} scope
+ * @param {() => Promise<void>} run
+ */
+export function runButtonFor(scope, run) {
+  const element = button("Run", run, { icon: "play", kind: "primary", title: "Ctrl+Enter" });
+  element.append(h("kbd", { "aria-hidden": "true" }, "Ctrl ↵"));
+  scope.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey) || !element.isConnected) return;
+    event.preventDefault();
+    element.click();
+  });
+  return element;
+}
+
+/**
+ * Sends a run, and resolves with the finished execution.
+ * @param {{ code: string, session_id?: string }} body
+ * @param {object} options
+ * @param {string} [options.owner]
+ * @param {AbortSignal} options.signal
+ * @param {{ append: (text: string, level: string) => void }} options.log
+ * @param {Element} options.stopSlot Holds a Stop button during the run.
+ * @returns {Promise<Execution>}
+ */
+export async function execute(body, { owner, signal, log, stopSlot }) {
+  const options = { query: { owner }, headers: { Prefer: "respond-async" }, signal };
+  let execution = await withSessionId(body.session_id, (id) => post("/api/exec", { ...body, session_id: id }, options));
+  const base = path`/api/executions/${execution.execution_id}`;
+  fill(stopSlot, button("Stop", () => post(`${base}/cancel`, undefined, { query: { owner } }), { icon: "stop", kind: "small" }));
+  try {
+    await follow(`${base}/events`, { query: { owner }, signal }, (name, data) => {
+      if (name === "line") log.append(data.text, data.level);
+      if (name === "gap") log.append(`… ${plural(data.dropped, "line")} dropped`, "debug");
+      if (name === "end") execution = data;
+    });
+  } finally {
+    fill(stopSlot);
+  }
+  return execution;
+}

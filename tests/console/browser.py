@@ -8,10 +8,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from axe_playwright_python.sync_playwright import Axe
-from harness import TIMEOUT_SECS, Deployment
+from harness import MARKUP, TIMEOUT_SECS, Deployment
 from playwright.sync_api import Browser, expect, sync_playwright
 
-MARKUP = "<img src=x onerror=alert(1)>"
 PNG_1_BY_1 = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNkYPhfDwAChwGA60e6kgAAAABJRU5ErkJggg=="
 TAB_PRESSES_MAX = 40
 PHONE = {"width": 390, "height": 844}
@@ -38,7 +37,7 @@ class ConsoleTest(unittest.TestCase):
     def setUp(self):
         self.system.bodies.clear()
 
-    def new_page(self, url, **options):
+    def new_page(self, url, other_urls=(), **options):
         """Creates a page for the server at `url`. The test fails on any script error, dialog or foreign request."""
         context = self.browser.new_context(**options)
         self.addCleanup(context.close)
@@ -51,16 +50,16 @@ class ConsoleTest(unittest.TestCase):
         page.on("console", lambda message: re.search("Content Security|Trusted", message.text) and faults.append(message.text))
 
         def check_url(request):
-            if not request.url.startswith((url, "data:")) or any(key in request.url for key in self.system.keys.values()):
+            if not request.url.startswith((url, "data:", *other_urls)) or any(key in request.url for key in self.system.keys.values()):
                 faults.append(f"request to {request.url}")
 
         page.on("request", check_url)
         return page
 
-    def open(self, user, view, **options):
-        """Signs in as `user` at a view's address."""
-        page = self.new_page(self.system.url, **options)
-        page.goto(f"{self.system.url}/#/{view}")
+    def open(self, user, view, url=None, **options):
+        """Signs in as `user` at a view's address, by default through the load balancer."""
+        page = self.new_page(url or self.system.url, **options)
+        page.goto(f"{url or self.system.url}/#/{view}")
         expect(page.get_by_label("API key or token")).to_be_focused()
         page.keyboard.insert_text(self.system.keys[user])
         page.keyboard.press("Enter")

@@ -1,4 +1,4 @@
-"""The system under test: three nodes behind HAProxy, a scripted model, and two web services, one of which needs approval."""
+"""The system under test: three nodes behind HAProxy, a scripted model, MCP servers, and two web services, one with approvals."""
 
 import contextlib
 import json
@@ -17,6 +17,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_SECS = 60
+MARKUP = "<img src=x onerror=alert(1)>"
 NODES = ("n1", "n2", "n3")
 
 # `balance first` sends every request to the first node that is ready, so a test knows which node serves a stream.
@@ -120,6 +121,11 @@ class Deployment(contextlib.ExitStack):
 
         config = self.directory / "config.toml"
         config.write_text(f'[net.service]\nhosts = ["{self.service_host}"]\napprove = true\n[net.open]\nhosts = ["{self.open_host}"]\n')
+        servers = {
+            "shop": {"command": sys.executable, "args": [str(ROOT / "tests/tools/server.py"), str(self.directory)]},
+            "missing": {"command": str(self.directory / MARKUP), "roles": ["admin"]},
+        }
+        (self.directory / "servers.json").write_text(json.dumps({"mcpServers": servers}))
         self.environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(self.directory),
@@ -136,6 +142,7 @@ class Deployment(contextlib.ExitStack):
         for name, http_port, cluster_port in zip(NODES, http_ports, cluster_ports, strict=True):
             flags = ["--node-id", name, "--peers", peers, "--cluster-addr", f"127.0.0.1:{cluster_port}", "--http-port", str(http_port)]
             flags += ["--directory-path", self.directory / name, "--auth", "keys", "--config", config, "--runs-max", "8"]
+            flags += ["--mcp-servers", self.directory / "servers.json"]
             # On a loaded machine, the default timeouts would replace nodes that are only slow.
             flags += ["--heartbeat-ms", "250", "--election-ms-min", "2500", "--election-ms-max", "4000", "--node-lease-secs", "15"]
             self.nodes[name] = self.spawn(name, [self.program, *flags], env=self.environment)
@@ -152,6 +159,7 @@ class Deployment(contextlib.ExitStack):
 
         create_key = [self.program, "key", "create", "--endpoints", f"127.0.0.1:{cluster_ports[0]}"]
         roles = {"root": ["--role", "admin"], "alice": [], "guest": ["--role", "viewer", "--owner", "alice"]}
+        roles |= {"newcomer": [], MARKUP: ["--owner", "team:data", "--expires", "90d"]}
         self.keys = {name: self.output_of([*create_key, name, *flags]) for name, flags in roles.items()}
 
     def wait_for_nodes(self):

@@ -1,11 +1,16 @@
 // Property tests for the console's parsers: node --test tests/console/parsers.test.mjs. SEED repeats a run.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { parsePrinted, restoreLostValues } from "../../console/lib/console-text.js";
 import { parseCsv } from "../../console/lib/csv.js";
+import { parseDiff, patchLines } from "../../console/lib/diff.js";
 import { tokenize } from "../../console/lib/highlight.js";
+import { alternativeNodes } from "../../console/lib/nodes.js";
 import { EventParser } from "../../console/lib/stream.js";
 
 const CASES = 500;
@@ -32,8 +37,9 @@ test("CSV round-trips and respects the row limit", () => {
 
 test("highlighting preserves the text", () => {
   for (let i = 0; i < CASES; i++) {
-    const code = text([..."\"'`\\/*\n (=.1😀", "const", "name"], 30);
-    assert.equal(tokenize(code).reduce((all, token) => all + token.text, ""), code);
+    const code = text([..."\"'`\\/*\n #(=.1😀", "const", "name"], 30);
+    const language = ["javascript", "configuration", "script", "compiled"][below(4)];
+    assert.equal(tokenize(code, language).reduce((all, token) => all + token.text, ""), code);
   }
 });
 
@@ -78,4 +84,36 @@ test("a result takes only what JSON loses from its printed text", () => {
   assert.deepEqual(restored.plain, plain);
   const starts = restored.lost.map((item) => item.text.split("\n")[0]);
   assert.deepEqual(starts, ["Map(1) { 1 => 2 }", "RangeError: it's [wrong", "1970-01-01T00:00:00.000Z", "NaN"]);
+});
+
+test("a diff by Git gives the files' names, counts and line numbers", (context) => {
+  const cwd = mkdtempSync(`${tmpdir()}/diff-`);
+  context.after(() => rmSync(cwd, { recursive: true }));
+  const line = () => text(["a", "+", "-- ", "@@ -1 +1 @@", "diff --git a/a b/a", "\r", "\u2028", "\\"], 3);
+  const files = new Map();
+  for (const side of "ab") mkdirSync(`${cwd}/${side}`);
+  for (let i = 0; i < 100; i++) {
+    const name = `${text([..."a é"], 4)}${i}`;
+    const before = list(1 + below(40), line);
+    const after = [...before.flatMap((old) => (below(10) ? [old] : list(below(3), line))), "end"];
+    writeFileSync(`${cwd}/a/${name}`, `${before.join("\n")}\n`);
+    writeFileSync(`${cwd}/b/${name}`, after.join("\n"));
+    files.set(name, { before, after });
+  }
+  const diff = parseDiff(spawnSync("git", ["diff", "--no-index", "--no-prefix", "a", "b"], { cwd, encoding: "utf8", env: { PATH: process.env.PATH } }).stdout);
+  assert.deepEqual(new Set(diff.map((file) => file.name)), new Set(files.keys()));
+  for (const { name, hunks, added, removed } of diff) {
+    const { before, after } = files.get(name);
+    assert.equal(added - removed, after.length - before.length);
+    for (const { kind, text, oldNumber, newNumber } of patchLines(hunks.slice(0, -1))) {
+      if (kind === "context" || kind === "removed") assert.equal(text.slice(1), before[oldNumber - 1]);
+      if (kind === "context" || kind === "added") assert.equal(text.slice(1), after[newNumber - 1]);
+    }
+  }
+});
+
+test("a page offers only nodes that it can reach as securely as its own", () => {
+  const nodes = [{ name: "own", url: "http://own.test" }, { name: "local", url: "http://127.0.0.1:1" }, { name: "remote", url: "http://remote.test" }, { name: "stdio" }];
+  const offered = (page) => alternativeNodes(nodes, page).map((node) => node.name);
+  assert.deepEqual(["http://localhost", "http://own.test", "https://own.test"].map(offered), [["local", "remote"], ["remote"], []]);
 });

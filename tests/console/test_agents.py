@@ -2,7 +2,7 @@
 
 import re
 
-from browser import MARKUP, ConsoleTest
+from browser import MARKUP, PHONE, ConsoleTest
 from playwright.sync_api import expect
 
 
@@ -43,7 +43,7 @@ class AgentTest(ConsoleTest):
         self.sees_as_text(".event .prose")
         page.locator(".tool-call > summary").filter(has_text="edit").click()
         self.sees_as_text(".tool-call .patch")
-        expect(page.locator(".page-header")).to_contain_text(re.compile(r"Idle.*3 turns[1-9][\d,]* tokens"))
+        expect(page.locator(".page-header")).to_contain_text(re.compile(r"Finished.*3 turns[1-9][\d,]* tokens"))
         expect(page.get_by_role("button", name="Earlier events")).to_be_hidden()
         self.check_accessibility()
         agent_url = page.url
@@ -69,17 +69,109 @@ class AgentTest(ConsoleTest):
         expect(page.locator(".event.turn .prose").last).to_contain_text("Interrupted by the user")
         expect(page.get_by_label("Output of the running call")).to_be_hidden()
 
-        page.get_by_role("link", name="Changes").click()
-        self.sees_as_text(".patch .added")
+        expect(page.locator(".agent-changes > header")).to_contain_text("1 file +1 \N{MINUS SIGN}1")
+        self.sees_as_text(".agent-changes .added[data-new='2'] .token-string")
         self.click("Apply")
         self.confirm("Apply")
-        self.assertIn(MARKUP, (self.system.project / "cart.js").read_text())
+        cart = self.system.project / "cart.js"
+        self.assertIn(MARKUP, cart.read_text())
         self.click("Undo")
         self.confirm("Undo")
-        expect(page.locator(".toasts")).to_contain_text("Restored 1 file")
-        self.assertNotIn(MARKUP, (self.system.project / "cart.js").read_text())
-        self.click("Continue from here", page.get_by_role("listitem").filter(has_text="Turn 1"))
+        self.sees("Restored 1 file")
+        self.assertNotIn(MARKUP, cart.read_text())
+
+        cart.write_text(cart.read_text().replace("items.length", "items.size"))
+        self.click("Refresh")
+        self.click("Refresh", page.get_by_role("dialog"))
+        expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("project_conflict")
+        page.get_by_label("Write conflict markers").check()
+        self.confirm("Refresh")
+        self.sees("resolve the conflict markers in cart.js")
+        expect(page.locator(".agent-changes .added").first).to_contain_text("<<<<<<<")
+
+        self.click("Fork", page.locator(".event.turn").first)
         self.confirm("Fork the agent")
         self.sees("forked at turn 1")
-        page.get_by_role("link", name="Changes").click()
         self.sees("No changes")
+
+    def test_compare_forks_and_apply_one(self) -> None:
+        def write(name: str, content: str) -> dict[str, object]:
+            return {"calls": [{"name": "write", "input": {"file_path": name, "content": content}}]}
+
+        scripts = {
+            "Add a tax": [write(f'"{MARKUP}".txt', "shared\n"), write("tax.py", "RATE = 19\n"), {"text": "Used a **constant**"}],
+            "Use a table": [write("tax.py", f"RATES = '{MARKUP}'\n"), write("rates.toml", "de = 19\n"), {"text": f"Used {MARKUP}"}],
+        }
+        self.system.control_model("/scripts", scripts)
+        original = self.system.api("root", "POST /api/agents", {"prompt": f"Add a tax {MARKUP}", "project": "shop"})["agent_id"]
+        page = self.open("root", f"agents/{original}?tab=compare", color_scheme="dark")
+        self.sees("No forks yet")
+        self.press("link", "Add a tax")
+        self.sees("Used a constant")
+        self.tab_to(page.get_by_role("button", name="Fork", exact=True).first)
+        page.keyboard.press("Enter")
+        page.keyboard.insert_text(f"Use a table {MARKUP}")
+        page.keyboard.press("Control+Enter")
+        self.sees("forked at turn 1")
+        fork = page.url.rsplit("/", 1)[1]
+        nested = self.system.api("root", f"POST /api/agents/{fork}/fork", {"turn": 0})["agent_id"]
+        unrelated = self.system.api("root", "POST /api/agents", {"prompt": "Rest"})["agent_id"]
+        self.system.api("root", f"POST /api/agents/{unrelated}/fork", {"turn": 0})
+
+        self.press("link", "Compare forks")
+        expect(page.get_by_label("Second fork").locator("option")).to_contain_text(["Original", fork[:8], nested[:8]])
+        rows = ["de = 19.*No change to rates.toml", "RATES = .*RATE = 19", f'^Same in both"{re.escape(MARKUP)}".txt']
+        expect(page.locator(".file-pair")).to_have_text([re.compile(row) for row in rows])
+        for selector in (".parent", ".message", ".last-reply", ".patch"):
+            self.sees_as_text(selector)
+        self.check_accessibility()
+        page.set_viewport_size(PHONE)
+        self.click("Apply", page.get_by_role("region", name="Original"))
+        self.confirm("Apply")
+        self.assertEqual((self.system.project / "tax.py").read_text(), "RATE = 19\n")
+        self.assertFalse((self.system.project / "rates.toml").exists())
+        self.check_accessibility()
+        page.get_by_label("First fork").select_option(nested)
+        expect(page.get_by_role("region", name=nested[:8])).to_contain_text("No changes")
+
+        self.system.api("root", f"DELETE /api/agents/{original}")
+        family = self.system.api("root", f"GET /api/agents/{nested}/forks")
+        self.assertEqual(([agent["agent_id"] for agent in family["agents"]], family["complete"]), ([fork, nested], True))
+
+    def test_markdown_and_warnings_as_a_viewer(self) -> None:
+        target = f"http://{self.system.open_host}/"
+        blocks = [
+            "1. a\n   - note\n2. b",
+            f"| File | Lines |\n|---|--:|\n| {MARKUP} | 12 |",
+            "> *quoted* ~~old~~",
+            "- [x] done\n- [ ] open",
+            f"[manual]({target}) [script](javascript:alert(1)) ![chart]({target}chart.png)",
+            "<script>alert(1)</script>",
+            "```python\ndef total(): pass\n```",
+            f"{'*' * 4000}deep{'*' * 4000}",
+        ]
+        self.system.control_model("/scripts", {"Write a report": [{"text": "\n\n".join(blocks)}]})
+        agent = self.system.api("root", "POST /api/agents?owner=alice", {"prompt": "Write a report", "project": "shop"})["agent_id"]
+        page = self.open("guest", f"agents/{agent}", viewport=PHONE)
+        reply = page.locator(".turn .prose")
+        expected = {
+            "ol > li": ["anote", "b"],
+            "td": [MARKUP, "12"],
+            "blockquote :is(em, del)": ["quoted", "old"],
+            "li:has(:checked)": ["done"],
+            "a": ["manual", "Image: chart"],
+            ".token-keyword": ["def", "pass"],
+            "p > strong": ["deep"],
+            "img, script": [],
+        }
+        for selector, texts in expected.items():
+            expect(reply.locator(selector)).to_have_text(texts)
+        self.sees("<script>alert(1)</script>")
+        self.sees(f"manual ({self.system.open_host})")
+
+        page.get_by_text("1 setup warning").click()
+        expect(page.locator(".notice")).to_contain_text(re.compile("Shell commands are off.*allow-commands = true"))
+        self.check_accessibility()
+        page.get_by_role("link", name="Changes").click()
+        expect(page.get_by_text("No changes")).to_be_visible()
+        expect(page.locator("main button:not([hidden])")).to_have_text(["Download the patch"])

@@ -75,22 +75,28 @@ class ShellTest(ConsoleTest):
         self.addCleanup(node.kill)
         page = self.new_page(url)
         page.goto(url)
-        expect(page).to_have_url(f"{url}/ui/#/playground")
+        expect(page).to_have_url(f"{url}/ui/#/home")
+        self.sees("Nothing has run yet")
         expect(page.locator(".account")).to_have_text("No authenticationAdmin")
         views = {
             "Inbox": "Nothing is waiting",
             "Sessions": "No sessions yet",
             "Tasks": "No tasks yet",
             "Agents": "No agents yet",
+            "Templates": "No templates yet",
+            "Tools": "--mcp-servers",
+            "Keys": "Authentication is off",
             "Cluster": "No session has used an engine yet",
             "Usage": "No other owners",
             "Playground": "Examples",
+            "Home": "Run an example",
         }
         for view, text in views.items():
             page.get_by_role("link", name=view, exact=True).click()
             self.sees(text)
             expect(page.get_by_role("alert")).to_have_count(0)
-        page.get_by_role("button", name="Keep state in a session").click()
+        page.get_by_role("link", name="Keep state in a session").click()
+        page.get_by_label("Code", exact=True).press("Control+Enter")
         self.sees("visits: 1")
 
         # Steps are cheapest on a single node. The lower limit lets a short task have more output than is streamed.

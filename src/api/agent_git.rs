@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::{Uri, header};
 use axum::response::{IntoResponse as _, Response};
 use common::caller::Caller;
@@ -13,6 +13,7 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::id_path::IdPath;
 use super::openapi::problems;
 use super::{Problem, input};
 
@@ -56,7 +57,7 @@ pub struct BundleQuery {
 pub async fn bundle(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Response, Problem> {
     let query: BundleQuery = input::query(&uri)?;
@@ -96,7 +97,7 @@ pub struct RefreshQuery {
 pub async fn refresh(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Json<RefreshedWorkspace>, Problem> {
     let query: RefreshQuery = input::query(&uri)?;

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, Uri, header};
 use axum::response::sse::{Event as SseEvent, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
@@ -18,6 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::agents::{LIST_LIMIT, ReadProblems};
+use super::id_path::IdPath;
 use super::openapi::problems;
 use super::{Problem, input};
 
@@ -75,7 +76,7 @@ pub struct EventsQuery {
 pub async fn events(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Sse<impl Stream<Item = Result<SseEvent, Infallible>> + use<>>, Problem> {
@@ -134,7 +135,7 @@ pub struct LogQuery {
 pub async fn log(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Json<AgentLog>, Problem> {
     let query: LogQuery = input::query(&uri)?;
@@ -168,7 +169,7 @@ pub struct DiffQuery {
 pub async fn diff(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Response, Problem> {
     let query: DiffQuery = input::query(&uri)?;
@@ -219,7 +220,7 @@ pub struct ReportQuery {
 pub async fn report(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
@@ -252,7 +253,7 @@ pub async fn report(
 pub async fn apply(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
 ) -> Result<Json<AppliedChanges>, Problem> {
     Ok(Json(state.agents.apply(&caller, &id).await?))
 }
@@ -272,7 +273,7 @@ pub async fn apply(
 pub async fn undo(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
 ) -> Result<Json<AppliedChanges>, Problem> {
     Ok(Json(state.agents.undo(&caller, &id).await?))
 }

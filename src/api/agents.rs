@@ -1,7 +1,7 @@
 //! Routes that start, inspect, message, fork, cancel and delete agents.
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
 use common::caller::Caller;
@@ -15,6 +15,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::executions::WaitQuery;
+use super::id_path::IdPath;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
 use super::{Problem, exec};
@@ -135,7 +136,7 @@ pub async fn list(
 pub async fn get(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Json<Agent>, Problem> {
     let query: WaitQuery = input::query(&uri)?;
@@ -162,7 +163,7 @@ pub async fn get(
 pub async fn send(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     headers: HeaderMap,
     JsonBody(mut message): JsonBody<AgentMessage>,
 ) -> Result<Json<Agent>, Problem> {
@@ -195,7 +196,7 @@ pub async fn send(
 pub async fn fork(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     headers: HeaderMap,
     JsonBody(mut fork): JsonBody<AgentFork>,
 ) -> Result<Response, Problem> {
@@ -218,7 +219,7 @@ pub async fn fork(
 pub async fn forks(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
 ) -> Result<Json<AgentForks>, Problem> {
     Ok(Json(state.agents.forks(&caller, &id).await?))
 }
@@ -238,7 +239,7 @@ pub async fn forks(
 pub async fn cancel(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
 ) -> Result<Json<Agent>, Problem> {
     Ok(Json(state.agents.cancel(&caller, &id).await?))
 }
@@ -257,7 +258,7 @@ pub async fn cancel(
 pub async fn delete(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
 ) -> Result<StatusCode, Problem> {
     state.agents.delete(&caller, &id).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -1,6 +1,6 @@
 //! Routes that list approvals and decide them.
 
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::Uri;
 use axum::{Extension, Json};
 use common::audit::AuditNote;
@@ -13,6 +13,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Problem;
+use super::id_path::IdPath;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
 use super::tasks::task_id;
@@ -101,7 +102,7 @@ pub async fn decide(
     State(state): State<Services>,
     caller: Caller,
     note: Option<Extension<AuditNote>>,
-    Path((task, approval)): Path<(String, String)>,
+    IdPath((task, approval)): IdPath<(String, String)>,
     JsonBody(body): JsonBody<DecisionBody>,
 ) -> Result<Json<DecidedBody>, Problem> {
     if let Some(note) = note {

@@ -24,6 +24,7 @@ mod files;
 mod forks;
 mod guard;
 mod health;
+mod id_path;
 mod input;
 mod inspection;
 mod keys;

@@ -14,6 +14,7 @@ use utoipa_axum::routes;
 
 use super::Problem;
 use super::exec::header_key;
+use super::id_path::IdPath;
 use super::input::{self, BufferedBody};
 use super::openapi::problems;
 use super::tasks::{created_response, task_id};
@@ -81,7 +82,7 @@ pub struct StepsQuery {
 pub async fn signal(
     State(state): State<Services>,
     caller: Caller,
-    Path((id, name)): Path<(String, String)>,
+    IdPath((id, name)): IdPath<(String, String)>,
     headers: HeaderMap,
     uri: Uri,
     BufferedBody(body): BufferedBody,
@@ -118,7 +119,7 @@ pub async fn signal(
 pub async fn steps(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Json<StepListBody>, Problem> {
     let (id, query) = (task_id(&id)?, input::query::<StepsQuery>(&uri)?);
@@ -156,7 +157,7 @@ pub struct TimelineQuery {
 pub async fn timeline(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Json<TimelineBody>, Problem> {
     let id = task_id(&id)?;
@@ -187,7 +188,7 @@ pub async fn timeline(
 pub async fn resume_step(
     State(state): State<Services>,
     caller: Caller,
-    Path((id, step)): Path<(String, String)>,
+    IdPath((id, step)): IdPath<(String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let step = step

@@ -138,7 +138,8 @@ pub async fn create(
     let sessions = sessions(&state)?;
     let made = match (&wanted.from, point) {
         (Some(ForkedFrom::Step { task, step }), None) => {
-            let id = super::tasks::task_id(task)?;
+            let task = super::id_path::full_task_id(&state, &caller, task).await?;
+            let id = super::tasks::task_id(&task)?;
             Ok(Box::pin(
                 state
                     .tasks

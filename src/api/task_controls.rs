@@ -1,7 +1,7 @@
 //! Routes that run a task again, and that pause, resume and trigger a schedule.
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use common::caller::Caller;
@@ -12,6 +12,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::exec::header_key;
+use super::id_path::IdPath;
 use super::openapi::problems;
 use super::tasks::{WriteProblems, created_response, task_id};
 use super::{Problem, input};
@@ -65,7 +66,7 @@ pub struct RerunQuery {
 pub async fn rerun(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
@@ -95,7 +96,7 @@ pub async fn rerun(
 pub async fn pause(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
 ) -> Result<Json<TaskBody>, Problem> {
     let id = task_id(&id)?;
     let task = state.tasks.set_paused(&caller, &id, true).await?;
@@ -121,7 +122,7 @@ pub async fn pause(
 pub async fn resume(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
 ) -> Result<Json<TaskBody>, Problem> {
     let id = task_id(&id)?;
     let task = state.tasks.set_paused(&caller, &id, false).await?;
@@ -150,7 +151,7 @@ pub async fn resume(
 pub async fn trigger(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let id = task_id(&id)?;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::response::sse::Event;
@@ -16,6 +16,7 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::id_path::IdPath;
 use super::live::{self, ReadPacer};
 use super::tasks::{ReadProblems, task_id};
 use super::{Problem, input};
@@ -66,7 +67,7 @@ pub struct EventsQuery {
 pub async fn task_events(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
@@ -17,6 +17,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::executions::{PageQuery, WaitQuery};
+use super::id_path::IdPath;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
 use super::{Problem, exec};
@@ -175,7 +176,10 @@ pub async fn list(
     caller: Caller,
     uri: Uri,
 ) -> Result<Json<TaskListBody>, Problem> {
-    let query: ListQuery = input::query(&uri)?;
+    let mut query: ListQuery = input::query(&uri)?;
+    if let Some(parent) = query.parent.take() {
+        query.parent = Some(super::id_path::full_task_id(&state, &caller, &parent).await?);
+    }
     if query
         .search
         .as_ref()
@@ -220,7 +224,7 @@ pub async fn list(
 pub async fn get(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Json<TaskBody>, Problem> {
     let id = task_id(&id)?;
@@ -245,7 +249,7 @@ pub async fn get(
 pub async fn log(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Json<OutputBody>, Problem> {
     let id = task_id(&id)?;
@@ -290,7 +294,7 @@ pub struct CancelQuery {
 pub async fn cancel(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     uri: Uri,
 ) -> Result<Json<TaskBody>, Problem> {
     let query: CancelQuery = input::query(&uri)?;
@@ -313,7 +317,7 @@ pub async fn cancel(
 pub async fn delete(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
 ) -> Result<StatusCode, Problem> {
     state.tasks.delete(&caller, &task_id(&id)?).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -334,7 +338,7 @@ pub async fn delete(
 pub async fn chown(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     JsonBody(to): JsonBody<HandOverBody>,
 ) -> Result<Json<TaskBody>, Problem> {
     caller.require(Role::Admin)?;

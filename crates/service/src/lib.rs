@@ -16,6 +16,7 @@ pub mod files;
 mod forwarding;
 mod gzip;
 pub mod history_packs;
+pub mod id_prefix;
 pub mod metrics;
 mod names;
 pub mod packages;

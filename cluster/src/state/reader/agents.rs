@@ -19,6 +19,20 @@ impl StateReader {
         self.record(table::agent(id)).await
     }
 
+    /// Lists agents in id order, starting after `after`.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
+    pub async fn agents(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Page<AgentRecord>, StoreError> {
+        self.page(Table::Agents.key(&[]), after.map(table::agent), limit)
+            .await
+    }
+
     /// Lists the agents of one owner or of all owners, newest first, starting after the given creation time and id.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ use super::run_options::RunOptionArgs;
 use super::server::DEFAULT_URL;
 use super::session_args::SessionArgs;
 use super::tag::TagArgs;
-use super::task::TaskArgs;
+use super::task_args::TaskArgs;
 use crate::wire::LanguageName;
 
 const EXAMPLES: &str = "\
@@ -32,6 +32,7 @@ Examples:
     MCP_V8_HTTP_PORT=8080 MCP_V8_TIMEOUT_SECS=5 mcp-v8
   Run code without a server:
     mcp-v8 exec '[3, 1, 2].sort()'
+    mcp-v8 repl
 
 Flags override environment variables, which override the --config file, which
 overrides the defaults. The file's keys are the flag names without the leading
@@ -72,6 +73,8 @@ pub enum Command {
     Serve(Box<ServeArgs>),
     /// Run code and print its output and result
     Exec(Box<ExecArgs>),
+    /// Run code interactively in a session, locally or on a server
+    Repl(Box<super::repl::ReplArgs>),
     /// Test the sandbox from inside, and report which layer blocks each forbidden operation
     Sandbox(SandboxArgs),
     /// Check the sandbox, the model and a project's programs, and print the settings that agents need
@@ -99,6 +102,8 @@ pub enum Command {
     Key(Box<KeyArgs>),
     /// Administer a cluster: its members, leader and state
     Admin(Box<AdminArgs>),
+    /// Print a completion script for a shell
+    Completions(super::completions::CompletionsArgs),
 }
 
 /// Arguments of `serve`.
@@ -166,9 +171,6 @@ pub struct ExecArgs {
     /// Set the language; auto uses the file extension, or else tries JavaScript and then TypeScript
     #[arg(long, value_enum, default_value_t = LanguageArg::Auto)]
     pub language: LanguageArg,
-    /// Let local code run programs in a sandbox, with node:child_process; --language bash implies this
-    #[arg(long, conflicts_with = "server")]
-    pub allow_commands: bool,
     /// Set the global `input` to this JSON, or to the JSON in @FILE
     #[arg(long, value_name = "JSON|@FILE")]
     pub input: Option<String>,
@@ -177,34 +179,8 @@ pub struct ExecArgs {
     pub idempotency_key: Option<String>,
     #[command(flatten)]
     pub options: RunOptionArgs,
-    /// Mount directories under `/mnt`: `NAME=DIR` is read-only, `NAME=DIR:rw` is writable
-    #[arg(
-        long,
-        value_name = "NAME=DIR",
-        value_delimiter = ',',
-        conflicts_with = "server"
-    )]
-    pub mount: Option<Vec<String>>,
-    /// Trust the CA certificates in this PEM file, in addition to the system's, for the code's requests and the package
-    /// registry
-    #[arg(long, value_name = "FILE", conflicts_with = "server")]
-    pub net_ca: Option<std::path::PathBuf>,
-    /// Allow the code to call the MCP servers in these JSON files, comma-separated
-    #[arg(
-        long,
-        value_name = "FILE",
-        value_delimiter = ',',
-        conflicts_with = "server"
-    )]
-    pub mcp_servers: Option<Vec<std::path::PathBuf>>,
     #[command(flatten)]
-    pub packages: super::package_args::PackageArgs,
-    /// Read the network, secret and package settings from this server configuration file
-    #[arg(long, value_name = "FILE", conflicts_with = "server")]
-    pub config: Option<std::path::PathBuf>,
-    /// Set how strictly the sandbox is enforced; ignored with --url
-    #[arg(long, value_enum, value_name = "MODE", default_value_t = SandboxMode::Auto)]
-    pub sandbox: SandboxMode,
+    pub local: super::local_args::LocalArgs,
     #[command(flatten)]
     pub script: super::script_args::ScriptArgs,
     #[command(flatten)]
@@ -243,7 +219,7 @@ pub enum LanguageArg {
     /// TypeScript
     #[value(name = "typescript", alias = "ts")]
     TypeScript,
-    /// A bash script, run in a sandbox
+    /// A bash script, run in a sandbox; implies --allow-commands
     Bash,
 }
 
@@ -316,4 +292,7 @@ pub struct HealthArgs {
     /// Check the server at this URL [default: the address of the server running on this machine]
     #[arg(long, value_name = "URL")]
     pub url: Option<String>,
+    /// Print the result as JSON
+    #[arg(long)]
+    pub json: bool,
 }

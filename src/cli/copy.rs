@@ -2,24 +2,21 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::io::{self, Seek as _, Write};
+use std::io::{self, IsTerminal as _, Seek as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use axum::body::Body;
-use axum::http::{Method, Response};
-use http_body_util::BodyExt as _;
+use axum::http::{Method, Response, StatusCode};
 use hyper::body::Incoming;
-use tokio::io::AsyncRead;
-use tokio_util::io::ReaderStream;
 
 use super::exec::report_refusal;
-use super::session::{path, percent_encode};
-use super::{Exit, http_client};
-use crate::wire::FILE_KIND;
+use super::server::Server;
+use super::session::{parse, path, percent_encode};
+use super::{Exit, http_client, progress};
+use crate::wire::{FILE_KIND, SessionBody};
 
 const AS_TAR: &str = "?format=tar";
-const CHUNK_BYTES: usize = 256 << 10;
 
 /// The source or destination of a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +64,8 @@ impl<E: Into<anyhow::Error>> From<E> for CopyError {
 }
 
 /// Copies `from` to `to`. Exactly one of them must be in a session.
-pub async fn copy(url: &str, from: &str, to: &str) -> anyhow::Result<Exit> {
+pub async fn copy(server: &Server, from: &str, to: &str) -> anyhow::Result<Exit> {
+    let url = server.url.as_str();
     let done = match (CopyLocation::parse(from), CopyLocation::parse(to)) {
         (
             CopyLocation::There { session, path },
@@ -80,7 +78,11 @@ pub async fn copy(url: &str, from: &str, to: &str) -> anyhow::Result<Exit> {
         _ => bail!("one of FROM and TO must be SESSION:PATH, and the other a local path or -"),
     };
     match done {
-        Ok(()) => Ok(Exit::Completed),
+        Ok(()) if to == "-" => Ok(Exit::Completed),
+        Ok(()) => server.print(
+            &serde_json::json!({ "from": from, "to": to }),
+            |_, _| Ok(()),
+        ),
         Err(CopyError::Refused(exit)) => Ok(exit),
         Err(CopyError::Failed(error)) => Err(error),
     }
@@ -119,13 +121,7 @@ impl SessionCopy<'_> {
         }
     }
 
-    async fn put(
-        &self,
-        file: &str,
-        query: &str,
-        bytes: impl AsyncRead + Send + 'static,
-    ) -> Result<(), CopyError> {
-        let body = Body::from_stream(ReaderStream::with_capacity(bytes, CHUNK_BYTES));
+    async fn put(&self, file: &str, query: &str, body: Body) -> Result<(), CopyError> {
         let reply = self.request(Method::PUT, file, query, Some(body)).await?;
         self.success_body(reply).await.map(drop)
     }
@@ -143,7 +139,9 @@ impl SessionCopy<'_> {
             .await?;
         let name = file.rsplit('/').next().unwrap_or_default();
         match to {
-            CopyLocation::Stream => Ok(write(body, io::stdout()).await?),
+            CopyLocation::Stream => {
+                Ok(progress::download(body, io::stdout(), !io::stdout().is_terminal()).await?)
+            }
             CopyLocation::Here(to) if is_directory => {
                 let to = match to.is_dir() && !only_contents && !name.is_empty() {
                     true => to.join(name),
@@ -151,14 +149,14 @@ impl SessionCopy<'_> {
                 };
                 make_directory(&to)?;
                 let archive = tempfile::tempfile_in(&to)?;
-                write(body, &archive).await?;
+                progress::download(body, &archive, true).await?;
                 Ok(unpack(archive, &to)?)
             }
             CopyLocation::Here(to) => {
                 let to = destination_path(to, OsStr::new(name))?;
                 let made =
                     File::create(&to).with_context(|| format!("can't write {}", to.display()))?;
-                Ok(write(body, made).await?)
+                Ok(progress::download(body, made, true).await?)
             }
             CopyLocation::There { .. } => unreachable!("the destination is local"),
         }
@@ -166,7 +164,9 @@ impl SessionCopy<'_> {
 
     async fn upload(&self, from: CopyLocation, file: &str) -> Result<(), CopyError> {
         let CopyLocation::Here(from) = from else {
-            return self.put(file, "", tokio::io::stdin()).await;
+            return self
+                .put(file, "", progress::upload(tokio::io::stdin(), None))
+                .await;
         };
         let only_contents = from.as_os_str().as_encoded_bytes().ends_with(b"/.");
         let kind = fs::metadata(&from);
@@ -175,6 +175,7 @@ impl SessionCopy<'_> {
             Some(name) if !only_contents => utf8_name(name)?,
             _ => "",
         };
+        let file = self.compatible_destination(file).await?;
         let into_directory = matches!(file, "" | "." | "/tmp")
             || file.ends_with('/')
             || self.is_directory(file).await?;
@@ -190,7 +191,29 @@ impl SessionCopy<'_> {
             false => ("", File::open(&from)),
         };
         let bytes = bytes.with_context(|| format!("can't read {}", from.display()))?;
-        self.put(&to, query, tokio::fs::File::from_std(bytes)).await
+        let size = bytes.metadata()?.len();
+        let body = progress::upload(tokio::fs::File::from_std(bytes), Some(size));
+        self.put(&to, query, body).await
+    }
+
+    /// Release 0.3.0 refused absolute destinations outside the workspace, except that it took those with a trailing
+    /// slash as relative. That form means `/tmp` only in a session with `persist_tmp`, which 0.3.0 did not have.
+    async fn compatible_destination<'a>(&self, file: &'a str) -> Result<&'a str, CopyError> {
+        if !file.starts_with("/tmp/") || !file.ends_with('/') {
+            return Ok(file);
+        }
+        let reply = http_client::call(self.url, &path(&self.session, ""), None).await?;
+        if reply.status.is_success() {
+            if parse::<SessionBody>(&reply)?.persist_tmp == Some(true) {
+                return Ok(file);
+            }
+        } else if reply.status != StatusCode::NOT_FOUND {
+            return Err(CopyError::Refused(report_refusal(&reply)?));
+        }
+        eprintln!(
+            "mcp-v8: copying into /workspace{file}; to copy into {file}, name the destination without a trailing slash"
+        );
+        Ok(file.trim_start_matches('/'))
     }
 
     /// Whether `file` is a directory in the workspace. Returns false if the path or the session does not exist.
@@ -243,14 +266,6 @@ fn destination_path(to: PathBuf, name: &OsStr) -> anyhow::Result<PathBuf> {
     let is_directory = to.as_os_str().as_encoded_bytes().ends_with(b"/");
     ensure!(!is_directory, "directory {} does not exist", to.display());
     Ok(to)
-}
-
-async fn write(mut body: Incoming, mut to: impl Write) -> anyhow::Result<()> {
-    while let Some(frame) = body.frame().await {
-        let frame = frame.context("the download from the server was interrupted")?;
-        to.write_all(&frame.into_data().unwrap_or_default())?;
-    }
-    Ok(to.flush()?)
 }
 
 fn make_directory(path: &Path) -> anyhow::Result<()> {

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use axum::body::Body;
+use axum::http::Method;
 use bytes::Bytes;
 use commands::Sandbox;
 use common::caller::Caller;
-use common::config::{Config, Machine, Settings};
+use common::config::{Config, RunOptions};
 use common::hint::Reader;
 use egress::Egress;
 use futures::StreamExt as _;
@@ -16,13 +18,15 @@ use mcp_client::McpServers;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use service::packages::Packages;
-use service::run::{Allowlists, Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
+use service::run::{Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
 use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
 
 use super::args::{ExecArgs, LanguageArg};
+use super::excerpt::RunSource;
 use super::project::Project;
 use super::report::Report;
+use super::run_stream::{ACCEPT_EVENTS, RunPrinter, print_gap};
 use super::source::{self, Source};
 use super::{Exit, http_client};
 use crate::wire::{ExecutionBody, ExecutionRequestBody};
@@ -46,10 +50,24 @@ pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
     for warning in &project.warnings {
         eprintln!("mcp-v8: {warning}");
     }
-    match &args.url {
-        Some(url) => remote(url, &args, project, input, script).await,
-        None => local(&args, project, input, script).await,
-    }
+    let source = RunSource {
+        code: (!project.is_module).then(|| project.source.code.clone()),
+        files: project.files.clone(),
+        has_earlier_runs: args.session.is_some() || args.heap.is_some() || args.template.is_some(),
+    };
+    let json = match &args.url {
+        Some(url) => remote(url, &args, project, input, script).await?,
+        None => {
+            let mut options = args.options.to_options();
+            let is_bash = project.source.language == LanguageArg::Bash;
+            let config = match args.local.to_config(&mut options, is_bash) {
+                Ok(config) => config,
+                Err(error) => return Ok(usage_error(&error)),
+            };
+            Box::pin(local(&args, config, options, project, input, script)).await?
+        }
+    };
+    print_end(&json, args.json, &source)
 }
 
 fn collect_project(args: &ExecArgs) -> anyhow::Result<Project> {
@@ -74,52 +92,15 @@ pub(super) fn usage_error(reason: &dyn std::fmt::Display) -> Exit {
     Exit::Usage
 }
 
-/// Runs the code in local worker processes and streams its console output.
+/// Runs the code in local worker processes and streams its console output. Returns the execution as JSON.
 async fn local(
     args: &ExecArgs,
-    Project {
-        source,
-        files,
-        is_module,
-        ..
-    }: Project,
+    config: Config,
+    run_options: RunOptions,
+    Project { source, files, .. }: Project,
     input: Option<Arc<RawValue>>,
     script: Option<Arc<ScriptOptions>>,
-) -> anyhow::Result<Exit> {
-    let mut run_options = args.options.to_options();
-    // Without a server, the flag grants access instead of narrowing it.
-    let allow_net = run_options.allow_net.take();
-    if let Err(error) = Allowlists::check_tools(run_options.allow_tools.as_deref()) {
-        return Ok(usage_error(&format!("--allow-tools: {error}")));
-    }
-    let file = match args.config.as_deref().map(Settings::from_file).transpose() {
-        Ok(file) => file.unwrap_or_default(),
-        Err(error) => return Ok(usage_error(&error)),
-    };
-    let settings = Settings {
-        runs_max: Some(1),
-        runs_ready: Some(1),
-        sandbox: Some(args.sandbox),
-        mount: args.mount.clone(),
-        allow_commands: Some(args.allow_commands || source.language == LanguageArg::Bash),
-        commands: file.commands.clone(),
-        net_ca: args.net_ca.clone(),
-        mcp_servers: args.mcp_servers.clone(),
-        allow_packages: args.packages.allow_packages.clone(),
-        npm_registry: args.packages.npm_registry.clone(),
-        npmrc: args.packages.npmrc.clone(),
-        npm_hosts: args.packages.npm_hosts.clone(),
-        ..Settings::allowing(run_options.limits)
-    };
-    let settings = settings.or(file.network_settings_only(allow_net));
-    let config = match Config::new(settings, &Machine::read()) {
-        Ok(config) => config,
-        Err(error) => return Ok(usage_error(&error)),
-    };
-    let package_warnings = config.packages.iter().flat_map(|it| &it.warnings);
-    for warning in package_warnings.chain(&config.tools.warnings) {
-        eprintln!("mcp-v8: {warning}");
-    }
+) -> anyhow::Result<Bytes> {
     let options = Options::new(config.run.runs_ready, config.sandbox);
     let engine = Engine::embedded(embedded_engine::built()).context("cannot load the engine")?;
     let workers = Workers::start(engine, options)
@@ -178,11 +159,7 @@ async fn local(
                 dropped,
                 dropped_bytes,
                 ..
-            }) => {
-                eprintln!(
-                    "mcp-v8: dropped {dropped} lines ({dropped_bytes} bytes) that arrived too fast to print"
-                );
-            }
+            }) => print_gap(dropped, dropped_bytes),
             None => bail!("the event stream closed before the execution finished"),
         }
     };
@@ -192,8 +169,7 @@ async fn local(
     if let Some(commands) = runs.commands() {
         commands.delete_checkouts().await;
     }
-    let json = serde_json::to_vec(&ExecutionBody::from(*execution))?;
-    print_end(&json, args.json, Report::parse(&json)?, is_module)
+    Ok(serde_json::to_vec(&ExecutionBody::from(*execution))?.into())
 }
 
 /// Prints the standard error of each MCP server that failed, which no admin command can show after a local run.
@@ -205,19 +181,14 @@ fn print_server_failures(servers: &McpServers) {
     }
 }
 
-/// Runs the code on a server, which cancels the execution if this process disconnects.
+/// Like [`local`], but on a server, which cancels the execution if this process disconnects.
 async fn remote(
     url: &str,
     args: &ExecArgs,
-    Project {
-        source,
-        files,
-        is_module,
-        ..
-    }: Project,
+    Project { source, files, .. }: Project,
     input: Option<Arc<RawValue>>,
     script: Option<Arc<ScriptOptions>>,
-) -> anyhow::Result<Exit> {
+) -> anyhow::Result<Bytes> {
     let script = Arc::unwrap_or_clone(script.unwrap_or_default());
     let request = ExecutionRequestBody {
         stdin: script.stdin,
@@ -234,16 +205,18 @@ async fn remote(
         idempotency_key: args.idempotency_key.clone(),
         ..args.options.to_options().into()
     };
-    let body = Bytes::from(serde_json::to_vec(&request)?);
-    let reply = http_client::call(url, "/api/exec", Some(body)).await?;
-    if !reply.status.is_success() {
-        return report_refusal(&reply);
-    }
-    let report = Report::parse(&reply.body)?;
-    if !args.json && !args.script.separate_output {
-        report.print_output(&mut io::stdout().lock())?;
-    }
-    print_end(&reply.body, args.json, report, is_module)
+    let body = Some((
+        "application/json",
+        Body::from(serde_json::to_vec(&request)?),
+    ));
+    let prints_output = !args.json && !args.script.separate_output;
+    let accept = prints_output.then_some(ACCEPT_EVENTS);
+    let response =
+        http_client::open_with_headers(url, Method::POST, "/api/exec", body, accept.as_slice())
+            .await?;
+    RunPrinter::new(prints_output)
+        .read(response.map(Body::new))
+        .await
 }
 
 /// The fields of a problem document that the CLI displays.
@@ -277,15 +250,15 @@ pub(super) fn report_refusal(reply: &http_client::Reply) -> anyhow::Result<Exit>
     Ok(Exit::CouldNotRun)
 }
 
-fn print_end(
-    json: &[u8],
-    as_json: bool,
-    mut report: Report,
-    is_module: bool,
-) -> anyhow::Result<Exit> {
-    if is_module {
-        report.clear_error_position();
-    }
+/// Prints an error that is a server's refusal, and returns any other error.
+pub(super) fn report_if_refused(error: anyhow::Error) -> anyhow::Result<Exit> {
+    report_refusal(&error.downcast::<http_client::Refused>()?.0)
+}
+
+/// Prints the result or the error of the finished execution in `json`.
+pub(super) fn print_end(json: &[u8], as_json: bool, source: &RunSource) -> anyhow::Result<Exit> {
+    let mut report = Report::parse(json)?;
+    report.locate_error(source);
     let mut out = io::stdout().lock();
     if as_json {
         out.write_all(json)?;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::{CommandFactory as _, FromArgMatches as _};
 use common::config::Settings;
+use serde_json::{Value, json};
 
 use super::args::{Cli, Command, HealthArgs, ServeArgs};
 use super::{Exit, environment, http_client};
@@ -26,11 +27,8 @@ pub async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
         None => match local_server_url()? {
             Some(url) => url,
             None => {
-                writeln!(
-                    io::stdout(),
-                    "the local server serves MCP over stdio and has no HTTP port to check"
-                )?;
-                return Ok(Exit::Completed);
+                let detail = "the local server serves MCP over stdio and has no HTTP port to check";
+                return print_readiness(true, detail, args.json);
             }
         },
     };
@@ -44,8 +42,18 @@ pub async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
     };
     let reply = reply?;
     let body = String::from_utf8_lossy(&reply.body);
-    writeln!(io::stdout(), "{}", body.trim_end())?;
-    Ok(if reply.status.is_success() {
+    print_readiness(reply.status.is_success(), body.trim_end(), args.json)
+}
+
+fn print_readiness(is_ready: bool, detail: &str, as_json: bool) -> anyhow::Result<Exit> {
+    if as_json {
+        let detail = serde_json::from_str::<Value>(detail).unwrap_or_else(|_| detail.into());
+        let report = json!({ "ready": is_ready, "detail": detail });
+        writeln!(io::stdout(), "{report}")?;
+    } else {
+        writeln!(io::stdout(), "{detail}")?;
+    }
+    Ok(if is_ready {
         Exit::Completed
     } else {
         Exit::Failed

@@ -80,6 +80,32 @@ pub struct Reply {
     pub body: Bytes,
 }
 
+/// The server responded with an error.
+#[derive(Debug, thiserror::Error)]
+#[error("the server refused the request with status {}", .0.status)]
+pub struct Refused(pub Reply);
+
+/// The response ended early or did not arrive in time.
+#[derive(Debug, thiserror::Error)]
+#[error("no complete response from the server: the request may or may not have taken effect")]
+pub struct ConnectionLost;
+
+/// Buffers a response. An error response becomes [`Refused`], and an incomplete one [`ConnectionLost`].
+pub async fn read_accepted(response: Response<Body>) -> anyhow::Result<Reply> {
+    let (parts, body) = response.into_parts();
+    let body = axum::body::to_bytes(body, REPLY_BYTES_MAX).await;
+    let reply = Reply {
+        status: parts.status,
+        headers: parts.headers,
+        body: body.map_err(|_| ConnectionLost)?,
+    };
+    if reply.status.is_success() {
+        Ok(reply)
+    } else {
+        Err(Refused(reply).into())
+    }
+}
+
 /// Sends a POST with `json` to `path` on the server at `base`, or a GET if `json` is `None`.
 pub async fn call(base: &str, path: &str, json: Option<Bytes>) -> Result<Reply, Error> {
     match json {
@@ -142,7 +168,7 @@ async fn client() -> Result<&'static HttpClient, CaFileError> {
 }
 
 /// The URI of `path` on the server at `base`.
-fn resolve(base: &str, path: &str) -> Result<Uri, Error> {
+pub fn resolve(base: &str, path: &str) -> Result<Uri, Error> {
     let parse = |url: String| {
         url.parse::<Uri>()
             .map_err(|source| Error::Url { url, source })
@@ -174,6 +200,17 @@ pub async fn open(
     path: &str,
     body: Option<(&str, Body)>,
 ) -> Result<Response<Incoming>, Error> {
+    open_with_headers(base, method, path, body, &[]).await
+}
+
+/// Like [`open`], with additional request headers.
+pub async fn open_with_headers(
+    base: &str,
+    method: Method,
+    path: &str,
+    body: Option<(&str, Body)>,
+    headers: &[(&str, &str)],
+) -> Result<Response<Incoming>, Error> {
     let uri = resolve(base, &with_owner_query(path))?;
     let authority = uri.authority().map(ToString::to_string).unwrap_or_default();
     let exchange = |source| Error::Exchange {
@@ -181,6 +218,9 @@ pub async fn open(
         source,
     };
     let mut request = Request::builder().method(method).uri(uri);
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
     let (kind, body) = body.unzip();
     if let Some(kind) = kind {
         request = request.header(CONTENT_TYPE, kind);

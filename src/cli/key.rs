@@ -110,7 +110,7 @@ pub async fn key(args: KeyArgs) -> anyhow::Result<Exit> {
 
 async fn run(args: KeyArgs) -> Result<Exit, AdminError> {
     let connection = Connection::new(&args.connection)?;
-    let form = args.connection.output;
+    let form = args.connection.format();
     match args.command {
         KeyCommand::Create {
             name,

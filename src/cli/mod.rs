@@ -4,21 +4,29 @@ mod admin;
 mod agent;
 mod approvals;
 mod args;
+mod completions;
 mod copy;
 mod doctor;
 mod engine;
 mod environment;
+mod event_stream;
+mod excerpt;
 mod exec;
 mod exit;
 mod health;
 mod http_client;
 mod image;
 mod key;
+mod lists;
+mod local_args;
 mod migrate;
 mod package_args;
+mod progress;
 mod project;
+mod repl;
 mod report;
 mod run_options;
+mod run_stream;
 mod sandbox;
 mod sandbox_commands;
 mod script_args;
@@ -28,8 +36,11 @@ mod session_args;
 mod short_help;
 mod source;
 mod stdin_probe;
+mod table;
 mod tag;
 mod task;
+mod task_args;
+mod task_follow;
 mod task_text;
 mod task_timeline;
 mod template;
@@ -71,6 +82,8 @@ pub fn main() -> ExitCode {
             serve(*args, environment::port_is_from_generic_variable(found))
         }
         Command::Exec(args) => run(exec::exec(*args)),
+        Command::Repl(args) => run(repl::repl(*args)),
+        Command::Completions(args) => run(async { completions::completions(&args) }),
         Command::Sandbox(args) => run(sandbox::sandbox(args)),
         Command::Doctor(args) => match config(args.serve) {
             Ok(config) => run(doctor::doctor(config.into(), args.options)),
@@ -171,7 +184,8 @@ fn run(command: impl Future<Output = anyhow::Result<Exit>>) -> ExitCode {
     block_on(async {
         let log = telemetry::start(LogFormat::Text, "error", None);
         log.expect("logging without trace export cannot fail to start");
-        command.await.unwrap_or_else(|error| {
+        let outcome = command.await.or_else(exec::report_if_refused);
+        outcome.unwrap_or_else(|error| {
             if exit::is_stdout_closed(error.as_ref()) {
                 return Exit::Unread;
             }

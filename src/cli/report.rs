@@ -8,6 +8,7 @@ use serde::Deserialize;
 use service::workspace::FileContents;
 
 use super::Exit;
+use super::excerpt::RunSource;
 
 /// The fields of an execution that are printed.
 #[derive(Debug, Deserialize)]
@@ -33,6 +34,8 @@ struct ErrorReport {
     line: Option<u32>,
     column: Option<u32>,
     hint: Option<String>,
+    #[serde(skip)]
+    excerpt: Option<String>,
 }
 
 impl Report {
@@ -41,10 +44,12 @@ impl Report {
         serde_json::from_slice(json).context("the response is not a valid execution record")
     }
 
-    /// Drops the error's position. For a module, the position refers to the generated code that imports it, and the
-    /// error already names the file.
-    pub fn clear_error_position(&mut self) {
-        if let Some(error) = &mut self.error {
+    /// Adds the source line to the error.
+    pub fn locate_error(&mut self, source: &RunSource) {
+        let Some(error) = &mut self.error else { return };
+        error.excerpt = source.excerpt(error.stack.as_deref(), error.line.zip(error.column));
+        // For a module, the position refers to the generated code that imports it, and the error names the file.
+        if source.code.is_none() {
             error.line = None;
         }
     }
@@ -61,10 +66,11 @@ impl Report {
         }
     }
 
-    /// Prints the retained console output.
-    pub fn print_output(&self, out: &mut impl Write) -> std::io::Result<()> {
-        out.write_all(self.output.as_bytes())?;
-        if !self.output.is_empty() && !self.output.ends_with('\n') {
+    /// Prints the retained console output, from byte `start` on.
+    pub fn print_output(&self, start: usize, out: &mut impl Write) -> std::io::Result<()> {
+        let output = self.output.as_bytes().get(start..).unwrap_or_default();
+        out.write_all(output)?;
+        if !output.is_empty() && !output.ends_with(b"\n") {
             writeln!(out)?;
         }
         Ok(())
@@ -103,6 +109,9 @@ impl ErrorReport {
             Some(stack) => writeln!(err, "{}: {}\n{stack}", self.name, self.message)?,
             None => writeln!(err, "{}: {}", self.name, self.message)?,
         }
+        if let Some(excerpt) = &self.excerpt {
+            writeln!(err, "{excerpt}")?;
+        }
         match (self.line, self.column) {
             (Some(line), Some(column)) => {
                 writeln!(err, "({} at line {line}, column {column})", self.code)?;
@@ -123,7 +132,7 @@ mod tests {
     fn printed(json: &str) -> (Exit, String, String) {
         let report = Report::parse(json.as_bytes()).unwrap();
         let (mut out, mut err) = (Vec::new(), Vec::new());
-        report.print_output(&mut out).unwrap();
+        report.print_output(0, &mut out).unwrap();
         report.print_end(&mut out, &mut err).unwrap();
         (
             report.exit().unwrap(),

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::exec::report_refusal;
 use super::session::{parse, percent_encode};
+use super::table::{Table, terminal_width};
 use super::{Exit, http_client};
 
 /// The server that client commands connect to unless they are given another.
@@ -65,6 +66,24 @@ impl Server {
         let url = self.url.trim_end_matches('/');
         let scheme = if url.contains("://") { "" } else { "http://" };
         format!("{scheme}{url}/ui/#/{view}")
+    }
+
+    /// Like [`Self::print`], but a terminal gets `table` instead of `text`, which scripts read.
+    pub fn print_list<T: Serialize>(
+        &self,
+        value: &T,
+        table: impl FnOnce() -> Table,
+        text: impl FnOnce(&T, &mut dyn io::Write) -> io::Result<()>,
+    ) -> anyhow::Result<Exit> {
+        self.print(value, |value, out| match terminal_width(io::stdout()) {
+            Some(width) => writeln!(out, "{}", table().render(width)),
+            None => text(value, out),
+        })
+    }
+
+    /// Confirms a deletion with `--json`, and otherwise prints nothing.
+    pub fn print_deleted(&self, name: &str) -> anyhow::Result<Exit> {
+        self.print(&serde_json::json!({ "deleted": name }), |_, _| Ok(()))
     }
 
     /// Prints a response as JSON with `--json`, and otherwise renders it with `text`.

@@ -10,14 +10,15 @@ use axum::http::Method;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 
-use super::Exit;
 use super::copy::copy;
 use super::exec::report_refusal;
 use super::http_client::{self, Reply};
 use super::migrate::migrate;
 use super::server::Server;
 use super::session_args::{PointArgs, SessionArgs, SessionCommand};
+use super::{Exit, lists, progress};
 use crate::wire::{
     CommitListBody, CreateSessionBody, HandOverBody, LEFT_HEAP, LeftHeapBody, ReflogBody,
     RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody, SessionListBody, runs,
@@ -123,28 +124,22 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
                 .headers
                 .get(LEFT_HEAP)
                 .and_then(|left| left.to_str().ok());
-            if let (Some(left), false) = (left, client.server.json) {
-                writeln!(io::stdout(), "{}", restore_hint(left))?;
-            }
-            Ok(Exit::Completed)
+            let deleted = json!({ "deleted": session, "left": left });
+            client.server.print(&deleted, |_, out| match left {
+                Some(left) => writeln!(out, "{}", restore_hint(left)),
+                None => Ok(()),
+            })
         }
         SessionCommand::Export {
             session,
             file,
             engine,
         } => client.export(&session, &file, engine).await,
-        SessionCommand::Cp { from, to } => copy(&client.server.url, &from, &to).await,
+        SessionCommand::Cp { from, to } => copy(&client.server, &from, &to).await,
         SessionCommand::Migrate { session, force } => {
             migrate(&client.server.url, &session, force, client.server.json).await
         }
-        SessionCommand::Import { file, session } => {
-            let bytes = std::fs::read(&file);
-            let bytes = bytes.with_context(|| format!("can't read {}", file.display()))?;
-            let body = Some(("application/octet-stream", Bytes::from(bytes)));
-            client
-                .show(Method::POST, &path(&session, "/import"), body)
-                .await
-        }
+        SessionCommand::Import { file, session } => client.import(&session, &file).await,
     }
 }
 
@@ -170,7 +165,8 @@ impl Sessions {
         if let Some(refused) = self.server.pages(&path, take).await? {
             return Ok(refused);
         }
-        self.server.print(&all, |all, out| {
+        let table = || lists::sessions(&all.sessions);
+        self.server.print_list(&all, table, |all, out| {
             for session in &all.sessions {
                 write_session(session, out)?;
             }
@@ -187,33 +183,34 @@ impl Sessions {
         if !reply.status.is_success() {
             return report_refusal(&reply);
         }
-        self.server
-            .print(&parse::<CommitListBody>(&reply)?, |log, out| {
-                for commit in &log.commits {
-                    let code: String = commit.code.chars().take(CODE_SHOWN).collect();
-                    let summary = match (&commit.error, &commit.result_text) {
-                        (Some(error), _) => format!("{}: {}", error.name, error.message),
-                        (None, Some(text)) => text.to_string(),
-                        (None, None) => String::new(),
-                    };
-                    let summary: String = summary.chars().take(CODE_SHOWN).collect();
-                    writeln!(
-                        out,
-                        "{:>6}  {}  {}  {:?}  {summary:?}",
-                        commit.number,
-                        commit.heap,
-                        commit.status.as_str(),
-                        code
-                    )?;
-                    for line in commit.output.lines().take(OUTPUT_LINES_SHOWN) {
-                        // Untrusted code wrote this output, so strip terminal control characters.
-                        let line = line.chars().filter(|it| !it.is_control());
-                        let line: String = line.take(LINE_SHOWN).collect();
-                        writeln!(out, "        | {line}")?;
-                    }
+        let log: CommitListBody = parse(&reply)?;
+        let table = || lists::commits(&log.commits);
+        self.server.print_list(&log, table, |log, out| {
+            for commit in &log.commits {
+                let code: String = commit.code.chars().take(CODE_SHOWN).collect();
+                let summary = match (&commit.error, &commit.result_text) {
+                    (Some(error), _) => format!("{}: {}", error.name, error.message),
+                    (None, Some(text)) => text.to_string(),
+                    (None, None) => String::new(),
+                };
+                let summary: String = summary.chars().take(CODE_SHOWN).collect();
+                writeln!(
+                    out,
+                    "{:>6}  {}  {}  {:?}  {summary:?}",
+                    commit.number,
+                    commit.heap,
+                    commit.status.as_str(),
+                    code
+                )?;
+                for line in commit.output.lines().take(OUTPUT_LINES_SHOWN) {
+                    // Untrusted code wrote this output, so strip terminal control characters.
+                    let line = line.chars().filter(|it| !it.is_control());
+                    let line: String = line.take(LINE_SHOWN).collect();
+                    writeln!(out, "        | {line}")?;
                 }
-                Ok(())
-            })
+            }
+            Ok(())
+        })
     }
 
     async fn reflog(&self, session: &str, limit: usize) -> anyhow::Result<Exit> {
@@ -222,14 +219,15 @@ impl Sessions {
         if !reply.status.is_success() {
             return report_refusal(&reply);
         }
-        self.server
-            .print(&parse::<ReflogBody>(&reply)?, |reflog, out| {
-                reflog.left.iter().try_for_each(|left| {
-                    let LeftHeapBody { heap, commits, .. } = left;
-                    let by = left.by.as_str();
-                    writeln!(out, "{}  {heap}  {}  {by}", left.left_at, runs(*commits))
-                })
+        let reflog: ReflogBody = parse(&reply)?;
+        let table = || lists::reflog(&reflog.left);
+        self.server.print_list(&reflog, table, |reflog, out| {
+            reflog.left.iter().try_for_each(|left| {
+                let LeftHeapBody { heap, commits, .. } = left;
+                let by = left.by.as_str();
+                writeln!(out, "{}  {heap}  {}  {by}", left.left_at, runs(*commits))
             })
+        })
     }
 
     async fn diff(
@@ -281,26 +279,45 @@ impl Sessions {
             .print(&parse::<SessionBody>(&reply)?, write_session_details)
     }
 
+    async fn import(&self, session: &str, file: &Path) -> anyhow::Result<Exit> {
+        let bytes =
+            std::fs::read(file).with_context(|| format!("can't read {}", file.display()))?;
+        let size = bytes.len() as u64;
+        let length = size.to_string();
+        let headers = [("content-length", length.as_str())];
+        let body = progress::upload(io::Cursor::new(bytes), Some(size));
+        let body = Some(("application/octet-stream", body));
+        let path = path(session, "/import");
+        let response =
+            http_client::open_with_headers(&self.server.url, Method::POST, &path, body, &headers)
+                .await?;
+        let reply = http_client::read_accepted(response.map(axum::body::Body::new)).await?;
+        self.server
+            .print(&parse::<SessionBody>(&reply)?, write_session_details)
+    }
+
     async fn export(&self, session: &str, file: &Path, engine: bool) -> anyhow::Result<Exit> {
         let path = path(session, &format!("/export?engine={engine}"));
-        let reply = http_client::call(&self.server.url, &path, None).await?;
-        if !reply.status.is_success() {
-            return report_refusal(&reply);
+        let response = http_client::open(&self.server.url, Method::GET, &path, None).await?;
+        if !response.status().is_success() {
+            return report_refusal(&http_client::read_reply(&self.server.url, response).await?);
         }
+        // The file is created afterwards, so that an interrupted download leaves none.
+        let mut bytes: Vec<u8> = Vec::new();
+        progress::download(response.into_body(), &mut bytes, true).await?;
         let made = File::options()
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(file);
         let written = made.and_then(|mut made| {
-            made.write_all(&reply.body)?;
+            made.write_all(&bytes)?;
             made.sync_all()
         });
         written.with_context(|| format!("can't write {}", file.display()))?;
-        if !self.server.json {
-            writeln!(io::stdout(), "{} bytes", reply.body.len())?;
-        }
-        Ok(Exit::Completed)
+        let exported = json!({ "file": file.to_string_lossy(), "bytes": bytes.len() });
+        self.server
+            .print(&exported, |_, out| writeln!(out, "{} bytes", bytes.len()))
     }
 }
 

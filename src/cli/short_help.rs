@@ -23,13 +23,20 @@ const COMMON_FLAGS: &[&str] = &[
     "memory-mb",
     "mount",
     "allow-net",
+    "allow-commands",
+    "mcp-servers",
     "allow-packages",
     "npm-registry",
     "log-format",
 ];
 
-const FOOTER: &str =
-    "These are the most common flags. Run `mcp-v8 --help` for all flags and examples.";
+const FOOTER: &str = "\
+Examples:
+  mcp-v8 --http-port 8080    Serve HTTP, MCP and the web console
+  mcp-v8 exec '1 + 2'        Run code without a server
+  mcp-v8 repl                Run code interactively
+
+These are the most common flags. Run `mcp-v8 --help` for all flags and examples.";
 
 /// Shortens the `-h` output of `command` and of its `serve` subcommand.
 pub fn shorten(command: Command) -> Command {

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use super::exec::{report_refusal, usage_error};
 use super::server::Server;
 use super::session::{parse, percent_encode};
-use super::{Exit, http_client, source};
+use super::{Exit, http_client, lists, source};
 use crate::wire::{HandOverBody, PutTagBody, TagBody, TagListBody, TagVersionBody};
 
 /// Number of tags requested per page.
@@ -143,7 +143,8 @@ async fn list(server: &Server, prefix: &str, heap: Option<&str>) -> anyhow::Resu
     if let Some(refused) = server.pages(&path, take).await? {
         return Ok(refused);
     }
-    server.print(&all, |all, out| {
+    let table = || lists::tags(&all.tags);
+    server.print_list(&all, table, |all, out| {
         let mut tags = all.tags.iter();
         tags.try_for_each(|tag| write_tag(tag, out))
     })

@@ -1,9 +1,11 @@
 //! Formats tasks and their steps as human-readable text.
 
-use std::io;
+use std::io::{self, IsTerminal as _};
 
 use service::tasks::TaskStatus;
 
+use super::excerpt::RunSource;
+use super::lists::task_status;
 use crate::wire::{StepListBody, TaskBody, summary};
 
 pub fn write_line(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()> {
@@ -36,7 +38,13 @@ pub fn write_details(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()>
     if let Some(name) = &task.name {
         writeln!(out, "name      {}", one_line(name))?;
     }
-    writeln!(out, "status    {}", task.status.as_str())?;
+    let is_terminal = io::stdout().is_terminal();
+    let status = if is_terminal {
+        task_status(task)
+    } else {
+        task.status.as_str()
+    };
+    writeln!(out, "status    {status}")?;
     if let Some(cron) = &task.cron {
         let zone = task.time_zone.as_deref().unwrap_or("UTC");
         let next = match task.status {
@@ -127,6 +135,15 @@ pub fn write_details(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()>
                 "error     {}: {} ({})",
                 error.name, error.message, error.code
             )?;
+            let source = RunSource {
+                code: task.code.clone(),
+                has_earlier_runs: task.session.is_some(),
+                ..RunSource::default()
+            };
+            let excerpt = source.excerpt(error.stack.as_deref(), error.line.zip(error.column));
+            for line in excerpt.filter(|_| is_terminal).unwrap_or_default().lines() {
+                writeln!(out, "         {line}")?;
+            }
         }
         if let Some(result) = &report.result_text {
             writeln!(out, "result    {result}")?;

@@ -5,13 +5,16 @@ use std::io;
 use service::run::program::timeline::TimelineEventKind;
 
 use super::exec::report_refusal;
+use super::lists::age;
 use super::server::Server;
 use super::session::{parse, percent_encode};
+use super::table::Table;
 use super::{Exit, http_client};
-use crate::wire::TimelineBody;
+use crate::wire::{TimelineBody, TimelineEventBody};
 
 /// Maximum number of events requested per page.
 const PAGE_EVENTS_MAX: usize = 1000;
+const MORE_NOTE: &str = "(raise --limit to show earlier events)";
 
 /// Prints the latest pages of the timeline at `path`, until they have `limit` events.
 pub(super) async fn print(server: &Server, path: &str, limit: usize) -> anyhow::Result<Exit> {
@@ -31,14 +34,34 @@ pub(super) async fn print(server: &Server, path: &str, limit: usize) -> anyhow::
         earlier.events.append(&mut timeline.events);
         timeline = earlier;
         if timeline.next_cursor.is_none() || timeline.events.len() >= limit {
-            return server.print(&timeline, write_timeline);
+            return server.print_list(&timeline, || table(&timeline), write_timeline);
         }
     }
 }
 
+fn describe(event: &TimelineEventBody) -> String {
+    match event.kind {
+        TimelineEventKind::Question => format!("{} {}", event.subject, event.summary),
+        _ => event.summary.clone(),
+    }
+}
+
+fn table(timeline: &TimelineBody) -> Table {
+    let events = &timeline.events;
+    let line = |event: &TimelineEventBody| event.line.map(|line| line.to_string());
+    Table::default()
+        .column("TIME", events.iter().map(|event| age(&event.started_at)))
+        .column(
+            "LINE",
+            events.iter().map(line).map(Option::unwrap_or_default),
+        )
+        .text("EVENT", events.iter().map(describe))
+        .note(timeline.next_cursor.is_some().then(|| MORE_NOTE.to_owned()))
+}
+
 fn write_timeline(timeline: &TimelineBody, out: &mut dyn io::Write) -> io::Result<()> {
     if timeline.next_cursor.is_some() {
-        writeln!(out, "(raise --limit to show earlier events)")?;
+        writeln!(out, "{MORE_NOTE}")?;
     } else if timeline.events.is_empty() {
         writeln!(out, "no calls or waits")?;
     }
@@ -46,11 +69,7 @@ fn write_timeline(timeline: &TimelineBody, out: &mut dyn io::Write) -> io::Resul
         let line = event
             .line
             .map_or(String::new(), |line| format!("line {line}"));
-        let text = match event.kind {
-            TimelineEventKind::Question => format!("{} {}", event.subject, event.summary),
-            _ => event.summary.clone(),
-        };
-        let text = text.replace(char::is_control, " ");
+        let text = describe(event).replace(char::is_control, " ");
         writeln!(out, "{}  {line:<8}  {text}", event.started_at)?;
     }
     Ok(())

@@ -9,7 +9,6 @@ use clap::{Args, Subcommand};
 use service::templates::Template;
 use service::workspace::{FileContents, FilePath};
 
-use super::Exit;
 use super::args::LanguageArg;
 use super::exec::{report_refusal, usage_error};
 use super::http_client::{self, Reply};
@@ -18,6 +17,7 @@ use super::run_options::RunOptionArgs;
 use super::server::Server;
 use super::session::{self, parse, percent_encode};
 use super::source::{self, Source};
+use super::{Exit, lists};
 use crate::wire::{PutTemplateBody, SessionBody, TemplateListBody};
 
 /// Arguments of `template`.
@@ -99,12 +99,16 @@ pub async fn template(TemplateArgs { server, command }: TemplateArgs) -> anyhow:
         return report_refusal(&reply);
     }
     match command {
-        TemplateCommand::Delete { .. } => Ok(Exit::Completed),
-        TemplateCommand::List => server.print(&parse::<TemplateListBody>(&reply)?, |list, out| {
-            list.templates
-                .iter()
-                .try_for_each(|it| write_summary(it, out))
-        }),
+        TemplateCommand::Delete { name } => server.print_deleted(&name),
+        TemplateCommand::List => {
+            let list: TemplateListBody = parse(&reply)?;
+            let table = || lists::templates(&list.templates);
+            server.print_list(&list, table, |list, out| {
+                list.templates
+                    .iter()
+                    .try_for_each(|template| write_summary(template, out))
+            })
+        }
         TemplateCommand::Show { .. } => server.print(&parse(&reply)?, write_details),
         _ => server.print(&parse(&reply)?, write_summary),
     }

@@ -6,6 +6,7 @@ mod cluster;
 mod data_directory;
 mod descriptors;
 mod directory_lock;
+mod embedded;
 mod guests;
 mod listener;
 mod node;
@@ -29,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::data_directory::{DataDirectory, DirectoryInUse, DirectoryLookup};
+pub(crate) use self::embedded::with_temporary_node;
 use self::guests::Guests;
 use self::node::Node;
 use self::stop::ShutdownSignal;

@@ -37,6 +37,11 @@ impl ShutdownSignal {
         Ok(stop)
     }
 
+    /// A signal that never fires, for a process that handles SIGINT itself.
+    pub fn never() -> Self {
+        Self(CancellationToken::new())
+    }
+
     /// Waits until shutdown is requested.
     pub async fn requested(&self) {
         self.0.cancelled().await;

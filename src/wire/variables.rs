@@ -5,7 +5,7 @@ use service::sessions::Variables;
 use utoipa::ToSchema;
 
 /// The variables at one point in a session's history.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[schema(example = json!({
     "heap": "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
     "variables": [{"name": "notes", "text": "[ 'milk' ]", "bytes": 10}],

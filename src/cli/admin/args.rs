@@ -14,7 +14,7 @@ Examples:
   mcp-v8 admin status
   mcp-v8 admin --endpoints n1:7000,n2:7000,n3:7000 members
   mcp-v8 admin members remove n3 --drain
-  mcp-v8 admin -o json hash
+  mcp-v8 admin hash --json
 
 Any node can be the endpoint: it forwards the command to the leader or to the
 target node. A command returns once its change has taken effect, and is safe
@@ -56,9 +56,23 @@ pub struct ConnectionArgs {
     /// Set the output format
     #[arg(long, short, value_enum, value_name = "FORM", default_value_t = OutputFormat::Table, global = true)]
     pub output: OutputFormat,
+    /// Print JSON, like --output json
+    #[arg(long, global = true)]
+    json: bool,
     /// Maximum time to wait for a change to take effect, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 60, global = true)]
     pub timeout_secs: u64,
+}
+
+impl ConnectionArgs {
+    /// The format that `--output` or `--json` selects.
+    pub fn format(&self) -> OutputFormat {
+        if self.json {
+            OutputFormat::Json
+        } else {
+            self.output
+        }
+    }
 }
 
 /// Credentials for a node's cluster port.

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use cluster::proto::backup_client::BackupClient;
 use cluster::proto::{SaveBackupReply, SaveBackupRequest};
 use common::erased::spawn_blocking;
-use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 use service::backup;
 use service::backup::{BucketRepository, Repository, Summary, Target};
@@ -25,6 +25,7 @@ use super::error::{AdminError, RetryDecision, retry_decision};
 use super::location::BackupLocation;
 use super::print::print;
 use crate::cli::Exit;
+use crate::cli::progress::Progress;
 
 /// Maximum time to wait for the next chunk of a backup before giving up on the node.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -204,7 +205,10 @@ fn chunk_stream(chunks: tonic::Streaming<SaveBackupReply>) -> BackupChunks {
             Err(_) => Some((Err(SaveError::Node(stalled_status())), None)),
         }
     });
-    chunks.boxed()
+    let chunks: BackupChunks = chunks.boxed();
+    let mut progress = Progress::start("Saving", None);
+    let count = move |chunk: &Bytes| progress.advance(chunk.len());
+    chunks.inspect_ok(count).boxed()
 }
 
 fn stalled_status() -> Status {

@@ -135,7 +135,7 @@ impl Contents {
         let warm: Vec<_> = self.warm.iter().map(WarmSessions::row).collect();
         format!(
             "{}\n\n{}",
-            columns(&["OF", "THERE ARE"], &rows),
+            columns(&["KIND", "COUNT"], &rows),
             columns(&["NODE", "WARM SESSIONS", "WARM KIB"], &warm)
         )
     }

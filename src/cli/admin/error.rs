@@ -18,7 +18,7 @@ pub enum AdminError {
     #[error(transparent)]
     Address(#[from] AddressError),
     /// No endpoint responded.
-    #[error("no endpoint responded ({}); last error: {last}", tried.join(", "))]
+    #[error("no endpoint responded ({}); last error: {last}{}", tried.join(", "), port_hint(tried))]
     NoAnswer {
         /// The endpoints that were tried.
         tried: Vec<String>,
@@ -78,6 +78,15 @@ pub enum AdminError {
     /// Standard output could not be written.
     #[error("cannot write to standard output")]
     Output(#[from] std::io::Error),
+}
+
+/// The HTTP port fails like a node that is down, so the error names the right port unless a socket was used.
+fn port_hint(endpoints: &[String]) -> &'static str {
+    if endpoints.iter().all(|endpoint| endpoint.ends_with(".sock")) {
+        return "";
+    }
+    "; an endpoint must be a node's cluster port (--cluster-addr), not its HTTP port, and a node without a cluster \
+     port is reached with --directory-path"
 }
 
 impl AdminError {

@@ -62,7 +62,7 @@ pub async fn login(
         })
         .await?;
     print(
-        args.output,
+        args.format(),
         &json!({"server": server, "logged_in": true}),
         |_| format!("Logged in to {server}."),
     )?;

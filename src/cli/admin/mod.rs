@@ -53,7 +53,7 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
     match &args.command {
         AdminCommand::Backup {
             command: BackupCommand::Verify { file },
-        } => return backup::verify(args.connection.output, file).await,
+        } => return backup::verify(args.connection.format(), file).await,
         AdminCommand::Backup {
             command:
                 BackupCommand::Restore {
@@ -62,17 +62,22 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
                     node_id,
                 },
         } => {
-            return backup::restore(args.connection.output, file, directory, node_id.as_deref())
-                .await;
+            return backup::restore(
+                args.connection.format(),
+                file,
+                directory,
+                node_id.as_deref(),
+            )
+            .await;
         }
         AdminCommand::UnsafeRecover(args_of) => {
-            return recover::recover(args.connection.output, args_of).await;
+            return recover::recover(args.connection.format(), args_of).await;
         }
-        AdminCommand::Log(log_args) => return log::log(args.connection.output, log_args).await,
+        AdminCommand::Log(log_args) => return log::log(args.connection.format(), log_args).await,
         _ => {}
     }
     let connection = Connection::new(&args.connection)?;
-    let form = args.connection.output;
+    let form = args.connection.format();
     match &args.command {
         AdminCommand::Status => status::status(&connection, form).await,
         AdminCommand::Members { command } => {

@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use serde::Serialize;
 
 use super::args::OutputFormat;
+use crate::cli::table::{Table, terminal_width};
 
 /// Prints `value` in the requested format. `table` renders the human-readable form.
 pub fn print<T: Serialize>(
@@ -21,8 +22,23 @@ pub fn print<T: Serialize>(
     writeln!(io::stdout().lock(), "{}", text.trim_end())
 }
 
-/// Renders a table in which each column is as wide as its widest cell.
+/// Renders a table for standard output. On a terminal, it fits the terminal's width.
 pub fn columns(head: &[&str], rows: &[Vec<String>]) -> String {
+    let Some(width) = terminal_width(io::stdout()) else {
+        return full_columns(head, rows);
+    };
+    let mut table = Table::default();
+    for (index, header) in head.iter().enumerate() {
+        let cells = rows
+            .iter()
+            .map(|row| row.get(index).cloned().unwrap_or_default());
+        table = table.column(header, cells);
+    }
+    table.render(width)
+}
+
+/// Renders a table in which each column is as wide as its widest cell.
+fn full_columns(head: &[&str], rows: &[Vec<String>]) -> String {
     let mut widths: Vec<usize> = head.iter().map(|cell| cell.chars().count()).collect();
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -55,7 +71,7 @@ mod tests {
             vec!["node-2".into(), String::new()],
         ];
         assert_eq!(
-            columns(&["NAME", "ROLE"], &rows),
+            full_columns(&["NAME", "ROLE"], &rows),
             "NAME    ROLE\nn1      leader\nnode-2"
         );
     }

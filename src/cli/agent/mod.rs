@@ -22,26 +22,20 @@ use self::args::AgentCommand;
 pub use self::text::printable;
 use self::text::{Style, Transcript};
 use super::Exit;
-use super::exec::report_refusal;
-use super::http_client::{self, Reply};
+use super::http_client::{self, Refused, Reply};
+use super::lists;
 use super::server::Server;
 use super::session::{parse, percent_encode};
 
 /// The server's maximum page size.
 const PAGE: usize = 1000;
 
-/// The server answered with an error.
-#[derive(Debug, thiserror::Error)]
-#[error("the server refused the request with status {}", .0.status)]
-struct Refused(Reply);
-
 /// Runs an `agent` subcommand.
 pub async fn agent(args: AgentArgs) -> anyhow::Result<Exit> {
     let client = AgentClient {
         server: args.server,
     };
-    let outcome = Box::pin(client.run(args.command)).await;
-    outcome.or_else(|error| report_refusal(&error.downcast::<Refused>()?.0))
+    Box::pin(client.run(args.command)).await
 }
 
 fn path(agent: &str, rest: &str) -> String {
@@ -180,7 +174,7 @@ impl AgentClient {
             AgentCommand::Undo { agent } => self.change_project(&path(&agent, "/undo")).await,
             AgentCommand::Delete { agent } => {
                 self.send(Method::DELETE, &path(&agent, "")).await?;
-                Ok(Exit::Completed)
+                self.server.print_deleted(&agent)
             }
         }
     }
@@ -271,7 +265,8 @@ impl AgentClient {
             let Some(next) = page.next_cursor else { break };
             cursor = format!("&cursor={}", percent_encode(&next));
         }
-        self.server.print(&agents, |agents, out| {
+        let table = || lists::agents(&agents);
+        self.server.print_list(&agents, table, |agents, out| {
             agents
                 .iter()
                 .try_for_each(|agent| text::write_line(agent, out))

@@ -44,4 +44,7 @@ pub struct ImageRunArgs {
     /// Save the resulting image to this file, which must not exist
     #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
+    /// Print one line of JSON for each console call, and one for the result or the error
+    #[arg(long)]
+    pub json: bool,
 }

@@ -20,12 +20,24 @@ use super::file::ImageFile;
 use crate::cli::Exit;
 
 /// The host interface for the run. It prints console output and provides nothing else.
-struct Terminal;
+struct Terminal {
+    is_json: bool,
+}
+
+impl Terminal {
+    fn write(&self, field: &str, text: &str) -> io::Result<()> {
+        if self.is_json {
+            writeln!(io::stdout(), "{}", serde_json::json!({ field: text }))
+        } else {
+            writeln!(io::stdout(), "{text}")
+        }
+    }
+}
 
 impl RunHost for Terminal {
     fn print(&self, line: ConsoleLine) {
         // If standard output is closed, the error is reported when the result is written.
-        drop(writeln!(io::stdout(), "{}", line.text));
+        drop(self.write("output", &line.text));
     }
 
     fn called_out(&self) -> bool {
@@ -56,7 +68,7 @@ pub async fn run(args: ImageRunArgs) -> anyhow::Result<Exit> {
     let workers = Workers::start(engine, Options::new(1, SandboxMode::Auto))
         .await
         .context("can't start V8")?;
-    let ended = run_from(&workers, image, &args.code, save).await;
+    let ended = run_from(&workers, image, &args, save).await;
     workers.shutdown().await;
     ended
 }
@@ -64,7 +76,7 @@ pub async fn run(args: ImageRunArgs) -> anyhow::Result<Exit> {
 async fn run_from(
     workers: &Workers,
     image: ImageFile,
-    code: &str,
+    args: &ImageRunArgs,
     save: Option<File>,
 ) -> anyhow::Result<Exit> {
     let limits = StateConfig::default().into();
@@ -72,16 +84,22 @@ async fn run_from(
     let mut session = Session::open(workers, Origin::Image(image.file), limits)
         .await
         .context("can't restore a session from the image")?;
+    let terminal = Terminal { is_json: args.json };
     let attempt = session
-        .run(request(code), &Terminal, CancellationToken::new())
+        .run(request(&args.code), &terminal, CancellationToken::new())
         .await
         .context("can't run the code")?;
     let exit = match &attempt.ended().outcome {
         Outcome::Done(done) => match &done.error {
             None => {
-                writeln!(io::stdout(), "{}", done.result_text)
+                terminal
+                    .write("result_text", &done.result_text)
                     .context("can't write to standard output")?;
                 Exit::Completed
+            }
+            Some(error) if args.json => {
+                terminal.write("error", &format!("{}: {}", error.name, error.message))?;
+                Exit::Failed
             }
             Some(error) => {
                 eprintln!("{}: {}", error.name, error.message);

@@ -17,6 +17,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use service::workspace::{FileContents, FilePath};
 
 use self::collector::{Error, FileCollector, unreadable};
+pub use self::scan::is_unfinished;
 use self::walker::ImportWalker;
 use super::args::LanguageArg;
 use super::source::{Source, has_jsx, language_of};

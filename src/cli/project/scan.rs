@@ -1,4 +1,4 @@
-//! Finds the imports in source code. Tokenizing is enough, so the node needs no JavaScript or TypeScript parser.
+//! Finds the imports in source code, and detects unfinished code. Tokenizing is enough, so the node needs no parser.
 
 /// The import information of one file.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ enum Token<'a> {
 use Token::{Before, Sign, Text, Value, Word};
 
 pub fn scan(code: &str) -> ImportInfo<'_> {
-    let (tokens, depths) = tokens(code);
+    let Tokenized { tokens, depths, .. } = tokenize(code);
     let mut scanned = ImportInfo::default();
     let mut is_of_types = false;
     for (at, depth) in depths.into_iter().enumerate() {
@@ -65,8 +65,37 @@ pub fn scan(code: &str) -> ImportInfo<'_> {
     scanned
 }
 
-/// Returns the tokens and the bracket depth of each.
-fn tokens(code: &str) -> (Vec<Token<'_>>, Vec<usize>) {
+/// Whether `code` needs another line: it ends inside brackets, a template literal or a comment, or after an operator.
+pub fn is_unfinished(code: &str) -> bool {
+    let Tokenized {
+        tokens, is_open, ..
+    } = tokenize(code);
+    is_open
+        || match tokens[..] {
+            [.., Sign(b'+'), Sign(b'+')] | [.., Sign(b'-'), Sign(b'-')] => false,
+            // A number may end in a dot, and a keyword may be a property name.
+            [.., Word(word), Sign(b'.')] => !word.bytes().all(|byte| byte.is_ascii_digit()),
+            [.., Sign(b'.'), Word(_)] => false,
+            [.., Sign(b'='), Sign(b'>')] => true,
+            // TypeScript can end in `>` or `!`.
+            [.., Sign(sign)] => b"+-*/%&|^<=?:,.\\".contains(&sign),
+            [.., Word(word)] => matches!(word, "else" | "do" | "try" | "new" | "await" | "const"),
+            // The condition of `do ... while` has no body after it.
+            [.., Before] => !tokens.contains(&Word("do")),
+            _ => false,
+        }
+}
+
+struct Tokenized<'a> {
+    tokens: Vec<Token<'a>>,
+    /// The bracket depth of each token.
+    depths: Vec<usize>,
+    /// Whether the code ends inside brackets, a template literal or a block comment.
+    is_open: bool,
+}
+
+fn tokenize(code: &str) -> Tokenized<'_> {
+    let mut is_open = false;
     let bytes = code.as_bytes();
     let behind = |from: usize, end: &str| {
         code[from..]
@@ -88,6 +117,7 @@ fn tokens(code: &str) -> (Vec<Token<'_>>, Vec<usize>) {
         at += 1;
         let token = match (byte, bytes.get(at)) {
             (b'/', Some(&second @ (b'/' | b'*'))) => {
+                is_open |= second == b'*' && !code[at + 1..].contains("*/");
                 at = behind(at + 1, if second == b'/' { "\n" } else { "*/" });
                 continue;
             }
@@ -111,6 +141,7 @@ fn tokens(code: &str) -> (Vec<Token<'_>>, Vec<usize>) {
                     Sign(byte)
                 } else {
                     let Some(end) = find_closing(bytes, at, b'`') else {
+                        is_open = true;
                         break;
                     };
                     at = end + 1;
@@ -143,7 +174,11 @@ fn tokens(code: &str) -> (Vec<Token<'_>>, Vec<usize>) {
         tokens.push(token);
         depths.push(open.len());
     }
-    (tokens, depths)
+    Tokenized {
+        tokens,
+        depths,
+        is_open: is_open || !open.is_empty(),
+    }
 }
 
 /// Whether a slash after these tokens starts a regular expression rather than a division.
@@ -190,6 +225,39 @@ pub fn find_closing(bytes: &[u8], mut at: usize, quote: u8) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn detects_unfinished_code() {
+        for code in [
+            "f(", "[1,", "`a", "`${a}", "/* a", "1 + // b", "a.", "x =>", "if (a)",
+        ] {
+            assert!(is_unfinished(code), "{code}");
+        }
+        for code in [
+            "",
+            "f('(')",
+            "/[(]/",
+            "1 // (",
+            "a++",
+            "1.",
+            "a.new",
+            "a as B<C>",
+            "'a",
+            ")",
+            "do {} while (a)",
+        ] {
+            assert!(!is_unfinished(code), "{code}");
+        }
+    }
+
+    #[test]
+    fn every_cut_inside_a_block_is_unfinished() {
+        let code = "{ f('é', /x/, `a${[1]}b`) /* ü */ // c\n}";
+        for (end, _) in code.char_indices().skip(1) {
+            assert!(is_unfinished(&code[..end]), "{end}");
+        }
+        assert!(!is_unfinished(code));
+    }
 
     #[test]
     fn finds_imports_and_ignores_lookalikes() {

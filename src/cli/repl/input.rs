@@ -1,0 +1,202 @@
+//! Reads the REPL's input: with a line editor on a terminal, and otherwise line by line.
+
+use std::io::{self, IsTerminal as _};
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{env, fs, thread};
+
+use anyhow::Context as _;
+use rustyline::completion::Completer;
+use rustyline::config::{Behavior, CompletionType, Config};
+use rustyline::error::ReadlineError;
+use rustyline::highlight::Highlighter;
+use rustyline::hint::Hinter;
+use rustyline::history::DefaultHistory;
+use rustyline::validate::{ValidationContext, ValidationResult, Validator};
+use rustyline::{Editor, Helper};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+
+use super::client::Client;
+use super::commands::is_command;
+use super::completion::complete;
+use crate::cli::project::is_unfinished;
+use crate::cli::table::single_line;
+
+const HISTORY_ENTRIES_MAX: usize = 1000;
+/// The editor accepts no keys while it waits for completions.
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// One complete input, or `None` at the end.
+type Entry = anyhow::Result<Option<String>>;
+
+/// Reads on its own thread, because reading blocks. The thread ends when this is dropped.
+pub struct InputReader {
+    requests: mpsc::Sender<String>,
+    entries: mpsc::Receiver<Entry>,
+}
+
+impl InputReader {
+    /// Starts the thread. It leaves the terminal alone between reads, so that Ctrl-C sends a signal during a run.
+    pub fn start(client: Client) -> Self {
+        let (requests, mut sessions) = mpsc::channel::<String>(1);
+        let (sender, entries) = mpsc::channel::<Entry>(1);
+        let helper = EditorHelper {
+            client,
+            runtime: Handle::current(),
+            session: String::new(),
+        };
+        thread::spawn(move || {
+            let mut editor = io::stdin().is_terminal().then(|| LineEditor::new(helper));
+            while let Some(session) = sessions.blocking_recv() {
+                let entry = match &mut editor {
+                    Some(Ok(editor)) => editor.read(session),
+                    Some(Err(error)) => Err(anyhow::anyhow!("can't use the terminal: {error}")),
+                    None => read_piped(),
+                };
+                if sender.blocking_send(entry).is_err() {
+                    break;
+                }
+            }
+        });
+        Self { requests, entries }
+    }
+
+    /// Reads the next input for `session`.
+    pub async fn read(&mut self, session: &str) -> Entry {
+        self.requests.send(session.to_owned()).await?;
+        self.entries
+            .recv()
+            .await
+            .context("the line editor has stopped")?
+    }
+}
+
+fn needs_more_lines(text: &str) -> bool {
+    !is_command(text) && is_unfinished(text)
+}
+
+fn read_piped() -> Entry {
+    let mut text = String::new();
+    loop {
+        let bytes = io::stdin()
+            .read_line(&mut text)
+            .context("can't read standard input")?;
+        if bytes == 0 || !needs_more_lines(&text) {
+            return Ok((!text.is_empty()).then_some(text));
+        }
+    }
+}
+
+struct LineEditor {
+    editor: Editor<EditorHelper, DefaultHistory>,
+    history_file: Option<PathBuf>,
+}
+
+impl LineEditor {
+    fn new(helper: EditorHelper) -> rustyline::Result<Self> {
+        let config = Config::builder()
+            .max_history_size(HISTORY_ENTRIES_MAX)?
+            .history_ignore_space(true)
+            .auto_add_history(true)
+            .completion_type(CompletionType::List)
+            .behavior(Behavior::PreferTerm)
+            .build();
+        let mut editor = Editor::<EditorHelper, DefaultHistory>::with_config(config)?;
+        editor.set_helper(Some(helper));
+        let history_file = history_file();
+        if let Some(file) = history_file.as_ref().filter(|file| file.exists())
+            && let Err(error) = editor.load_history(file)
+        {
+            eprintln!("mcp-v8: can't read {}: {error}", file.display());
+        }
+        Ok(Self {
+            editor,
+            history_file,
+        })
+    }
+
+    fn read(&mut self, session: String) -> Entry {
+        let prompt = format!("{}> ", single_line(&session));
+        if let Some(helper) = self.editor.helper_mut() {
+            helper.session = session;
+        }
+        let text = match self.editor.readline(prompt.as_str()) {
+            Ok(text) => text,
+            Err(ReadlineError::Eof) => return Ok(None),
+            Err(ReadlineError::Interrupted) => {
+                eprintln!("(To exit, press Ctrl-D or type .exit)");
+                String::new()
+            }
+            // A local session would be lost if a stray byte ended the REPL.
+            Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                eprintln!("mcp-v8: the input is not valid UTF-8");
+                String::new()
+            }
+            Err(error) => return Err(error).context("can't read from the terminal"),
+        };
+        if let Some(file) = self.history_file.take() {
+            match self.editor.append_history(&file) {
+                Ok(()) => self.history_file = Some(file),
+                Err(error) => eprintln!("mcp-v8: can't write {}: {error}", file.display()),
+            }
+        }
+        Ok(Some(text))
+    }
+}
+
+/// The history's path, after creating its directory. Without a writable home directory, the history is not saved.
+fn history_file() -> Option<PathBuf> {
+    let absolute = |name: &str| {
+        env::var_os(name)
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute())
+    };
+    let state = absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state")));
+    let directory = state?.join("mcp-v8");
+    fs::create_dir_all(&directory).ok()?;
+    Some(directory.join("repl_history"))
+}
+
+struct EditorHelper {
+    client: Client,
+    runtime: Handle,
+    session: String,
+}
+
+impl Completer for EditorHelper {
+    type Candidate = String;
+
+    fn complete(
+        &self,
+        line: &str,
+        cursor: usize,
+        _: &rustyline::Context<'_>,
+    ) -> rustyline::Result<(usize, Vec<String>)> {
+        let found = self.runtime.block_on(async {
+            let found = complete(&self.client, &self.session, &line[..cursor]);
+            tokio::time::timeout(COMPLETION_TIMEOUT, Box::pin(found)).await
+        });
+        Ok(found.unwrap_or_default())
+    }
+}
+
+impl Validator for EditorHelper {
+    fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
+        // Two empty lines submit code that only looks unfinished.
+        let text = context.input();
+        Ok(if needs_more_lines(text) && !text.ends_with("\n\n") {
+            ValidationResult::Incomplete
+        } else {
+            ValidationResult::Valid(None)
+        })
+    }
+}
+
+impl Hinter for EditorHelper {
+    type Hint = String;
+}
+
+impl Highlighter for EditorHelper {}
+
+impl Helper for EditorHelper {}

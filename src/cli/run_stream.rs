@@ -1,0 +1,137 @@
+//! Prints the output of a run on a node as it arrives.
+
+use std::io::{self, Write as _};
+
+use anyhow::bail;
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, Response, StatusCode};
+use bytes::Bytes;
+use serde::Deserialize;
+use service::run::{ConsoleLevel, level_prefix};
+use tokio::sync::watch;
+
+use super::event_stream::EventStream;
+use super::http_client::{self, ConnectionLost, Refused, Reply};
+use super::report::Report;
+use crate::wire::{GapBody, LineBody, LineLevel};
+
+/// The request header that asks `/api/exec` for events. An older node ignores it and responds with JSON.
+pub const ACCEPT_EVENTS: (&str, &str) = ("accept", "text/event-stream");
+
+#[derive(Deserialize)]
+struct StartEvent {
+    execution_id: String,
+}
+
+#[derive(Deserialize)]
+struct ErrorEvent {
+    status: u16,
+}
+
+/// Prints one run's output, across all attempts to send its request.
+pub struct RunPrinter {
+    prints_output: bool,
+    execution_id: watch::Sender<String>,
+    /// The last console call of the current execution that was printed.
+    printed_seq: u64,
+    printed_bytes: usize,
+}
+
+impl RunPrinter {
+    /// Creates a printer. Without `prints_output`, it only waits for the run's end.
+    pub fn new(prints_output: bool) -> Self {
+        Self {
+            prints_output,
+            execution_id: watch::Sender::new(String::new()),
+            printed_seq: 0,
+            printed_bytes: 0,
+        }
+    }
+
+    /// The id of the current execution, which is empty until a node has accepted the run.
+    pub fn execution_id(&self) -> watch::Receiver<String> {
+        self.execution_id.subscribe()
+    }
+
+    /// Reads a response of `/api/exec`, and returns the finished execution as JSON.
+    ///
+    /// # Errors
+    /// A node's error becomes [`Refused`], and an incomplete response [`ConnectionLost`].
+    pub async fn read(&mut self, response: Response<Body>) -> anyhow::Result<Bytes> {
+        let kind = response.headers().get(CONTENT_TYPE);
+        if !kind.is_some_and(|kind| kind.as_bytes().starts_with(ACCEPT_EVENTS.1.as_bytes())) {
+            let json = http_client::read_accepted(response).await?.body;
+            self.print_stored_output(&json)?;
+            return Ok(json);
+        }
+        let mut events = EventStream::new(response.into_body());
+        let mut has_lines = false;
+        while let Some(event) = events.next_event().await? {
+            match event.name.as_str() {
+                "start" => {
+                    let StartEvent { execution_id } = serde_json::from_str(&event.data)?;
+                    if self.execution_id.send_replace(execution_id.clone()) != execution_id {
+                        self.printed_seq = 0;
+                    }
+                }
+                "line" => {
+                    has_lines = true;
+                    self.print_line(&serde_json::from_str(&event.data)?)?;
+                }
+                "gap" if self.prints_output => {
+                    let gap: GapBody = serde_json::from_str(&event.data)?;
+                    print_gap(gap.dropped, gap.dropped_bytes);
+                }
+                "end" => {
+                    if !has_lines {
+                        self.print_stored_output(event.data.as_bytes())?;
+                    }
+                    return Ok(event.data.into());
+                }
+                "error" => {
+                    let ErrorEvent { status } = serde_json::from_str(&event.data)?;
+                    bail!(Refused(Reply {
+                        status: StatusCode::from_u16(status)?,
+                        headers: HeaderMap::new(),
+                        body: event.data.into(),
+                    }));
+                }
+                _ => {}
+            }
+        }
+        bail!(ConnectionLost)
+    }
+
+    fn print_line(&mut self, line: &LineBody) -> io::Result<()> {
+        if !self.prints_output || line.seq <= self.printed_seq {
+            return Ok(());
+        }
+        if self.printed_seq == 0 {
+            self.printed_bytes = 0;
+        }
+        let prefix = level_prefix(match line.level {
+            LineLevel::Log => ConsoleLevel::Log,
+            LineLevel::Debug => ConsoleLevel::Debug,
+            LineLevel::Info => ConsoleLevel::Info,
+            LineLevel::Warn => ConsoleLevel::Warn,
+            LineLevel::Error => ConsoleLevel::Error,
+        });
+        self.printed_seq = line.seq;
+        self.printed_bytes += prefix.len() + line.text.len() + 1;
+        writeln!(io::stdout(), "{prefix}{}", line.text)
+    }
+
+    /// Prints the output of a response that had no `line` events, such as the stored response to a repeated request.
+    fn print_stored_output(&self, json: &[u8]) -> anyhow::Result<()> {
+        if self.prints_output {
+            Report::parse(json)?.print_output(self.printed_bytes, &mut io::stdout())?;
+        }
+        Ok(())
+    }
+}
+
+/// Reports console calls that were dropped before they could be printed.
+pub fn print_gap(lines: u64, bytes: u64) {
+    eprintln!("mcp-v8: dropped {lines} lines ({bytes} bytes) that arrived too fast to print");
+}

@@ -106,7 +106,7 @@ interface SessionDiff {
 }
 
 interface Ask { id: string; name: string; question?: string; schema?: Json; until?: string }
-interface Question { task_id: string; belongs_to?: string; ask: Ask }
+interface Question { task_id: string; name?: string; belongs_to?: string; ask: Ask }
 interface Approval {
   approval_id: string;
   task_id: string;
@@ -119,6 +119,24 @@ interface Approval {
 }
 interface Step { step: number; committed_at: string; heap: string; output: string; calls: Call[]; waits_for: string[] }
 interface FailedAttempt { attempt: number; node?: string; finished_at: string; code: string; message: string }
+interface ScheduledRun { task_id: string; status: string; run_at: string; duration_ms?: number; result_text?: string; error?: string }
+interface TimelineEvent {
+  id: string;
+  kind: string;
+  state: string;
+  summary: string;
+  subject: string;
+  started_at: string;
+  ended_at?: string;
+  until?: string;
+  line?: number;
+  step?: number;
+  status?: number;
+  side_effect?: boolean;
+  in_doubt?: boolean;
+}
+/** The main part of a task's page. */
+interface TaskPanel { content: Child; update(task: Task): void; onOutput?(page: { start_byte: number; data: string }): void }
 interface Task {
   task_id: string;
   status: string;
@@ -139,12 +157,17 @@ interface Task {
   steps?: number;
   deadline?: string;
   cancelling?: boolean;
+  paused?: boolean;
+  called_out?: boolean;
+  duration_ms?: number;
+  runs?: ScheduledRun[];
+  name?: string;
   unknown_calls?: string[];
   session_moved_on?: boolean;
   report?: Outcome;
   failed_attempts?: FailedAttempt[];
   warnings?: string[];
-  waiting?: { parked: boolean; until?: string; signals?: Ask[]; approvals?: Approval[]; calls?: string[]; hindrance?: string; note?: string };
+  waiting?: { parked: boolean; line?: number; client_calls?: { tool: string }[]; until?: string; signals?: Ask[]; approvals?: Approval[]; calls?: string[]; hindrance?: string; note?: string };
 }
 
 interface ToolCall { id: string; name: string; input: Json }

@@ -5,6 +5,7 @@ import { post, randomId, request } from "../lib/api.js";
 import { fill, h, liveList } from "../lib/dom.js";
 import { shortId } from "../lib/format.js";
 import { questionsOf } from "../lib/inbox.js";
+import { parseJson } from "../lib/json.js";
 import { button, form, openDialog, submitButton, toast } from "./actions.js";
 import { field, metaItems, showErrorIn, timeAgo } from "./basics.js";
 import { choicesOf, schemaControl } from "./schema-form.js";
@@ -45,9 +46,29 @@ export function guardAgainstShifts(lists) {
   for (const list of lists) observer.observe(list, { childList: true });
 }
 
-/** @param {string} id */
-function taskLink(id) {
-  return h("a", { href: address("tasks", id) }, `Task ${shortId(id)}`);
+/** @param {string} id @param {string} [name] */
+function taskLink(id, name) {
+  return h("a", { href: address("tasks", id) }, name ?? `Task ${shortId(id)}`);
+}
+
+/**
+ * When a question was asked. Only the task's timeline has that time, so it is read once the card is on the screen.
+ * @param {string} taskId
+ * @param {Ask} ask
+ */
+function askedAgo(taskId, ask) {
+  const element = h("span");
+  const observer = new IntersectionObserver(async (entries) => {
+    if (!entries.some((entry) => entry.isIntersecting)) return;
+    observer.disconnect();
+    // The question can be answered without its age.
+    /** @type {{ events: TimelineEvent[] }} */
+    const { events } = await request(path`/api/tasks/${taskId}/timeline`, { query: { limit: 1 } }).catch(() => ({ events: [] }));
+    const asked = events.find((event) => event.id === `call-${ask.id.split("-")[1]}`);
+    fill(element, asked && timeAgo(asked.started_at));
+  });
+  observer.observe(element);
+  return element;
 }
 
 /**
@@ -67,11 +88,28 @@ function outcomeForm({ again, fail, supply }) {
 }
 
 /**
- * The method and host of a request, or the name of any other tool.
+ * The method, host and path of a request, or the name of any other tool.
  * @param {Approval} approval
  */
 function callTitle({ tool, arguments: call }) {
-  return tool === "fetch" && URL.canParse(call?.url) ? `${call.method} ${new URL(call.url).host}` : tool;
+  if (tool !== "fetch" || !URL.canParse(call?.url)) return tool;
+  const { host, pathname } = new URL(call.url);
+  return `${call.method} ${host}${pathname}`;
+}
+
+/**
+ * A call's arguments, with a JSON body as its fields. The body stays text if parsing would hide anything that is sent,
+ * such as a repeated key or the digits of a number.
+ * @param {Approval} approval
+ */
+function readableArguments({ tool, arguments: call }) {
+  if (tool !== "fetch" || !/^[[{]/.test(call?.body)) return call;
+  try {
+    const body = parseJson(call.body);
+    return JSON.stringify(body) === call.body ? { ...call, body } : call;
+  } catch {
+    return call;
+  }
 }
 
 /** @param {Approval} approval */
@@ -99,7 +137,7 @@ export function approvalCard(approval) {
     approval.kind === "outcome" ? "Call in doubt" : "Approval",
     h("span", "mono", callTitle(approval)),
     [taskLink(approval.task_id), approval.requested_by && `from ${approval.requested_by}`, timeAgo(approval.requested_at)],
-    approval.arguments !== undefined && h("div", "well", valueTree(approval.arguments, Number.POSITIVE_INFINITY)),
+    approval.arguments !== undefined && h("div", "well", valueTree(readableArguments(approval), Number.POSITIVE_INFINITY)),
     approval.can_decide ? controls : h("p", "muted", "An approver other than the code's author must decide this."),
   );
 }
@@ -108,14 +146,14 @@ export function approvalCard(approval) {
  * @param {Question} question
  * @param {Me} me
  */
-export function questionCard({ task_id, belongs_to, ask }, me) {
+export function questionCard({ task_id, name, belongs_to, ask }, me) {
   /** @param {Json} value */
   async function answer(value) {
     const query = { question: ask.id, owner: ownerOf({ belongs_to }, me) };
     await post(path`/api/tasks/${task_id}/signals/${ask.name}`, value ?? null, { query, idempotencyKey: randomId() });
     toast("Answer sent");
   }
-  const context = [taskLink(task_id), ask.until && ["expires ", timeAgo(ask.until)]];
+  const context = [taskLink(task_id, name), askedAgo(task_id, ask), ask.until && ["expires ", timeAgo(ask.until)]];
   const readOnly = me.role === "viewer" && h("p", "muted", "Your role cannot answer.");
   if (ask.name === OUTCOME_SIGNAL && ask.schema?.anyOf?.[0]?.enum?.[0] === "again") {
     const controls = outcomeForm({ again: () => answer("again"), fail: () => answer("failed"), supply: answer });

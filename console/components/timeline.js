@@ -1,8 +1,7 @@
-// The rows of a timeline, which tasks and agents share.
+// The rows of a task's steps.
 
 import { h } from "../lib/dom.js";
-import { formatClock, formatDuration, plural } from "../lib/format.js";
-import { button } from "./actions.js";
+import { formatClock, formatDateTime, formatDuration } from "../lib/format.js";
 
 /** A longer gap between two rows gets a row of its own, whose height does not depend on the duration. */
 const LONG_WAIT_MS = 5000;
@@ -13,10 +12,7 @@ const LONG_WAIT_MS = 5000;
  * @property {string} title
  * @property {string} [detail]
  * @property {string} [time]
- * @property {string} [tone]
- * @property {number} [resumeAt] The step or turn from which "Continue from here" starts.
  * @property {number} [waitedMs] The length of the wait before this row.
- * @property {number} [stepsOmitted] The number of steps before this row that are not on the page.
  */
 
 /**
@@ -30,9 +26,12 @@ export function foldWaits(rows) {
   });
 }
 
-/** An empty timeline. The arrow keys, Home and End move the focus between its rows. */
 export function timelineList() {
-  const list = h("ol", { class: "timeline", "aria-label": "Timeline" });
+  return moveFocusWithArrows(h("ol", { class: "timeline", "aria-label": "Steps" }));
+}
+
+/** Lets the arrow keys, Home and End move the focus between the rows of a list. @param {HTMLElement} list */
+export function moveFocusWithArrows(list) {
   list.addEventListener("keydown", (event) => {
     const row = document.activeElement?.closest("li");
     const target = { ArrowUp: row?.previousElementSibling, ArrowDown: row?.nextElementSibling, Home: list.firstElementChild, End: list.lastElementChild }[event.key];
@@ -45,15 +44,13 @@ export function timelineList() {
 
 /**
  * @param {TimelineRow} row
- * @param {{ select: (key: string) => void, resume?: (at: number) => unknown }} handlers
+ * @param {(key: string) => void} select
  */
-export function timelineRow({ key, title, detail, time, tone = "neutral", resumeAt, waitedMs, stepsOmitted }, { select, resume }) {
-  const clock = time && h("time", { datetime: time, title: new Date(time).toLocaleString() }, formatClock(time));
+export function timelineRow({ key, title, detail, time, waitedMs }, select) {
+  const clock = time && h("time", { datetime: time, title: formatDateTime(time) }, formatClock(time));
   const text = [h("span", "row-title", h("span", "strong", title), clock), detail && h("span", "row-detail", detail)];
   const opener = h("button", { type: "button", class: "opener", "data-key": key, onclick: () => select(key) }, text);
-  const resumer = resume && resumeAt !== undefined && button("Continue from here", () => resume(resumeAt), { icon: "fork", kind: "quiet small icon-only" });
-  const gap = stepsOmitted ? `${plural(stepsOmitted, "step")} not shown` : waitedMs && `${formatDuration(waitedMs)} later`;
-  return h("li", "", gap && h("p", "wait", gap), h("div", `timeline-row ${tone}`, opener, resumer));
+  return h("li", "", waitedMs && h("p", "wait", `${formatDuration(waitedMs)} later`), h("div", "timeline-row neutral", opener));
 }
 
 /**

@@ -56,8 +56,8 @@ export async function readInbox(signal) {
  * @param {Task} task
  * @returns {Question[]}
  */
-export function questionsOf({ task_id, belongs_to, waiting }) {
-  return (waiting?.signals ?? []).map((ask) => ({ task_id, belongs_to, ask }));
+export function questionsOf({ task_id, name, belongs_to, waiting }) {
+  return (waiting?.signals ?? []).map((ask) => ({ task_id, name, belongs_to, ask }));
 }
 
 /**

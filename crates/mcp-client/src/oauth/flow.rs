@@ -16,6 +16,9 @@ use super::requests::{REQUEST_TIMEOUT, check_endpoint};
 use super::{Authorizer, LoginStore, OAuthError};
 use crate::http::Endpoint;
 
+const AUTH_METHODS: &str = "token_endpoint_auth_methods_supported";
+const SECRET_IN_BODY: &str = "client_secret_post";
+
 /// A login that waits for its callback. A server has at most one on each node.
 pub(super) struct PendingLogin {
     manager: AuthorizationManager,
@@ -75,10 +78,30 @@ impl Authorizer {
                 .flatten();
             let resolved =
                 Box::pin(manager.resolve_metadata_from_challenge(challenge.as_deref())).await;
-            let metadata = resolved.map_err(failure)?.metadata;
+            let mut metadata = resolved.map_err(failure)?.metadata;
+            if self.settings.private_key.is_none() {
+                // rmcp prefers Basic, in a form that servers built with the Python SDK reject.
+                let method = if self.sends_secret_in_body(&metadata) {
+                    SECRET_IN_BODY
+                } else {
+                    "client_secret_basic"
+                };
+                metadata
+                    .additional_fields
+                    .insert(AUTH_METHODS.to_owned(), json!([method]));
+            }
             manager.set_metadata(metadata.clone());
             Ok((manager, metadata))
         })
+    }
+
+    fn sends_secret_in_body(&self, metadata: &AuthorizationMetadata) -> bool {
+        let methods = metadata
+            .additional_fields
+            .get(AUTH_METHODS)
+            .and_then(Value::as_array);
+        let is_supported = methods.is_some_and(|methods| methods.contains(&json!(SECRET_IN_BODY)));
+        self.settings.secret_in_body.unwrap_or(is_supported)
     }
 
     /// The configured scopes, or else those that the server asks for.
@@ -138,14 +161,10 @@ impl Authorizer {
         check_endpoint(&self.provider()?.server_url, &url)
             .map_err(|reason| self.failure(&reason))?;
 
-        let methods = features["token_endpoint_auth_methods_supported"].as_array();
-        let supports =
-            |method: &str| methods.is_some_and(|methods| methods.contains(&json!(method)));
         let client = Registration {
             id: client.client_id,
             secret: client.client_secret,
-            sends_secret_in_body: supports("client_secret_post")
-                && !supports("client_secret_basic"),
+            sends_secret_in_body: self.sends_secret_in_body(&metadata),
             token_endpoint: metadata.token_endpoint,
             revocation_endpoint: text_field(&features, "revocation_endpoint"),
             resource: parameter(&url, "resource").unwrap_or_default(),
@@ -278,11 +297,13 @@ impl Authorizer {
             .refresh_token
             .as_deref()
             .unwrap_or(&login.access.value);
+        let mut fields = vec![("token", token)];
+        if client.secret.is_none() {
+            // The Python SDK requires the field. Other servers treat an empty one as absent (RFC 6749).
+            fields.push(("client_secret", ""));
+        }
         let provider = self.provider().ok()?;
-        let response = provider
-            .post_form(endpoint, &client, &[("token", token)])
-            .await
-            .ok()?;
+        let response = provider.post_form(endpoint, &client, &fields).await.ok()?;
         Some(response.status().is_success())
     }
 }

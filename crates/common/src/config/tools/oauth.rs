@@ -21,6 +21,8 @@ pub struct OAuthSettings {
     pub client_id: Option<String>,
     /// That client's secret.
     pub client_secret: Option<Template>,
+    /// Whether the secret is sent in the form instead of a header. `None` follows the provider's metadata.
+    pub secret_in_body: Option<bool>,
     /// That client's private key, as PEM.
     pub private_key: Option<Template>,
     /// The algorithm of `private_key`.
@@ -79,6 +81,8 @@ pub(super) struct OAuthTable {
     /// That client's secret.
     #[serde(alias = "clientSecret", alias = "client_secret")]
     client_secret: Option<SecretText>,
+    /// Whether to send the secret in the form, or with HTTP Basic. Default: true if the provider lists `client_secret_post`.
+    secret_in_body: Option<bool>,
     /// That client's private key as PEM, instead of a secret. Only for `client-credentials`.
     private_key: Option<SecretText>,
     /// `RS256`, `RS384`, `RS512`, `ES256` or `ES384`, for `private-key`. Default: `RS256`.
@@ -167,6 +171,7 @@ impl OAuthTable {
             grant: self.grant.unwrap_or_default(),
             client_id: plain("oauth.client-id", self.client_id)?,
             client_secret: secret(self.client_secret)?,
+            secret_in_body: self.secret_in_body,
             private_key: secret(self.private_key)?,
             signing_algorithm: self.signing_algorithm.unwrap_or_default(),
             client_metadata_url: url("oauth.client-metadata-url", self.client_metadata_url)?,

@@ -63,6 +63,10 @@ def is_ready(url):
 class RecordingHandler(BaseHTTPRequestHandler):
     """Records each body. At the path `/lossy`, the first request with a given body gets no response."""
 
+    def do_GET(self):
+        self.send_response(204)
+        self.end_headers()
+
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()
         self.server.bodies.append(body)

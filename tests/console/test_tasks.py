@@ -7,8 +7,98 @@ from browser import MARKUP, PHONE, PNG_1_BY_1, ConsoleTest
 from harness import wait_until
 from playwright.sync_api import expect
 
+REFUND = """for (const part of ["order", "customer", "payments"]) await fetch(`${input.shop}/${part}`);
+await sleep("2s");
+const amount = await signal("amount", { question: "How much?", schema: { type: "integer" } });
+await fetch(`${input.bank}/refunds`, { method: "POST", body: JSON.stringify({ amount }) });
+throw new Error(input.failure);"""
+
 
 class TaskTest(ConsoleTest):
+    def administer(self, command: str, node: str) -> None:
+        arguments = self.system.nodes[node].args
+        endpoint = arguments[arguments.index("--cluster-addr") + 1]
+        self.system.output_of([self.system.program, "admin", command, node, "--endpoints", endpoint])
+
+    def test_refund_is_one_row(self) -> None:
+        system = self.system
+        given = {"shop": f"http://{system.open_host}", "bank": f"http://{system.service_host}", "failure": MARKUP}
+        body = {"code": REFUND, "input": given, "name": f"Refund {MARKUP}", "labels": {"note": MARKUP}}
+        task = system.api("alice", "POST /api/tasks", body)["task_id"]
+        page = self.open("root", "tasks?status=waiting")
+        page.get_by_label("Search tasks").fill(f"no such words {MARKUP}")
+        self.sees_as_text(".empty")
+        page.get_by_label("Search tasks").fill("REFUND")
+        self.sees_as_text(".task-context")
+        page.get_by_role("link", name=f"Refund {MARKUP}").click()
+        self.sees_as_text("h1")
+        marked = page.locator(".source .marked")
+        expect(marked).to_have_attribute("data-line", "3")
+        expect(page.locator(".request time")).to_be_visible()
+
+        # Draining the task's node makes it resume on another one.
+        node = wait_until("the task to park", lambda: (now := system.api("alice", f"GET /api/tasks/{task}"))["waiting"]["parked"] and now["node"])
+        self.administer("drain", node)
+        try:
+            # Whoever answers has contributed to the task, and could not approve its call.
+            system.api("alice", f"POST /api/tasks/{task}/signals/amount", 20)
+            expect(page.locator(".request h2")).to_have_text(f"POST {system.service_host}/refunds")
+        finally:
+            self.administer("undrain", node)
+        expect(page.locator(".request .leaf", has_text="amount")).to_have_text("amount: 20")
+        expect(marked).to_have_attribute("data-line", "4")
+        self.sees("Waiting for approval")
+        self.check_accessibility()
+        self.click("Approve")
+
+        expect(marked).to_have_text("throw new Error(input.failure);Failed")
+        rows = page.locator(".event-title > :first-child")
+        reads = [f"GET /{part}, 204" for part in ("order", "customer", "payments")]
+        expect(rows.filter(has_not_text="Moved")).to_have_text(
+            [*reads, "Slept 2 s", "Answered: 20", "Approved by root", "POST /refunds, 204", f"Attempt 1 failed: Error: {MARKUP}"]
+        )
+        self.sees(f"Moved from {node} to n")
+        self.assertEqual(system.bodies, ['{"amount":20}'])
+        rows.filter(has_text="Slept").click()
+        expect(marked.first).to_have_text('await sleep("2s");Selected')
+        self.check_accessibility()
+
+        self.click("Run again")
+        expect(page.get_by_role("dialog")).to_contain_text(re.compile("side effects.*POST .*/refunds, 204"))
+        self.confirm("Run again anyway")
+        self.click("Cancel task")
+        self.confirm("Cancel the task")
+        again = system.api("alice", f"GET /api/tasks/{page.url.split('/')[-1]}?wait=50")
+        self.assertEqual((again["status"], again["name"], again["belongs_to"]), ("cancelled", body["name"], "alice"))
+
+    def test_schedule_on_a_phone(self) -> None:
+        body = {"code": json.dumps(MARKUP), "name": f"Leap {MARKUP}", "cron": "0 0 29 2 *"}
+        schedule = self.system.api("alice", "POST /api/tasks", body)["task_id"]
+        page = self.open("alice", f"tasks/{schedule}", viewport=PHONE, color_scheme="dark")
+        status = page.locator(".page-header .badge")
+        self.sees("No recent runs")
+        self.click("Pause")
+        expect(status).to_have_text("Paused")
+        expect(page.get_by_role("button", name="Resume")).to_be_focused()
+        for count in (1, 2):
+            expect(page.locator(".page-header [aria-busy]")).to_have_count(0)
+            self.click("Run now")
+            expect(page.get_by_role("row").filter(has_text=MARKUP)).to_have_count(count)
+        self.click("Resume")
+        expect(status).to_have_text("Scheduled")
+        self.check_accessibility()
+        page.get_by_role("link", name="All runs").click()
+        expect(page.locator(".task-context")).to_have_text([re.compile(r"\d\d:\d\d:\d\d")] * 2)
+
+        self.go("tasks?search=leap")
+        expect(page.get_by_role("link", name="Succeeded at")).to_have_count(2)
+        expect(page.locator("tbody tr")).to_have_count(1)
+        self.check_accessibility()
+        page.get_by_role("link", name=f"Leap {MARKUP}").click()
+        self.click("Cancel schedule")
+        self.confirm("Cancel the schedule")
+        expect(status).to_have_text("Cancelled")
+
     def test_approvals_on_a_phone(self) -> None:
         call = f"fetch('http://{self.system.service_host}/', {{ method: 'POST', body }}).then(it => it.status, error => error.message)"
         task = self.create_task(f"await Promise.all(['{MARKUP}', 'unwanted'].map(body => {call}))")
@@ -23,12 +113,16 @@ class TaskTest(ConsoleTest):
         self.check_accessibility()
         self.click("Approve", page.locator(".request").filter(has_text=MARKUP))
         self.click("Deny…", page.locator(".request").filter(has_text="unwanted"))
-        page.get_by_label("Reason").fill("not today")
+        page.get_by_label("Reason").fill(f"not today {MARKUP}")
         self.confirm("Deny")
         self.sees("Nothing is waiting for you")
         approved, denied = self.result_of(task)
         self.assertEqual((approved, self.system.bodies), (204, [MARKUP]))
         self.assertIn("not today", denied)
+        self.go(f"tasks/{task}")
+        self.sees(f"Denied by root: not today {MARKUP}")
+        expect(page.locator(".event-title", has_text="POST")).to_have_count(2)
+        self.check_accessibility()
 
     def test_calls_in_doubt(self) -> None:
         def start_call(host, body):
@@ -56,6 +150,11 @@ class TaskTest(ConsoleTest):
                 self.confirm("Continue the task")
             expect(card).to_have_count(0)
             self.assertEqual((self.result_of(task), self.system.bodies.count(host + choice)), choices[choice], host)
+            events = self.system.api("alice", f"GET /api/tasks/{task}/timeline")["events"]
+            [call] = [event for event in events if event["kind"] == "call"]
+            self.assertEqual((call["in_doubt"], "repeated" in call), (True, choice == "Send again"), events)
+            decisions = [event["kind"] for event in events if event["kind"] in ("approval", "question")]
+            self.assertEqual(decisions, ["question"] if host == self.system.open_host else ["approval", "approval"])
         self.sees("Nothing is waiting for you")
 
     def test_task_result_as_picture(self) -> None:
@@ -80,10 +179,12 @@ class TaskTest(ConsoleTest):
 
         self.go("tasks")
         page.locator(f"a[href$='{task}']").click()
-        for selector in (".timeline", "[role=log]"):
+        for selector in (".waterfall", ".source", "[role=log]"):
             self.sees_as_text(selector)
+        page.get_by_role("link", name="Steps").click()
+        self.sees_as_text(".timeline")
         self.check_accessibility()
-        self.click("Continue from here", page.get_by_role("listitem").filter(has_text="Step 1"))
+        self.click("Continue from here")
         self.confirm("Continue as a new task")
         self.sees_as_text(".request h2")
         self.assertNotIn(task, page.url)

@@ -223,6 +223,14 @@ impl McpServers {
     pub async fn close(&self) {
         let host = &self.0.host;
         host.stop.cancel();
+        if self
+            .0
+            .servers
+            .iter()
+            .any(|server| server.oauth.is_renewing())
+        {
+            tracing::info!("waiting for a token refresh to finish");
+        }
         host.tasks.close();
         host.tasks.wait().await;
     }

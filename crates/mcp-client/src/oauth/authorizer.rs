@@ -44,9 +44,21 @@ pub(super) struct CacheEntries {
     decrypted: Option<(Vec<u8>, Arc<Login>)>,
     renewal: Option<Renewal>,
     rejected: Option<(AccessToken, Instant)>,
+    /// The latest token that could not be used any longer, which may be before its stated expiry.
+    pub unusable: Option<AccessToken>,
     /// The token of the client credentials grant.
     pub client_token: Option<AccessToken>,
     pub pending: Option<Box<PendingLogin>>,
+}
+
+impl OAuthCache {
+    pub fn is_renewing(&self) -> bool {
+        let entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        entries
+            .renewal
+            .as_ref()
+            .is_some_and(|renewal| renewal.borrow().is_none())
+    }
 }
 
 impl Authorizer {
@@ -92,6 +104,7 @@ impl Authorizer {
         {
             return Ok(None);
         }
+        self.cache().unusable.clone_from(&stale);
         let mut renewal = self.start_renewal(stale);
         let finished = async {
             let ended = renewal.wait_for(Option::is_some).await.ok()?;

@@ -279,9 +279,11 @@ impl Authorizer {
             rfc3339(login.created_ms),
             login.scopes
         );
+        let is_unusable =
+            login.access.has_expired() || self.cache().unusable.as_ref() == Some(&login.access);
         match self.check_refreshable(&login) {
             Ok(()) => status("active", summary),
-            Err(error) if login.access.has_expired() => status("required", error.to_string()),
+            Err(error) if is_unusable => status("required", error.to_string()),
             Err(_) => status(
                 "expiring",
                 format!("{summary}; it cannot be refreshed, and ends with its access token"),

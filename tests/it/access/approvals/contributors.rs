@@ -304,3 +304,39 @@ async fn a_transferred_task_loses_the_admin_role() {
         assert_eq!(result(&admin, &task).await, expected);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reruns_and_triggers_grant_no_rights() {
+    let team = Team::start(None).await;
+    let start = async |person: &Person, task: &str, action: &str| {
+        let created = person
+            .succeeds(&format!("POST /api/tasks/{task}/{action}"), Value::Null)
+            .await;
+        text(&created["task_id"]).to_owned()
+    };
+    let original = create(&team.teammate, json!({"code": team.pay})).await;
+    team.check("original", &original, false).await;
+    let again = start(&team.author, &original, "rerun?force=true").await;
+    team.check("rerun by another", &again, false).await;
+    let leap_day = json!({"code": team.pay, "cron": "0 0 29 2 *"});
+    let schedule = create(&team.author, leap_day.clone()).await;
+    let triggered = start(&team.teammate, &schedule, "trigger").await;
+    team.check("trigger", &triggered, false).await;
+
+    // Only admins see the server `shop`.
+    let admin = member_of(&team.fleet, &["root", "--role", "admin"]).await;
+    let as_admin = "POST /api/tasks?owner=team:shop";
+    let probe = json!({"code": "Object.keys(globalThis.tools ?? {}).includes('shop')"});
+    let privileged = admin.succeeds(as_admin, probe).await;
+    let privileged = text(&privileged["task_id"]);
+    assert_eq!(result(&admin, privileged).await, true);
+    let by_user = start(&team.author, privileged, "rerun").await;
+    assert_eq!(result(&team.author, &by_user).await, false);
+    let by_admin = start(&admin, &by_user, "rerun").await;
+    assert_eq!(result(&team.author, &by_admin).await, false);
+    let schedule = admin.succeeds(as_admin, leap_day).await;
+    for (action, status) in [("pause", 200), ("resume", 403), ("trigger", 403)] {
+        let route = format!("POST /api/tasks/{}/{action}", text(&schedule["task_id"]));
+        assert_eq!(team.author.ask(&route, Value::Null).await.0, status);
+    }
+}

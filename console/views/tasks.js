@@ -2,9 +2,10 @@
 
 import { badge, emptyState, metaItems, pageHeader, tabs, timeAgo, toneOf } from "../components/basics.js";
 import { icon } from "../components/icons.js";
+import { searchField } from "../components/search.js";
 import { pagedList } from "../components/table.js";
-import { address, updateAddress } from "../lib/address.js";
-import { fill, h } from "../lib/dom.js";
+import { address } from "../lib/address.js";
+import { h } from "../lib/dom.js";
 import { formatDateTime, formatDuration, humanize, shortId } from "../lib/format.js";
 
 const FILTERS = ["", "waiting", "running", "queued", "scheduled", "succeeded", "failed", "cancelled", "dead"];
@@ -17,7 +18,6 @@ const QUERIES = {
 };
 /** @type {Record<string, import("../components/icons.js").IconName>} */
 const RUN_ICONS = { succeeded: "check", failed: "close", dead: "close", cancelled: "stop" };
-const SEARCH_DELAY_MS = 200;
 
 /**
  * A task's status, with the states of a running task told apart.
@@ -88,17 +88,12 @@ function emptyList(status, words) {
 }
 
 /** @param {View} view */
-export function tasksView({ root, query, signal }) {
+export function tasksView(view) {
+  const { root, query } = view;
   const status = query.get("status") ?? "";
   const scope = { owner: query.get("owner"), parent: query.get("parent") };
-  const search = h("input", { type: "search", "aria-label": "Search tasks", placeholder: "Name, id, code or label", maxlength: 256, value: query.get("search") });
-  const results = h("div", "stack roomy");
-  let searcher = new AbortController();
-
-  function showResults() {
-    searcher.abort();
-    searcher = new AbortController();
-    const words = search.value.trim();
+  const search = searchField(view, "Search tasks", (text, signal) => {
+    const words = text.trim();
     const filters = FILTERS.map((filter) => ({
       label: filter === "scheduled" ? "Schedules" : humanize(filter || "all"),
       href: address("tasks", undefined, { ...scope, status: filter, search: words }),
@@ -112,21 +107,10 @@ export function tasksView({ root, query, signal }) {
       read: (page) => [/** @type {Task[]} */ (page.tasks), page.next_cursor],
       columns: COLUMNS,
       empty: emptyList(status, words),
-      signal: AbortSignal.any([signal, searcher.signal]),
+      signal,
     });
-    fill(results, tabs("Status", filters), list);
-  }
-
-  let timer = 0;
-  search.addEventListener("input", () => {
-    clearTimeout(timer);
-    timer = setTimeout(() => {
-      if (signal.aborted) return;
-      updateAddress({ search: search.value.trim() });
-      showResults();
-    }, SEARCH_DELAY_MS);
+    return h("div", "stack roomy", tabs("Status", filters), list);
   });
-  showResults();
   const schedule = scope.parent && h("a", { href: address("tasks", scope.parent) }, `Created by the schedule ${shortId(scope.parent)}`);
-  root.append(pageHeader("Tasks", { summary: schedule || (scope.owner && `Owned by ${scope.owner}`), actions: search }), results);
+  root.append(pageHeader("Tasks", { summary: schedule || (scope.owner && `Owned by ${scope.owner}`), actions: search.input }), search.results);
 }

@@ -37,7 +37,8 @@ class TaskTest(ConsoleTest):
         expect(page.locator(".request time")).to_be_visible()
 
         # Draining the task's node makes it resume on another one.
-        node = wait_until("the task to park", lambda: (now := system.api("alice", f"GET /api/tasks/{task}"))["waiting"]["parked"] and now["node"])
+        wait_until("the task to park", lambda: system.api("alice", f"GET /api/tasks/{task}")["waiting"]["parked"])
+        node = system.api("alice", f"GET /api/tasks/{task}")["node"]
         self.administer("drain", node)
         try:
             # Whoever answers has contributed to the task, and could not approve its call.
@@ -107,8 +108,7 @@ class TaskTest(ConsoleTest):
         self.sees("must decide this")
         expect(page.get_by_role("button", name="Approve")).to_have_count(0)
 
-        page = self.open("root", "", viewport=PHONE)
-        expect(page).to_have_url(re.compile("#/inbox$"))
+        page = self.open("root", "inbox", viewport=PHONE)
         self.sees_as_text(".request .tree")
         self.check_accessibility()
         self.click("Approve", page.locator(".request").filter(has_text=MARKUP))

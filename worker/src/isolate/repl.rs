@@ -10,6 +10,7 @@ use core::ptr::{self, NonNull};
 use super::errors::Thrown;
 use super::run::{Evaluator, Settled};
 use crate::positions::{ErrorPosition, SCRIPT_NAME};
+use crate::source::top_level_return;
 
 /// `EvaluateGlobalMode::kDefault`.
 const DEFAULT_MODE: c_int = 0;
@@ -184,7 +185,22 @@ impl<'s> Evaluator<'_, 's, '_> {
                 let value = value().unwrap_or_else(|| v8::undefined(scope).into());
                 Some(Ok(value))
             }
-            v8::PromiseState::Rejected => Some(Err(Thrown::new(promise.result(scope)))),
+            v8::PromiseState::Rejected => {
+                let thrown = promise.result(scope);
+                let returned = || {
+                    let array = v8::Local::<v8::Array>::try_from(thrown).ok()?;
+                    let index = array.length().checked_sub(2)?;
+                    let marker = v8::String::new(scope, top_level_return::MARKER)?;
+                    if !array
+                        .get_index(scope, index + 1)?
+                        .strict_equals(marker.into())
+                    {
+                        return None;
+                    }
+                    array.get_index(scope, index)
+                };
+                Some(returned().ok_or_else(|| Thrown::new(thrown)))
+            }
         }
     }
 

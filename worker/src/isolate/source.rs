@@ -14,6 +14,7 @@ use crate::source::declarations::{Mode, Redeclaration};
 use crate::source::deep_source::with_overflow_guard;
 use crate::source::import_syntax;
 use crate::source::import_syntax::Syntax;
+use crate::source::top_level_return;
 use crate::source::typescript;
 use crate::source::typescript::Stripped;
 
@@ -28,6 +29,15 @@ impl<'s> Evaluator<'_, 's, '_> {
         if is_common_js(code) {
             self.prelude.begin_common_js(self.scope);
         }
+        self.start_source(code, language, stripped)
+    }
+
+    fn start_source(
+        &mut self,
+        code: &str,
+        language: Language,
+        stripped: &mut Option<Rc<Stripped>>,
+    ) -> Result<Option<Settled<'s>>, Failure<'s>> {
         // Like a browser console, treat `{a: 1}` as an object literal rather than a block.
         if let Some(object) = self.as_object(code) {
             self.evaluate(&object);
@@ -43,6 +53,9 @@ impl<'s> Evaluator<'_, 's, '_> {
             // Code that is nested too deeply for V8's parser would also overflow the TypeScript parser.
             if self.is_stack_overflow(thrown.value) {
                 return Ok(settled);
+            }
+            if let Some(rewritten) = rewrite_returns(code, language)? {
+                return self.start_source(&rewritten, language, stripped);
             }
             let syntax = with_overflow_guard(|| import_syntax::read(code));
             let has_decorators = || with_overflow_guard(|| typescript::has_decorators(code));
@@ -62,7 +75,10 @@ impl<'s> Evaluator<'_, 's, '_> {
             match strip(code) {
                 Ok(javascript) => *stripped = Some(Rc::new(javascript)),
                 Err(_) if self.start_object(code) => return Ok(self.take_settled()),
-                Err(failure) => return Err(failure),
+                Err(failure) => {
+                    let rewritten = rewrite_returns(code, language)?.ok_or(failure)?;
+                    return self.start_source(&rewritten, language, stripped);
+                }
             }
         }
         if let Some(stripped) = stripped {
@@ -190,6 +206,10 @@ fn is_common_js(code: &str) -> bool {
     let is_one =
         (has("exports") && (has("module.exports") || has("exports."))) || has("require.main");
     is_one && !has("typeof module") && !has("typeof exports") && !has("typeof define")
+}
+
+fn rewrite_returns<'s>(code: &str, language: Language) -> Result<Option<String>, Failure<'s>> {
+    with_overflow_guard(|| top_level_return::rewrite(code, language)).map_err(syntax_error)
 }
 
 fn strip<'s>(code: &str) -> Result<Stripped, Failure<'s>> {

@@ -143,7 +143,9 @@ fn is_newer_than_0_1_0(global: &str) -> bool {
 
 fn syntax_hint(message: &str) -> Option<&'static str> {
     if message == "Illegal return statement" || message.contains("'return' statement") {
-        Some("remove `return`: the value of the last expression is the result")
+        Some(
+            "remove `return`, which is not supported here or by this session's engine: the value of the last expression is the result",
+        )
     } else if message == "Unexpected token ':'" {
         Some(
             "a statement that begins with { is a block: wrap an object in parentheses, as in ({\"a\": 1})",

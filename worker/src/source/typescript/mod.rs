@@ -169,7 +169,7 @@ fn strip_types(
     })
 }
 
-fn syntax_error(code: &str, error: &oxc_diagnostics::OxcDiagnostic) -> SyntaxError {
+pub(super) fn syntax_error(code: &str, error: &oxc_diagnostics::OxcDiagnostic) -> SyntaxError {
     let offset = error.labels.first().map_or(0, |label| label.offset());
     let (line, column) = line_and_column(code, offset);
     SyntaxError {

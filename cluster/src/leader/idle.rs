@@ -38,21 +38,52 @@ impl IdleSessions {
             return Ok(None);
         };
         self.after = Some(Name::from_stored(&last.name));
-        let idle_ms = u64::try_from(self.idle.as_millis()).unwrap_or(u64::MAX);
         let mut due = Vec::new();
-        // A workspace remains until its agent is deleted.
-        for session in page.rows.into_iter().filter(|it| it.agent.is_empty()) {
-            let used_ms = last_used_ms(state, &session).await?;
-            if used_ms.saturating_add(idle_ms) < now_ms && !may_run(state, liveness, &session) {
-                due.push(Kind::DeleteSession(DeleteSession {
-                    session_id: session.id,
-                    if_heap: Some(session.heap_id),
-                    keeps_left: state.all_members_support(PREVIOUS_HEAPS_LEVEL),
-                }));
-            }
+        for session in page.rows {
+            due.extend(deletion(state, liveness, session, self.idle, now_ms).await?);
         }
         Ok(Some(due))
     }
+
+    /// Returns the delete command for the named session if its own idle timeout has passed.
+    pub async fn expire(
+        state: &StateReader,
+        liveness: &Liveness,
+        name: &Name,
+        now_ms: u64,
+    ) -> Result<Option<Kind>, StoreError> {
+        match state.session_by_name(name).await? {
+            Some(session) if session.idle_secs > 0 => {
+                let idle = Duration::from_secs(session.idle_secs);
+                deletion(state, liveness, session, idle, now_ms).await
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+/// Returns the delete command for a session that has been unused for longer than `idle`.
+async fn deletion(
+    state: &StateReader,
+    liveness: &Liveness,
+    session: SessionRecord,
+    idle: Duration,
+    now_ms: u64,
+) -> Result<Option<Kind>, StoreError> {
+    // A workspace remains until its agent is deleted.
+    if !session.agent.is_empty() {
+        return Ok(None);
+    }
+    let head = state.commit(&session.heap_id).await?;
+    let unused = Duration::from_millis(now_ms.saturating_sub(session.last_used_ms(head.as_ref())));
+    if unused <= idle || may_run(state, liveness, &session) {
+        return Ok(None);
+    }
+    Ok(Some(Kind::DeleteSession(DeleteSession {
+        session_id: session.id,
+        if_heap: Some(session.heap_id),
+        keeps_left: state.all_members_support(PREVIOUS_HEAPS_LEVEL),
+    })))
 }
 
 /// Whether the session's node is alive and might be running code in it.
@@ -61,13 +92,4 @@ fn may_run(state: &StateReader, liveness: &Liveness, session: &SessionRecord) ->
     let owner = state.known_node(node);
     owner.is_some_and(|owner| owner.alive && owner.incarnation == incarnation)
         && liveness.may_use(node, incarnation, &session.id, Instant::now())
-}
-
-async fn last_used_ms(state: &StateReader, session: &SessionRecord) -> Result<u64, StoreError> {
-    let known = session.created_ms.max(session.claimed_ms);
-    if session.heap_id.is_empty() {
-        return Ok(known);
-    }
-    let commit = state.commit(&session.heap_id).await?;
-    Ok(known.max(commit.map_or(0, |commit| commit.committed_ms)))
 }

@@ -26,6 +26,7 @@ use crate::proto::command::Kind;
 use crate::proto::peer_client::PeerClient;
 use crate::proto::report_reply::Standing;
 use crate::proto::{NodeDown, PromoteRequest, ReportRequest};
+use crate::state::StoreError;
 use crate::types::Member;
 
 /// Timeout for one proposal, after which a loop reevaluates what to do.
@@ -37,6 +38,8 @@ const GARBAGE_PERIOD_MIN: Duration = Duration::from_millis(200);
 const GARBAGE_PERIOD_MAX: Duration = Duration::from_secs(60);
 /// Maximum interval between scans for idle sessions.
 const IDLE_PERIOD_MAX: Duration = Duration::from_secs(3600);
+/// Interval between checks of the sessions' own idle timeouts.
+const EXPIRY_PERIOD: Duration = Duration::from_secs(1);
 /// Maximum number of garbage collection rounds per interval.
 const GARBAGE_ROUNDS_MAX: u32 = 100;
 /// Delay before a failed call is retried.
@@ -53,6 +56,7 @@ pub(super) fn spawn_all(core: &Arc<Core>) {
     core.spawn("hand over", hand_over_loop(Arc::clone(core)));
     core.spawn("tasks", task_loop(Arc::clone(core)));
     core.spawn("garbage", garbage_loop(Arc::clone(core)));
+    core.spawn("expiry", expiry_loop(Arc::clone(core)));
     if let Some(idle) = core.options.session_idle {
         core.spawn("idle", idle_loop(Arc::clone(core), idle));
     }
@@ -289,6 +293,41 @@ async fn garbage_loop(core: Arc<Core>) {
     }
 }
 
+/// On the leader, deletes sessions whose own idle timeout has passed.
+async fn expiry_loop(core: Arc<Core>) {
+    let member = core.member.get().expect("the node is a member");
+    loop {
+        tokio::time::sleep(EXPIRY_PERIOD).await;
+        if member.leader.is_local()
+            && let Err(error) = expire_sessions(&core, member).await
+        {
+            tracing::warn!(%error, "cannot scan for expired sessions");
+        }
+    }
+}
+
+async fn expire_sessions(core: &Core, member: &MemberParts) -> Result<(), StoreError> {
+    for name in core.state.expired_sessions(now_ms()).await? {
+        if !member.leader.is_local() {
+            break;
+        }
+        if let Some(command) =
+            IdleSessions::expire(&core.state, &core.liveness, &name, now_ms()).await?
+        {
+            delete_idle_session(core, command).await;
+        }
+    }
+    Ok(())
+}
+
+async fn delete_idle_session(core: &Core, command: Kind) {
+    let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+    match Box::pin(core.propose(command, Writer::default(), deadline)).await {
+        Ok(_) => tracing::info!("deleted an idle session"),
+        Err(error) => tracing::warn!(%error, "cannot delete an idle session; will retry"),
+    }
+}
+
 /// On the leader, deletes sessions that have been unused for longer than `idle`.
 async fn idle_loop(core: Arc<Core>, idle: Duration) {
     let member = core.member.get().expect("the node is a member");
@@ -307,15 +346,7 @@ async fn idle_loop(core: Arc<Core>, idle: Duration) {
                 }
             };
             for kind in due {
-                match core
-                    .propose(kind, Writer::default(), Instant::now() + PROPOSAL_TIMEOUT)
-                    .await
-                {
-                    Ok(_) => tracing::info!("deleted an idle session"),
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot delete an idle session; will retry")
-                    }
-                }
+                delete_idle_session(&core, kind).await;
             }
         }
     }

@@ -66,6 +66,10 @@ pub const COMMAND_OPTIONS: u32 = 10;
 /// First level with logins to other MCP servers.
 pub const SERVER_LOGINS: u32 = 10;
 
+/// First level at which sessions have labels, idle timeouts and idempotent creation, a reset counts as a use, and a run
+/// can require a session's id.
+pub const SESSION_IDENTITY: u32 = 10;
+
 /// First level with compute nodes.
 pub(crate) const COMPUTE_NODES: u32 = 10;
 
@@ -107,6 +111,7 @@ pub(crate) fn preferred_level(kind: &Kind, principal: &str) -> u32 {
             what: Some(proto::hand_over::What::TaskId(_)),
             ..
         }) => TRANSFERRED_TASKS,
+        Kind::MoveSession(_) => SESSION_IDENTITY,
         _ if principal.is_empty() => 0,
         Kind::CommitHeap(_) | Kind::TellTask(_) | Kind::CreateAgent(_) | Kind::MessageAgent(_) => {
             CONTRIBUTORS
@@ -145,6 +150,13 @@ pub(crate) fn level_of(kind: &Kind) -> u32 {
             if task.has_files || !task.requires.is_empty() || !task.prefers.is_empty() =>
         {
             APPROVALS
+        }
+        Kind::CreateSession(command)
+            if !command.labels.is_empty()
+                || command.idle_secs > 0
+                || !command.idempotency_key.is_empty() =>
+        {
+            SESSION_IDENTITY
         }
         Kind::CreateSession(command) if command.persist_tmp.is_some() => COMMAND_OPTIONS,
         Kind::CreateSession(command) if !command.allow_tools.is_empty() => TOOLS,

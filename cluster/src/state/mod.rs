@@ -37,7 +37,6 @@ pub use self::apply::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MA
 pub use self::callers::CallerKeys;
 pub use self::hash::{MalformedHash, StateHash};
 pub use self::history_events::InlineCommit;
-pub use self::level::HISTORY_PACKS;
 pub use self::level::{
     AGENT_INPUTS, AGENT_RUN_OPTIONS, APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMAND_OPTIONS, COMMANDS,
     EGRESS_LEVEL, HANDOVERS, IMPORT_PINS, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS, PACKS,
@@ -50,6 +49,7 @@ pub use self::level::{
 pub(crate) use self::level::{
     ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, level_of, preferred_level,
 };
+pub use self::level::{HISTORY_PACKS, SESSION_IDENTITY};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
 pub use self::reader::{LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, StateReader};

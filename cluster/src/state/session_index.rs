@@ -1,10 +1,10 @@
-//! An in-memory index of sessions, for searching them by text and sorting them by last use.
+//! An in-memory index of sessions, for searching them by text or label, sorting them by last use and expiring them.
 //!
 //! The first search builds the index, so a node that nobody searches pays nothing. Afterwards, applying an entry only
 //! notes which rows changed, and the next search reads those rows again.
 
 use std::cmp::Reverse;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -27,6 +27,8 @@ pub struct SessionSearch {
     pub prefix: String,
     /// Words that must all occur in the session's name or labels, ignoring case.
     pub text: String,
+    /// The labels that the session must have.
+    pub labels: BTreeMap<String, String>,
     /// Whether the most recently used session comes first. Otherwise, sessions are sorted by name.
     pub is_recent_first: bool,
     /// The last result of the previous page.
@@ -88,6 +90,8 @@ impl SessionChanges {
 struct IndexedSession {
     position: SessionMatch,
     lowercase_text: String,
+    labels: BTreeMap<String, String>,
+    idle_secs: u64,
 }
 
 /// All sessions, by row key.
@@ -134,15 +138,34 @@ impl SessionIndex {
         let head = store.get(&head_key)?.map(CommitRecord::decode).transpose();
         let head = head.map_err(|source| StoreError::malformed(&head_key, source))?;
         let name = Name::from_stored(&record.name);
+        let mut text = name.plain().to_owned();
+        for (label, value) in &record.labels {
+            text.extend([" ", label.as_str(), "=", value.as_str()]);
+        }
         let session = IndexedSession {
-            lowercase_text: name.plain().to_lowercase(),
+            lowercase_text: text.to_lowercase(),
             position: SessionMatch {
                 name,
                 used_ms: record.last_used_ms(head.as_ref()),
             },
+            labels: record.labels,
+            idle_secs: record.idle_secs,
         };
         self.0.insert(key, session);
         Ok(())
+    }
+
+    /// Returns the names of up to `limit` sessions whose own idle timeout has passed.
+    pub fn expired(&self, now_ms: u64, limit: usize) -> Vec<Name> {
+        self.0
+            .values()
+            .filter(|session| {
+                let unused_ms = now_ms.saturating_sub(session.position.used_ms);
+                session.idle_secs > 0 && unused_ms > session.idle_secs.saturating_mul(1000)
+            })
+            .map(|session| session.position.name.clone())
+            .take(limit)
+            .collect()
     }
 
     /// Returns the first `limit` results.
@@ -160,6 +183,10 @@ impl SessionIndex {
                     .as_deref()
                     .is_none_or(|owner| owner == name.owner())
                 && name.plain().starts_with(&search.prefix)
+                && search
+                    .labels
+                    .iter()
+                    .all(|(label, value)| session.labels.get(label) == Some(value))
                 && words
                     .iter()
                     .all(|word| session.lowercase_text.contains(*word))
@@ -180,10 +207,13 @@ impl SessionIndex {
 }
 
 impl SessionRecord {
-    /// The time of the session's creation, its latest claim or its latest run, whichever is later. `head` is the commit
+    /// The time of the session's creation or its latest claim, reset or run, whichever is last. `head` is the commit
     /// of its heap.
     pub fn last_used_ms(&self, head: Option<&CommitRecord>) -> u64 {
         let committed_ms = head.map_or(0, |commit| commit.committed_ms);
-        self.created_ms.max(self.claimed_ms).max(committed_ms)
+        self.created_ms
+            .max(self.claimed_ms)
+            .max(self.reset_ms)
+            .max(committed_ms)
     }
 }

@@ -171,6 +171,14 @@ pub(super) fn membership() -> Bytes {
     Table::Meta.key(&[b"membership"])
 }
 
+/// The key of an empty row that exists once any session has been created with its own idle timeout.
+pub(super) fn idle_timeouts_used() -> Bytes {
+    Table::Meta.key(&[b"idle_timeouts_used"])
+}
+
+/// The scope of the idempotency keys that create sessions.
+pub(super) const SESSION_CREATION_SCOPE: &[u8] = b"session";
+
 /// The key of the next node id.
 pub(super) fn next_node() -> Bytes {
     Table::Meta.key(&[b"next_node"])

@@ -9,7 +9,8 @@
 //! | | claimed under 2 s ago by a live node, and not under `lapsed_fence` | CLAIMED_RECENTLY, `actual` = that node |
 //! | | otherwise held by another node | transfers it to the claimer; the log index is the fence |
 //! | | its engine is retired | WRONG_STATE |
-//! | CreateSession | the name or the id is taken | EXISTS |
+//! | CreateSession | the idempotency key already created a session | returns only its id, or KEY_REUSED |
+//! | | the name or the id is taken | EXISTS |
 //! | | the heap has no commit / belongs to another engine | NOT_FOUND / INVALID |
 //! | | otherwise | creates an unclaimed session at that heap |
 //! | MoveSession | the session is not at `if_heap` | CONFLICT |
@@ -25,12 +26,12 @@
 
 use super::owners::Charge;
 use super::{
-    Abort, Context, Outcome, Transaction, View, done, engines, garbage, left_heaps, limits, nodes,
-    owners, refuse, refuse_as, require,
+    Abort, Context, Outcome, Transaction, View, done, engines, garbage, idempotency, left_heaps,
+    limits, nodes, owners, refuse, refuse_as, require,
 };
 use crate::names::Name;
 use crate::proto::{self, CommitRecord, EngineState, LeftBy, Reason, SessionRecord};
-use crate::state::table;
+use crate::state::{SESSION_IDENTITY, table};
 
 /// How long after a claim a session cannot be taken from a live node, in ms. Without this, two nodes that cannot reach
 /// each other would keep taking the session from each other and never commit a run.
@@ -105,8 +106,22 @@ pub(super) fn create<V: View>(
         && limits::id(&command.engine_id)
         && command.heap_id.len() <= limits::ID_BYTES_MAX
         && limits::host_lists(&command.allow_net)
-        && limits::host_lists(&command.allow_tools);
+        && limits::host_lists(&command.allow_tools)
+        && limits::labels(&command.labels)
+        && limits::text(&command.idempotency_key)
+        && limits::digest(&command.request_digest);
     require(fits, Reason::Invalid)?;
+    let request = idempotency::Request {
+        scope: table::SESSION_CREATION_SCOPE,
+        key: &command.idempotency_key,
+        digest: &command.request_digest,
+    };
+    if let Some(session_id) = idempotency::previous_result(rows, context, &request)? {
+        return Ok(Outcome::SessionClaimed(proto::SessionClaimed {
+            session_id,
+            ..proto::SessionClaimed::default()
+        }));
+    }
     let Some(engine) = engines::get(rows, &command.engine_id)? else {
         return refuse(Reason::NotFound);
     };
@@ -126,6 +141,10 @@ pub(super) fn create<V: View>(
     garbage::hold(rows, &command.heap_id)?;
     owners::charge(rows, context, context.owner, Charge::SESSION)?;
     rows.put_bytes(name_key, command.session_id.clone().into())?;
+    idempotency::remember(rows, context, &request, &command.session_id)?;
+    if command.idle_secs > 0 {
+        rows.put_bytes(table::idle_timeouts_used(), bytes::Bytes::new())?;
+    }
     let record = SessionRecord {
         id: command.session_id,
         name: command.name,
@@ -137,6 +156,8 @@ pub(super) fn create<V: View>(
         allow_net: command.allow_net,
         allow_tools: command.allow_tools,
         persist_tmp: command.persist_tmp,
+        labels: command.labels,
+        idle_secs: command.idle_secs,
         ..SessionRecord::default()
     };
     rows.put(key, &record)?;
@@ -174,6 +195,10 @@ pub(super) fn move_to<V: View>(
     }
     garbage::release(rows, &record.heap_id, context.time_ms)?;
     record.heap_id = command.heap_id;
+    // Otherwise, a session that returns to an old heap would look idle.
+    if context.level >= SESSION_IDENTITY {
+        record.reset_ms = context.time_ms;
+    }
     record.fence = context.index;
     context.principal.clone_into(&mut record.principal);
     rows.put(key, &record)?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::history::decode_commit;
-use super::{Page, StateReader};
+use super::{PAGE_ROWS_MAX, Page, StateReader};
 use crate::erased::boxed;
 use crate::names::Name;
 use crate::proto::{CommitRecord, IdempotencyRecord, ImageRecord, LeftHeapRecord, SessionRecord};
@@ -50,6 +50,40 @@ impl StateReader {
         let (prefix, after) = (key(prefix), after.map(key));
         let session = |_: &Bytes, id: &Bytes| Some(table::session(id));
         self.page_by(prefix, after, limit, session).await
+    }
+
+    /// Returns the names of up to a page of sessions whose own idle timeout has passed.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
+    pub async fn expired_sessions(&self, now_ms: u64) -> Result<Vec<Name>, StoreError> {
+        // A cluster without such sessions does not need the index.
+        if self.get(table::idle_timeouts_used()).await?.is_none() {
+            return Ok(Vec::new());
+        }
+        let shared = Arc::clone(&self.0);
+        let mut index = Arc::clone(&shared.session_index).lock_owned().await;
+        blocking(move || {
+            index.refresh(&shared.store, &shared.session_changes)?;
+            Ok(index.expired(now_ms, PAGE_ROWS_MAX))
+        })
+        .await
+    }
+
+    /// Looks up the session creation that is recorded for an idempotency key.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
+    pub async fn session_creation(
+        &self,
+        principal: &str,
+        owner: &str,
+        key: &str,
+    ) -> Result<Option<IdempotencyRecord>, StoreError> {
+        self.idempotency(principal, owner, table::SESSION_CREATION_SCOPE, key)
+            .await
     }
 
     /// Lists the previous heaps of sessions with this name, newest first.

@@ -87,9 +87,7 @@ pub fn create_session(session: u64, heap: u64) -> proto::CreateSession {
         name: format!("session-{session}"),
         heap_id: if heap == 0 { Vec::new() } else { id(heap) },
         engine_id: id(0),
-        allow_net: Vec::new(),
-        allow_tools: Vec::new(),
-        persist_tmp: None,
+        ..proto::CreateSession::default()
     }
 }
 

@@ -13,7 +13,7 @@ use super::harness::StateHarness;
 
 const AUTHOR: LogGenerator = LogGenerator { seed: 7 };
 
-fn hex(bytes: &[u8]) -> String {
+pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
         write!(text, "{byte:02x}").expect("writing to a String cannot fail");
         text

@@ -17,6 +17,7 @@ mod packages;
 mod references;
 mod replicas;
 mod server_logins;
+mod sessions;
 mod snapshots;
 mod tasks;
 mod templates;

@@ -1,10 +1,12 @@
 //! The caller of a request. It is the first argument of every service method that reads or changes owned resources.
 
+mod expected_session;
 mod forbidden;
 mod identity;
 mod request_id;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::extract::FromRequestParts;
@@ -54,6 +56,7 @@ pub struct Caller {
     pub id: RequestId,
     trace: opentelemetry::Context,
     cluster_timeout: Duration,
+    expected_session: Option<Arc<expected_session::ExpectedSession>>,
 }
 
 impl Caller {
@@ -73,6 +76,7 @@ impl Caller {
             id: id.unwrap_or_default(),
             trace,
             cluster_timeout: DEFAULT_CLUSTER_TIMEOUT,
+            expected_session: None,
         }
     }
 

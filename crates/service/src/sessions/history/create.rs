@@ -142,6 +142,7 @@ impl Sessions {
             allow_net: stored(options.allowlists.net),
             allow_tools: stored(options.allowlists.tools),
             persist_tmp: options.persist_tmp,
+            ..CreateSession::default()
         });
         self.write(caller, create, &name, heap, deadline).await?;
         self.info_after_write(&name, None, deadline).await

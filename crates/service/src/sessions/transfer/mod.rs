@@ -117,6 +117,7 @@ impl Sessions {
             HistoryReader::new(self.clone(), HeapId::from_record(&record.heap_id)?).await?;
         let header = SessionFileHeader {
             persist_tmp: record.persist_tmp,
+            labels: record.labels.clone(),
             name: Name::from_stored(&record.name).plain().to_owned(),
             engine_id: record.engine_id.clone(),
             commits: history.commits,

@@ -1,0 +1,88 @@
+//! Tests the options and the idempotency key of `CreateSession`.
+
+use cluster::command::Command;
+use cluster::proto::{self, command::Kind};
+use cluster::state::SESSION_IDENTITY;
+use cluster::types::{Entry, EntryPayload};
+use prost::Message as _;
+
+use super::commands::{create_session, id};
+use super::generator::{LogGenerator, log_id};
+use super::golden::hex;
+use super::harness::StateHarness;
+
+const START_MS: u64 = 1_800_000_000_000;
+
+fn with_options(session: u64) -> proto::CreateSession {
+    proto::CreateSession {
+        persist_tmp: Some(false),
+        labels: [("a".to_owned(), "b".to_owned())].into(),
+        idle_secs: 60,
+        idempotency_key: "k".to_owned(),
+        request_digest: vec![7],
+        ..create_session(session, 0)
+    }
+}
+
+async fn apply(state: &mut StateHarness, kind: Kind, after_ms: u64) {
+    let command = proto::Command {
+        time_ms: START_MS + after_ms,
+        level: SESSION_IDENTITY,
+        kind: Some(kind),
+        ..proto::Command::default()
+    };
+    let entry = Entry {
+        log_id: log_id(state.next()),
+        payload: EntryPayload::Normal(Command::encode(&command)),
+    };
+    state.apply(vec![entry]).await;
+}
+
+#[test]
+fn session_options_have_golden_bytes() {
+    let command = proto::CreateSession {
+        session_id: Vec::new(),
+        name: String::new(),
+        engine_id: Vec::new(),
+        ..with_options(0)
+    };
+    assert_eq!(
+        hex(&command.encode_to_vec()),
+        "380042060a0161120162483c52016b5a0107"
+    );
+    let record = proto::SessionRecord {
+        persist_tmp: Some(true),
+        labels: command.labels,
+        idle_secs: 60,
+        reset_ms: 5,
+        ..proto::SessionRecord::default()
+    };
+    assert_eq!(
+        hex(&record.encode_to_vec()),
+        "70017a060a016112016280013c880105"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_creates_one_session_and_a_reset_delays_its_expiry() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut state = StateHarness::open(directory.path()).unwrap();
+    // Set up three live nodes and an engine.
+    state.apply(LogGenerator { seed: 1 }.entries(0..13)).await;
+    for command in [with_options(1), with_options(2), create_session(3, 0)] {
+        apply(&mut state, Kind::CreateSession(command), 0).await;
+    }
+    let reader = state.reader.clone();
+    assert_eq!(reader.session(&id(2)).await.unwrap(), None);
+    let expired = async |after_ms: u64| {
+        let sessions = reader.expired_sessions(START_MS + after_ms).await;
+        sessions.unwrap().len()
+    };
+    assert_eq!((expired(60_000).await, expired(60_001).await), (0, 1));
+    let reset = proto::MoveSession {
+        session_id: id(1),
+        ..proto::MoveSession::default()
+    };
+    apply(&mut state, Kind::MoveSession(reset), 30_000).await;
+    assert_eq!((expired(90_000).await, expired(90_001).await), (0, 1));
+}

@@ -1,0 +1,91 @@
+#!/usr/bin/env python3
+"""Runs the client scenarios of the official MCP conformance suite: conformance.py PROGRAM FIXTURES [SCENARIO...]
+
+FIXTURES is ../shared/conformance. Each scenario runs once for each protocol version that it lists. The exit code is 0
+if exactly the scenarios in expected-failures.toml fail.
+"""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import tomllib
+from pathlib import Path
+from typing import Any
+
+from nodes import Node
+
+HERE = Path(__file__).resolve().parent
+LOGINS_MAX = 3
+ARGUMENTS = {"add_numbers": {"a": 1, "b": 2}, "valid_tool": {"region": "us-west1"}, "lookup_user": {"id": "1"}}
+# The suite expects this client id, and never fetches it.
+METADATA_URL = "https://conformance-test.local/client-metadata.json"
+
+
+def oauth_settings(scenario: str, context: dict[str, Any]) -> dict[str, str]:
+    keys = {"client_id": "client-id", "client_secret": "client-secret", "issuer": "issuer"}
+    keys |= {"private_key_pem": "private-key", "signing_algorithm": "signing-algorithm"}
+    settings = {key: context[name] for name, key in keys.items() if name in context}
+    grant = "client-credentials" if "client-credentials" in scenario else "authorization-code"
+    return {**settings, "grant": grant, "client-metadata-url": METADATA_URL}
+
+
+def act_as_client(program: str, url: str, directory: Path) -> None:
+    """Calls the scenario's tools from code. As the operator, runs the login command that an error asks for."""
+    context = json.loads(os.environ.get("MCP_CONFORMANCE_CONTEXT", "{}"))
+    node = Node(program, directory, {"s": {"url": url, "oauth": oauth_settings(os.environ["MCP_CONFORMANCE_SCENARIO"], context)}})
+    script = """{
+        const calls = input.calls ?? Object.keys(tools.s).map(name => ({name, arguments: input.arguments[name] ?? {}}));
+        const errors = [];
+        for (const call of calls) await tools.s[call.name](call.arguments).catch(error => errors.push(error.message));
+        if (calls.length === 0) await tools.s.none().catch(error => error.code === "tool_not_found" || errors.push(error.message));
+        return errors.join("\\n");
+    }"""
+    node.start()
+    try:
+        node.wait_ready()
+        for logins in range(LOGINS_MAX + 1):
+            error = node.run(script, input={"calls": context.get("toolCalls"), "arguments": ARGUMENTS})
+            command = re.search("`mcp-v8 admin login (.*?)`", error)
+            if not command or logins == LOGINS_MAX or (error := node.login(*command[1].split())):
+                break
+    finally:
+        node.kill()
+    sys.exit(error or None)
+
+
+def run_suite(program: str, fixtures: Path, selected: list[str], directory: Path) -> None:
+    subprocess.run(["tar", "-xzf", fixtures / "conformance-0.2.0-alpha.12.tar.gz", "-C", directory], check=True)
+    suite = ["node", "--import", fixtures / "globshim.mjs", directory / "node_modules/@modelcontextprotocol/conformance/dist/index.js"]
+    listing = subprocess.run([*suite, "list", "--client"], check=True, capture_output=True, text=True).stdout
+    scenarios = re.findall(r"- (\S+) \[(.*)\]", listing)
+    runs = [(name, version) for name, versions in scenarios for version in versions.split(",") if name in (selected or [name])]
+    assert runs, listing
+    reasons = tomllib.loads((HERE / "expected-failures.toml").read_text())
+    passed = unexpected = 0
+    for name, version in runs:
+        command = [*suite, "client", "--scenario", name, "--timeout", "120000"]
+        command += ["--command", f"{sys.executable} {HERE / 'conformance.py'} --client {program}"]
+        command += [] if version == "extension" else ["--spec-version", version]
+        result = subprocess.run(command, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        has_passed = result.returncode == 0 and "OVERALL: PASSED" in result.stdout
+        passed += has_passed
+        print("pass" if has_passed else "FAIL", name, version, reasons.get(name, ""), flush=True)
+        if has_passed == (name in reasons):
+            unexpected += 1
+            print(result.stdout)
+    print(f"{passed} of {len(runs)} runs passed; {unexpected} differ from expected-failures.toml")
+    sys.exit(unexpected > 0)
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as scratch:
+        match sys.argv[1:]:
+            case ["--client", program, url]:
+                act_as_client(program, url, Path(scratch))
+            case [program, fixtures, *selected]:
+                run_suite(program, Path(fixtures).resolve(), selected, Path(scratch))
+            case _:
+                sys.exit(__doc__)

@@ -35,6 +35,7 @@ x-node: &node
     MCP_V8_ALLOW_NET:
     PROJECTS_PATH: /data/projects
     JWT_SECRET:
+    MCP_V8_LOGIN_KEY:
     MCP_V8_ALLOW_ANONYMOUS:
     ANTHROPIC_API_KEY:
     GEMINI_API_KEY:

@@ -25,6 +25,7 @@ services:
       AWS_S3_FORCE_PATH_STYLE:
       PROJECTS_PATH: /data/projects
       JWT_SECRET:
+      MCP_V8_LOGIN_KEY:
       MCP_V8_ALLOW_ANONYMOUS:
       ANTHROPIC_API_KEY:
       GEMINI_API_KEY:

@@ -14,6 +14,7 @@ services:
       MCP_V8_DRAIN_TIMEOUT_SECS: "30"
       PROJECTS_PATH: /data/projects
       JWT_SECRET:
+      MCP_V8_LOGIN_KEY:
       MCP_V8_ALLOW_ANONYMOUS:
       ANTHROPIC_API_KEY:
       GEMINI_API_KEY:

@@ -21,7 +21,7 @@ volumes: []
 volumeMounts: []
 
 cluster:
-  # A Secret with the key `cluster-secret`. By default, the chart generates one.
+  # A Secret with the key `cluster-secret`, and `login-key` for logins to MCP servers. By default, the chart generates one.
   existingSecret: ""
   # A Secret with `ca.crt`, `tls.crt` and `tls.key`, which enables mutual TLS between nodes.
   tlsSecret: ""

@@ -22,4 +22,5 @@ metadata:
 immutable: true
 data:
   cluster-secret: {{ dig "data" "cluster-secret" (randAlphaNum 48 | b64enc) $current | quote }}
+  login-key: {{ dig "data" "login-key" (randAlphaNum 48 | b64enc) $current | quote }}
 {{- end }}

@@ -1,4 +1,4 @@
-//! The keys that encrypt logins. They come from the environment or a file, never from the data directory.
+//! The keys that encrypt logins. They come from the environment or a file, and are never replicated.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};

@@ -33,42 +33,49 @@ const LISTS: [&str; 6] = [
 ];
 /// Maximum size of one page of a streamed list, in bytes.
 const PAGE_BYTES_MAX: usize = 128 << 20;
-/// Minimum time between two reads of one stream.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
-/// A stream pauses this many times as long as its last read took, which bounds its share of a processor.
-const PAUSE_FACTOR: u32 = 10;
-/// Maximum pause after a slow read, and maximum wait for a change. Reading anyway reveals a loss of the leader.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The average time between the reads of a list while the state keeps changing. Any write wakes every list.
+const LIST_PERIOD: Duration = Duration::from_millis(200);
+/// A read costs this many times its duration, which bounds a stream's share of a processor.
+const COST_FACTOR: u32 = 10;
+/// A stream reads without pausing until its costs are this far ahead of the clock.
+const BURST: Duration = Duration::from_secs(2);
+/// Maximum cost of a read, and maximum wait for a change. Reading anyway reveals a loss of the leader.
+pub const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Decides when a stream reads the state again.
+/// Limits a stream's sustained rate of reads, without delaying occasional ones.
 pub struct ReadPacer {
-    services: Services,
-    /// The last log index that was applied before the last read.
-    index: u64,
+    /// The minimum cost of a read.
+    period: Duration,
     read_started: Instant,
+    /// The time by which the costs of all earlier reads are paid off.
+    paid_at: Instant,
 }
 
 impl ReadPacer {
     /// Creates a pacer. Call this immediately before the first read.
-    pub fn start(services: Services) -> Self {
-        let applied = services.cluster.state().applied();
+    pub fn start(period: Duration) -> Self {
+        let now = Instant::now();
         Self {
-            index: applied.map_or(0, |id| id.index),
-            read_started: Instant::now(),
-            services,
+            period,
+            read_started: now,
+            paid_at: now,
         }
     }
 
-    /// Pauses after a read. With `until_change`, also waits for the replicated state to change.
-    pub async fn wait(&mut self, until_change: bool) {
-        let pause = self.read_started.elapsed() * PAUSE_FACTOR;
-        tokio::time::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
-        let state = self.services.cluster.state();
-        if until_change {
-            let deadline = Instant::now() + PAUSE_MAX;
-            state.wait_applied(self.index + 1, deadline).await;
+    /// Charges the read that ended at `now`, and returns the pause that must follow it.
+    fn charge(&mut self, now: Instant) -> Duration {
+        let cost = (now - self.read_started) * COST_FACTOR;
+        self.paid_at = self.paid_at.max(now) + cost.clamp(self.period, PAUSE_MAX);
+        self.paid_at.saturating_duration_since(now + BURST)
+    }
+
+    /// Waits until the stream may read again and `change` has completed.
+    pub async fn wait(&mut self, change: impl Future) {
+        let pause = self.charge(Instant::now());
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
         }
-        self.index = state.applied().map_or(0, |id| id.index);
+        change.await;
         self.read_started = Instant::now();
     }
 }
@@ -113,7 +120,9 @@ pub async fn stream_lists(
     let (request, _) = request.into_parts();
     let mut list = ListStream {
         sent_id: last_event_id(&request.headers).map(str::to_owned),
-        pacer: ReadPacer::start(services.clone()),
+        pacer: ReadPacer::start(LIST_PERIOD),
+        services: services.clone(),
+        index: 0,
         request,
         next,
     };
@@ -124,7 +133,9 @@ pub async fn stream_lists(
     let later = stream::unfold(Some(list), |list| async move {
         let mut list = list?;
         loop {
-            list.pacer.wait(true).await;
+            let state = list.services.cluster.state();
+            let change = state.wait_applied(list.index + 1, Instant::now() + PAUSE_MAX);
+            list.pacer.wait(change).await;
             match list.read().await {
                 Ok(None) => {}
                 Ok(Some(event)) => return Some((event, Some(list))),
@@ -143,6 +154,9 @@ struct ListStream {
     request: Parts,
     next: Next,
     pacer: ReadPacer,
+    services: Services,
+    /// The last log index that was applied before the last read.
+    index: u64,
     /// The id of the page that the client has.
     sent_id: Option<String>,
 }
@@ -150,6 +164,12 @@ struct ListStream {
 impl ListStream {
     /// Calls the list's handler. Returns an event if the page has changed, or the handler's error response.
     async fn read(&mut self) -> Result<Option<Event>, Response> {
+        self.index = self
+            .services
+            .cluster
+            .state()
+            .applied()
+            .map_or(0, |id| id.index);
         let request = Request::from_parts(self.request.clone(), Body::empty());
         let response = self.next.clone().run(request).await;
         if !response.status().is_success() {
@@ -173,4 +193,24 @@ impl ListStream {
 async fn body_text(response: Response) -> Option<String> {
     let bytes = to_bytes(response.into_body(), PAGE_BYTES_MAX).await.ok()?;
     String::from_utf8(bytes.into()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_sustained_reads_are_paused() {
+        let mut pacer = ReadPacer::start(LIST_PERIOD);
+        let start = pacer.read_started;
+        for _ in 0..10 {
+            assert_eq!(pacer.charge(start), Duration::ZERO);
+        }
+        assert_eq!(pacer.charge(start), LIST_PERIOD);
+        let later = start + 2 * BURST;
+        pacer.read_started = later;
+        assert_eq!(pacer.charge(later), Duration::ZERO);
+        let after_slow_read = later + Duration::from_secs(1);
+        assert_eq!(pacer.charge(after_slow_read), PAUSE_MAX - BURST);
+    }
 }

@@ -1,17 +1,20 @@
 //! Streams a task's state and console output as server-sent events.
 
 use std::fmt;
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::response::sse::Event;
 use common::caller::Caller;
+use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use serde::Deserialize;
 use service::Services;
-use service::run::OutputQuery;
+use service::run::{ExecutionId, OutputQuery};
 use service::tasks::{TaskId, TaskLog, TaskStatus};
+use tokio::sync::watch;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -24,6 +27,12 @@ use crate::wire::{OutputBody, TaskBody};
 
 /// Maximum output per event, in bytes.
 const OUTPUT_PAGE_BYTES: u64 = 256 << 10;
+/// The average time between the reads of a task that keeps changing or printing.
+const READ_PERIOD: Duration = Duration::from_millis(10);
+/// How often a running task is read while its execution cannot be followed, for example because it has not started.
+const POLL_PERIOD: Duration = Duration::from_millis(50);
+/// Maximum number of buffered console events that trigger a single read.
+const EVENTS_PER_READ_MAX: usize = 1024;
 
 /// The route for task events.
 pub fn routes() -> OpenApiRouter<Services> {
@@ -79,10 +88,15 @@ pub async fn task_events(
             Problem::invalid("last-event-id", detail)
         })?,
     };
+    let id = task_id(&id)?;
     let mut task = TaskStream {
-        id: task_id(&id)?,
+        changes: TaskChanges {
+            record: state.cluster.state().watch_task(id.as_str()),
+            output: None,
+        },
+        id,
         output_steps: query.output_steps,
-        pacer: ReadPacer::start(state.clone()),
+        pacer: ReadPacer::start(READ_PERIOD),
         services: state.clone(),
         caller,
         sent_bytes: position.saved_bytes,
@@ -130,7 +144,7 @@ impl fmt::Display for Position {
 enum NextRead {
     Now,
     /// The code is running, and its output is not in the replicated state.
-    AfterPause,
+    AfterOutput,
     AfterChange,
     Never,
 }
@@ -143,7 +157,34 @@ struct TaskRead {
     is_executing: bool,
 }
 
+/// Wakes a stream when its task changes or prints.
+struct TaskChanges {
+    record: watch::Receiver<()>,
+    /// The running execution, and an item for each batch of its output.
+    output: Option<(ExecutionId, BoxStream<'static, ()>)>,
+}
+
+impl TaskChanges {
+    /// Waits for a change. `poll_period` limits the wait if no execution is being followed.
+    async fn wait(&mut self, poll_period: Duration) {
+        let Some((_, output)) = &mut self.output else {
+            // The task is read after a change and after a timeout alike.
+            let _ = tokio::time::timeout(poll_period, self.record.changed()).await;
+            return;
+        };
+        let has_ended = tokio::select! {
+            _ = tokio::time::timeout(live::PAUSE_MAX, self.record.changed()) => false,
+            batch = output.next() => batch.is_none(),
+        };
+        if has_ended && let Some((_, output)) = &mut self.output {
+            // Following an ended execution again would wake the stream in a loop.
+            *output = stream::repeat(POLL_PERIOD).then(tokio::time::sleep).boxed();
+        }
+    }
+}
+
 struct TaskStream {
+    changes: TaskChanges,
     services: Services,
     caller: Caller,
     id: TaskId,
@@ -166,8 +207,11 @@ impl TaskStream {
     async fn next_events(&mut self) -> Option<Vec<Event>> {
         match self.next_read {
             NextRead::Now => {}
-            NextRead::AfterPause => self.pacer.wait(false).await,
-            NextRead::AfterChange => self.pacer.wait(true).await,
+            NextRead::AfterOutput => self.pacer.wait(self.changes.wait(POLL_PERIOD)).await,
+            NextRead::AfterChange => {
+                self.changes.output = None;
+                self.pacer.wait(self.changes.wait(live::PAUSE_MAX)).await;
+            }
             NextRead::Never => return None,
         }
         let task = match self.read_task().await {
@@ -181,7 +225,7 @@ impl TaskStream {
         if task.event.is_none() && matches!(self.next_read, NextRead::AfterChange) {
             return Some(Vec::new());
         }
-        let (output, has_more) = self.read_output().await;
+        let (output, has_more) = self.read_output(task.is_executing).await;
         let mut events: Vec<_> = task.event.into_iter().chain(output).collect();
         self.next_read = if has_more {
             NextRead::Now
@@ -189,7 +233,7 @@ impl TaskStream {
             events.push(self.event("end", &self.sent_task));
             NextRead::Never
         } else if task.is_executing {
-            NextRead::AfterPause
+            NextRead::AfterOutput
         } else {
             NextRead::AfterChange
         };
@@ -198,7 +242,7 @@ impl TaskStream {
 
     async fn read_task(&mut self) -> Result<TaskRead, Problem> {
         let tasks = &self.services.tasks;
-        let task = tasks.get(&self.caller, &self.id, std::time::Duration::ZERO);
+        let task = tasks.get(&self.caller, &self.id, Duration::ZERO);
         let task = Box::pin(task).await?;
         let is_final = task.status.is_final();
         let is_executing = task.status == TaskStatus::Running && !task.progress.is_parked;
@@ -221,10 +265,13 @@ impl TaskStream {
     }
 
     /// Returns an event for new output, if there is any, and whether to read again immediately.
-    async fn read_output(&mut self) -> (Option<Event>, bool) {
+    async fn read_output(&mut self, is_executing: bool) -> (Option<Event>, bool) {
         let Some(log) = self.read_log(self.sent_bytes).await else {
             return (None, false);
         };
+        if is_executing {
+            self.follow_output(log.execution).await;
+        }
         if log.is_cut {
             return (self.read_tail(log.page.total_bytes).await, false);
         }
@@ -251,6 +298,27 @@ impl TaskStream {
         (Some(self.event("output", &json(&body))), has_more)
     }
 
+    /// Subscribes to the output of the task's current execution.
+    async fn follow_output(&mut self, execution: ExecutionId) {
+        if self
+            .changes
+            .output
+            .as_ref()
+            .is_some_and(|(followed, _)| *followed == execution)
+        {
+            return;
+        }
+        let events = self
+            .services
+            .executions
+            .events_after(&self.caller, &execution, 0)
+            .await;
+        self.changes.output = events.ok().map(|events| {
+            let batches = events.map(drop).ready_chunks(EVENTS_PER_READ_MAX);
+            (execution, batches.map(drop).boxed())
+        });
+    }
+
     /// Returns an event that replaces all output with the end of the log, unless the client already has that.
     async fn read_tail(&mut self, total_bytes: u64) -> Option<Event> {
         let offset = total_bytes.saturating_sub(OUTPUT_PAGE_BYTES);
@@ -268,7 +336,7 @@ impl TaskStream {
 
     /// Reads a page of the log. The log is unavailable while its node is unreachable or after that node has dropped
     /// it. That does not end the stream: a later read or the task's report provides the output.
-    async fn read_log(&self, offset: u64) -> Option<TaskLog> {
+    async fn read_log(&mut self, offset: u64) -> Option<TaskLog> {
         let query = OutputQuery::Bytes {
             offset,
             limit: OUTPUT_PAGE_BYTES,

@@ -4,18 +4,20 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::extract::{Path, State};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, header};
 use axum::response::sse::{Event as SseEvent, KeepAlive, Sse};
+use axum::response::{IntoResponse as _, Response};
 use common::caller::Caller;
 use futures::{Stream, StreamExt};
 use service::Services;
-use service::run::Event;
+use service::executions::RunEvents;
+use service::run::{ClientEvent, Event};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Problem;
 use super::executions::{OneProblems, execution_id};
-use crate::wire::{ExecutionBody, GapBody, LineBody};
+use crate::wire::{ClientCallBody, ExecutionBody, GapBody, LineBody, StartBody};
 
 /// The route for execution events.
 pub fn routes() -> OpenApiRouter<Services> {
@@ -73,6 +75,38 @@ pub async fn events(
     let events = state.executions.events_after(&caller, &id, seen).await?;
     let stream = events.map(|event| Ok(to_sse_event(event)));
     Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE).text("keep-alive")))
+}
+
+/// Whether a request asks for an event stream. A client that also accepts JSON gets JSON, as in earlier releases.
+pub fn wants_stream(headers: &HeaderMap) -> bool {
+    let accept = headers
+        .get(header::ACCEPT)
+        .and_then(|value| value.to_str().ok());
+    accept.is_some_and(|accept| {
+        accept.contains("text/event-stream") && !accept.contains("application/json")
+    })
+}
+
+/// Renders the events of a streamed run.
+pub fn run_response(events: RunEvents) -> Response {
+    let events = events.map(|event| {
+        let named = |name: &str| SseEvent::default().event(name);
+        match event {
+            Ok(ClientEvent::Started(id)) => named("start").json_data(StartBody {
+                execution_id: id.to_string(),
+            }),
+            Ok(ClientEvent::Output(event)) => Ok(to_sse_event(event)),
+            Ok(ClientEvent::Call(call)) => named("call").json_data(ClientCallBody::from(call)),
+            Err(error) => named("error").json_data(Problem::from(error)),
+        }
+    });
+    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE).text("keep-alive");
+    // A call that nginx buffers would never be answered.
+    (
+        [("x-accel-buffering", "no")],
+        Sse::new(events).keep_alive(keep_alive),
+    )
+        .into_response()
 }
 
 fn to_sse_event(event: Event) -> SseEvent {

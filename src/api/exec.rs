@@ -16,7 +16,7 @@ use utoipa_axum::routes;
 use super::input::BufferedBody;
 use super::openapi::problems;
 use super::prefer::Prefer;
-use super::{Problem, body};
+use super::{Problem, body, events};
 use crate::wire::{ExecutionBody, ExecutionRequestBody};
 
 problems! {
@@ -65,6 +65,10 @@ const NOT_DURABLE: &str =
 /// URL. Add `wait=SECONDS` to wait up to that long for the result first. Such an execution is not durable: it is held
 /// in the memory of the node that accepted it, and is lost if that node stops.
 ///
+/// With `Accept: text/event-stream`, the response is a stream of server-sent events: `start` (StartBody), then `line`
+/// (LineBody), `gap` (GapBody) and `call` (ClientCallBody), and finally `end` (ExecutionBody) or `error` (Problem).
+/// Only a streamed run can declare `tools`. If its client disconnects, such a run continues and its calls fail.
+///
 /// With `session`, state persists: variables, functions and everything else are available to the next run in the same
 /// session, on any node. The state is stored on a majority of the nodes before the response is sent. Runs in one
 /// session execute one at a time. If a script throws, its changes up to that point are kept. If a run is killed (by a
@@ -95,7 +99,8 @@ const NOT_DURABLE: &str =
         )
     ),
     responses(
-        (status = 200, description = "The execution finished, successfully or not", body = ExecutionBody,
+        (status = 200, description = "The execution finished, successfully or not",
+            content((ExecutionBody = "application/json"), (String = "text/event-stream")),
             headers(("Idempotency-Replayed" = String, description =
                 "`true` if this is the stored response to an earlier request with the same key"))),
         (status = 202, description = "The execution was accepted; it is not durable", body = AcceptedBody,
@@ -124,6 +129,20 @@ pub async fn exec(
     let mut request = body.into_request(&caller)?;
     merge_idempotency_key(&headers, &mut request.idempotency_key)?;
     let prefer = Prefer::of(&headers);
+    if events::wants_stream(&headers) && !prefer.respond_async {
+        return Ok(events::run_response(
+            state.executions.stream(&caller, request).await?,
+        ));
+    }
+    if request.client_tools.is_some() {
+        return Err(Problem::invalid(
+            "tools",
+            "a run with `tools` must be streamed, so that its calls can reach the client",
+        )
+        .hint(
+            "send `Accept: text/event-stream` without `Prefer: respond-async`, or create a task",
+        ));
+    }
     let wait = (prefer.respond_async).then(|| prefer.wait.unwrap_or_default());
     let execution = state.executions.run(request, wait).await?;
     let has_waited = wait.is_none() || prefer.wait.is_some();

@@ -13,6 +13,7 @@ mod agents;
 mod approvals;
 mod audit;
 mod body;
+mod client_calls;
 mod cluster;
 mod console;
 mod disposition;
@@ -71,6 +72,7 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(exec::routes())
         .merge(executions::routes())
         .merge(events::routes())
+        .merge(client_calls::routes())
         .merge(sessions::routes())
         .merge(forks::routes())
         .merge(inspection::routes())

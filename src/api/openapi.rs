@@ -40,7 +40,7 @@ use crate::wire::{GapBody, LineBody};
         (name = "access", description = "Identities, owners and quotas"),
         (name = "operations", description = "Node health, metrics and metadata"),
     ),
-    components(schemas(service::agents::AgentDelta, service::agents::AgentOutput, Problem, LineBody, GapBody, ErrorCode))
+    components(schemas(service::agents::AgentDelta, service::agents::AgentOutput, Problem, crate::wire::StartBody, LineBody, GapBody, ErrorCode))
 )]
 struct Api;
 

@@ -12,6 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use service::client_tools::CallResult;
 use service::executions::Executions;
 use service::run::{ExecutionId, ForwardedRun, Runs};
 use service::sessions::Sessions;
@@ -71,6 +72,13 @@ impl ForwardService {
                 let id = seen()?;
                 let status = self.runs.cancel_and_wait(&id, wait(cancel.wait_ms)).await;
                 json(&status.map_err(error_status)?)
+            }
+            Call::AnswerCall(answer) => {
+                let result = CallResult(answer.result_json);
+                let receipt = self
+                    .runs
+                    .answer_call(caller, &seen()?, &answer.call_id, result);
+                json(&receipt.map_err(error_status)?)
             }
             Call::List(list) => json(&self.runs.list(parsed(&list.page_json)?)),
             Call::Execute(execute) => self.run(&execute, None).await?,
@@ -135,17 +143,23 @@ impl forward_server::Forward for ForwardService {
         let FollowRequest {
             execution_id,
             after,
+            as_client,
         } = request.into_inner();
         let id = id(&execution_id)?;
         self.runs
             .require_visible(&caller, &id)
             .map_err(error_status)?;
-        let events = self.runs.events_after(&id, after);
-        let events = events.map_err(error_status)?.map(|event| {
-            Ok(FollowItem {
-                event_json: json(&event),
-            })
-        });
+        let events = if as_client {
+            let events = self
+                .runs
+                .client_events(&caller, &id)
+                .map_err(error_status)?;
+            events.map(|event| json(&event)).boxed()
+        } else {
+            let events = self.runs.events_after(&id, after).map_err(error_status)?;
+            events.map(|event| json(&event)).boxed()
+        };
+        let events = events.map(|event_json| Ok(FollowItem { event_json }));
         Ok(Response::new(events.boxed()))
     }
 }

@@ -4,6 +4,7 @@
 //! MCP, so its doc comments are shown to users.
 
 mod approval;
+mod client_call;
 pub mod diagnosis;
 mod diff;
 mod execution;
@@ -24,6 +25,10 @@ mod timeline;
 mod variables;
 
 pub use approval::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
+pub use client_call::{
+    CallReceiptBody, CallResultBody, ClaimRequestBody, ClaimedCallsBody, ClientCallBody,
+    RenewRequestBody, RenewedCallsBody, StartBody,
+};
 pub use common::util::clock::rfc3339;
 pub use common::util::code_summary::summary;
 pub use diff::{

@@ -10,6 +10,7 @@ use common::with_run_options;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use service::client_tools::ClientTool;
 use service::tasks::{NewTask, When};
 use service::workspace::{FileContents, FilePath};
 use utoipa::ToSchema;
@@ -79,6 +80,10 @@ with_run_options! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub template: Option<String>,
     } then {
+        /// Functions that the code can call as `tools.NAME()`. Clients claim the calls at `/api/tasks/{id}/calls/claim`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schemars(skip)]
+        pub tools: Option<Vec<ClientTool>>,
         /// A name for lists and search. It need not be unique.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 1, max_length = 128)]
@@ -156,6 +161,7 @@ impl NewTaskBody {
             session: self.session,
             heap: self.heap,
             template: self.template,
+            tools: self.tools,
             idempotency_key: self.idempotency_key,
             ..run_options.into()
         };

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use service::run::program::CommittedStep;
-use service::tasks::{Progress, QuestionId};
+use service::tasks::{ClaimState, Progress, QuestionId, WaitingClientCall};
 use utoipa::ToSchema;
 
 use super::{ApprovalBody, rfc3339};
@@ -28,6 +28,10 @@ pub struct WaitingBody {
     /// Calls that wait for an approver.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub approvals: Vec<ApprovalBody>,
+    /// Calls that wait for a client's result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub client_calls: Vec<WaitingClientCall>,
     /// Pending calls with possible side effects: method and URL.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<String>,
@@ -77,9 +81,11 @@ impl WaitingBody {
         let waits = progress.is_parked
             || !progress.approvals.is_empty()
             || !progress.asks.is_empty()
+            || !progress.client_calls.is_empty()
             || !progress.under_way.is_empty();
         let waits_only_for_timer = progress.until_ms.is_some()
             && progress.asks.is_empty()
+            && progress.client_calls.is_empty()
             && progress.approvals.is_empty()
             && progress.under_way.is_empty()
             && progress.hindrance.is_none();
@@ -92,6 +98,7 @@ impl WaitingBody {
             signals: signals.collect(),
             approvals: progress.approvals.iter().map(Into::into).collect(),
             calls: progress.under_way.clone(),
+            client_calls: progress.client_calls.clone(),
             hindrance: progress.hindrance.clone(),
         })
     }
@@ -119,6 +126,14 @@ impl WaitingBody {
             .calls
             .iter()
             .map(|call| format!("for the reply to {call}"));
+        let client_calls = self.client_calls.iter().map(|call| {
+            let awaited = match call.state {
+                ClaimState::Open => "a client to claim",
+                ClaimState::Claimed => "a client to answer",
+                ClaimState::InDoubt => "a decision on",
+            };
+            format!("for {awaited} call {} to {}", call.call_id, call.tool)
+        });
         let until = self.until.iter().map(|time| format!("until {time}"));
         let hindrance = self.hindrance.iter().map(|why| format!("since {why}"));
         let timer = self.note.iter().map(|_| TIMER_ONLY_NOTE.to_owned());
@@ -126,6 +141,7 @@ impl WaitingBody {
         let lines = signals
             .chain(approvals)
             .chain(calls)
+            .chain(client_calls)
             .chain(timer)
             .chain(until);
         lines.chain(hindrance).collect()

@@ -11,6 +11,7 @@ use common::with_run_options;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use service::client_tools::{ClientTool, ClientTools, DeclarationError};
 use service::run::{ExecutionRequest, Language, RunOptions, ScriptOptions, ScriptOptionsError};
 use service::sessions::{MalformedHeap, Target};
 use service::workspace::{FileContents, FilePath, RunFileRequest};
@@ -81,6 +82,10 @@ with_run_options! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub template: Option<String>,
     } then {
+        /// Functions of the client that the code can call as `tools.NAME()`. Requires `Accept: text/event-stream`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schemars(skip)]
+        pub tools: Option<Vec<ClientTool>>,
         /// The heap of an earlier run whose recorded replies answer this run's external calls, so that nothing is sent.
         /// `mcp-v8 session migrate` uses this to replay runs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -161,6 +166,9 @@ pub enum ValidationError {
     /// `allow_tools` is malformed.
     #[error("`allow_tools`: {0}")]
     AllowTools(#[from] service::run::ToolListError),
+    /// The declared tools are invalid.
+    #[error("`tools`: {0}")]
+    Tools(#[from] DeclarationError),
     /// An option of a `bash` run is invalid.
     #[error(transparent)]
     Script(#[from] ScriptOptionsError),
@@ -182,6 +190,7 @@ impl CallerError for ValidationError {
             Self::Owner(_) => "owner",
             Self::AllowNet(_) => "allow_net",
             Self::AllowTools(_) => "allow_tools",
+            Self::Tools(_) => "tools",
             Self::Script(error) => error.field(),
         })
     }
@@ -268,6 +277,7 @@ impl ExecutionRequestBody {
             code: self.code,
             language,
             script: script.validate(language)?,
+            client_tools: ClientTools::validate(self.tools.unwrap_or_default(), language)?,
             input: self.input,
             template: template(self.template, self.heap.as_deref())?,
             target: target(caller, self.session, self.heap)?,

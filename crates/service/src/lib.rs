@@ -8,6 +8,7 @@ pub mod backup;
 pub mod blobs;
 mod capability;
 pub mod client_calls;
+pub mod client_tools;
 mod cluster_code;
 mod diff;
 pub mod engines;

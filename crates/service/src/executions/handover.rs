@@ -194,7 +194,7 @@ impl Executions {
             .is_some_and(|record| record.alive && record.incarnation == destination.incarnation)
         {
             let key = key?;
-            if !self.runs.may_call_out() {
+            if !self.may_call_out(request) {
                 self.runs.remove_redirect(key);
                 return None;
             }

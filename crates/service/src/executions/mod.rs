@@ -10,6 +10,7 @@ mod peer_activity;
 mod placement;
 mod remote;
 mod routing;
+mod stream;
 mod templates;
 
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use self::location::ExecutionLocation;
 use self::peer_activity::PeerActivity;
 use self::placement::Placement;
 use self::remote::Remote;
+pub use self::stream::RunEvents;
 use super::client_calls::ClientCalls;
 use super::run::{
     Error, Event, Execution, ExecutionId, ExecutionList, ListPage, OutputPage, OutputQuery, Runs,

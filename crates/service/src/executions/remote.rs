@@ -9,8 +9,8 @@ use cluster::peers::{PeerChannel, Purpose};
 use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::forward_request::Call;
 use cluster::proto::{
-    CancelExecution, ExecuteInSession, FollowRequest, ForwardRequest, GetExecution, GetOutput,
-    ListExecutions, Ping, RunOffer,
+    AnswerCall, CancelExecution, ExecuteInSession, FollowRequest, ForwardRequest, GetExecution,
+    GetOutput, ListExecutions, Ping, RunOffer,
 };
 use common::caller::Caller;
 use common::error_code::ErrorCode;
@@ -20,10 +20,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::{Code, Request, Status as GrpcStatus};
 
+use crate::client_tools::{CallResult, Receipt};
 use crate::forwarding::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
 use crate::run::{
-    Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest, ForwardedRun, ListPage,
-    OutputPage, OutputQuery, Status,
+    ClientEvent, Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest,
+    ForwardedRun, ListPage, OutputPage, OutputQuery, Status,
 };
 
 /// If a node does not answer a ping within this time, another node may take over its sessions.
@@ -194,16 +195,56 @@ impl Remote {
         self.call(caller, None, call, Duration::ZERO).await
     }
 
+    pub async fn answer_call(
+        self,
+        caller: &Caller,
+        id: &ExecutionId,
+        call_id: &str,
+        result: CallResult,
+    ) -> Result<Receipt, Error> {
+        let call = Call::AnswerCall(AnswerCall {
+            call_id: call_id.to_owned(),
+            result_json: result.0,
+        });
+        self.call(caller, Some(id), call, Duration::ZERO).await
+    }
+
     pub async fn follow(
-        mut self,
+        self,
         caller: &Caller,
         id: &ExecutionId,
         after: u64,
     ) -> Result<BoxStream<'static, Event>, Error> {
-        let mut request = Request::new(FollowRequest {
+        let request = FollowRequest {
             execution_id: id.to_string(),
             after,
-        });
+            as_client: false,
+        };
+        self.open_stream(caller, id, request, parse_event).await
+    }
+
+    pub async fn follow_as_client(
+        self,
+        caller: &Caller,
+        id: &ExecutionId,
+    ) -> Result<BoxStream<'static, ClientEvent>, Error> {
+        let request = FollowRequest {
+            execution_id: id.to_string(),
+            after: 0,
+            as_client: true,
+        };
+        self.open_stream(caller, id, request, parse_client_event)
+            .await
+    }
+
+    async fn open_stream<T: Send + 'static>(
+        mut self,
+        caller: &Caller,
+        id: &ExecutionId,
+        request: FollowRequest,
+        parse: fn(&[u8]) -> Option<T>,
+    ) -> Result<BoxStream<'static, T>, Error> {
+        let mut request = Request::new(request);
         caller.write_peer_headers(request.metadata_mut().as_mut());
         let node = self.node;
         let opened =
@@ -217,7 +258,7 @@ impl Remote {
                 tracing::debug!(node, %status, "lost the event stream of a remote execution");
             })
             .ok()
-            .and_then(|item| serde_json::from_slice(&item.event_json).ok())
+            .and_then(|item| parse(&item.event_json))
         });
         let events = events
             .take_while(|event| ready(event.is_some()))
@@ -246,6 +287,16 @@ impl Remote {
             Error::Unreachable { node }
         })
     }
+}
+
+fn parse_event(json: &[u8]) -> Option<Event> {
+    serde_json::from_slice(json).ok()
+}
+
+/// An older node ignores `as_client` and sends plain events.
+fn parse_client_event(json: &[u8]) -> Option<ClientEvent> {
+    let event = serde_json::from_slice::<ClientEvent>(json).ok();
+    event.or_else(|| parse_event(json).map(ClientEvent::Output))
 }
 
 /// Extracts the remote service's error from a gRPC status. Returns `None` for other failures, such as transport errors.

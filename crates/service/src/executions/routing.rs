@@ -12,6 +12,7 @@ use egress::StoredJournal;
 
 use super::Executions;
 use super::remote::Remote;
+use crate::client_tools::ClientTools;
 use crate::run::{Error, Execution, ExecutionRequest, RunInputs, StoredReply};
 use crate::sessions;
 use crate::sessions::{HeapId, SessionOwner, Target};
@@ -146,6 +147,11 @@ impl Executions {
         }
     }
 
+    /// Whether the request's code can have external effects, so that a lost run must not be repeated.
+    pub(super) fn may_call_out(&self, request: &ExecutionRequest) -> bool {
+        self.runs.may_call_out() || request.client_tools.is_some()
+    }
+
     /// Whether this node's network rules may require approval for a call of the request.
     pub(crate) fn may_need_approval(&self, request: &ExecutionRequest) -> bool {
         self.runs.has_approval_rules()
@@ -221,9 +227,11 @@ impl Executions {
             journal,
             brought,
             script,
+            client_tools,
             ..
         } = reply.given;
         request.script = script;
+        request.client_tools = client_tools.and_then(ClientTools::for_replay);
         // A run that made no call replays with an empty journal, which fails every call.
         if made_calls && journal.is_none() && brought.is_none() {
             return Err(Error::RepliesNotKept { heap });
@@ -263,7 +271,7 @@ impl Executions {
             answer => return answer,
         };
         // The key finds a committed run. An uncommitted run that may have made external calls must not run again.
-        request.only_found |= self.runs.may_call_out();
+        request.only_found |= self.may_call_out(&request);
         // The retries wait for the end of the run: an execution that was only queued could still report that nothing ran.
         let retries = async {
             loop {

@@ -9,6 +9,7 @@ use super::commands::RunCommands;
 use super::limits::Limits;
 use super::runs::Inner;
 use super::{Error, ExecutionRequest, RunScope};
+use crate::client_tools::RunClient;
 use crate::quotas::MeteredRun;
 use crate::sessions::SessionLock;
 use crate::workspace::Workspace;
@@ -18,6 +19,8 @@ pub(super) struct RunContext {
     pub limits: Limits,
     /// Where the code's host calls go.
     pub calls: CallMode,
+    /// Set if the request declares tools.
+    pub client: Option<RunClient>,
     /// The shell commands that the code runs.
     pub commands: RunCommands,
     /// The log of the code's host calls.
@@ -75,6 +78,7 @@ impl RunContext {
             commands: RunCommands::new(node, &scope, &calls, limits.output_bytes_max),
             calls,
             call_log,
+            client: features.client,
             features_json,
             workspace: Arc::downgrade(workspace),
         })

@@ -6,6 +6,7 @@ use egress::CorruptJournal;
 use egress::policy::PolicyError;
 
 use super::{CommandsError, ExecutionId, NOT_REPEATED};
+use crate::client_tools::DeclarationError;
 use crate::quotas::QuotaError;
 use crate::sessions;
 use crate::sessions::HeapId;
@@ -127,6 +128,14 @@ pub enum Error {
     /// The stored call journal is corrupt.
     #[error(transparent)]
     Told(#[from] CorruptJournal),
+    /// The declared tools are invalid on this node.
+    #[error("`tools`: {0}")]
+    ClientTools(#[from] DeclarationError),
+    /// The caller can see a run or task, but is not its client.
+    #[error(
+        "only the caller that started a run, or the owner of a task, can claim and answer its calls"
+    )]
+    NotClient,
     /// A `bash` run is not possible.
     #[error(transparent)]
     Commands(#[from] CommandsError),
@@ -193,9 +202,11 @@ impl CallerError for Error {
             Self::IdempotencyKeyLength { .. }
             | Self::LimitTooSmall { .. }
             | Self::AllowNet(_)
+            | Self::ClientTools(_)
             | Self::RepliesNotKept { .. } => ErrorCode::InvalidRequest,
             Self::CodeTooLarge { .. } => ErrorCode::CodeTooLarge,
             Self::LimitTooLarge { .. } => ErrorCode::LimitTooLarge,
+            Self::NotClient => ErrorCode::Forbidden,
             Self::Draining => ErrorCode::Draining,
             Self::Unavailable { .. } => ErrorCode::Unavailable,
             Self::OverQuota(error) => error.code(),
@@ -236,6 +247,7 @@ impl CallerError for Error {
                 Some("idempotency_key")
             }
             Self::CodeTooLarge { .. } => Some("code"),
+            Self::ClientTools(_) => Some("tools"),
             Self::AllowNet(_) => Some("allow_net"),
             Self::RepliesNotKept { .. } => Some("replies_of"),
             Self::Session(error) => error.field(),
@@ -281,6 +293,10 @@ impl CallerError for Error {
             }
             Self::Told(_) => {
                 "nothing ran: the calls cannot be replayed, so run the code again with real calls"
+            }
+            Self::ClientTools(_) => return None,
+            Self::NotClient => {
+                "use the credentials and the `owner` parameter of the request that declared the tools"
             }
             Self::Draining => "nothing ran: retry on another node, or in a moment",
             Self::Unavailable { .. } => "nothing ran: retry in a moment",

@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use worker_protocol::Operation;
 
 use super::{Allowlists, Error, ExecutionRequest, Runs};
+use crate::client_tools::RunClient;
 use crate::sessions::{SessionId, SessionLock};
 use crate::workspace::Workspace;
 
@@ -69,6 +70,7 @@ impl RunScope<'_> {
 #[derive(Default)]
 pub struct RunFeatures {
     pub(super) operations: Operations,
+    pub(crate) client: Option<RunClient>,
     announced: Map<String, Value>,
 }
 

@@ -102,6 +102,10 @@ pub(super) fn of(
     if let Some(files) = &request.files {
         hash.update(serde_json::to_vec(files).expect("plain data serializes to JSON"));
     }
+    if let Some(tools) = &request.client_tools {
+        hash.update(b"client_tools");
+        hash.update(serde_json::to_vec(tools).expect("plain data serializes to JSON"));
+    }
     if let Some(script) = &request.script {
         hash.update(b"script");
         hash.update(serde_json::to_vec(script).expect("plain data serializes to JSON"));

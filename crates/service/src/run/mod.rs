@@ -5,6 +5,7 @@
 
 mod accept;
 mod admission;
+mod client;
 mod commands;
 mod context;
 mod drive;
@@ -46,6 +47,7 @@ pub(crate) use self::commands::{
 };
 pub use crate::allowlists::{Allowlists, ToolListError};
 pub(crate) use admission::ExpectedRun;
+pub use client::ClientEvent;
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};
 pub use execution_error::{ExecutionError, NOT_REPEATED, task_failure};

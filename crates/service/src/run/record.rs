@@ -321,6 +321,9 @@ impl ExecutionRecord {
             execution.reply.kept_bytes() + output_bytes
         };
         self.context.commands.end();
+        if let Some(client) = &self.context.client {
+            client.channel.release_tools();
+        }
         self.slot_holder.leave();
         self.meter.end();
         self.finished.notify_waiters();

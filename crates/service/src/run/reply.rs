@@ -12,6 +12,7 @@ use serde_json::value::RawValue;
 use super::{
     ExecutionError, ExecutionRequest, LimitOverrides, ScriptOptions, Status, is_permanent_error,
 };
+use crate::client_tools::ClientTools;
 use crate::workspace::{FileInputs, RunAttachments};
 
 /// The reply of a run, without the ids and timestamps that are specific to one request.
@@ -87,6 +88,9 @@ pub struct RunInputs {
     /// The options of a `bash` run, without its standard input.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub script: Option<Arc<ScriptOptions>>,
+    /// The names of the tools that the request declared. A replay needs no schemas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_tools: Option<Vec<String>>,
 }
 
 impl RunInputs {
@@ -98,6 +102,7 @@ impl RunInputs {
             journal: None,
             brought: None,
             input: request.input.clone(),
+            client_tools: request.client_tools.as_deref().map(ClientTools::names),
             limits: (limits != LimitOverrides::default()).then_some(limits),
             script: request
                 .script
@@ -114,6 +119,7 @@ impl RunInputs {
             input,
             limits,
             script,
+            client_tools,
         } = self;
         allow_net.is_none()
             && journal.is_none()
@@ -121,17 +127,32 @@ impl RunInputs {
             && input.is_none()
             && limits.is_none()
             && script.is_none()
+            && client_tools.is_none()
     }
 }
 
 /// The error name used when the code did not run.
 pub(super) const NOT_RUN: &str = "NotRun";
+/// The error name used when the code made an external call and its run was not committed.
+pub(super) const NOT_COMMITTED: &str = "NotKept";
 
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
 impl StoredReply {
+    /// The error that a synchronous caller gets instead of this reply, if the code did not run or was not committed.
+    pub(crate) fn refusal(&self) -> Option<super::Error> {
+        let error = self.error.as_ref()?;
+        let is_refusal = self.status == Status::Crashed
+            && [NOT_RUN, NOT_COMMITTED].contains(&error.name.as_str());
+        is_refusal.then(|| super::Error::Remote {
+            code: error.code,
+            detail: error.message.as_str().into(),
+            errno: None,
+        })
+    }
+
     /// Creates an empty reply with the given status.
     pub fn new(status: Status) -> Self {
         Self {

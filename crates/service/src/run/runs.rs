@@ -201,6 +201,7 @@ impl Runs {
                 bytes_max: config.code_bytes_max,
             });
         }
+        self.check_client_tools(request)?;
         let uses_tmp = request.files.as_ref().is_some_and(|files| files.uses_tmp());
         if uses_tmp || request.script.is_some() {
             self.inner.require_level(cluster::state::COMMAND_OPTIONS)?;

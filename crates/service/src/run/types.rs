@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 pub use worker_protocol::{ConsoleLevel, Language};
 
 use super::{Execution, ExecutionId, ScriptOptions};
+use crate::client_tools::ClientTools;
 use crate::sessions::{HeapId, Target, TaskFence, TemplateRequest};
 use crate::workspace::RunFileRequest;
 
@@ -47,6 +48,9 @@ pub struct ExecutionRequest {
     /// The options of a `bash` run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub script: Option<Arc<ScriptOptions>>,
+    /// The tools that the caller has declared and runs itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_tools: Option<Arc<ClientTools>>,
     /// Makes retries safe: repeating a request with the same key returns the stored execution.
     pub idempotency_key: Option<String>,
     /// Only look up the result of an earlier attempt and never run the code, because that attempt may have made
@@ -89,6 +93,7 @@ impl ExecutionRequest {
             replay_journal: None,
             files: None,
             script: None,
+            client_tools: None,
             idempotency_key: None,
             only_found: false,
             is_agent_call: false,

@@ -142,7 +142,8 @@ impl Tasks {
             let bytes = name.plain().len();
             return Err(sessions::Error::Name { bytes }.into());
         }
-        if request.target.is_some() && !self.inner.executions.has_sessions() {
+        let needs_sessions = request.target.is_some() || request.client_tools.is_some();
+        if needs_sessions && !self.inner.executions.has_sessions() {
             return Err(sessions::Error::Off.into());
         }
         check_key(request.idempotency_key.as_deref())?;

@@ -8,6 +8,7 @@
 
 mod agent;
 pub mod approvals;
+mod claims;
 mod create;
 mod end;
 mod error;
@@ -45,6 +46,7 @@ use common::util::clock::now_ms;
 use storage::BlobId;
 
 pub use self::agent::AgentLoopHandler;
+pub use self::claims::{ClaimRequest, ClaimState, ClaimedCalls, WaitingClientCall};
 pub use self::create::CreatedTask;
 pub use self::error::{Error, StateConflict};
 pub use self::follow::TaskWatcher;

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use cluster::proto::{TaskAsk, TaskRecord, TaskState};
 
+use super::WaitingClientCall;
 use super::approvals::Approval;
 use crate::sessions::HeapId;
 
@@ -23,6 +24,8 @@ pub struct Progress {
     pub asks: Vec<TaskAsk>,
     /// The calls that wait for an approver.
     pub approvals: Vec<Approval>,
+    /// The calls that wait for a client.
+    pub client_calls: Vec<WaitingClientCall>,
     /// The capabilities that a node must have to run the task.
     pub requires: Vec<String>,
     /// The number of buffered signals that the program has not waited for yet.
@@ -48,21 +51,34 @@ impl Progress {
         let heap = HeapId::from_bytes(&task.heap_id);
         let is_parked = task.state() == TaskState::Waiting;
         // Omit unanswered calls once the task has succeeded: its code abandoned them deliberately.
+        let claimed = program
+            .client_calls
+            .iter()
+            .filter(|call| has_ended && call.may_have_effects());
         let under_way = program
             .under_way
             .into_iter()
+            .map(|call| call.what)
+            .chain(claimed.map(|call| format!("tool {}", call.tool)))
             .filter(|_| task.state() != TaskState::Succeeded);
+        // `run_at_ms` can also be the expiry of a claim, which the program does not wait for.
+        let wake_ms = task.run_at_ms.max(program.wake_ms);
         Self {
             steps: program.steps,
             line: None,
             is_parked,
-            until_ms: Some(task.run_at_ms.saturating_add(program.ahead_ms.into()))
+            until_ms: Some(wake_ms.saturating_add(program.ahead_ms.into()))
                 .filter(|ms| is_parked && *ms < u64::MAX),
             asks: if has_ended { Vec::new() } else { program.asks },
             approvals: Approval::open_in(task).collect(),
             requires: task.requires.clone(),
             signals_kept: task.signals.len(),
-            under_way: under_way.map(|it| it.what).collect(),
+            under_way: under_way.collect(),
+            client_calls: if has_ended {
+                Vec::new()
+            } else {
+                WaitingClientCall::all_of(task)
+            },
             hindrance: Some(program.hindrance).filter(|it| is_parked && !it.is_empty()),
             ends_ms: Some(task.ends_ms).filter(|ms| *ms > 0),
             is_cancelling: program.cancelling && !has_ended,

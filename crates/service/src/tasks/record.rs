@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{Error, FailedAttempt, NewTask, Progress, Task, TaskId, TaskStatus};
+use crate::client_tools::ClientTools;
 use crate::run::program::ProgramStart;
 use crate::run::{Allowlists, ExecutionId, ExecutionRequest, Language, RunOptions, ScriptOptions};
 use crate::sessions::{HeapId, Target, TaskFence};
@@ -41,7 +42,7 @@ pub(super) struct TaskOptions {
     resumes: Option<Box<ProgramStart>>,
 }
 
-/// The parts of a request that are stored in a blob, because it has files or script options, or is too large.
+/// The parts of a request that are stored in a blob, because it has files, tools or script options, or is too large.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LongRequest {
     code: String,
@@ -51,6 +52,8 @@ pub(super) struct LongRequest {
     files: Option<Arc<RunFileRequest>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     script: Option<Arc<ScriptOptions>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_tools: Option<Arc<ClientTools>>,
 }
 
 /// Builds the command that creates a task, without its timing fields. Also returns the code and input if they must be
@@ -66,6 +69,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
     let has_files = request.files.is_some();
     let fits = !has_files
         && request.script.is_none()
+        && request.client_tools.is_none()
         && request.code.len() <= CODE_BYTES_MAX
         && !request.code.is_empty()
         && input_bytes <= TASK_INPUT_BYTES_MAX
@@ -96,6 +100,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
                 input: request.input,
                 files: request.files,
                 script: request.script,
+                client_tools: request.client_tools,
             };
             (String::new(), Vec::new(), Some(long))
         }
@@ -157,6 +162,7 @@ pub(super) fn request(
     let options = options(record)?;
     let files = long.as_ref().and_then(|it| it.files.clone());
     let script = long.as_ref().and_then(|long| long.script.clone());
+    let client_tools = long.as_ref().and_then(|long| long.client_tools.clone());
     let (code, input) = match long {
         Some(long) => (long.code, long.input),
         None if record.input.is_empty() => (record.code.clone(), None),
@@ -192,6 +198,7 @@ pub(super) fn request(
         replay_journal: None,
         files,
         script,
+        client_tools,
         idempotency_key: None,
         only_found: false,
         is_handed_over: false,

@@ -202,11 +202,18 @@ impl Tasks {
         key: Option<String>,
     ) -> Result<CreatedTask, Error> {
         let (step, given) = (taken.reply.step.ok_or(Error::Record)?, taken.reply.given);
+        let client_tools = if given.client_tools.is_some() {
+            self.client_tools_of(caller, &TaskId::of_record(&step.task))
+                .await?
+        } else {
+            None
+        };
         let request = ExecutionRequest {
             // The code is just a string literal that describes the task in lists.
             code: serde_json::json!(format!("goes on from {}@{}", step.task, step.number))
                 .to_string(),
             target: Some(target),
+            client_tools,
             options: given.limits.unwrap_or_default().into(),
             idempotency_key: key,
             program: Some(Box::new(ProgramStart {

@@ -12,6 +12,7 @@ use mcp_client::{McpServers, ToolCaller};
 use tracing::Instrument as _;
 
 use super::{SEARCH_LIMIT_MAX, ToolMatch, ToolMatches, Tools, outcome};
+use crate::client_tools::{CallTarget, ClientChannel, ClientTools};
 
 /// How long a list of all tools waits for a server. It is shorter than a run's default timeout.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -23,6 +24,8 @@ const LISTED_SERVERS_MAX: usize = 20;
 pub(super) struct ToolAccess {
     tools: Tools,
     pub caller: ToolCaller,
+    /// Set if the request declares tools. The allowlists do not apply to those, because their calls reach only the caller.
+    pub client: Option<Arc<ClientChannel>>,
     /// A tool must match a pattern in every list.
     allowlists: Vec<Vec<ToolPattern>>,
 }
@@ -34,6 +37,12 @@ pub(super) struct ToolName<'a> {
     pub server: &'a str,
     /// The name as the code wrote it.
     pub tool: &'a str,
+}
+
+/// A tool that the request has declared.
+pub(super) struct DeclaredTool {
+    pub target: CallTarget,
+    pub needs_approval: bool,
 }
 
 /// The tools of several servers.
@@ -54,6 +63,7 @@ impl ToolAccess {
         Self {
             tools,
             caller,
+            client: None,
             allowlists: allowlists.into_iter().map(parse).collect(),
         }
     }
@@ -64,6 +74,27 @@ impl ToolAccess {
 
     pub fn config(&self) -> &ToolsConfig {
         self.tools.servers.config()
+    }
+
+    fn client_tools(&self) -> Option<Arc<ClientTools>> {
+        self.client.as_ref()?.tools()
+    }
+
+    /// Finds a tool of the client. Its name has no dot, so it never matches a server's tool.
+    pub fn declared(&self, name: &str) -> Option<DeclaredTool> {
+        let tools = self.client_tools()?;
+        let tool = tools.get(name)?;
+        let needs_approval = tool.needs_approval
+            || self
+                .config()
+                .needs_approval(ToolsConfig::CLIENT, &tool.name);
+        Some(DeclaredTool {
+            target: CallTarget {
+                tool: tool.name.clone(),
+                is_safe: tool.safe && !needs_approval,
+            },
+            needs_approval,
+        })
     }
 
     fn is_listed(&self, matches: impl Fn(&ToolPattern) -> bool) -> bool {
@@ -138,6 +169,11 @@ impl ToolAccess {
 
     /// Finds a tool, and starts its server if necessary.
     pub async fn find(&self, name: &str) -> Result<Arc<IndexedTool>, Failure> {
+        if let Some(declared) = self.client_tools()
+            && let Some(tool) = declared.index().get(name)
+        {
+            return Ok(Arc::clone(tool));
+        }
         if !name.contains('.') {
             return Err(unknown_tool(name, name, self.list(None).await.tools).await);
         }
@@ -174,6 +210,11 @@ impl ToolAccess {
             }
         }
         let mut listing = Listing::default();
+        if only.is_none()
+            && let Some(declared) = self.client_tools()
+        {
+            listing.tools.extend_from_slice(declared.index().tools());
+        }
         for listed in join_all(pending).await {
             match listed {
                 Ok(index) => listing.tools.extend(self.allowed_tools(&index)),
@@ -209,6 +250,9 @@ impl ToolAccess {
 /// Reports that `name` does not exist, and suggests the candidate that is nearest to `tool` in spelling or else in words.
 async fn unknown_tool(name: &str, tool: &str, candidates: Vec<Arc<IndexedTool>>) -> Failure {
     let tool = tool.to_owned();
+    let has_client_tools = candidates
+        .iter()
+        .any(|candidate| candidate.server().is_empty());
     let nearest = spawn_blocking(move || {
         let by_spelling = names::nearest(&tool, candidates.iter().map(Arc::as_ref), |it| it.name());
         let nearest = by_spelling.or_else(|| index::search(&candidates, &tool).first().copied());
@@ -216,6 +260,7 @@ async fn unknown_tool(name: &str, tool: &str, candidates: Vec<Arc<IndexedTool>>)
     });
     let advice = match nearest.await.unwrap_or_default() {
         Some(nearest) => format!("did you mean {nearest}?"),
+        None if has_client_tools => "ALL_TOOLS lists the tools of this run".to_owned(),
         None => {
             "call tools as tools.SERVER.TOOL(), and find them with searchTools(query)".to_owned()
         }

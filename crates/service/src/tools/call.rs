@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use common::config::ToolsConfig;
 use common::erased::spawn_blocking;
 use egress::policy::Policy;
 use egress::{ApprovalSubject, CallLogEntry, Effect, Failure, FailureCode, HostCall, StartedCall};
@@ -17,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::access::{ToolAccess, ToolName};
 use super::{SEARCH_LIMIT_DEFAULT, outcome};
+use crate::client_tools::{CallTarget, ClientCallValidator, ClientChannel, is_error};
 
 const NAME_BYTES_MAX: usize = 2048;
 /// A longer signature is left out of the message about invalid arguments.
@@ -37,7 +39,7 @@ pub(super) struct ToolCalls {
 struct Request<'a> {
     #[serde(default)]
     action: Action,
-    /// `server.tool`.
+    /// `server.tool`, or the name of a tool of the client.
     #[serde(default)]
     name: String,
     #[serde(default, borrow)]
@@ -116,8 +118,12 @@ impl ToolCalls {
             return Ok(json!(matches).to_string().into());
         }
         let tool = self.access.find(&request.name).await?;
-        call.entry
-            .set_rule(&format!("mcp:{}", tool.server()).into());
+        let declared = self.access.declared(&request.name);
+        let rule = match declared {
+            Some(_) => ToolsConfig::CLIENT.to_owned(),
+            None => format!("mcp:{}", tool.server()),
+        };
+        call.entry.set_rule(&rule.into());
         let arguments = self.validate(&tool, request.arguments_json()).await?;
         if request.action == Action::Check {
             return Ok(Bytes::from_static(b"{}"));
@@ -126,6 +132,49 @@ impl ToolCalls {
         call.exchange
             .from_code
             .count(request.arguments_json().len())?;
+        let result = match (declared, &self.access.client) {
+            (Some(declared), Some(channel)) => {
+                self.call_client(call, channel, &declared.target, arguments.json())
+                    .await?
+            }
+            _ => self.call_server(call, &tool, arguments).await?,
+        };
+        if is_error(&result) {
+            call.entry.failed(FailureCode::ToolError);
+        }
+        Ok(result)
+    }
+
+    async fn call_client(
+        &self,
+        call: &StartedCall<'_>,
+        channel: &ClientChannel,
+        target: &CallTarget,
+        arguments: &str,
+    ) -> Result<Bytes, Failure> {
+        let arguments = RawValue::from_string(arguments.to_owned()).map_err(invalid)?;
+        if !target.is_safe {
+            call.context.before_side_effect(call.entry).await?;
+        }
+        let timeout = self.access.config().limits.call_timeout;
+        let Ok(result) = tokio::time::timeout(timeout, channel.call(&target.tool, arguments)).await
+        else {
+            let message = format!(
+                "{}: the client returned no result within {} s (`timeout-secs` in [tools]); a task can wait longer",
+                target.tool,
+                timeout.as_secs()
+            );
+            return Err(Failure::new(FailureCode::CallTimeout, message));
+        };
+        Ok(Bytes::from(result?.0))
+    }
+
+    async fn call_server(
+        &self,
+        call: &StartedCall<'_>,
+        tool: &IndexedTool,
+        arguments: Arguments,
+    ) -> Result<Bytes, Failure> {
         let (server, name) = (tool.server(), tool.name());
         if !self
             .access
@@ -149,11 +198,7 @@ impl ToolCalls {
             &call.context.lease,
         ))
         .await;
-        let result = result.map_err(outcome::failure)?;
-        if outcome::is_error(&result) {
-            call.entry.failed(FailureCode::ToolError);
-        }
-        Ok(result)
+        result.map_err(outcome::failure)
     }
 
     fn count_call(&self) -> Result<(), Failure> {
@@ -204,6 +249,24 @@ fn parse_arguments(tool: &IndexedTool, json: &str) -> Result<Arguments, Failure>
     })
 }
 
+impl ClientCallValidator for ToolCalls {
+    fn client_target(&self, request: &str) -> Option<CallTarget> {
+        let request = Request::parse(request).ok()?;
+        let declared = self.access.declared(&request.name)?;
+        (request.action == Action::Call).then_some(declared.target)
+    }
+
+    fn admit<'a>(&'a self, request: &'a str) -> BoxFuture<'a, Result<Option<String>, Failure>> {
+        Box::pin(async move {
+            let request = Request::parse(request)?;
+            let tool = self.access.find(&request.name).await?;
+            let arguments = self.validate(&tool, request.arguments_json()).await?;
+            self.count_call()?;
+            Ok((arguments.json() != request.arguments_json()).then(|| arguments.json().to_owned()))
+        })
+    }
+}
+
 impl HostCall for ToolCalls {
     fn effect(&self, _: &Policy, request: &str) -> Option<Effect> {
         // This node refuses such a call, but the node that had it before may have sent it.
@@ -219,6 +282,9 @@ impl HostCall for ToolCalls {
         }
         let name = &request.name;
         let what = format!("tool {}", &name[..name.floor_char_boundary(200)]);
+        if let Some(declared) = self.access.declared(name) {
+            return (!declared.target.is_safe).then(|| Effect::unrepeatable(&what));
+        }
         match self.target(&request) {
             Some(name) if self.access.config().is_safe(name.server, name.tool, false) => None,
             Some(name) if self.access.is_hinted_safe(name) => {
@@ -232,12 +298,18 @@ impl HostCall for ToolCalls {
 
     fn approval(&self, _: &Policy, request: &str, _: &[u8]) -> Option<ApprovalSubject> {
         let config = self.access.config();
-        if config.approve.is_empty() {
+        if config.approve.is_empty() && self.access.client.is_none() {
             return None;
         }
         let request = Request::parse(request)
             .ok()
             .filter(|it| it.action == Action::Call)?;
+        if let Some(declared) = self.access.declared(&request.name) {
+            return declared.needs_approval.then(|| ApprovalSubject {
+                tool: format!("{}.{}", ToolsConfig::CLIENT, declared.target.tool),
+                arguments: request.arguments_json().to_owned(),
+            });
+        }
         let ToolName { server, tool } = self.target(&request)?;
         config
             .needs_approval(server, tool)

@@ -1,4 +1,4 @@
-//! Calls from code to the tools of other MCP servers. `DESIGN.md` follows one call.
+//! Calls from code to the tools of other MCP servers and of its client. `DESIGN.md` follows one call.
 
 mod access;
 mod call;
@@ -19,6 +19,7 @@ use worker_protocol::Operation;
 use self::access::ToolAccess;
 use self::call::ToolCalls;
 use self::indexes::Indexes;
+use crate::client_tools::{ClientChannel, RunClient};
 use crate::run::{Error, FeatureProvider, RunFeatures, RunScope, Runs};
 use crate::sessions::{Scope, SessionId, SessionLock};
 
@@ -58,16 +59,14 @@ pub struct ToolMatch {
 }
 
 impl Tools {
-    /// Creates the service. If any server is configured, it makes the tools available to `runs`.
+    /// Creates the service, and makes the tools available to `runs`.
     pub fn register(runs: &Runs, servers: McpServers) -> Self {
         let tools = Self {
             servers,
             indexes: Arc::default(),
             runs: Arc::default(),
         };
-        if !tools.servers.config().servers.is_empty() {
-            runs.register(Arc::new(tools.clone()));
-        }
+        runs.register(Arc::new(tools.clone()));
         tools
     }
 
@@ -107,21 +106,46 @@ fn key_of_session(id: &SessionId) -> String {
 
 impl FeatureProvider for Tools {
     fn provide(&self, run: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error> {
+        let request = run.request;
+        if self.servers.config().servers.is_empty() && request.client_tools.is_none() {
+            return Ok(());
+        }
         let caller = ToolCaller {
             owner: run.request.owner.clone(),
             role: run.request.role(),
             session: Some(self.session_key(run)),
         };
-        let access = ToolAccess::new(self.clone(), caller, run.allowlists().tool_lists());
+        let mut access = ToolAccess::new(self.clone(), caller, run.allowlists().tool_lists());
         let approve = self.servers.config().approve.iter();
-        let settings = json!({
+        let mut settings = json!({
             "servers": access.server_names().collect::<Vec<_>>(),
             "exact_numbers": true,
             "approve": approve.map(ToString::to_string).collect::<Vec<_>>(),
         });
+        if let Some(declared) = &request.client_tools {
+            settings["client"] = json!(declared.names());
+            access.client = Some(Arc::new(ClientChannel::new(
+                Arc::clone(declared),
+                request.principal.clone(),
+                request.owner.clone(),
+                request.task.is_none(),
+            )));
+        }
+        let channel = access.client.clone();
+        let calls = Arc::new(ToolCalls::new(access));
+        if let Some(channel) = channel {
+            features.client = Some(RunClient {
+                channel,
+                validator: Arc::<ToolCalls>::clone(&calls),
+            });
+        }
         features.announce("tools", settings);
-        features.add_operation(Operation::Tool, Arc::new(ToolCalls::new(access)));
+        features.add_operation(Operation::Tool, calls);
         Ok(())
+    }
+
+    fn may_call_out(&self) -> bool {
+        !self.servers.config().servers.is_empty()
     }
 
     fn pins(&self, session: &SessionId) -> bool {

@@ -2,7 +2,6 @@
 
 use egress::{Failure, FailureCode};
 use mcp_client::{Error, ErrorKind};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// Converts a server's failure.
@@ -21,16 +20,6 @@ pub(super) fn failure(error: Error) -> Failure {
         failure.data = data;
     }
     failure
-}
-
-/// Whether a `CallToolResult` reports an error.
-pub(super) fn is_error(result: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    struct Flag {
-        #[serde(rename = "isError")]
-        is_error: Option<bool>,
-    }
-    serde_json::from_slice(result).is_ok_and(|it: Flag| it.is_error == Some(true))
 }
 
 /// Builds a `CallToolResult` from the `{status, body}` that a person supplied for a call whose result was lost.

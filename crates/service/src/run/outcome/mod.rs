@@ -105,7 +105,7 @@ pub(super) fn over_quota(error: &QuotaError) -> StoredReply {
 /// The reply for an execution that did not run or was not committed.
 pub(super) fn not_run(error: &Error) -> StoredReply {
     let name = match error {
-        Error::CalledOut { .. } => "NotKept",
+        Error::CalledOut { .. } => super::reply::NOT_COMMITTED,
         _ => NOT_RUN,
     };
     failed(

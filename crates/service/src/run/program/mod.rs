@@ -28,4 +28,5 @@ pub(super) use drive::drive;
 pub use history::{CommittedStep, load_step, output_page};
 pub use inbox::inbox_message;
 pub use recover::OUTCOME_SIGNAL;
+pub(crate) use step::client_answer;
 pub use step::{LOSSES_MAX, ProgramStart, Step};

@@ -1,4 +1,4 @@
-//! Recovers calls that may have been sent and whose responses were lost with a node.
+//! Recovers calls that may have been sent and whose responses were lost with a node or a client.
 //!
 //! The program does not run until each such call has a response. Otherwise one of its own timeouts could fail the
 //! call, and a library that sees the failure would send the request again.
@@ -6,19 +6,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cluster::proto::{LetterKind, TaskAsk, TaskProgram};
+use cluster::proto::{LetterKind, TaskAsk, TaskProgram, TaskStep};
 use common::config::OnUnknown;
 use common::util::clock::now_ms;
 use common::util::json_text;
 use egress::{FailureCode, ReplyHead, Verdict};
 use futures::future::join_all;
-use serde_json::Value;
+use serde_json::value::to_raw_value;
+use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use worker_protocol::Answer;
 
 use super::inbox::TaskInbox;
 use super::pending_calls::{PendingCalls, with_reason};
 use super::step::{OpenCall, Stage, complete_answer, failed_answer};
+use crate::client_tools::CallResult;
 use crate::sessions::Error;
 
 /// The name of the signal that asks a person for the outcome of a call.
@@ -39,6 +41,8 @@ pub(super) struct Recovery<'a> {
     pub reply_bytes_max: usize,
     /// The timeout of one repeated request.
     pub timeout: Duration,
+    /// The time at which the claims of clients are judged, in milliseconds since the Unix epoch.
+    pub time_ms: u64,
 }
 
 /// The result of trying to recover one call.
@@ -48,6 +52,8 @@ enum CallResolution {
     Asked(String),
     /// An approver must decide, because the call needs approval.
     NeedsApprover,
+    /// The call has been offered to clients again.
+    Offered,
     /// The call is retried at this time, in milliseconds since the Unix epoch.
     Later(u64),
 }
@@ -57,7 +63,12 @@ impl Recovery<'_> {
     /// wait for the others.
     pub async fn settle(&self) -> Result<bool, Error> {
         let program = self.program;
-        let is_lost = |call: &&OpenCall| program.under_way.iter().any(|it| it.call == call.id);
+        let is_lost = |call: &&OpenCall| {
+            let mut offered = program.client_calls.iter();
+            program.under_way.iter().any(|sent| sent.call == call.id)
+                || offered
+                    .any(|offer| offer.call == call.id && program.is_in_doubt(offer, self.time_ms))
+        };
         let lost: Vec<_> = self
             .pending_calls
             .table()
@@ -95,6 +106,15 @@ impl Recovery<'_> {
             used.approvals
                 .extend(others.into_iter().filter_map(OpenCall::to_task_approval));
             used.unread.retain(|call| !supplied.contains_key(call));
+            for call in &lost {
+                if supplied
+                    .get(&call.id)
+                    .is_some_and(|answer| *answer == "again")
+                    || approved.iter().any(|approved| approved.id == call.id)
+                {
+                    self.offer_again(call.id, &mut used);
+                }
+            }
             self.inbox.update_waits(used).await?;
         }
         let resolutions = join_all(
@@ -109,6 +129,7 @@ impl Recovery<'_> {
                     self.inbox.commit_reply(answer, 0, lost.len() == 1).await?;
                     continue;
                 }
+                CallResolution::Offered => continue,
                 CallResolution::Later(time_ms) => time_ms,
                 CallResolution::NeedsApprover => {
                     waits.approvals.extend(call.to_task_approval());
@@ -138,6 +159,67 @@ impl Recovery<'_> {
         self.inbox.update_waits(waits).await.map(|()| false)
     }
 
+    /// Makes `step` offer a client call again, so that one command uses the decision and ends the expired claim.
+    fn offer_again(&self, call: u32, step: &mut TaskStep) {
+        if let Some(expired) = self
+            .program
+            .client_calls
+            .iter()
+            .find(|offer| offer.call == call)
+            && let Some(listed) = step
+                .client_calls
+                .iter_mut()
+                .find(|offer| offer.call == call)
+            && !self.program.cancelling
+        {
+            listed.attempt = expired.attempt.saturating_add(1);
+            self.pending_calls.table().timeline.offer_call(call, true);
+        }
+    }
+
+    /// Converts an outcome that a person has supplied. The result of a client call is exactly its `body`.
+    fn supplied_answer(&self, call: &OpenCall, outcome: &Value) -> Option<Answer> {
+        let (reply, body) = if call.is_offered() && outcome["status"].as_u64()? < 400 {
+            let value = outcome.get("body").and_then(|body| to_raw_value(body).ok());
+            (
+                json!({"has_body": true}),
+                CallResult::of_value(value.as_deref()).0,
+            )
+        } else {
+            let table = self.pending_calls.table();
+            table
+                .call_factory
+                .host_call(call.operation)
+                .supplied_reply(outcome)?
+        };
+        Some(complete_answer(call.id, &reply, body))
+    }
+
+    /// Resolves a client call whose claim has expired.
+    fn resolve_client_call(&self, call: &OpenCall, supplied: Option<&Value>) -> CallResolution {
+        /// The arguments tell a person which of several calls is meant.
+        const ARGUMENTS_BYTES_MAX: usize = 200;
+        let arguments = call.client_arguments().unwrap_or_default();
+        let shown = &arguments[..arguments.floor_char_boundary(ARGUMENTS_BYTES_MAX)];
+        let ellipsis = if shown.len() < arguments.len() {
+            "…"
+        } else {
+            ""
+        };
+        let known = format!("{shown}{ellipsis} was claimed by a client that stopped responding");
+        if let Some(answer) = supplied.and_then(|outcome| self.supplied_answer(call, outcome)) {
+            return CallResolution::Answered(answer);
+        }
+        match supplied {
+            _ if self.program.cancelling => self.pending_calls.table().abandon(call.what.clone()),
+            None => return CallResolution::Asked(known),
+            Some(answer) if *answer == "again" => return CallResolution::Offered,
+            Some(_) => {}
+        }
+        let message = format!("{} {known}", call.what);
+        CallResolution::Answered(failed_answer(call.id, FailureCode::OutcomeUnknown, message))
+    }
+
     /// Resolves a call that needs approval. No rule and no idempotency key repeats such a call.
     async fn resolve_by_approver(&self, call: &OpenCall) -> CallResolution {
         let lost = format!("{} was sent and its response was lost", call.what);
@@ -151,16 +233,17 @@ impl Recovery<'_> {
         let Some(decision) = call.decision(&self.program.approvals) else {
             return CallResolution::NeedsApprover;
         };
+        if decision.approved && call.is_offered() {
+            return CallResolution::Offered;
+        }
         if decision.approved {
             self.pending_calls.table().approve(call.id);
             let answer = self.repeat(call).await;
             return answer.map_or(CallResolution::NeedsApprover, CallResolution::Answered);
         }
-        let table = self.pending_calls.table();
-        let operation = table.call_factory.host_call(call.operation);
         let outcome = json_text::parse::<Value>(&decision.outcome).ok();
-        match outcome.and_then(|it| operation.supplied_reply(&it)) {
-            Some((reply, body)) => CallResolution::Answered(complete_answer(call.id, &reply, body)),
+        match outcome.and_then(|outcome| self.supplied_answer(call, &outcome)) {
+            Some(answer) => CallResolution::Answered(answer),
             None => fails(with_reason(
                 &format!("{lost}; an approver chose not to repeat it"),
                 decision,
@@ -171,6 +254,9 @@ impl Recovery<'_> {
     async fn resolve_call(&self, call: &OpenCall, supplied: Option<&Value>) -> CallResolution {
         if call.approval.is_some() {
             return Box::pin(self.resolve_by_approver(call)).await;
+        }
+        if call.is_offered() {
+            return self.resolve_client_call(call, supplied);
         }
         let Stage::Sent { at_ms, key } = &call.stage else {
             return CallResolution::Asked("may have been sent".to_owned());
@@ -187,12 +273,8 @@ impl Recovery<'_> {
             ))
         };
         if let Some(supplied) = supplied.filter(|supplied| **supplied != "again") {
-            let table = self.pending_calls.table();
-            let operation = table.call_factory.host_call(call.operation);
-            return match operation.supplied_reply(supplied) {
-                Some((reply, body)) => {
-                    CallResolution::Answered(complete_answer(call.id, &reply, body))
-                }
+            return match self.supplied_answer(call, supplied) {
+                Some(answer) => CallResolution::Answered(answer),
                 None => fails(&known),
             };
         }

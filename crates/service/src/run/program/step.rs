@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use egress::{CallShape, Effect, Failure, FailureCode};
+use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use worker_protocol::{Answer, BodyChunk, Call};
 
-use super::pending_calls::ApprovalRequest;
+use super::pending_calls::{ApprovalRequest, ClientRequest};
+use crate::client_tools::CallResult;
 use crate::run::Allowlists;
 use crate::sessions::HeapId;
 use crate::workspace::Base64;
@@ -121,6 +123,14 @@ impl Step {
         Some(Arc::clone(&call.approval.as_ref()?.arguments))
     }
 
+    /// The arguments of a call to a client's tool, as JSON.
+    pub fn client_arguments(&self, call: u32) -> Option<&str> {
+        self.open
+            .iter()
+            .find(|open| open.id == call)?
+            .client_arguments()
+    }
+
     /// Human-readable descriptions of what the program is waiting for.
     pub fn waits_for(&self) -> Vec<String> {
         let described = self.open.iter().filter(|it| !it.what.is_empty());
@@ -142,6 +152,9 @@ pub(super) struct OpenCall {
     /// Set if each sending of the call needs a person's approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<ApprovalRequest>,
+    /// Set if a client runs the call.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<ClientRequest>,
 }
 
 /// The state of a call, which determines what happens to it if the node is lost.
@@ -157,6 +170,8 @@ pub(super) enum Stage {
         at_ms: u64,
         key: Option<CallIdempotencyKey>,
     },
+    /// The call is offered to clients. The cluster tracks its claim.
+    Offered { at_ms: u64 },
     /// The request or response body is being streamed, so the call fails.
     Live { is_answered: bool },
     /// The call is a wait for a signal, which the cluster tracks.
@@ -231,6 +246,11 @@ pub(super) fn complete_answer(id: u32, reply: &Value, bytes: Vec<u8>) -> Answer 
             is_text: false,
         }),
     }
+}
+
+/// Encodes a client's result as the content of an inbox message.
+pub(crate) fn client_answer(id: u32, result: CallResult) -> Vec<u8> {
+    complete_answer(id, &json!({"has_body": true}), result.0).encode_to_vec()
 }
 
 /// Builds the answer for a failed call.

@@ -54,6 +54,7 @@ impl Fixture {
             |_, order, key| {
                 let (id, summary) = (ExecutionId::new(1, 1), RequestSummary::default());
                 let context = RunContext {
+                    client: None,
                     limits: Limits::largest(&RunConfig::default()),
                     calls: CallMode::Repeated(StoredJournal::default()),
                     commands: Default::default(),

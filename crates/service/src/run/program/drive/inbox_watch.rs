@@ -1,7 +1,7 @@
 //! Passes the messages in a task's inbox to its running program.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::proto::{LetterKind, TaskRecord};
 use common::util::clock::now_ms;
@@ -27,19 +27,34 @@ impl Program<'_> {
         if self.steps == 0 {
             return std::future::pending().await;
         }
-        let mut idle_for = Duration::ZERO;
+        let mut changes = self.inbox.cluster.state().watch_task(&self.inbox.task.id);
+        // A result may have arrived since the last step read the record.
+        changes.mark_changed();
+        // Most functions return soon, and resuming a parked program costs more than a short wait.
+        let client_pause_delay =
+            Duration::from_millis(self.terms.park_ms).min(self.limits.run.timeout / 4);
+        let mut idle_since = Instant::now();
         loop {
-            tokio::time::sleep(INBOX_POLL_PERIOD).await;
+            let awaits_client = self.pending_calls.table().awaits_client();
+            tokio::select! {
+                Ok(()) = changes.changed(), if awaits_client => {}
+                () = tokio::time::sleep(INBOX_POLL_PERIOD) => {}
+            }
             if let Err(error) = self.poll_inbox().await {
                 return error;
             }
             let mut table = self.pending_calls.table();
-            idle_for = match table.awaits_approval() && table.is_idle() {
-                true => idle_for + INBOX_POLL_PERIOD,
-                false => Duration::ZERO,
+            let pause_delay = if table.awaits_approval() {
+                self.approval_pause_delay
+            } else {
+                client_pause_delay
             };
-            if idle_for >= self.approval_pause_delay {
-                idle_for = Duration::ZERO;
+            let is_waiting = table.is_idle() && (table.awaits_approval() || table.awaits_client());
+            if !is_waiting {
+                idle_since = Instant::now();
+            } else if idle_since.elapsed() >= pause_delay {
+                idle_since = Instant::now();
+                self.is_client_slow.store(true, Ordering::Relaxed);
                 table.deliver(Frame::Pause(Pause {}));
             }
         }
@@ -106,6 +121,7 @@ impl Program<'_> {
         self.pending_calls
             .table()
             .apply_decisions(&program.approvals);
+        self.pending_calls.table().apply_claims(program);
         if program.cancelling {
             self.pending_calls.table().cancel();
         }

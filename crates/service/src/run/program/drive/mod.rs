@@ -62,6 +62,8 @@ struct Program<'a> {
     cpu: Duration,
     /// The current value of [`APPROVAL_PAUSE_DELAY`]. It doubles while short timers keep the program from parking.
     approval_pause_delay: Duration,
+    /// Whether this slice has waited for its client for so long that the program should park.
+    is_client_slow: AtomicBool,
 }
 
 /// Runs a program that holds its session lock and a run slot. The future is boxed because it is large and most
@@ -124,7 +126,11 @@ pub(in crate::run) fn drive(
             news_seen: AtomicU64::new(0),
             cpu: Duration::ZERO,
             approval_pause_delay: APPROVAL_PAUSE_DELAY,
+            is_client_slow: AtomicBool::new(false),
         };
+        if let Some(client) = &record.context.client {
+            program.pending_calls.table().client_validator = Some(Arc::clone(&client.validator));
+        }
         if let Some(step) = begins.step {
             match record
                 .cancel
@@ -179,6 +185,7 @@ impl Program<'_> {
                 program,
                 reply_bytes_max: self.guard.inner.config.programs.reply_bytes_max,
                 timeout: self.limits.run.timeout,
+                time_ms: now_ms().max(self.terms.woken_ms),
             };
             if !recovery.settle().await? {
                 return Ok(false);
@@ -313,12 +320,17 @@ impl Program<'_> {
     ) -> Result<ControlFlow<ExecutionEnd, SessionLock>, Error> {
         let FinishGuard { inner, record, .. } = self.guard;
         let (packs, _references) = workspace.store_packs().await?;
+        self.pending_calls
+            .admit_client_calls(self.call_context.may_call.clone())
+            .boxed()
+            .await;
         let vacated = self.delivery.take_vacated(&self.pending_calls);
         let (released, saved, waits) = {
             let mut table = self.pending_calls.table();
             // A node that is shutting down sends no new calls, because it might miss their responses.
             let moves = table.should_leave_node(inner.draining());
             let released = if moves { Vec::new() } else { table.release() };
+            table.offer_client_calls();
             let mut waits = table.to_task_step(self.news_seen.load(Ordering::Relaxed));
             // A withdrawn call stays unread: a signal that reached it before this step is still delivered.
             let withdrawn = &paused.withdrawn_signals;
@@ -328,8 +340,9 @@ impl Program<'_> {
             let is_timer_far = paused
                 .timer_ms
                 .is_none_or(|ms| ms.saturating_sub(now_ms()) >= self.terms.park_ms);
-            let is_idle = paused.is_idle
-                || (table.awaits_approval() && is_timer_far && !paused.has_local_work);
+            let is_client_slow = self.is_client_slow.swap(false, Ordering::Relaxed);
+            let may_park = table.awaits_approval() || (is_client_slow && table.awaits_client());
+            let is_idle = paused.is_idle || (may_park && is_timer_far && !paused.has_local_work);
             if !table.called_servers.is_empty()
                 && self.inbox.cluster.state().all_members_support(APPROVALS)
             {
@@ -352,6 +365,7 @@ impl Program<'_> {
             // Do not wake early while a signal wait is open: the log must decide whether signal or timer came first.
             if waits.asks.is_empty()
                 && waits.approvals.is_empty()
+                && waits.client_calls.is_empty()
                 && paused.timer_ms.is_some()
                 && waits.wake_ms == paused.timer_ms
             {

@@ -131,7 +131,9 @@ impl PendingCallTable {
 
     /// The approvals that the next step lists. Calls beyond [`OPEN_MAX`] are listed as earlier ones are decided.
     pub(super) fn to_task_approvals(&self) -> Vec<TaskApproval> {
-        let due = self.calls().filter(|it| it.stage == Stage::Due);
+        let due = self
+            .calls()
+            .filter(|call| call.stage == Stage::Due && !call.awaits_admission());
         due.filter_map(OpenCall::to_task_approval)
             .take(OPEN_MAX)
             .collect()

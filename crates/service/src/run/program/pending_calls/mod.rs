@@ -1,6 +1,7 @@
 //! The pending calls of a durable program, which outlive a single slice.
 
 mod approvals;
+mod client;
 mod secrets;
 mod steps;
 
@@ -20,6 +21,7 @@ use worker_protocol::to_worker::Frame;
 use worker_protocol::{Call, Cancel, Operation, Pause, TimedFrame, ToWorker};
 
 pub(super) use self::approvals::{ApprovalRequest, with_reason};
+pub(super) use self::client::ClientRequest;
 use self::secrets::{Relocation, SECRETS_MAX};
 use super::call_task::CallTask;
 use super::inbox::TaskInbox;
@@ -27,10 +29,11 @@ use super::signal_request;
 use super::step::{OpenCall, Stage, failed_answer};
 use super::timeline::TimelineRecorder;
 use crate::capability::capability_of_tool_call;
+use crate::client_tools::ClientCallValidator;
 use crate::workspace::Base64;
 
-/// Maximum number of open signal waits, and of calls with side effects in flight. Each may have an inbox message in
-/// the task's record.
+/// Maximum number of open signal waits, of calls with side effects in flight, and of calls offered to clients. Each may
+/// have an inbox message in the task's record.
 const OPEN_MAX: usize = 100;
 /// Maximum total size of the questions and schemas of open waits, which are also stored in the task's record.
 const ASKS_BYTES_MAX: usize = 96 << 10;
@@ -63,6 +66,12 @@ pub(super) struct PendingCallTable {
     is_cancelled: bool,
     /// The last step left calls with side effects queued; they need another step when there is room.
     has_deferred: bool,
+    /// Like `has_deferred`, for client calls.
+    has_deferred_offers: bool,
+    /// Whether a client has claimed a call with side effects and not answered it.
+    has_claimed_calls: bool,
+    /// Set if the task declares tools.
+    pub client_validator: Option<Arc<dyn ClientCallValidator>>,
     abandoned: Vec<String>,
     /// The names of the secrets that the program started with in `process.env`, or has used in a call.
     pub secrets: BTreeSet<String>,
@@ -112,6 +121,9 @@ impl PendingCalls {
                 is_cancel_wanted: false,
                 is_cancelled: false,
                 has_deferred: false,
+                has_deferred_offers: false,
+                has_claimed_calls: false,
+                client_validator: None,
                 abandoned: Vec::new(),
                 moves: Relocation::No,
                 called_servers: BTreeSet::new(),
@@ -134,11 +146,11 @@ impl CallHandler for PendingCalls {
         let id = match message {
             CallMessage::Call(call) => return table.begin(call),
             CallMessage::Close(close) => {
-                // A step withdraws the approval of a call that the code has abandoned.
+                // A step withdraws the approval or the offer of a call that the code has abandoned.
                 if table
                     .open
                     .get(&close.id)
-                    .is_some_and(PendingCallEntry::awaits_approval)
+                    .is_some_and(|entry| entry.awaits_approval() || entry.call.is_offered())
                 {
                     table.deliver(Frame::Pause(Pause {}));
                 }
@@ -172,7 +184,7 @@ impl PendingCallTable {
                 "sent a duplicate call id or an oversized request",
             ));
         }
-        let (mut stage, what) = match self.stage_of(&call, body_bytes) {
+        let (stage, what) = match self.stage_of(&call, body_bytes) {
             Ok(found) => found,
             Err((code, why)) => {
                 self.deliver(Frame::Answer(failed_answer(id, code, why)));
@@ -190,9 +202,12 @@ impl PendingCallTable {
             request: call.request,
             body,
             what,
-            stage: stage.clone(),
+            stage,
             approval: None,
+            client: None,
         };
+        self.classify_client_call(&mut call);
+        let mut stage = call.stage.clone();
         if let Some(request) = self.approval_request(&call) {
             if let Some((code, why)) = self.approval_refusal() {
                 self.deliver(Frame::Answer(failed_answer(id, code, why)));
@@ -367,6 +382,11 @@ impl PendingCallTable {
 
     /// Updates the call state for a frame that is about to be delivered to the code.
     fn track_frame(&mut self, frame: &Frame) {
+        if let Frame::Answer(answer) = frame
+            && let Some(entry) = self.open.get(&answer.id)
+        {
+            entry.log_client_answer(answer);
+        }
         match frame {
             Frame::Answer(answer)
                 if answer.reply.starts_with(r#"{"error""#)
@@ -394,7 +414,7 @@ impl PendingCallTable {
     }
 
     fn is_cancel_due(&self) -> bool {
-        self.is_cancel_wanted && self.sent().next().is_none()
+        self.is_cancel_wanted && self.sent().next().is_none() && !self.has_claimed_calls
     }
 
     fn deliver_due_control(&mut self) {
@@ -408,6 +428,9 @@ impl PendingCallTable {
             self.deliver(Frame::Pause(Pause {}));
         } else if self.has_deferred && self.sent().count() <= self.sent_max() / 2 {
             self.has_deferred = false;
+            self.deliver(Frame::Pause(Pause {}));
+        } else if self.has_deferred_offers && self.offered_count() <= OPEN_MAX / 2 {
+            self.has_deferred_offers = false;
             self.deliver(Frame::Pause(Pause {}));
         }
     }

@@ -8,7 +8,7 @@ use super::PendingCallTable;
 /// Maximum number of secret names stored in a task's record.
 pub(super) const SECRETS_MAX: usize = 64;
 
-/// The progress of moving a program to a node that has a missing secret.
+/// The progress of moving a program to a node that has a missing secret, or into recovery for an expired claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relocation {
     No,
@@ -24,8 +24,8 @@ impl PendingCallTable {
     /// secret, its placeholder is sent unchanged.
     pub(super) fn hold_for_secret(&mut self, id: u32) -> bool {
         let call = &self.open[&id].call;
-        // A streamed body is checked once it is complete.
-        if matches!(call.stage, Stage::Signal | Stage::Live { .. }) {
+        // A streamed body is checked once it is complete. Clients never receive secrets.
+        if call.client.is_some() || matches!(call.stage, Stage::Signal | Stage::Live { .. }) {
             return false;
         }
         let body = call.body.as_ref().map_or(&[][..], |it| &it.0);

@@ -10,16 +10,20 @@ use worker_protocol::{BodyChunk, Pause};
 
 use super::super::signal_request;
 use super::super::step::{
-    CallIdempotencyKey, LOSSES_MAX, Stage, Step, complete_answer, connection_lost,
+    CallIdempotencyKey, LOSSES_MAX, OpenCall, Stage, Step, complete_answer, connection_lost,
 };
 use super::{PendingCallEntry, PendingCallTable};
 
 impl PendingCallTable {
-    /// Whether only signal waits and calls that await approval are pending, and nothing is left to deliver.
+    /// Whether only signal waits, client calls and calls that await approval are pending, and nothing is left to deliver.
     pub fn is_idle(&self) -> bool {
         self.held.is_empty()
-            && !self.is_cancel_wanted
-            && (self.open.values()).all(|it| it.call.stage == Stage::Signal || it.awaits_approval())
+            && (!self.is_cancel_wanted || self.has_claimed_calls)
+            && self.open.values().all(|entry| {
+                entry.call.stage == Stage::Signal
+                    || entry.call.client.is_some()
+                    || entry.awaits_approval()
+            })
     }
 
     /// An answer has not been handed to the code yet.
@@ -30,8 +34,12 @@ impl PendingCallTable {
 
     /// Whether another node could resume the program without losing a call.
     pub fn may_move(&self) -> bool {
-        self.calls()
-            .all(|it| matches!(it.stage, Stage::Safe | Stage::Due | Stage::Signal))
+        self.calls().all(|it| {
+            matches!(
+                it.stage,
+                Stage::Safe | Stage::Due | Stage::Offered { .. } | Stage::Signal
+            )
+        })
     }
 
     /// Marks the calls to send once the upcoming step is committed. Returns their ids for [`PendingCallTable::send`].
@@ -42,7 +50,7 @@ impl PendingCallTable {
             .open
             .values_mut()
             .filter(|it| it.call.stage == Stage::Due && !it.is_held && !self.is_cancel_wanted)
-            .filter(|it| !it.awaits_approval());
+            .filter(|entry| !entry.awaits_approval() && entry.call.client.is_none());
         let released = due
             .by_ref()
             .take(capacity)
@@ -105,6 +113,7 @@ impl PendingCallTable {
                 .collect(),
             under_way: sent.chain(abandoned).collect(),
             approvals: self.to_task_approvals(),
+            client_calls: self.calls().filter_map(OpenCall::to_client_call).collect(),
             news_seen,
             secrets: self.secrets.iter().cloned().collect(),
             losses_max: LOSSES_MAX,
@@ -134,6 +143,9 @@ impl PendingCallTable {
         }
         let mut needs_step = !is_own;
         for mut call in step.open.iter().cloned() {
+            if !is_own {
+                self.classify_client_call(&mut call);
+            }
             // The egress rules may have changed since the step was taken.
             let effect = self.call_factory.effect(call.operation, &call.request);
             match (&call.stage, effect) {
@@ -177,7 +189,7 @@ impl PendingCallTable {
                         }),
                     );
                 }
-                Stage::Due | Stage::Sent { .. } | Stage::Signal => {}
+                Stage::Due | Stage::Sent { .. } | Stage::Offered { .. } | Stage::Signal => {}
             }
         }
     }

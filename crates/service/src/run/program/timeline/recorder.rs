@@ -60,13 +60,18 @@ impl TimelineRecorder {
                 self.open.insert(event.id.clone(), event);
             }
         }
-        for call in &program.under_way {
-            let Some(event) = self.open.get_mut(&call_event_id(call.call)) else {
+        let expired = program
+            .client_calls
+            .iter()
+            .filter(|call| program.is_in_doubt(call, now_ms()));
+        let lost = program.under_way.iter().map(|call| call.call);
+        for call in lost.chain(expired.map(|call| call.call)) {
+            let Some(event) = self.open.get_mut(&call_event_id(call)) else {
                 continue;
             };
             event.in_doubt = true;
             for letter in &program.letters {
-                if letter.call == call.call && letter.kind() == LetterKind::Signal {
+                if letter.call == call && letter.kind() == LetterKind::Signal {
                     let mut question = event.outcome_question();
                     question.detail = excerpt(&String::from_utf8_lossy(&letter.value));
                     question.finish(TimelineEventState::Succeeded, letter.time_ms);
@@ -92,6 +97,15 @@ impl TimelineRecorder {
         self.open.insert(event.id.clone(), event);
     }
 
+    /// Records that a call is offered to clients, for the first time or after a decision.
+    pub fn offer_call(&mut self, call: u32, has_side_effect: bool) {
+        if let Some(event) = self.open.get_mut(&call_event_id(call)) {
+            event.state = TimelineEventState::Waiting;
+            event.side_effect = has_side_effect;
+            event.repeated = event.in_doubt;
+        }
+    }
+
     /// Records the response in a frame for the code. A time of 0 is unknown.
     pub fn observe(&mut self, frame: &Frame, time_ms: u64) {
         if let Frame::Answer(answer) = frame
@@ -105,7 +119,7 @@ impl TimelineRecorder {
         let Some(mut event) = self.open.remove(&call_event_id(call.id)) else {
             return;
         };
-        event.repeated = event.in_doubt && log.count() > 0;
+        event.repeated |= event.in_doubt && call.client.is_none() && log.count() > 0;
         if event.state == TimelineEventState::Succeeded
             && call.stage == (Stage::Live { is_answered: true })
         {

@@ -60,7 +60,7 @@ pub struct TimelineEventBody {
     /// The call was sent and may have side effects.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub side_effect: bool,
-    /// The call's response was lost with a node, or the approval or question is about such a call.
+    /// The call's response was lost with a node or a client, or the approval or question is about such a call.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_doubt: bool,
     /// The call was in doubt, and was resolved by sending it again.

@@ -230,7 +230,7 @@ fn apply_inbox(stored: &TaskRecord, events: &mut Vec<TimelineEvent>) {
             .find(|event| event.id == id && event.kind == TimelineEventKind::Call)
         {
             call.in_doubt = true;
-            let question = call.outcome_question();
+            let question = call.outcome_question(program.steps);
             events.push(question);
         }
     }

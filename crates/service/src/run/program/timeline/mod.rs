@@ -285,9 +285,9 @@ impl TimelineEvent {
         self.detail = excerpt(&decision.reason);
     }
 
-    /// The event for the question whether this call in doubt has taken effect.
-    pub fn outcome_question(&self) -> Self {
-        let id = format!("outcome-{}", self.id);
+    /// The event for the question whether this call in doubt has taken effect. `step` is the last step.
+    pub fn outcome_question(&self, step: u64) -> Self {
+        let id = format!("outcome-{step}-{}", self.id);
         let question = "Did the call whose response was lost take effect?";
         Self {
             line: self.line,

@@ -72,7 +72,7 @@ impl TimelineRecorder {
             event.in_doubt = true;
             for letter in &program.letters {
                 if letter.call == call && letter.kind() == LetterKind::Signal {
-                    let mut question = event.outcome_question();
+                    let mut question = event.outcome_question(program.steps);
                     question.detail = excerpt(&String::from_utf8_lossy(&letter.value));
                     question.finish(TimelineEventState::Succeeded, letter.time_ms);
                     self.finished.push(question);
@@ -82,7 +82,8 @@ impl TimelineRecorder {
         for approval in program.used_approvals.iter().chain(&program.approvals) {
             if let Some(event) = self.open.get_mut(&call_event_id(approval.call))
                 && approval.in_doubt
-                && event.is_open()
+                // An earlier step already has the approvals from before its node's assignment.
+                && approval.index > segment.fence
             {
                 event.in_doubt = true;
                 let mut decided = event.approval(approval);
@@ -100,17 +101,21 @@ impl TimelineRecorder {
     /// Records that a call is offered to clients, for the first time or after a decision.
     pub fn offer_call(&mut self, call: u32, has_side_effect: bool) {
         if let Some(event) = self.open.get_mut(&call_event_id(call)) {
+            if event.state == TimelineEventState::Pending {
+                event.started_ms = now_ms();
+            }
             event.state = TimelineEventState::Waiting;
             event.side_effect = has_side_effect;
             event.repeated = event.in_doubt;
         }
     }
 
-    /// Records the response in a frame for the code. A time of 0 is unknown.
+    /// Records the response in a frame for the code. Only recovery gives a response the time 0.
     pub fn observe(&mut self, frame: &Frame, time_ms: u64) {
         if let Frame::Answer(answer) = frame
             && let Some(event) = self.open.get_mut(&call_event_id(answer.id))
         {
+            event.in_doubt |= time_ms == 0 && event.side_effect;
             event.answer(&answer.reply, if time_ms == 0 { now_ms() } else { time_ms });
         }
     }
@@ -124,6 +129,14 @@ impl TimelineRecorder {
             && call.stage == (Stage::Live { is_answered: true })
         {
             event.finish(TimelineEventState::Succeeded, now_ms());
+        }
+        // A tool's error and an interrupted body follow a successful response.
+        if event.state == TimelineEventState::Succeeded
+            && (!event.in_doubt || call.client.is_some())
+            && let Some(error) = log.records().pop().and_then(|record| record.error)
+        {
+            event.state = TimelineEventState::Failed;
+            event.detail = error;
         }
         event.abandon(now_ms());
         self.push(event);

@@ -23,6 +23,7 @@ fn table() -> Vec<Row> {
     let to = || json!({"owner": "carol"});
     let code = || json!({"code": "1"});
     let none = Value::Null;
+    let claim = || json!({"claim": "token"});
     let plain = |route, is_for, thing| (route, is_for, thing, none.clone());
     vec![
         plain("GET /health", All, Nothing),
@@ -141,6 +142,30 @@ fn table() -> Vec<Row> {
             ItsUsers,
             ResourceKind::Step,
         ),
+        (
+            "POST /api/executions/{id}/calls/{call}/result",
+            ItsUsers,
+            Execution,
+            json!({}),
+        ),
+        (
+            "POST /api/tasks/{id}/calls/claim",
+            ItsUsers,
+            LaterTask,
+            claim(),
+        ),
+        (
+            "POST /api/tasks/{id}/calls/renew",
+            ItsUsers,
+            LaterTask,
+            claim(),
+        ),
+        (
+            "POST /api/tasks/{id}/calls/{call}/result",
+            ItsUsers,
+            LaterTask,
+            claim(),
+        ),
         plain("GET /api/approvals", Readers, Nothing),
         (
             "POST /api/tasks/{id}/approvals/{approval_id}",
@@ -208,6 +233,7 @@ async fn routes_match_access_table() {
         let what = what.replace("{name}", &name).replace("{id}", &name);
         let what = what.replace("tables/{path}", "tables/empty.db");
         let what = what.replace("{path}", "file").replace("{step}", "1");
+        let what = what.replace("{call}", "1");
         let mut for_all = None;
         for who in CallerKind::ALL {
             let Some(expected) = is_for.expects(who) else {

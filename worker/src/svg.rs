@@ -4,7 +4,8 @@
 //! therefore affects neither the run that returned it nor a session.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use resvg::tiny_skia::{Color, Pixmap, Transform};
 use resvg::usvg::{self, fontdb};
@@ -17,6 +18,8 @@ const SIDE_PIXELS_MAX: f32 = 2000.0;
 /// The scales that are tried in turn until the PNG fits the result limit.
 const REDUCTIONS: [f32; 3] = [1.0, 0.5, 0.25];
 const COMPRESSION_LEVEL: u8 = 6;
+/// Maximum number of characters that the warning about missing glyphs lists.
+const MISSING_SHOWN_MAX: usize = 10;
 const NAMESPACE: &str = "http://www.w3.org/2000/svg";
 
 #[derive(Debug, thiserror::Error)]
@@ -31,7 +34,8 @@ enum RenderError {
 pub fn render_run(run: &Run) -> Done {
     let bytes_max = run.limits.as_ref().map_or(1 << 20, |it| it.result_bytes);
     let mut done = Done::default();
-    match render(&run.code, bytes_max) {
+    let missing = Mutex::new(BTreeSet::<char>::new());
+    match render_with(&run.code, bytes_max, &options(&missing)) {
         Ok(png) => done.handed.get_or_insert_default().picture = Some(png),
         Err(error) => {
             done.error = Some(ScriptError {
@@ -42,11 +46,22 @@ pub fn render_run(run: &Run) -> Done {
             });
         }
     }
+    let missing = missing.into_inner().unwrap_or_else(PoisonError::into_inner);
+    if !missing.is_empty() {
+        let examples: String = missing.iter().take(MISSING_SHOWN_MAX).collect();
+        done.warnings.push(format!(
+            "the PNG shows empty boxes for characters that its font lacks, such as {examples:?}; the SVG is intact"
+        ));
+    }
     done
 }
 
-fn render(svg: &str, bytes_max: u64) -> Result<Vec<u8>, RenderError> {
-    let tree = usvg::Tree::from_str(&with_namespace(svg.trim_start()), &options())?;
+fn render_with(
+    svg: &str,
+    bytes_max: u64,
+    options: &usvg::Options<'_>,
+) -> Result<Vec<u8>, RenderError> {
+    let tree = usvg::Tree::from_str(&with_namespace(svg.trim_start()), options)?;
     let longer_side = tree.size().width().max(tree.size().height());
     let scale = (SIDE_PIXELS_MAX / longer_side).min(1.0);
     REDUCTIONS
@@ -66,7 +81,8 @@ fn with_namespace(svg: &str) -> Cow<'_, str> {
 }
 
 /// Draws all text in one font and ignores `<image>` elements, whose default resolver would try to open files.
-fn options() -> usvg::Options<'static> {
+/// Adds characters that the font lacks to `missing`.
+fn options(missing: &Mutex<BTreeSet<char>>) -> usvg::Options<'_> {
     let mut fonts = fontdb::Database::new();
     // The condensed variant is about as wide as the fonts that most charts are laid out for.
     let data = Arc::new(dejavu::sans_condensed::regular());
@@ -77,7 +93,13 @@ fn options() -> usvg::Options<'static> {
         fontdb: Arc::new(fonts),
         font_resolver: usvg::FontResolver {
             select_font: Box::new(move |_, _| font),
-            select_fallback: Box::new(|_, _, _| None),
+            select_fallback: Box::new(move |character, _, _| {
+                missing
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(character);
+                None
+            }),
         },
         image_href_resolver: usvg::ImageHrefResolver {
             resolve_data: Box::new(|_, _, _| None),
@@ -127,6 +149,11 @@ mod tests {
     use super::*;
 
     const BYTES_MAX: u64 = 1 << 20;
+
+    fn render(svg: &str, bytes_max: u64) -> Result<Vec<u8>, RenderError> {
+        let missing = Mutex::default();
+        render_with(svg, bytes_max, &options(&missing))
+    }
 
     fn rendered(svg: &str) -> Pixmap {
         let png = render(svg, BYTES_MAX).expect("a valid SVG");

@@ -50,7 +50,8 @@ impl FinishGuard {
         limits: &Limits,
     ) {
         match self.render(svg, run_cpu, limits.run).await {
-            Ok(png) => {
+            Ok((png, warning)) => {
+                reply.warnings.extend(warning);
                 Arc::make_mut(reply.delivered.get_or_insert_default()).picture_png =
                     Some(Picture {
                         media_type: PNG.to_owned(),
@@ -65,12 +66,13 @@ impl FinishGuard {
         }
     }
 
+    /// Returns the PNG and the renderer's warning, if any.
     async fn render(
         &self,
         svg: String,
         run_cpu: Duration,
         limits: RunLimits,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<(Vec<u8>, Option<String>), String> {
         let Self { inner, record, .. } = self;
         let admitted = inner.admission.admit(&record.owner, false);
         let _slot = match admitted.map_err(|error| error.to_string())? {
@@ -103,8 +105,13 @@ impl FinishGuard {
         if let Some(error) = done.error {
             return Err(error.message);
         }
+        let warning = done
+            .warnings
+            .into_iter()
+            .find(|warning| warning.len() <= REASON_BYTES_MAX);
         let png = done.handed.and_then(|it| it.picture);
         png.filter(|it| picture_type(it) == Some(PNG) && it.len() as u64 <= limits.result_bytes_max)
+            .map(|png| (png, warning))
             .ok_or_else(|| "the renderer returned no image within `result_bytes`".to_owned())
     }
 }

@@ -90,7 +90,7 @@ impl WaitQuery {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct PageQuery {
-    /// The first line to return, counting from 1.
+    /// The first line to return, counting from 1. 0 also means the first line.
     line_offset: Option<u64>,
     /// Maximum number of lines to return: 100 by default, at most 10000.
     line_limit: Option<u64>,
@@ -199,7 +199,7 @@ impl PageQuery {
     /// The requested page. Either byte parameter selects paging by bytes, which excludes the line parameters.
     pub fn part(&self) -> Result<OutputQuery, Problem> {
         if self.byte_offset.is_none() && self.byte_limit.is_none() {
-            let offset = validate_range("line_offset", self.line_offset, 1, u64::MAX)?;
+            let offset = self.line_offset.unwrap_or(1).max(1);
             let limit = validate_range("line_limit", self.line_limit, LINE_LIMIT, LINE_LIMIT_MAX)?;
             return Ok(OutputQuery::Lines { offset, limit });
         }

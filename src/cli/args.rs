@@ -112,6 +112,9 @@ pub struct ServeArgs {
     /// Read settings from this TOML file; each key is a flag's name without the leading dashes
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
+    /// Print the OpenAPI document of the HTTP API and exit
+    #[arg(long)]
+    pub print_openapi: bool,
     #[command(flatten)]
     pub settings: Settings,
 }

@@ -8,9 +8,10 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
 /// Pairs of a flag and an alias variable, which applies when the flag's `MCP_V8_…` variable is not set.
-const ALIASES: [(&str, &str); 7] = [
+const ALIASES: [(&str, &str); 8] = [
     ("http-port", "PORT"),
     ("directory-path", "STATE_PATH"),
+    ("directory-path", "MCP_V8_HEAP_DIR"),
     ("projects-path", "PROJECTS_PATH"),
     ("runs-max", "MCP_V8_MAX_CONCURRENT_EXECUTIONS"),
     ("timeout-secs", "MCP_V8_EXECUTION_TIMEOUT"),
@@ -45,7 +46,16 @@ pub fn port_is_from_generic_variable(serve: &ArgMatches) -> bool {
 /// Warns about each unrecognized `MCP_V8_…` variable, which is most likely a typo.
 pub fn warn_of_unknown_variables() {
     for name in unknown(env::vars_os().filter_map(|(name, _)| name.into_string().ok())) {
-        tracing::warn!(variable = name, "ignoring an unknown environment variable");
+        let flag = name
+            .trim_start_matches("MCP_V8_")
+            .to_lowercase()
+            .replace('_', "-");
+        let hint = common::config::mcp_js_advice(&flag);
+        tracing::warn!(
+            variable = name,
+            hint = hint.as_deref(),
+            "ignoring an unknown environment variable"
+        );
     }
 }
 

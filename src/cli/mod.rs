@@ -46,9 +46,11 @@ mod task_timeline;
 mod template;
 
 use std::future::Future;
+use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::builder::UnknownArgumentValueParser;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, CommandFactory as _, FromArgMatches as _};
 use common::config::{Config, LogFormat, Machine, Settings};
 use common::util::error_chain::error_chain;
@@ -74,9 +76,15 @@ pub fn main() -> ExitCode {
     let (cli, found) = match parsed {
         Ok(parsed) => parsed,
         // Clap prints help and version to standard output with exit code 0. Usage errors have exit code 2.
-        Err(error) => error.exit(),
+        Err(error) => with_mcp_js_advice(error).exit(),
     };
     match cli.command.unwrap_or(Command::Serve(Box::new(cli.serve))) {
+        Command::Serve(args) if args.print_openapi => run(async {
+            let mut output = std::io::stdout();
+            output.write_all(&crate::api::openapi::document_json())?;
+            writeln!(output)?;
+            Ok(Exit::Completed)
+        }),
         Command::Serve(args) => {
             let found = found.subcommand_matches("serve").unwrap_or(&found);
             serve(*args, environment::port_is_from_generic_variable(found))
@@ -107,6 +115,18 @@ pub fn main() -> ExitCode {
 #[cfg(test)]
 pub fn command() -> clap::Command {
     Cli::command()
+}
+
+/// Names the equivalent of an unknown flag that mcp-js has. Clap would suggest an unrelated flag with a similar name.
+fn with_mcp_js_advice(error: clap::Error) -> clap::Error {
+    let advice = error
+        .get(ContextKind::InvalidArg)
+        .filter(|_| error.kind() == ErrorKind::UnknownArgument)
+        .and_then(|flag| common::config::mcp_js_advice(flag.to_string().strip_prefix("--")?));
+    match advice {
+        Some(advice) => clap::Error::raw(ErrorKind::UnknownArgument, format!("{advice}\n")),
+        None => error,
+    }
 }
 
 /// A hidden `--port` flag. Many servers use that name, so it is rejected with a suggestion to use `--http-port`.
@@ -142,6 +162,12 @@ fn serve(mut args: ServeArgs, port_is_anybodys: bool) -> ExitCode {
             }
         };
         environment::warn_of_unknown_variables();
+        if !config.access.is_on() && std::env::var_os("JWKS_URL").is_some_and(|url| !url.is_empty())
+        {
+            tracing::warn!(
+                "ignoring JWKS_URL, so authentication is off: set --jwks-url or MCP_V8_JWKS_URL"
+            );
+        }
         if port_is_ignored {
             tracing::warn!(
                 "ignoring PORT because an MCP client is writing to standard input: pass --http-port to serve HTTP \

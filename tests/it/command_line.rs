@@ -34,7 +34,7 @@ async fn rejects_unknown_flags() {
     for flag in [
         "--directory=/tmp/x",
         "--s3-buckets=x",
-        "--heap-dir=/tmp/x",
+        "--fs-dir=/tmp/x",
         "--htpp-port=1",
     ] {
         let ended = run(program().arg(flag)).await;

@@ -144,7 +144,7 @@ async fn rejects_unknown_routes_and_parameters() {
         "?wait=-1",
         "?wait=61",
         "?wait=NaN",
-        "/output?line_offset=0",
+        "/output?line_offset=-1",
         "/output?line_limit=1&byte_limit=1",
     ] {
         let path = format!("/api/executions/{id}{query}");

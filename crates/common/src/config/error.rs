@@ -19,6 +19,22 @@ pub enum Error {
         /// The I/O or text decoding error.
         source: std::io::Error,
     },
+    /// The file in a `@FILE` value cannot be read.
+    #[error("--{flag}: cannot read {}: {source}; write @@ for a text that starts with @", path.display())]
+    TextFile {
+        /// The flag.
+        flag: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The I/O or text decoding error.
+        source: std::io::Error,
+    },
+    /// `--heap-store` conflicts with another storage setting.
+    #[error("--heap-store {reason}")]
+    HeapStore {
+        /// The conflict.
+        reason: &'static str,
+    },
     /// The configuration file is not valid TOML, or contains an invalid value.
     #[error("the configuration file {} is not valid: {source}", path.display())]
     Parse {

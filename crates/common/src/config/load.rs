@@ -13,6 +13,7 @@ use super::{
 impl Config {
     /// Applies the defaults and validates all settings.
     pub fn new(mut settings: Settings, machine: &Machine) -> Result<Self, Error> {
+        super::heap_store::apply(&mut settings)?;
         super::templates::allow_preloaded(&mut settings)?;
         let http = http(&settings)?;
         let run = run(&settings, machine)?;

@@ -1,19 +1,31 @@
-//! Selects the tools that MCP clients are offered.
+//! Selects the tools and texts that MCP clients are offered.
 
 use super::load::names;
 use super::{Error, Settings};
+use crate::util::text;
 
 /// The tools offered to MCP clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct McpConfig {
     /// Tool names. A trailing `*` matches any suffix, and an empty list selects all tools.
     pub tools: Vec<String>,
+    /// Replaces the server instructions.
+    pub instructions: Option<String>,
+    /// Replaces the description of run_js.
+    pub run_js_description: Option<String>,
 }
 
 impl McpConfig {
     pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
         let tools = names("mcp-tools", settings.mcp_tools.as_deref())?;
-        Ok(Self { tools })
+        Ok(Self {
+            tools,
+            instructions: text_or_file("instructions", settings.instructions.as_deref())?,
+            run_js_description: text_or_file(
+                "run-js-description",
+                settings.run_js_description.as_deref(),
+            )?,
+        })
     }
 
     /// Whether the named tool is offered.
@@ -37,6 +49,22 @@ impl McpConfig {
     }
 }
 
+/// Reads the file if the value is `@FILE`. A leading `@@` stands for `@`.
+fn text_or_file(flag: &'static str, value: Option<&str>) -> Result<Option<String>, Error> {
+    match value.and_then(|value| value.strip_prefix('@')) {
+        None => Ok(value.map(str::to_owned)),
+        Some(escaped) if escaped.starts_with('@') => Ok(Some(escaped.to_owned())),
+        Some(path) => std::fs::read(path)
+            .and_then(|bytes| text::decode_owned(bytes).map_err(std::io::Error::other))
+            .map(Some)
+            .map_err(|source| Error::TextFile {
+                flag,
+                path: path.into(),
+                source,
+            }),
+    }
+}
+
 fn matches(wanted: &str, tool: &str) -> bool {
     match wanted.strip_suffix('*') {
         Some(beginning) => tool.starts_with(beginning),
@@ -52,6 +80,7 @@ mod tests {
     fn selects_tools_by_name_or_prefix() {
         let offered = |tools: &[&str]| McpConfig {
             tools: tools.iter().map(|&tool| tool.to_owned()).collect(),
+            ..McpConfig::default()
         };
         assert!(offered(&[]).offers("tag_put"));
         let some = offered(&["run_js", "session_*"]);

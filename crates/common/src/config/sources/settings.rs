@@ -11,7 +11,7 @@ use crate::config::commands::CommandsTable;
 use crate::config::net::tables::{NetTable, SecretTable};
 use crate::config::tools::ToolsTable;
 use crate::config::tools::entry::ServerEntry;
-use crate::config::{AuthMethod, LogFormat, S3Durability, SandboxMode};
+use crate::config::{AuthMethod, HeapStore, LogFormat, S3Durability, SandboxMode};
 
 /// Generates the `Settings` struct and `Settings::or`, which must cover every field.
 macro_rules! settings {
@@ -75,6 +75,12 @@ settings! {
     /// Clients send the whole tool list to their model in every conversation, so a shorter list saves tokens.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Listening")]
     mcp_tools: Vec<String>,
+    /// Replace the instructions for MCP clients with this text, or with the contents of `@FILE`
+    #[arg(long, value_name = "TEXT", help_heading = "Listening")]
+    instructions: String,
+    /// Replace the description of the MCP tool `run_js` with this text, or with the contents of `@FILE`
+    #[arg(long, value_name = "TEXT", help_heading = "Listening")]
+    run_js_description: String,
     /// Do not serve the web console at /ui
     #[arg(
         long,
@@ -198,8 +204,12 @@ settings! {
     audit_code: bool,
 
     /// Store this node's data in this directory [default: mcp-v8 in the user's data directory]
-    #[arg(long, value_name = "PATH", help_heading = "Cluster")]
+    #[arg(long, value_name = "PATH", alias = "heap-dir", help_heading = "Cluster")]
+    #[serde(alias = "heap-dir")]
     directory_path: PathBuf,
+    /// Select the storage as in mcp-js: none means --stateless, dir is the data directory, and s3 requires --s3-bucket
+    #[arg(long, value_enum, value_name = "STORE", help_heading = "Cluster", hide_possible_values = true)]
+    heap_store: HeapStore,
     /// Set this node's name in the cluster; it must not change for the lifetime of the data directory
     #[arg(long, value_name = "NAME", help_heading = "Cluster")]
     node_id: String,

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::config::Error;
+use crate::config::{Error, mcp_js_advice};
 
 /// Minimum Jaro-Winkler similarity between an unknown key and a suggestion.
 const SIMILARITY_MIN: f64 = 0.8;
@@ -22,7 +22,8 @@ pub(in crate::config) fn error(path: &Path, text: &str, source: &toml::de::Error
         path: path.to_owned(),
         line: 1 + before.matches('\n').count(),
         key: key.to_owned(),
-        advice: advice
+        advice: mcp_js_advice(&normalize(key))
+            .or(advice)
             .unwrap_or_else(|| "use the name of a flag without its leading dashes".to_owned()),
     })
 }

@@ -1,7 +1,6 @@
 //! Authentication middleware: identifies the [`Caller`] before any handler runs, and serves the OAuth metadata.
 
 use axum::extract::{Request, State};
-use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -104,35 +103,14 @@ fn is_open(access: &Access, uri: &Uri) -> bool {
 
 /// Applies `?owner=`, which selects the owner that the request acts on, and removes it so that no handler sees it.
 fn apply_owner_param(caller: Caller, request: &mut Request) -> Result<Caller, Problem> {
-    let uri = request.uri();
-    let Some(query) = uri.query().filter(|query| query.contains("owner=")) else {
+    let Some(owner) = super::input::take_parameter(request, "owner")? else {
         return Ok(caller);
-    };
-    let (owners, others): (Vec<_>, Vec<_>) = url::form_urlencoded::parse(query.as_bytes())
-        .into_owned()
-        .partition(|(name, _)| name == "owner");
-    let [(_, owner)] = &owners[..] else {
-        return match owners.is_empty() {
-            true => Ok(caller),
-            false => Err(Problem::invalid("owner", "`owner` is given more than once")),
-        };
     };
     let owner: Owner = owner
         .parse()
         .map_err(|error: common::caller::MalformedOwner| {
             Problem::invalid("owner", error.to_string())
         })?;
-    let rest = url::form_urlencoded::Serializer::new(String::new())
-        .extend_pairs(others)
-        .finish();
-    let path = match &rest[..] {
-        "" => uri.path().to_owned(),
-        rest => format!("{}?{rest}", uri.path()),
-    };
-    let mut parts = uri.clone().into_parts();
-    parts.path_and_query =
-        Some(PathAndQuery::try_from(path).expect("the path comes from a valid URI"));
-    *request.uri_mut() = Uri::from_parts(parts).expect("the parts come from a valid URI");
     match caller.role {
         Role::Admin => Ok(caller.for_owner(owner)),
         _ if caller.owner == owner => Ok(caller),

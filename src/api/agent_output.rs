@@ -115,6 +115,7 @@ fn to_sse_event(update: AgentUpdate) -> SseEvent {
 #[into_params(parameter_in = Query)]
 pub struct LogQuery {
     /// Start after the event with this `seq`.
+    #[serde(alias = "cursor")]
     after: Option<u64>,
     /// Maximum number of events to return: 100 by default, at most 1000.
     #[param(minimum = 1, maximum = 1000)]

@@ -40,6 +40,7 @@ pub fn routes() -> OpenApiRouter<Services> {
 #[into_params(parameter_in = Query)]
 pub struct ListQuery {
     /// The `next` of the previous page.
+    #[serde(alias = "cursor")]
     after: Option<String>,
     /// Maximum number of approvals to return: 100 by default, at most 1000.
     #[param(minimum = 1, maximum = 1000)]
@@ -78,6 +79,7 @@ pub async fn list(
     };
     Ok(Json(ApprovalListBody {
         approvals: page.approvals.iter().map(body).collect(),
+        next_cursor: page.next.as_ref().map(ToString::to_string),
         next: page.next.map(|id| id.to_string()),
     }))
 }

@@ -30,6 +30,8 @@ with_run_options! {
         execution_timeout_secs: Option<u64>,
         /// The session to run in. It is created if it does not exist.
         session: Option<String>,
+        /// The id that `session` must have. The request then fails with 404 if that session no longer exists.
+        session_id: Option<String>,
         /// The heap to start from, as 64 hex digits. Cannot be combined with `session`.
         heap: Option<String>,
         /// The template to start from. An empty value means none.
@@ -177,6 +179,7 @@ fn source(
         input: input.map(std::sync::Arc::from),
         execution_timeout_secs: options.execution_timeout_secs,
         session: options.session,
+        session_id: options.session_id,
         heap: options.heap,
         template: options.template,
         idempotency_key: options.idempotency_key,

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, FailedToBufferBody};
 use axum::extract::{FromRequest, Query, Request};
+use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, Uri, header};
 use common::error_code::ErrorCode;
 use common::util::lenient::Lenient;
@@ -156,6 +157,40 @@ fn describe_parse_error(error: String, field: Option<&str>) -> String {
         Some(field) if !error.contains(&format!("`{field}`")) => format!("`{field}`: {error}"),
         _ => error,
     }
+}
+
+/// Removes a query parameter from the request, so that no handler sees it, and returns its value.
+pub fn take_parameter(request: &mut Request, name: &str) -> Result<Option<String>, Problem> {
+    let uri = request.uri();
+    let Some(query) = uri.query().filter(|query| query.contains(name)) else {
+        return Ok(None);
+    };
+    let (mut found, others): (Vec<_>, Vec<_>) = url::form_urlencoded::parse(query.as_bytes())
+        .into_owned()
+        .partition(|(key, _)| key == name);
+    let Some((_, value)) = found.pop() else {
+        return Ok(None);
+    };
+    if !found.is_empty() {
+        return Err(Problem::invalid(
+            name,
+            format!("`{name}` is given more than once"),
+        ));
+    }
+    let rest = url::form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(others)
+        .finish();
+    let path = match &rest[..] {
+        "" => uri.path().to_owned(),
+        rest => format!("{}?{rest}", uri.path()),
+    };
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = Some(
+        PathAndQuery::try_from(path)
+            .map_err(|error| Problem::invalid("query", error.to_string()))?,
+    );
+    *request.uri_mut() = Uri::from_parts(parts).expect("the parts come from a valid URI");
+    Ok(Some(value))
 }
 
 /// Parses a URI's query parameters.

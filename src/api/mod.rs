@@ -42,6 +42,8 @@ mod problem;
 mod programs;
 mod projects;
 mod public_url;
+mod session_creation;
+mod session_id;
 mod sessions;
 mod tags;
 mod task_controls;
@@ -74,6 +76,7 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(events::routes())
         .merge(client_calls::routes())
         .merge(sessions::routes())
+        .merge(session_creation::routes())
         .merge(forks::routes())
         .merge(inspection::routes())
         .merge(files::routes())
@@ -99,6 +102,7 @@ fn routes() -> OpenApiRouter<Services> {
 pub fn router(services: Services, admin: cluster::AdminHandle) -> Router {
     Router::from(routes())
         .layer(from_fn_with_state(services.clone(), live::stream_lists))
+        .layer(from_fn(session_id::apply))
         .layer(Extension(admin))
         .layer(DefaultBodyLimit::max(services.config.http.body_bytes_max))
         .method_not_allowed_fallback(no_method)

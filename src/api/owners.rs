@@ -95,6 +95,7 @@ pub(super) fn ms(time: SystemTime) -> u64 {
 #[into_params(parameter_in = Query)]
 pub struct ListQuery {
     /// The `next_after` of the previous page.
+    #[serde(alias = "cursor")]
     after: Option<String>,
     /// Maximum number of owners to return: 100 by default, at most 1000.
     #[param(minimum = 1, maximum = 1000)]
@@ -109,6 +110,9 @@ pub struct OwnerListBody {
     /// Pass this as `after` to get the next page. Absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_after: Option<String>,
+    /// Pass as `cursor` to get the next page. Absent on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
 }
 
 /// List owners.
@@ -139,6 +143,7 @@ pub async fn list(
     let last = owners.last().filter(|_| more);
     Ok(Json(OwnerListBody {
         next_after: last.map(|last| last.owner.clone()),
+        next_cursor: last.map(|last| last.owner.clone()),
         owners,
     }))
 }

@@ -54,6 +54,7 @@ pub struct SignalQuery {
 #[into_params(parameter_in = Query)]
 pub struct StepsQuery {
     /// List only steps before this one. Default: the latest steps.
+    #[serde(alias = "cursor")]
     before: Option<u64>,
     /// Maximum number of steps to return (default 100, at most 1000).
     #[param(minimum = 1, maximum = 1000)]

@@ -1,4 +1,4 @@
-//! The `/api/sessions` routes: creating, inspecting, resetting, exporting and deleting sessions.
+//! The `/api/sessions` routes: inspecting, resetting, exporting and deleting sessions.
 
 use axum::Json;
 use axum::body::Body;
@@ -6,7 +6,6 @@ use axum::extract::{Path, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
-use common::audit::AuditNote;
 use common::caller::{Caller, Role};
 use futures::TryStreamExt as _;
 use serde::Deserialize;
@@ -21,17 +20,14 @@ use super::Problem;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
 use crate::wire::{
-    CommitListBody, CreateSessionBody, ForkedFrom, HandOverBody, LEFT_HEAP, ReflogBody,
-    RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody, SessionListBody,
+    CommitListBody, HandOverBody, LEFT_HEAP, ReflogBody, RenameSessionBody, ResetSessionBody,
+    SessionBody, SessionDiffBody, SessionListBody,
 };
 
 problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound HeapDamaged Unavailable NotMember NoLeader Lagging;
     WriteProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff SessionNotFound SessionExists HeapNotFound
         HeapMismatch EngineUnavailable QuotaExceeded OlderMember NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown;
-    CreateProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff SessionNotFound SessionExists HeapNotFound
-        HeapMismatch EngineUnavailable QuotaExceeded OlderMember NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown
-        TemplateNotFound;
     DiffProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound HeapDamaged HeapTooLarge EngineUnavailable
         Unavailable QueueFull NotMember NoLeader Lagging;
     ImportProblems: InvalidRequest SessionsOff SessionExists EngineUnavailable HeapTooLarge NotDurable Unavailable
@@ -41,7 +37,7 @@ problems! {
 /// The session routes.
 pub fn routes() -> OpenApiRouter<Services> {
     OpenApiRouter::default()
-        .routes(routes!(list, create))
+        .routes(routes!(list))
         .routes(routes!(get, delete))
         .routes(routes!(log))
         .routes(routes!(reflog))
@@ -68,6 +64,7 @@ pub struct ListQuery {
     #[serde(default)]
     prefix: String,
     /// The `next_after` value of the previous page.
+    #[serde(alias = "cursor")]
     after: Option<String>,
     /// Maximum number of sessions to return (default 100, at most 1000).
     #[param(minimum = 1, maximum = 1000)]
@@ -80,6 +77,7 @@ pub struct ListQuery {
 #[into_params(parameter_in = Query)]
 pub struct LogQuery {
     /// Where to start: the `next_from` value of the previous page, `head`, a heap, or a run number.
+    #[serde(alias = "cursor")]
     from: Option<String>,
     /// Maximum number of runs to return (default 20, at most 1000).
     #[param(minimum = 1, maximum = 1000)]
@@ -109,74 +107,6 @@ pub async fn list(
     let (after, limit) = (query.after.as_deref(), query.limit.unwrap_or(LIST_LIMIT));
     let page = sessions(&state)?.list(&caller, &query.prefix, after, limit);
     Ok(Json(page.await?.into()))
-}
-
-/// Create a session.
-///
-/// A run creates its session automatically. Use this route to start from an existing state: another session's head,
-/// its state after a given number of runs, or a heap.
-#[utoipa::path(
-    post,
-    path = "/api/sessions",
-    operation_id = "createSession",
-    tag = "sessions",
-    request_body = CreateSessionBody,
-    responses((status = 201, description = "The session", body = SessionBody), CreateProblems)
-)]
-pub async fn create(
-    State(state): State<Services>,
-    caller: Caller,
-    JsonBody(mut wanted): JsonBody<CreateSessionBody>,
-) -> Result<(StatusCode, Json<SessionBody>), Problem> {
-    state.complete(&caller, &mut [&mut wanted.heap]).await?;
-    AuditNote::update_current(|entry| {
-        entry.target.session = Some(wanted.name.clone());
-        entry.target.heap.clone_from(&wanted.heap);
-    });
-    let point = wanted.point()?;
-    let options = Some(wanted.options());
-    let sessions = sessions(&state)?;
-    let made = match (&wanted.from, point) {
-        (Some(ForkedFrom::Step { task, step }), None) => {
-            let task = super::id_path::full_task_id(&state, &caller, task).await?;
-            let id = super::tasks::task_id(&task)?;
-            Ok(Box::pin(
-                state
-                    .tasks
-                    .fork(&caller, (&id, *step), wanted.name, options),
-            )
-            .await?)
-        }
-        (Some(ForkedFrom::Step { .. }), Some(_)) => {
-            return Err(Problem::invalid(
-                "from",
-                "a step cannot be combined with `heap` or `commit`",
-            ));
-        }
-        (Some(ForkedFrom::Session(from)), point) => {
-            let point = point.unwrap_or(Point::Head);
-            let from = Some((&from[..], point));
-            sessions.create(&caller, wanted.name, from, options).await
-        }
-        (None, Some(Point::Heap(heap))) => {
-            let made = sessions.create_from_heap(&caller, wanted.name, heap, options);
-            made.await
-        }
-        (None, Some(_)) => {
-            let detail = "`commit` requires `from`, the session whose runs it counts";
-            return Err(Problem::invalid("commit", detail));
-        }
-        (None, None) => {
-            let made = sessions.create_from_template(
-                &caller,
-                wanted.name,
-                wanted.template.as_deref(),
-                options,
-            );
-            made.await
-        }
-    };
-    Ok((StatusCode::CREATED, Json(made?.into())))
 }
 
 /// Get a session.
@@ -229,6 +159,9 @@ pub async fn log(
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ReflogQuery {
+    /// The `next_cursor` of the previous page.
+    #[param(value_type = Option<String>)]
+    cursor: Option<u64>,
     /// Maximum number of heaps to return (default 20, at most 1000).
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
@@ -254,8 +187,9 @@ pub async fn reflog(
 ) -> Result<Json<ReflogBody>, Problem> {
     let query: ReflogQuery = input::query(&uri)?;
     let limit = query.limit.unwrap_or(LOG_LIMIT);
-    let left = sessions(&state)?.reflog(&caller, &name, limit);
-    Ok(Json(left.await?.into()))
+    let page = sessions(&state)?.reflog(&caller, &name, query.cursor, limit);
+    let (left, next) = page.await?;
+    Ok(Json(ReflogBody::new(left, next)))
 }
 
 /// Query parameters that select the two states to compare.
@@ -349,6 +283,7 @@ pub async fn rename(
     Path(name): Path<String>,
     JsonBody(wanted): JsonBody<RenameSessionBody>,
 ) -> Result<Json<SessionBody>, Problem> {
+    super::session_creation::check_name(&wanted.name)?;
     let info = sessions(&state)?.rename(&caller, &name, wanted.name, wanted.replace);
     Ok(Json(info.await?.into()))
 }

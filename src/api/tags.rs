@@ -59,6 +59,7 @@ pub struct ListQuery {
     /// Return only tags that point to this heap. Cannot be combined with `prefix`.
     heap: Option<String>,
     /// The `next_after` of the previous page.
+    #[serde(alias = "cursor")]
     after: Option<String>,
     /// Maximum number of tags to return: 100 by default, at most 1000.
     #[param(minimum = 1, maximum = 1000)]

@@ -43,12 +43,13 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
             name,
             template,
             persist_tmp,
+            options,
         } => {
             let body = CreateSessionBody {
                 name,
                 template,
                 persist_tmp,
-                ..CreateSessionBody::default()
+                ..options.into_body()
             };
             client.post("/api/sessions", &body).await
         }
@@ -75,19 +76,18 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
             name,
             point: PointArgs { commit, heap },
             persist_tmp,
+            options,
         } => {
             let from = heap
                 .is_none()
                 .then_some(crate::wire::ForkedFrom::Session(session));
             let body = CreateSessionBody {
-                name,
+                name: Some(name),
                 from,
                 heap,
                 commit,
-                allow_net: None,
-                template: None,
-                allow_tools: None,
                 persist_tmp,
+                ..options.into_body()
             };
             client.post("/api/sessions", &body).await
         }
@@ -153,6 +153,7 @@ impl Sessions {
         let mut all = SessionListBody {
             sessions: Vec::new(),
             next_after: None,
+            next_cursor: None,
         };
         let path = format!(
             "/api/sessions?limit={PAGE}&prefix={}",

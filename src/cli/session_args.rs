@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::server::Server;
+use crate::wire::CreateSessionBody;
 
 /// Arguments of `session`.
 #[derive(Debug, Args)]
@@ -13,6 +14,32 @@ pub struct SessionArgs {
     pub server: Server,
     #[command(subcommand)]
     pub command: SessionCommand,
+}
+
+/// The options that `create` and `fork` share.
+#[derive(Debug, Args)]
+pub struct NewSessionArgs {
+    /// Attach a label for filtering; may be repeated
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = super::task_args::label)]
+    pub labels: Vec<(String, String)>,
+    /// Delete the session after it has been unused for this many seconds
+    #[arg(long, value_name = "SECONDS")]
+    pub idle_secs: Option<u64>,
+    /// Make the command safe to retry: the server creates only one session for this key
+    #[arg(long, value_name = "KEY")]
+    pub idempotency_key: Option<String>,
+}
+
+impl NewSessionArgs {
+    /// Returns a request that has only these options.
+    pub fn into_body(self) -> CreateSessionBody {
+        CreateSessionBody {
+            labels: self.labels.into_iter().collect(),
+            idle_secs: self.idle_secs,
+            idempotency_key: self.idempotency_key,
+            ..CreateSessionBody::default()
+        }
+    }
 }
 
 /// The `session` subcommands.
@@ -26,8 +53,11 @@ pub enum SessionCommand {
     },
     /// Create a session with options; a run or an upload creates its session with the defaults
     Create {
+        /// The session's name [default: a random name]
         #[arg(value_name = "SESSION")]
-        name: String,
+        name: Option<String>,
+        #[command(flatten)]
+        options: NewSessionArgs,
         /// Start from this template
         #[arg(long, value_name = "NAME")]
         template: Option<String>,
@@ -84,6 +114,8 @@ pub enum SessionCommand {
         name: String,
         #[command(flatten)]
         point: PointArgs,
+        #[command(flatten)]
+        options: NewSessionArgs,
         /// Store /tmp and the home directory of shell commands with the session's files [default: as in SESSION; with
         /// --heap, the server's setting]
         #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]

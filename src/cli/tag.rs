@@ -130,6 +130,7 @@ async fn list(server: &Server, prefix: &str, heap: Option<&str>) -> anyhow::Resu
     let mut all = TagListBody {
         tags: Vec::new(),
         next_after: None,
+        next_cursor: None,
     };
     let which = match heap {
         Some(heap) => format!("heap={}", percent_encode(heap)),

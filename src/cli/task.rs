@@ -129,7 +129,7 @@ pub async fn task(args: TaskArgs) -> anyhow::Result<Exit> {
         } => {
             let from = Some(ForkedFrom::Step { task, step });
             let json = serde_json::to_vec(&CreateSessionBody {
-                name,
+                name: Some(name),
                 from,
                 ..CreateSessionBody::default()
             })?;

@@ -93,6 +93,9 @@ pub struct ApprovalListBody {
     /// Pass as `after` to get the next page; omitted on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+    /// Pass as `cursor` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
 }
 
 /// An approver's decision.

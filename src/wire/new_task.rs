@@ -71,6 +71,10 @@ with_run_options! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 1, max_length = 256)]
         pub session: Option<String>,
+        /// The id that `session` must have. The request then fails with 404 if that session no longer exists.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schema(pattern = "^[0-9a-f]{32}$")]
+        pub session_id: Option<String>,
         /// The heap to start from (64 hex digits). Excludes `session`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 64, max_length = 64)]
@@ -159,6 +163,7 @@ impl NewTaskBody {
             cwd: self.cwd,
             separate_output: self.separate_output,
             session: self.session,
+            session_id: self.session_id,
             heap: self.heap,
             template: self.template,
             tools: self.tools,

@@ -156,6 +156,9 @@ pub struct StepListBody {
     /// Pass as `before` to get earlier steps; omitted if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_before: Option<u64>,
+    /// Pass as `cursor` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
 }
 
 /// A checkpoint a task can resume from.
@@ -192,8 +195,13 @@ impl From<Vec<CommittedStep>> for StepListBody {
             }
         });
         let steps: Vec<_> = steps.collect();
+        let next_before = steps
+            .first()
+            .map(|first| first.step)
+            .filter(|first| *first > 1);
         Self {
-            next_before: steps.first().map(|it| it.step).filter(|first| *first > 1),
+            next_before,
+            next_cursor: next_before.map(|step| step.to_string()),
             steps,
         }
     }

@@ -16,6 +16,9 @@ pub const LEFT_HEAP: &str = "x-mcp-left-heap";
 pub struct ReflogBody {
     /// The former heaps.
     pub left: Vec<LeftHeapBody>,
+    /// Pass as `cursor` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
 }
 
 /// A session's former heap. Use `reset` to return to it, or `POST /api/sessions` to create a session from it.
@@ -76,10 +79,12 @@ impl From<SessionReflogEntry> for LeftHeapBody {
     }
 }
 
-impl From<Vec<SessionReflogEntry>> for ReflogBody {
-    fn from(left: Vec<SessionReflogEntry>) -> Self {
+impl ReflogBody {
+    /// Renders a page.
+    pub fn new(left: Vec<SessionReflogEntry>, next: Option<u64>) -> Self {
         Self {
             left: left.into_iter().map(LeftHeapBody::from).collect(),
+            next_cursor: next.map(|index| index.to_string()),
         }
     }
 }

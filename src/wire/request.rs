@@ -32,7 +32,7 @@ with_run_options! {
         "timeout_ms": 5000
     }))]
     pub struct ExecutionRequestBody {
-        /// The source code. The value of its last expression is the result. Top-level `await` is allowed.
+        /// The source code. Its last expression or a top-level `return` gives the result. Top-level `await` is allowed.
         pub code: String,
         /// The language. By default, JavaScript with a fallback to TypeScript.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,6 +73,10 @@ with_run_options! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 1, max_length = 256)]
         pub session: Option<String>,
+        /// The id that `session` must have. The request then fails with 404 if that session no longer exists.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schema(pattern = "^[0-9a-f]{32}$")]
+        pub session_id: Option<String>,
         /// The heap to start from, as 64 hex digits. The run belongs to no session. Cannot be combined with `session`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 64, max_length = 64)]
@@ -96,6 +100,9 @@ with_run_options! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 1, max_length = 255)]
         pub idempotency_key: Option<String>,
+        /// Must be null or empty. Clients of mcp-js send this field; use `PUT /api/tags/{name}` to tag a heap.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub tags: Option<BTreeMap<String, String>>,
     }
 }
 
@@ -151,6 +158,11 @@ pub enum ValidationError {
         /// The field that holds the timestamp.
         field: &'static str,
     },
+    /// The request has the heap tags of mcp-js.
+    #[error(
+        "a run cannot set `tags`; tag its heap with PUT /api/tags/NAME, or create the session with `labels`"
+    )]
+    Tags,
     /// The deadline is not a valid duration.
     #[error("`deadline`: {0}")]
     Deadline(#[from] common::util::duration::MalformedDuration),
@@ -186,6 +198,7 @@ impl CallerError for ValidationError {
             | Self::Needs { field, .. }
             | Self::Time { field } => field,
             Self::Heap(_) => "heap",
+            Self::Tags => "tags",
             Self::Deadline(_) => "deadline",
             Self::Owner(_) => "owner",
             Self::AllowNet(_) => "allow_net",
@@ -247,6 +260,15 @@ impl From<LanguageName> for Language {
 impl ExecutionRequestBody {
     /// Validates the body and converts it into an execution request for `caller`.
     pub fn into_request(self, caller: &Caller) -> Result<ExecutionRequest, ValidationError> {
+        if self.tags.as_ref().is_some_and(|tags| !tags.is_empty()) {
+            return Err(ValidationError::Tags);
+        }
+        if self.session_id.is_some() && self.session.is_none() {
+            return Err(ValidationError::Needs {
+                field: "session_id",
+                other: "session",
+            });
+        }
         let mut options = RunOptions::from(&self);
         options.limits.timeout_ms = match (self.timeout_ms, self.execution_timeout_secs) {
             (Some(_), Some(_)) => {
@@ -281,6 +303,7 @@ impl ExecutionRequestBody {
             input: self.input,
             template: template(self.template, self.heap.as_deref())?,
             target: target(caller, self.session, self.heap)?,
+            session_id: self.session_id,
             options,
             replies_of: self.replies_of.map(|heap| heap.parse()).transpose()?,
             idempotency_key: self.idempotency_key,

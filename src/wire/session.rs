@@ -1,5 +1,6 @@
 //! JSON bodies for sessions and their commit history.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use common::config::HostEntry;
@@ -49,6 +50,15 @@ pub struct SessionBody {
     /// The node that runs the session, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// The same as `owner`, under the name that tasks use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// The session is deleted once it has been unused for this many seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_secs: Option<u64>,
     /// Whether a process is ready for the next run. Lists report this only for the responding node's sessions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warm: Option<bool>,
@@ -80,6 +90,9 @@ pub struct SessionListBody {
     /// Pass as `after` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_after: Option<String>,
+    /// Pass as `cursor` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
 }
 
 /// One run in a session's history.
@@ -157,6 +170,9 @@ pub struct CommitListBody {
     /// Pass as `from` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_from: Option<String>,
+    /// Pass as `cursor` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
 }
 
 /// A session to create.
@@ -164,11 +180,17 @@ pub struct CommitListBody {
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"name": "what-if", "from": "agent-7", "commit": 11}))]
 pub struct CreateSessionBody {
-    /// The name: 1 to 256 bytes without control characters.
-    pub name: String,
+    /// The name: 1 to 256 bytes without control characters. Default: a random name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 256)]
+    pub name: Option<String>,
     /// The session or task step to fork. Without `from` or `heap`, the session starts from its template or empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<super::ForkedFrom>,
+    /// The id that the session in `from` must have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(pattern = "^[0-9a-f]{32}$")]
+    pub from_session_id: Option<String>,
     /// The heap to start from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heap: Option<String>,
@@ -190,6 +212,18 @@ pub struct CreateSessionBody {
     /// session in `from`, and otherwise to `persist-tmp` of the node's `[commands]` table. Permanent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persist_tmp: Option<bool>,
+    /// Up to 16 key-value pairs for filtering. Forks do not inherit them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Delete the session after this many seconds without a run, a file change or a reset. A shorter
+    /// `--session-idle-secs` still applies. Forks do not inherit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1)]
+    pub idle_secs: Option<u64>,
+    /// Makes retries safe: the same key and request return the same session. Equivalent to the `Idempotency-Key` header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 255)]
+    pub idempotency_key: Option<String>,
 }
 
 /// The target of a reset. Set `heap` or `commit`.
@@ -214,6 +248,7 @@ pub struct ResetSessionBody {
 #[schema(example = json!({"name": "agent-7-old"}))]
 pub struct RenameSessionBody {
     /// The new name.
+    #[schema(min_length = 1, max_length = 256)]
     pub name: String,
     /// Delete any session that has the new name, instead of failing.
     #[serde(default)]
@@ -262,6 +297,9 @@ impl CreateSessionBody {
         SessionOptions {
             allowlists: Allowlists::of(self.allow_net.clone(), self.allow_tools.clone()),
             persist_tmp: self.persist_tmp,
+            labels: self.labels.clone(),
+            idle_secs: self.idle_secs,
+            key: None,
         }
     }
 }
@@ -301,7 +339,10 @@ impl From<SessionInfo> for SessionBody {
             heap: info.heap.map(|heap| heap.to_string()),
             commits: info.commits,
             engine: info.engine,
+            node: info.owner.clone(),
             owner: info.owner,
+            labels: info.labels,
+            idle_secs: info.idle_secs,
             warm: info.warm,
             restore_bytes: info.restore_bytes,
             left: info.left.map(|heap| heap.to_string()),
@@ -316,6 +357,7 @@ impl From<SessionInfo> for SessionBody {
 impl From<SessionPage> for SessionListBody {
     fn from(page: SessionPage) -> Self {
         Self {
+            next_cursor: page.next.clone(),
             next_after: page.next,
             sessions: page.sessions.into_iter().map(SessionBody::from).collect(),
         }
@@ -368,6 +410,7 @@ impl CommitListBody {
         Ok(Self {
             commits: commits.collect::<Result<_, _>>()?,
             next_from: page.next.map(|heap| heap.to_string()),
+            next_cursor: page.next.map(|heap| heap.to_string()),
         })
     }
 }

@@ -37,6 +37,10 @@ pub struct TagBody {
     /// When it was written (RFC 3339, UTC), by the receiving node's clock.
     #[schema(format = DateTime)]
     pub changed_at: String,
+    /// The same as `changed_at`, under the name that agents use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub updated_at: Option<String>,
 }
 
 /// A tag to write.
@@ -75,6 +79,9 @@ pub struct TagListBody {
     /// Pass as `after` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_after: Option<String>,
+    /// Pass as `cursor` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
 }
 
 impl PutTagBody {
@@ -108,6 +115,7 @@ impl From<Tag> for TagBody {
             heap: tag.heap.map(|heap| heap.to_string()),
             version: tag.version,
             changed_at: rfc3339(tag.changed_ms),
+            updated_at: Some(rfc3339(tag.changed_ms)),
         }
     }
 }
@@ -115,6 +123,7 @@ impl From<Tag> for TagBody {
 impl From<TagPage> for TagListBody {
     fn from(page: TagPage) -> Self {
         Self {
+            next_cursor: page.next.clone(),
             next_after: page.next,
             tags: page.tags.into_iter().map(TagBody::from).collect(),
         }

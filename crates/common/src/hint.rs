@@ -78,6 +78,12 @@ hints! {
         model: "session_list lists the sessions",
         person: "`mcp-v8 session list` lists the sessions; `mcp-v8 session reflog SESSION` shows the last heap of a deleted session",
     }
+    /// A template was not found.
+    ListTemplates {
+        http: "GET /api/templates lists the templates that you can use",
+        model: "the description of run_js lists the templates, if there are any; template_create makes one from a session",
+        person: "`mcp-v8 template list` shows the templates that you can use",
+    }
     /// A heap was not found.
     ListHeaps {
         http: "GET /api/sessions/{name}/log lists the heaps of a session; /reflog lists the heaps it has moved away from",

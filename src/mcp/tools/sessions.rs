@@ -151,7 +151,7 @@ pub(super) async fn call(
 
 async fn list(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolResult, ToolError> {
     let prefix = arguments.text("prefix")?.unwrap_or_default();
-    let after = arguments.text("after")?;
+    let after = arguments.text("after")?.or(arguments.text("cursor")?);
     let limit = arguments.number_up_to("limit", LIST_MAX)?;
     arguments.finish()?;
     let limit = usize::try_from(limit.unwrap_or(LIST_DEFAULT)).unwrap_or(usize::MAX);
@@ -180,7 +180,8 @@ async fn info(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolR
 
 async fn log(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolResult, ToolError> {
     let session = arguments.required_text("session")?;
-    let from = arguments.parsed("from")?.unwrap_or(Point::Head);
+    let cursor: Option<Point> = arguments.parsed("cursor")?;
+    let from = arguments.parsed("from")?.or(cursor).unwrap_or(Point::Head);
     let limit = arguments.number_up_to("limit", LOG_MAX)?;
     arguments.finish()?;
     let limit = usize::try_from(limit.unwrap_or(LOG_DEFAULT)).unwrap_or(usize::MAX);
@@ -254,22 +255,22 @@ async fn run_number(
 async fn fork(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolResult, ToolError> {
     let session = arguments.required_text("session")?;
     let commit = arguments.signed_number("commit")?;
+    let name = arguments.required_text("name")?;
     let mut wanted = CreateSessionBody {
-        name: arguments.required_text("name")?,
-        from: None,
-        template: None,
         heap: arguments.text("heap")?,
-        commit: None,
         allow_net: arguments.texts("allow_net")?,
         allow_tools: arguments.texts("allow_tools")?,
         persist_tmp: arguments.collection("persist_tmp")?,
+        labels: arguments.collection("labels")?,
+        idle_secs: arguments.number("idle_secs")?,
+        ..CreateSessionBody::default()
     };
     arguments.finish()?;
     (wanted.commit, _) = run_number(sessions, &arguments.caller, &session, commit).await?;
     let point = wanted.point()?.unwrap_or(Point::Head);
     let from = Some((&session[..], point));
     let options = Some(wanted.options());
-    let made = sessions.create(&arguments.caller, wanted.name, from, options);
+    let made = sessions.create(&arguments.caller, name, from, options);
     session_reply("was created with", SessionBody::from(made.await?))
 }
 

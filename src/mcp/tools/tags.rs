@@ -130,7 +130,7 @@ pub(super) async fn list(
 ) -> Result<CallToolResult, ToolError> {
     let prefix = arguments.text("prefix")?.unwrap_or_default();
     let heap = arguments.text("heap")?;
-    let after = arguments.text("after")?;
+    let after = arguments.text("after")?.or(arguments.text("cursor")?);
     let limit = arguments.number_up_to("limit", LIST_MAX)?;
     arguments.finish()?;
     let limit = usize::try_from(limit.unwrap_or(LIST_DEFAULT)).unwrap_or(usize::MAX);

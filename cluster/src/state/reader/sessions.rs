@@ -86,18 +86,36 @@ impl StateReader {
             .await
     }
 
-    /// Lists the previous heaps of sessions with this name, newest first.
+    /// Lists the previous heaps of sessions with this name and their log indexes, newest first, below the index `before`.
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
     #[boxed]
-    pub async fn left_heaps(
+    pub async fn left_heaps_before(
         &self,
         name: &Name,
+        before: Option<u64>,
         limit: usize,
-    ) -> Result<Page<LeftHeapRecord>, StoreError> {
-        self.page(table::left_heaps(name.as_stored()), None, limit)
-            .await
+    ) -> Result<Page<(u64, LeftHeapRecord)>, StoreError> {
+        let store = Arc::clone(&self.0.store);
+        let prefix = table::left_heaps(name.as_stored());
+        let after = before.map(|index| table::left_heap(name.as_stored(), index));
+        blocking(move || {
+            let page = super::rows(&store, prefix, after, limit)?;
+            let mut rows: Vec<(u64, LeftHeapRecord)> = Vec::new();
+            for (key, value) in page.rows {
+                let newest_first = key.last_chunk::<8>().copied().unwrap_or_default();
+                rows.push((
+                    u64::MAX - u64::from_be_bytes(newest_first),
+                    super::decode(&key, value)?,
+                ));
+            }
+            Ok(Page {
+                rows,
+                more: page.more,
+            })
+        })
+        .await
     }
 
     /// Looks up the heap that the named session was moved away from by the log entry at `index`.

@@ -43,6 +43,19 @@ impl Agents {
             let reason = "give either `template` or `session`, not both";
             return Err(Error::invalid("template", reason));
         }
+        let caller = &match (&new.session, &new.session_id) {
+            (_, None) => caller.clone(),
+            (None, Some(_)) => {
+                return Err(Error::invalid(
+                    "session_id",
+                    "`session_id` requires `session`",
+                ));
+            }
+            (Some(name), Some(id)) => {
+                crate::sessions::check_id("session_id", id)?;
+                caller.clone().expecting_session(name.clone(), id.clone())
+            }
+        };
         let model = self.0.models.resolve(new.model.as_deref())?;
         check_budget(new.budget, &model)?;
         self.check_caps(new.budget, &model)?;

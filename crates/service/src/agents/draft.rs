@@ -48,6 +48,7 @@ impl Agents {
         let options = SessionOptions {
             allowlists,
             persist_tmp: sessions.supports_persist_tmp().then_some(true),
+            ..SessionOptions::default()
         };
         match new.session.as_deref() {
             Some(source) => {

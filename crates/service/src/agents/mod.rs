@@ -258,6 +258,7 @@ impl Agents {
         Ok(AgentLog {
             events: events.filter_map(|(it, seq)| it.render(seq)).collect(),
             next_after: (last < record.events).then_some(last),
+            next_cursor: (last < record.events).then(|| last.to_string()),
         })
     }
 

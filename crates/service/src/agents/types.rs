@@ -26,6 +26,10 @@ with_run_options! {
         /// Instead of `project`: the session of which the agent gets a fork. With neither, the workspace starts empty.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub session: Option<String>,
+        /// The id that `session` must have. The request then fails with 404 if that session no longer exists.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schema(pattern = "^[0-9a-f]{32}$")]
+        pub session_id: Option<String>,
         /// The template that the workspace starts from, before the project is copied. Cannot be combined with `session`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub template: Option<String>,
@@ -223,6 +227,9 @@ pub struct Agent {
     /// The owner, unless it is `admin`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// The same as `owner`, under the name that other resources use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub belongs_to: Option<String>,
     /// Set for a fork.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forked_from: Option<ForkOrigin>,
@@ -378,6 +385,9 @@ pub struct AgentLog {
     /// The `after` of the next page, if more events exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_after: Option<u64>,
+    /// Pass as `cursor` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
 }
 
 /// Part of a model's response that is still streaming. It is not stored.

@@ -110,7 +110,8 @@ impl Executions {
         }
         let key = request.idempotency_key.as_deref().unwrap_or_default();
         let task = request.task.as_ref().map(|task| &task.id[..]);
-        let lock = sessions.enter(target, key, task).await?;
+        let session_id = request.session_id.as_deref();
+        let lock = sessions.enter(target, session_id, key, task).await?;
         if !lock.is_of_session() {
             return Box::pin(self.run_or_forward(None, request, Some(lock), wait)).await;
         }
@@ -122,7 +123,7 @@ impl Executions {
             Err(Error::QueueFull { .. }) => {}
             answer => return answer,
         }
-        let lock = sessions.enter(target, key, task).await?;
+        let lock = sessions.enter(target, session_id, key, task).await?;
         self.run_or_move(request, lock, None).await
     }
 
@@ -311,7 +312,13 @@ impl Executions {
         let mut relieved = false;
         let mut is_first = true;
         loop {
-            let may_create = !request.is_agent_call;
+            // An isolated node delegates the request, and the peer checks the id.
+            if let (Target::Session(name), Some(id)) = (target, &request.session_id)
+                && !sessions.is_isolated()
+            {
+                sessions.require_id(name, id).await?;
+            }
+            let may_create = !request.is_agent_call && request.session_id.is_none();
             if may_create {
                 sessions
                     .create_if_from_template(request.template_request())

@@ -286,6 +286,7 @@ impl Files {
                 ..RunFileRequest::default()
             })),
             target: Some(Target::Session(caller.name(session))),
+            session_id: caller.expected_session_id(session).map(str::to_owned),
             ..ExecutionRequest::new(caller)
         };
         let execution = Box::pin(self.executions.run(request, None)).await?;
@@ -319,6 +320,7 @@ impl Files {
                 ..RunFileRequest::default()
             })),
             target: Some(Target::Session(caller.name(session))),
+            session_id: caller.expected_session_id(session).map(str::to_owned),
             idempotency_key: key,
             ..ExecutionRequest::new(caller)
         };

@@ -29,6 +29,9 @@ pub struct ExecutionRequest {
     pub input: Option<Arc<RawValue>>,
     /// The session or heap to run in. Without one, the run starts from a fresh state that is discarded afterwards.
     pub target: Option<Target>,
+    /// The id that the target session must have, in hex. With it, the run never creates a session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_id: Option<String>,
     /// The template that the run, or its session if that is new, starts from. `None` means the default template, and
     /// an empty name means none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -87,6 +90,7 @@ impl ExecutionRequest {
             language: Language::Auto,
             input: None,
             target: None,
+            session_id: None,
             template: None,
             options: RunOptions::default(),
             replies_of: None,

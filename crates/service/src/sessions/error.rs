@@ -23,12 +23,29 @@ pub enum Error {
     Off,
     /// The session name is invalid.
     #[error(
-        "a session name must have 1 to {NAME_BYTES_MAX} bytes without control characters; this one has {bytes}"
+        "{}", name_fault(*.bytes)
     )]
     Name {
         /// The name's length in bytes.
         bytes: usize,
     },
+    /// A field of the request is invalid.
+    #[error("`{field}` {reason}")]
+    Field {
+        /// The field's name.
+        field: &'static str,
+        /// The requirement that its value does not meet.
+        reason: &'static str,
+    },
+    /// The session with this name does not have the id that the request expects.
+    #[error("the session with that id was deleted or renamed; {name:?} is now a different session")]
+    Replaced {
+        /// The name.
+        name: String,
+    },
+    /// A creation was repeated after its session was deleted or transferred.
+    #[error("the session that this request created no longer exists; use a new idempotency key")]
+    CreatedAndDeleted,
     /// The requested page size is out of range.
     #[error("limit is {given}, but must be between 1 and {max}")]
     Limit {
@@ -139,7 +156,7 @@ pub enum Error {
         waiting_max: usize,
     },
     /// The idempotency key belongs to another request.
-    #[error("the idempotency key was already used for a different request in this session")]
+    #[error("the idempotency key was already used for a different request")]
     KeyReused,
     /// The session's engine cannot run on this node.
     #[error("the session's engine {engine} cannot run on this node: {reason}")]
@@ -227,6 +244,15 @@ pub enum Error {
     },
 }
 
+/// Explains an invalid name. If its length is valid, it has a control character.
+fn name_fault(bytes: usize) -> String {
+    if (1..=NAME_BYTES_MAX).contains(&bytes) {
+        "a session name must not contain control characters".to_owned()
+    } else {
+        format!("a session name must have 1 to {NAME_BYTES_MAX} bytes; this one has {bytes}")
+    }
+}
+
 impl From<blobs::PinError> for Error {
     fn from(error: blobs::PinError) -> Self {
         match error {
@@ -312,11 +338,15 @@ impl CallerError for Error {
         match self {
             Self::Off => ErrorCode::SessionsOff,
             Self::Name { .. }
+            | Self::Field { .. }
             | Self::Limit { .. }
             | Self::SeveralBegin { .. }
             | Self::File(_)
             | Self::Unfit { .. } => ErrorCode::InvalidRequest,
-            Self::NotFound { .. } | Self::Deleted => ErrorCode::SessionNotFound,
+            Self::NotFound { .. }
+            | Self::Replaced { .. }
+            | Self::CreatedAndDeleted
+            | Self::Deleted => ErrorCode::SessionNotFound,
             Self::TemplateNotFound { .. } => ErrorCode::TemplateNotFound,
             Self::Exists { .. } => ErrorCode::SessionExists,
             Self::HeapNotFound { .. }
@@ -373,6 +403,7 @@ impl CallerError for Error {
     fn field(&self) -> Option<&'static str> {
         match self {
             Self::Name { .. } => Some("session"),
+            Self::Field { field, .. } => Some(*field),
             Self::Limit { .. } => Some("limit"),
             Self::HeapMismatch => Some("if_heap"),
             _ => None,
@@ -394,9 +425,7 @@ pub fn hint(code: ErrorCode) -> Option<&'static str> {
             "omit `session` and `heap`, or start the node without --stateless"
         }
         ErrorCode::SessionNotFound => Hint::ListSessions.http(),
-        ErrorCode::TemplateNotFound => {
-            "`mcp-v8 template list` shows the templates that you can use"
-        }
+        ErrorCode::TemplateNotFound => Hint::ListTemplates.http(),
         ErrorCode::SessionExists => "choose another name, or delete the existing session first",
         ErrorCode::AgentState => "wait for the agent, cancel it, or work in a fork of the session",
         ErrorCode::HeapNotFound => Hint::ListHeaps.http(),

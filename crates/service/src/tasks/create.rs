@@ -61,6 +61,11 @@ impl Tasks {
         if let Some(Target::Heap(heap)) = new.request.target {
             inner.executions.require_heap_access(caller, heap).await?;
         }
+        if let (Some(Target::Session(name)), Some(id)) =
+            (&new.request.target, &new.request.session_id)
+        {
+            inner.executions.sessions()?.require_id(name, id).await?;
+        }
         // The name is resolved again when the task starts, so a schedule follows a template that is replaced.
         if new.request.template.is_some() {
             Box::pin(inner.executions.template_of(&new.request)).await?;

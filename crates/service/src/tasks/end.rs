@@ -177,7 +177,10 @@ pub(super) fn not_run(task: &TaskRecord, error: &Error) -> FinishTask {
     if task.program.is_some() && !is_transient(code) {
         return blocked_attempt(task, failure);
     }
-    if !is_permanent_error(code) {
+    // A retry would create a missing session, unless the task requires the id of the deleted one.
+    let has_lost_session =
+        code == ErrorCode::SessionNotFound && super::record::has_session_id(task);
+    if !is_permanent_error(code) && !has_lost_session {
         let unbegun = is_transient(code);
         return lost_attempt(task, TaskFailure { unbegun, ..failure }, false);
     }

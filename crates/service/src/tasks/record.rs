@@ -33,6 +33,8 @@ pub(super) struct TaskOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     template: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    session_id: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     name: Option<String>,
     /// The summary of the code, if the code itself is in a blob.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -79,6 +81,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         run: request.options,
         role: request.role,
         template: request.template,
+        session_id: request.session_id,
         name: new.name,
         resumes: request.program,
         summary: match fits {
@@ -135,6 +138,11 @@ fn options(record: &TaskRecord) -> Result<TaskOptions, Error> {
 
 pub(super) fn name(record: &TaskRecord) -> Option<String> {
     options(record).ok()?.name
+}
+
+/// Whether the task runs only in the session with a given id.
+pub(super) fn has_session_id(record: &TaskRecord) -> bool {
+    options(record).is_ok_and(|options| options.session_id.is_some())
 }
 
 /// The summary of code that is stored in a blob. Empty for other tasks.
@@ -194,6 +202,7 @@ pub(super) fn request(
             options.role
         },
         template: options.template,
+        session_id: options.session_id,
         replies_of: None,
         replay_journal: None,
         files,

@@ -212,6 +212,10 @@ impl Tasks {
             // The code is just a string literal that describes the task in lists.
             code: serde_json::json!(format!("goes on from {}@{}", step.task, step.number))
                 .to_string(),
+            session_id: target
+                .session()
+                .and_then(|name| caller.expected_session_id(name))
+                .map(str::to_owned),
             target: Some(target),
             client_tools,
             options: given.limits.unwrap_or_default().into(),

@@ -1,24 +1,51 @@
 //! Creates sessions, either empty or forked from an existing heap.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use cluster::proto::command::Kind;
+use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateSession, HostList, SessionRecord};
-use cluster::state::COMMAND_OPTIONS;
+use cluster::state::{COMMAND_OPTIONS, SESSION_IDENTITY, are_labels};
 use common::caller::Caller;
 use common::erased::boxed;
 
 use crate::allowlists::Allowlists;
 use crate::sessions::ownership::check_name;
-use crate::sessions::{Error, HeapId, Point, SessionInfo, Sessions};
+use crate::sessions::{CreationKey, Error, HeapId, Point, SessionInfo, Sessions};
 
-/// The options of a new session. They are permanent, and forks inherit them.
+/// The options of a new session. They are permanent, and forks inherit the allowlists and `persist_tmp`.
 #[derive(Clone, Debug, Default)]
 pub struct SessionOptions {
     /// The restrictions of hosts and tools.
     pub allowlists: Allowlists,
     /// Whether `/tmp` and the home directory of commands are session files. `None` leaves that to the node.
     pub persist_tmp: Option<bool>,
+    /// Key-value pairs for filtering.
+    pub labels: BTreeMap<String, String>,
+    /// The session is deleted once it has been unused for this many seconds.
+    pub idle_secs: Option<u64>,
+    /// Makes a repeated creation return the same session.
+    pub key: Option<CreationKey>,
+}
+
+impl SessionOptions {
+    fn check(&self) -> Result<(), Error> {
+        if !are_labels(&self.labels) {
+            return Err(Error::Field {
+                field: "labels",
+                reason: "can have at most 16 entries, with names of 1 to 64 bytes and values of up to 64 bytes, \
+                         without control characters",
+            });
+        }
+        if self.idle_secs == Some(0) {
+            return Err(Error::Field {
+                field: "idle_secs",
+                reason: "must be at least 1; omit it for a session without its own timeout",
+            });
+        }
+        Ok(())
+    }
 }
 
 /// The initial heap, engine and options of a new session.
@@ -131,6 +158,15 @@ impl Sessions {
             engine_id,
             options,
         } = begins;
+        options.check()?;
+        // Earlier releases ignore the Idempotency-Key header here, so it must not cause failures during an upgrade.
+        let stores_keys = self
+            .inner
+            .cluster
+            .state()
+            .member_below(SESSION_IDENTITY)
+            .is_none();
+        let key = options.key.filter(|_| stores_keys).unwrap_or_default();
         let name = caller.name(name);
         let mut session_id = vec![0; 16];
         getrandom::fill(&mut session_id).expect("the kernel provides random bytes");
@@ -142,9 +178,17 @@ impl Sessions {
             allow_net: stored(options.allowlists.net),
             allow_tools: stored(options.allowlists.tools),
             persist_tmp: options.persist_tmp,
-            ..CreateSession::default()
+            labels: options.labels,
+            idle_secs: options.idle_secs.unwrap_or(0),
+            idempotency_key: key.key,
+            request_digest: key.request_digest,
         });
-        self.write(caller, create, &name, heap, deadline).await?;
-        self.info_after_write(&name, None, deadline).await
+        let written = self.write_with_outcome(caller, create, &name, heap, deadline);
+        let (_, Outcome::SessionClaimed(created)) = written.await? else {
+            return Err(Error::Record);
+        };
+        self.describe_created(caller, &created.session_id, deadline)
+            .await
+            .map_err(Error::after_commit)
     }
 }

@@ -78,7 +78,7 @@ impl Sessions {
     /// Fails if the session does not exist or the cluster state cannot be read.
     pub async fn fork_tree(&self, caller: &Caller, name: &str) -> Result<ForkTree, Error> {
         let name = caller.name(name);
-        let mut root = self.record_of_name(&name, caller.deadline()).await?;
+        let mut root = self.record(caller, name.plain()).await?;
         let mut search = ForkSearch::default();
         loop {
             let lineage = self.lineage(root.clone(), &search).await?;

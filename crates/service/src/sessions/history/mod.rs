@@ -12,6 +12,7 @@ mod remote_inspection;
 mod replies;
 pub(super) mod variables;
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use cluster::names::Name;
@@ -55,6 +56,10 @@ pub struct SessionInfo {
     pub allow_tools: Vec<Vec<String>>,
     /// Whether `/tmp` and the home directory of commands persist. `None` leaves that to the node.
     pub persist_tmp: Option<bool>,
+    /// The labels.
+    pub labels: BTreeMap<String, String>,
+    /// The session's own idle timeout, in seconds.
+    pub idle_secs: Option<u64>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_ms: u64,
 }
@@ -140,7 +145,8 @@ impl Sessions {
     /// Fails if the session does not exist or the cluster state cannot be read.
     #[boxed]
     pub async fn info(&self, caller: &Caller, name: &str) -> Result<SessionInfo, Error> {
-        self.describe(&caller.name(name), caller.deadline()).await
+        let record = self.record(caller, name).await?;
+        self.describe_record(record).await
     }
 
     pub(super) async fn describe(
@@ -148,7 +154,14 @@ impl Sessions {
         name: &Name,
         deadline: Instant,
     ) -> Result<SessionInfo, Error> {
-        let record = self.record_of_name(name, deadline).await?;
+        let record = self.record_of_name(name, None, deadline).await?;
+        self.describe_record(record).await
+    }
+
+    pub(super) async fn describe_record(
+        &self,
+        record: SessionRecord,
+    ) -> Result<SessionInfo, Error> {
         let (owner, id) = (record.owner_node, record.id.clone());
         let mut info = self.info_from_record(record).await?;
         info.restore_bytes = Some(self.restore_bytes(info.heap).await?);
@@ -275,19 +288,26 @@ impl Sessions {
         Ok(CommitPage { commits, next })
     }
 
-    /// Looks up a session by name in the caller's namespace.
+    /// Looks up a session by name in the caller's namespace, and checks the id that the caller expects.
     pub(super) async fn record(&self, caller: &Caller, name: &str) -> Result<SessionRecord, Error> {
-        self.record_of_name(&caller.name(name), caller.deadline())
-            .await
+        self.record_of_name(
+            &caller.name(name),
+            caller.expected_session_id(name),
+            caller.deadline(),
+        )
+        .await
     }
 
-    async fn record_of_name(&self, name: &Name, deadline: Instant) -> Result<SessionRecord, Error> {
+    async fn record_of_name(
+        &self,
+        name: &Name,
+        expected_id: Option<&str>,
+        deadline: Instant,
+    ) -> Result<SessionRecord, Error> {
         check_name(name.plain())?;
         let state = self.inner.cluster.linearizable(deadline).await?;
         let record = state.session_by_name(name).await?;
-        record.ok_or_else(|| Error::NotFound {
-            name: name.plain().to_owned(),
-        })
+        super::identity::matching(record, name, expected_id)
     }
 
     pub(crate) async fn commit_at(&self, heap: HeapId) -> Result<CommitRecord, Error> {
@@ -353,6 +373,8 @@ impl Sessions {
             allow_net: hosts(record.allow_net),
             allow_tools: hosts(record.allow_tools),
             persist_tmp: record.persist_tmp,
+            labels: record.labels,
+            idle_secs: (record.idle_secs > 0).then_some(record.idle_secs),
             created_ms: record.created_ms,
         })
     }

@@ -5,6 +5,7 @@ use std::time::Instant;
 use cluster::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
+use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteSession, HandOver, MoveSession, Reason, RenameSession};
 use common::caller::{Caller, Owner};
 use common::erased::boxed;
@@ -28,7 +29,7 @@ impl Sessions {
         if_heap: Option<HeapId>,
     ) -> Result<SessionInfo, Error> {
         let (name, deadline) = (caller.name(name), caller.deadline());
-        let record = self.record_of_name(&name, deadline).await?;
+        let record = self.record(caller, name.plain()).await?;
         let heap = self.heap_at(caller, &record, point).await?;
         if !record.agent.is_empty() {
             self.require_since_refresh(&record.agent, heap).await?;
@@ -113,7 +114,7 @@ impl Sessions {
         to: &Owner,
     ) -> Result<SessionInfo, Error> {
         let (name, deadline) = (caller.name(name), caller.deadline());
-        let record = self.record_of_name(&name, deadline).await?;
+        let record = self.record(caller, name.plain()).await?;
         let hand_over = Kind::HandOver(HandOver {
             what: Some(What::SessionId(record.id)),
             owner: to.record().to_owned(),
@@ -131,7 +132,7 @@ impl Sessions {
     #[boxed]
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<Option<HeapId>, Error> {
         let (name, deadline) = (caller.name(name), caller.deadline());
-        let record = self.record_of_name(&name, deadline).await?;
+        let record = self.record(caller, name.plain()).await?;
         let delete = Kind::DeleteSession(DeleteSession {
             session_id: record.id,
             if_heap: None,
@@ -167,10 +168,25 @@ impl Sessions {
         heap: Option<HeapId>,
         deadline: Instant,
     ) -> Result<u64, Error> {
+        let (index, _) = self
+            .write_with_outcome(caller, kind, name, heap, deadline)
+            .await?;
+        Ok(index)
+    }
+
+    #[boxed]
+    pub(super) async fn write_with_outcome(
+        &self,
+        caller: &Caller,
+        kind: Kind,
+        name: &Name,
+        heap: Option<HeapId>,
+        deadline: Instant,
+    ) -> Result<(u64, Outcome), Error> {
         let committed = Proposal::new(&self.inner.cluster, kind, caller.writer(), deadline)
             .send()
             .await?;
-        committed
+        let outcome = committed
             .result
             .map_err(|refused| match (refused.reason(), heap) {
                 (Reason::NotFound, Some(heap)) => Error::HeapNotFound { heap },
@@ -178,6 +194,6 @@ impl Sessions {
             })?;
         // Let the caller's next request to this node see the write. It is committed even if this node lags.
         let _ = self.inner.applied(committed.index).await;
-        Ok(committed.index)
+        Ok((committed.index, outcome))
     }
 }

@@ -21,7 +21,8 @@ pub struct SessionReflogEntry {
 }
 
 impl Sessions {
-    /// Returns the reflog of a session name, newest first. No session needs to have that name any more.
+    /// Returns a page of a session name's reflog, newest first, and the cursor of the next page. No session
+    /// needs to have that name any more.
     ///
     /// # Errors
     /// Fails if `limit` is out of range or the cluster state cannot be read.
@@ -29,12 +30,21 @@ impl Sessions {
         &self,
         caller: &Caller,
         name: &str,
+        cursor: Option<u64>,
         limit: usize,
-    ) -> Result<Vec<SessionReflogEntry>, Error> {
+    ) -> Result<(Vec<SessionReflogEntry>, Option<u64>), Error> {
         super::check_limit(limit)?;
         let state = self.inner.cluster.linearizable(caller.deadline()).await?;
         let mut left = Vec::new();
-        for record in state.left_heaps(&caller.name(name), limit).await?.rows {
+        let page = state
+            .left_heaps_before(&caller.name(name), cursor, limit)
+            .await?;
+        let next = page
+            .rows
+            .last()
+            .filter(|_| page.more)
+            .map(|(index, _)| *index);
+        for (_, record) in page.rows {
             // Skip heaps that were garbage collected, because they cannot be restored.
             if let Some(commit) = state.commit(&record.heap_id).await? {
                 left.push(SessionReflogEntry {
@@ -45,7 +55,7 @@ impl Sessions {
                 });
             }
         }
-        Ok(left)
+        Ok((left, next))
     }
 
     /// Returns the heap that the session moved away from in the log entry at `index`.

@@ -78,6 +78,7 @@ impl Sessions {
     pub async fn enter(
         &self,
         target: &Target,
+        expected_id: Option<&str>,
         idempotency_key: &str,
         task: Option<&str>,
     ) -> Result<SessionLock, Error> {
@@ -93,6 +94,11 @@ impl Sessions {
                     if !record.accepts_run(idempotency_key, task) {
                         return Err(Error::HeldByAgent);
                     }
+                }
+                // The lock and the commit use this id, so a later deletion cannot redirect the run. After `Moved`,
+                // routing finds out whether the session was replaced or this node lags.
+                if expected_id.is_some_and(|id| common::util::hex::encode(&record.id) != id) {
+                    return Err(Error::Moved);
                 }
                 // A run that is accepted without waiting could no longer follow its session.
                 if !self.inner.is_own(&record)

@@ -265,6 +265,8 @@ impl Sessions {
             options: super::SessionOptions {
                 allowlists: allowlists.unwrap_or_default(),
                 persist_tmp: header.persist_tmp,
+                labels: header.labels,
+                ..super::SessionOptions::default()
             },
         };
         self.create_at(caller, &name, begins, deadline).await

@@ -11,8 +11,8 @@ use futures::TryStreamExt as _;
 use serde::Deserialize;
 use service::Services;
 use service::files::DiffRequest;
-use service::sessions::{Error, Point, Sessions};
-use utoipa::IntoParams;
+use service::sessions::{Error, Point, SessionQuery, Sessions};
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -63,12 +63,30 @@ pub struct ListQuery {
     /// List only sessions whose names start with this prefix.
     #[serde(default)]
     prefix: String,
+    /// List only sessions whose name or labels contain all of these words, ignoring case.
+    #[serde(default)]
+    search: String,
+    /// List only sessions that have all of these labels, as `name=value,name=value`.
+    labels: Option<String>,
+    /// Sort by `name` (the default), or by last use with the most `recent` first.
+    #[param(inline)]
+    order: Option<SessionOrder>,
+    /// Include each session's `history_bytes`.
+    #[serde(default)]
+    sizes: bool,
     /// The `next_after` value of the previous page.
     #[serde(alias = "cursor")]
     after: Option<String>,
     /// Maximum number of sessions to return (default 100, at most 1000).
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum SessionOrder {
+    Name,
+    Recent,
 }
 
 /// Query parameters for reading a session's history.
@@ -89,7 +107,7 @@ pub struct LogQuery {
 
 /// List sessions.
 ///
-/// Sessions are sorted by name.
+/// Sessions are sorted by name, unless you set `order`.
 #[utoipa::path(
     get,
     path = "/api/sessions",
@@ -104,8 +122,17 @@ pub async fn list(
     uri: Uri,
 ) -> Result<Json<SessionListBody>, Problem> {
     let query: ListQuery = input::query(&uri)?;
-    let (after, limit) = (query.after.as_deref(), query.limit.unwrap_or(LIST_LIMIT));
-    let page = sessions(&state)?.list(&caller, &query.prefix, after, limit);
+    let labels = query.labels.as_deref().map(super::tasks::labels);
+    let query = SessionQuery {
+        prefix: query.prefix,
+        text: query.search,
+        labels: labels.transpose()?.unwrap_or_default(),
+        is_recent_first: query.order == Some(SessionOrder::Recent),
+        with_sizes: query.sizes,
+        after: query.after,
+        limit: query.limit.unwrap_or(LIST_LIMIT),
+    };
+    let page = sessions(&state)?.find_sessions(&caller, query);
     Ok(Json(page.await?.into()))
 }
 

@@ -89,7 +89,7 @@ pub(super) fn task_id(text: &str) -> Result<TaskId, Problem> {
     })
 }
 
-fn labels(text: &str) -> Result<BTreeMap<String, String>, Problem> {
+pub(super) fn labels(text: &str) -> Result<BTreeMap<String, String>, Problem> {
     let label = |part: &str| {
         let (name, value) = part.split_once('=')?;
         (!name.is_empty()).then(|| (name.to_owned(), value.to_owned()))

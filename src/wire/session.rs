@@ -80,9 +80,17 @@ pub struct SessionBody {
     /// When it was created (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// When it was last run, written to or reset, or else created (RFC 3339, UTC).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub last_used_at: Option<String>,
+    /// The stored size of all its runs' changes to memory and files. Present in lists with `sizes=true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub history_bytes: Option<u64>,
 }
 
-/// A page of sessions, sorted bytewise by name. Admins see their own first, then those of other owners.
+/// A page of sessions. By default they are sorted bytewise by name, and admins see their own first.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
 pub struct SessionListBody {
     /// The sessions.
@@ -350,6 +358,8 @@ impl From<SessionInfo> for SessionBody {
             allow_tools: info.allow_tools,
             persist_tmp: info.persist_tmp,
             created_at: rfc3339(info.created_ms),
+            last_used_at: Some(rfc3339(info.used_ms)),
+            history_bytes: info.history_bytes,
         }
     }
 }

@@ -16,6 +16,7 @@ pub mod person;
 mod quotas;
 pub mod released;
 mod routes;
+mod session_search;
 mod table;
 mod templates;
 mod tokens;

@@ -46,6 +46,9 @@ pub enum Error {
     /// A creation was repeated after its session was deleted or transferred.
     #[error("the session that this request created no longer exists; use a new idempotency key")]
     CreatedAndDeleted,
+    /// The cursor does not come from a list in this order.
+    #[error("the cursor is invalid; pass the `next_cursor` of a page with the same `order`")]
+    Cursor,
     /// The requested page size is out of range.
     #[error("limit is {given}, but must be between 1 and {max}")]
     Limit {
@@ -339,6 +342,7 @@ impl CallerError for Error {
             Self::Off => ErrorCode::SessionsOff,
             Self::Name { .. }
             | Self::Field { .. }
+            | Self::Cursor
             | Self::Limit { .. }
             | Self::SeveralBegin { .. }
             | Self::File(_)
@@ -404,6 +408,7 @@ impl CallerError for Error {
         match self {
             Self::Name { .. } => Some("session"),
             Self::Field { field, .. } => Some(*field),
+            Self::Cursor => Some("cursor"),
             Self::Limit { .. } => Some("limit"),
             Self::HeapMismatch => Some("if_heap"),
             _ => None,

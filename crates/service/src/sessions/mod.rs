@@ -58,6 +58,7 @@ pub use self::history::forks::{ForkNode, ForkTree};
 pub use self::history::inspect::HeapInspection;
 pub use self::history::reflog::SessionReflogEntry;
 pub(crate) use self::history::retained_parent;
+pub use self::history::search::SessionQuery;
 pub use self::history::variables::{Variable, Variables};
 pub use self::history::{Commit, CommitPage, MalformedPoint, Point, SessionInfo, SessionPage};
 pub use self::identity::{CreationKey, check_id, generate_name};

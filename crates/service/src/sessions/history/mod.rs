@@ -10,6 +10,7 @@ pub(super) mod reach;
 pub(super) mod reflog;
 mod remote_inspection;
 mod replies;
+pub(super) mod search;
 pub(super) mod variables;
 
 use std::collections::BTreeMap;
@@ -62,9 +63,13 @@ pub struct SessionInfo {
     pub idle_secs: Option<u64>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_ms: u64,
+    /// The time of the last use, in milliseconds since the Unix epoch.
+    pub used_ms: u64,
+    /// The stored size of the history's deltas and file contents. Computed only on request.
+    pub history_bytes: Option<u64>,
 }
 
-/// A page of sessions, ordered by name.
+/// A page of sessions.
 #[derive(Clone, Debug)]
 pub struct SessionPage {
     /// The sessions.
@@ -350,10 +355,12 @@ impl Sessions {
     async fn info_from_record(&self, record: SessionRecord) -> Result<SessionInfo, Error> {
         let inner = &self.inner;
         let heap = HeapId::from_record(&record.heap_id)?;
-        let commits = match heap {
-            Some(heap) => self.commit_at(heap).await?.number,
-            None => 0,
+        let head = match heap {
+            Some(heap) => Some(self.commit_at(heap).await?),
+            None => None,
         };
+        let used_ms = record.last_used_ms(head.as_ref());
+        let commits = head.map_or(0, |commit| commit.number);
         let owner = inner.cluster.state().known_node(record.owner_node);
         let owner = owner.filter(|node| node.alive && node.incarnation == record.owner_incarnation);
         let id = <[u8; 16]>::try_from(&record.id[..]).map_err(|_| Error::Record)?;
@@ -376,6 +383,8 @@ impl Sessions {
             labels: record.labels,
             idle_secs: (record.idle_secs > 0).then_some(record.idle_secs),
             created_ms: record.created_ms,
+            used_ms,
+            history_bytes: None,
         })
     }
 }

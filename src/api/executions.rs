@@ -93,10 +93,12 @@ pub struct PageQuery {
     /// The first line to return, counting from 1. 0 also means the first line.
     line_offset: Option<u64>,
     /// Maximum number of lines to return: 100 by default, at most 10000.
+    #[param(minimum = 1, maximum = 10000)]
     line_limit: Option<u64>,
     /// The first byte to return, counting from 0. Setting `byte_offset` or `byte_limit` selects paging by bytes.
     byte_offset: Option<u64>,
     /// Maximum number of bytes to return: 4096 by default, at most 1048576.
+    #[param(minimum = 1, maximum = 1048576)]
     byte_limit: Option<u64>,
 }
 

@@ -34,6 +34,7 @@ mod markdown;
 mod nodes;
 mod observe;
 pub(crate) mod openapi;
+mod openapi_additions;
 mod owners;
 mod packages;
 mod parts;

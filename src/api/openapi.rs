@@ -121,7 +121,7 @@ pub fn base_document() -> Document {
     Api::openapi()
 }
 
-/// The complete OpenAPI document.
+/// The document that the route annotations produce.
 static DOCUMENT: LazyLock<Document> = LazyLock::new(|| {
     let mut document = super::routes().into_openapi();
     let paths = std::mem::take(&mut document.paths.paths).into_iter();
@@ -170,7 +170,9 @@ pub fn operation_id(method: &Method, route: &str) -> Option<&'static str> {
 /// The OpenAPI document, serialized as JSON.
 pub fn document_json() -> Bytes {
     static JSON: LazyLock<Bytes> = LazyLock::new(|| {
-        let json = DOCUMENT.to_pretty_json();
+        let mut document = serde_json::to_value(&*DOCUMENT).expect("the document is plain data");
+        super::openapi_additions::complete(&mut document);
+        let json = serde_json::to_string_pretty(&document);
         Bytes::from(json.expect("the document is plain data"))
     });
     JSON.clone()
@@ -237,6 +239,23 @@ mod tests {
         let full = &exec["429"]["content"][CONTENT_TYPE]["examples"]["queue_full"];
         assert_eq!(full["value"]["code"], "queue_full");
         assert_eq!(summaries().len(), ids.len());
+    }
+
+    #[test]
+    fn every_list_with_a_limit_has_a_cursor() {
+        let document = json();
+        let mut unpaged = Vec::new();
+        for item in document["paths"].as_object().expect("paths").values() {
+            let has = |name: &str| {
+                let mut parameters = item["get"]["parameters"].as_array().into_iter().flatten();
+                parameters.any(|parameter| parameter["name"] == name)
+            };
+            if has("limit") && !has("cursor") {
+                unpaged.push(item["get"]["operationId"].as_str().expect("an id"));
+            }
+        }
+        // This is a search, which a caller narrows by prefix instead.
+        assert_eq!(unpaged, ["sessionVariables"]);
     }
 
     #[test]

@@ -55,9 +55,14 @@ fn paragraphs(text: &str) -> String {
 }
 
 fn parameters(operation: &Value) -> String {
-    let Some(parameters) = operation["parameters"].as_array() else {
+    // The page's introduction describes the shared parameters, which are references.
+    let all = operation["parameters"].as_array().into_iter().flatten();
+    let parameters: Vec<_> = all
+        .filter(|parameter| parameter["$ref"].is_null())
+        .collect();
+    if parameters.is_empty() {
         return String::new();
-    };
+    }
     let mut table = head(&["parameter", "location", "type", "meaning"]);
     for one in parameters {
         table += &row(&[
@@ -129,6 +134,7 @@ fn kind(schema: &Value) -> String {
         one => Some(one),
     };
     match kind_name.and_then(Value::as_str) {
+        Some("string") if schema["format"] == "binary" => "bytes".to_owned(),
         Some("string") => "text".to_owned(),
         Some("integer" | "number") => "number".to_owned(),
         Some("array") => format!("list of {}", kind(&schema["items"])),

@@ -91,7 +91,10 @@ enum Format {
     operation_id = "listFiles",
     tag = "sessions",
     params(("name" = String, Path, description = "The session name, with `/` encoded as `%2F`"), ListQuery),
-    responses((status = 200, description = "The entries in the workspace", body = DirectoryBody), ReadProblems)
+    responses((status = 200, description = "The entries in the workspace, or with `format=tar` an archive", content(
+        (DirectoryBody = "application/json"),
+        (Vec<u8> = "application/x-tar"),
+    )), ReadProblems)
 )]
 pub async fn list(
     State(state): State<Services>,
@@ -119,7 +122,7 @@ pub async fn list(
     operation_id = "unpackFiles",
     tag = "sessions",
     params(("name" = String, Path, description = "The session name, with `/` encoded as `%2F`"), WriteQuery),
-    request_body(content_type = "application/x-tar", content = Vec<u8>),
+    request_body(content((Vec<u8> = "application/octet-stream"), (Vec<u8> = "application/x-tar"))),
     responses((status = 204, description = "The archive was unpacked"), WriteProblems)
 )]
 pub async fn unpack(

@@ -94,7 +94,7 @@ pub async fn put(
     }
     let (source, options) = body.into_parts(&caller)?;
     Ok(Json(
-        Box::pin(state.templates.put(&caller, &name, source, options)).await?,
+        state.templates.put(&caller, &name, source, options).await?,
     ))
 }
 

@@ -51,11 +51,16 @@ impl RequestAudit {
         let text = |name: &str| Some(request.arguments.as_ref()?.get(name)?.as_str()?.to_owned());
         let code = text(if tool == "bash" { "command" } else { "code" });
         let uses_default = (code.is_some() && text("heap").is_none())
+            || tool == "template_create"
             || (tool.starts_with("session_") && tool != "session_list");
         let target = Target {
             session: text("session").or(default_session.filter(|_| uses_default)),
             tag: text("name").filter(|_| tool.starts_with("tag_")),
-            template: text("template"),
+            template: text(if tool == "template_create" {
+                "name"
+            } else {
+                "template"
+            }),
             task: text("task_id"),
             execution: text("execution_id"),
             heap: text("heap"),

@@ -227,15 +227,13 @@ pub(super) fn run_js_description(config: &RunConfig, features: Features<'_>) -> 
     };
     format!(
         "Runs JavaScript or TypeScript (types are stripped, not checked) and returns the value of the last expression \
-         and the console output. Top-level `await` works and top-level `return` does not. After other statements, wrap \
-         an object literal in parentheses: `f(); ({{a: 1}})`. Pass data as `input` or `files` rather than in the code.\n\
+         and the console output. Top-level `await` and `return` work. Pass data as `input` or `files`.\n\
          {tools}Files: node:fs works in /workspace, the working directory. {mounts} {memory}\n\
-         Network: {network}. A server started with node:http or node:net is reachable at localhost, but only from the \
-         same run.{secrets}\n\
+         Network: {network}. A run can reach its own node:http servers at localhost.{secrets}\n\
          Modules: `import` and `require` load Node.js built-in modules, including node:sqlite and node:test (run test \
          files with `run({{files}})`); {packages}. Web APIs such as streams, crypto.subtle, WebAssembly and Intl are \
          available. There is no DOM, canvas or child process.\n\
-         Results: long results and output are truncated, so filter and summarize in the code. Return image bytes or SVG \
+         Results: long text is truncated, so filter in the code. Return image bytes or SVG \
          text to display an image. To hand over a file, return `new File([data], name)` or use `return_files`.\n\
          The default limits are {} and {} MB of memory (`timeout_ms`, `heap_mb`).",
         duration(config.limits.timeout_ms.default),
@@ -246,9 +244,7 @@ pub(super) fn run_js_description(config: &RunConfig, features: Features<'_>) -> 
 /// Builds the description of execution_start.
 pub(super) fn execution_start_description(config: &RunConfig) -> String {
     format!(
-        "Starts code in the background and returns its execution_id immediately. Arguments are as for run_js, but \
-         `timeout_ms` defaults to its maximum, {}; split longer work into several runs. Follow up with execution_get, \
-         execution_output or execution_cancel. {}",
+        "Like run_js, but returns an execution_id at once. `timeout_ms` defaults to its maximum, {}. {}",
         duration(config.limits.timeout_ms.max),
         retention(config)
     )

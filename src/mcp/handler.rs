@@ -29,7 +29,7 @@ use super::console::CallNotifier;
 use super::error::{ToolError, error_data};
 use super::guide::{self, DataLocation};
 use super::tools::{self, Tools};
-use super::{file_links, resources, schemas, task_updates, tasks, versions};
+use super::{file_links, new_session, resources, schemas, task_updates, tasks, versions};
 
 /// How long a client may cache the lists. They only change with the release or the configuration.
 const LISTS_TTL_MS: u64 = 3_600_000;
@@ -68,11 +68,13 @@ impl Shared {
         };
         let tools = Tools::new(&services);
         Arc::new(Self {
-            instructions: guide::instructions(
-                &services.config.run,
-                |tool| tools.get(tool).is_some(),
-                location,
-            ),
+            instructions: services.config.mcp.instructions.clone().unwrap_or_else(|| {
+                guide::instructions(
+                    &services.config.run,
+                    |tool| tools.get(tool).is_some(),
+                    location,
+                )
+            }),
             tools,
             services,
         })
@@ -246,6 +248,7 @@ impl McpHandler {
         let listener = CallNotifier::from_request(&context, level);
         let session = session_of(&context)?;
         let services = &self.shared.services;
+        let note = new_session::note(services, &caller, &request).await;
         if request.name == "run_js"
             && self.shared.tools.get("run_js").is_some()
             && (services.approvals.are_in_use()
@@ -288,7 +291,9 @@ impl McpHandler {
                 ));
             };
             return Ok(match response {
-                Ok(CallToolResponse::Complete(result)) => self.adapt(result, &context),
+                Ok(CallToolResponse::Complete(result)) => {
+                    self.adapt(new_session::with_note(result, note), &context)
+                }
                 Ok(response) => response,
                 Err(error) => CallToolResult::from(error).into(),
             });
@@ -301,7 +306,7 @@ impl McpHandler {
             listener,
         );
         tokio::select! {
-            result = call => Ok(self.adapt(result?, &context)),
+            result = call => Ok(self.adapt(new_session::with_note(result?, note), &context)),
             // The client disconnected or cancelled the request. Dropping the call stops its run.
             () = context.ct.cancelled() => {
                 Err(ErrorData::internal_error("the client cancelled the call", None))

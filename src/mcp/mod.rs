@@ -11,6 +11,7 @@ mod error;
 mod file_links;
 mod guide;
 mod handler;
+mod new_session;
 mod questions;
 mod relay;
 mod resources;

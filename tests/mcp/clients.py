@@ -39,6 +39,7 @@ TOOLS = [
     "session_reset",
     "session_rename",
     "session_delete",
+    "template_create",
     "task_create",
     "task_get",
     "task_list",

@@ -20,7 +20,7 @@ const LIST_MAX: u64 = 100;
 /// Returns the agent tools in a fixed order.
 pub(super) fn definitions() -> Vec<Definition> {
     let text = || json!({ "type": "string" });
-    let wait_ms = || json!({ "type": "integer", "maximum": WAIT_MS_MAX, "description": "Wait up to this long for it to stop" });
+    let wait_ms = || json!({ "type": "integer", "maximum": WAIT_MS_MAX });
     let budget =
         || json!({ "type": "object", "description": "Limits per message: {turns, tokens, usd}" });
     let images =
@@ -30,7 +30,7 @@ pub(super) fn definitions() -> Vec<Definition> {
             "agent_start",
             "Start a coding agent",
             "Starts a coding agent on a copy of `project`, on a fork of `session`, or without files. It works in the \
-             background and does not change the project. Returns an agent_id for agent_get.",
+             background and does not change the project.",
             input(
                 json!({
                     "prompt": text(), "project": text(), "session": text(), "model": text(), "title": text(),
@@ -72,7 +72,7 @@ pub(super) fn definitions() -> Vec<Definition> {
                 json!({
                     "status": { "type": "string", "enum": ["running", "idle", "waiting", "failed", "cancelled"] },
                     "limit": integer_schema(LIST_DEFAULT, LIST_MAX),
-                    "cursor": cursor_schema("next_cursor"),
+                    "cursor": cursor_schema(),
                 }),
                 &[],
             ),

@@ -17,7 +17,7 @@ const LINKS_MAX: usize = 20;
 pub(super) struct Attachments {
     /// The images, then the links to files.
     pub blocks: Vec<ContentBlock>,
-    /// Replaces the text of a result that is an image, which would be a hex dump.
+    /// Replaces the text of a result that is an image, which would be a hex dump or SVG source.
     pub image_label: Option<String>,
     /// The section of the text that lists the files.
     pub file_list: Option<String>,
@@ -48,7 +48,13 @@ impl Attachments {
                 .chain(links.into_iter().map(ContentBlock::resource_link))
                 .collect(),
             image_label: picture
-                .map(|it| format!("[{}, {} bytes]", it.media_type, it.base64.0.len())),
+                .map(|it| format!("[{}, {} bytes]", it.media_type, it.base64.0.len()))
+                .or_else(|| {
+                    delivered
+                        .picture_png
+                        .as_ref()
+                        .map(|_| "[image/svg+xml, shown as PNG]".to_owned())
+                }),
             file_list: (!lines.is_empty()).then(|| format!("Files:\n{}", lines.join("\n"))),
         }
     }

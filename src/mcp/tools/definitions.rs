@@ -52,6 +52,7 @@ pub(in crate::mcp) fn all(config: &RunConfig, features: Features<'_>) -> Vec<Def
     }
     if features.has_sessions {
         tools.extend(sessions::definitions());
+        tools.push(super::template_create::definition());
     }
     tools.extend(tasks::definitions(config, features));
     tools.extend(tags::definitions());
@@ -84,7 +85,7 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
         tool::<ExecutionBody>(
             "execution_get",
             "Get an execution",
-            "Returns an execution's status, result, error and console output.",
+            "Returns an execution's status, result and output.",
             input(
                 json!({ "execution_id": id(), "wait_ms": wait_ms_schema() }),
                 &["execution_id"],
@@ -94,7 +95,7 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
         tool::<OutputBody>(
             "execution_output",
             "Read console output",
-            "Returns a page of an execution's console output, by lines or by bytes. Also works while it is running.",
+            "Returns a page of an execution's output, even while it runs.",
             input(
                 json!({
                     "execution_id": id(),
@@ -110,12 +111,12 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
         tool::<ExecutionListBody>(
             "execution_list",
             "List executions",
-            "Lists executions on this server, newest first, with the first line of their code.",
+            "Lists executions, newest first.",
             input(
                 json!({
                     "status": { "type": "string", "enum": Status::ALL.map(Status::as_str) },
                     "limit": integer_schema(LIST_DEFAULT, LIST_MAX),
-                    "cursor": cursor_schema("next_cursor"),
+                    "cursor": cursor_schema(),
                 }),
                 &[],
             ),
@@ -124,7 +125,7 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
         tool::<ExecutionBody>(
             "execution_cancel",
             "Stop an execution",
-            "Stops an execution, even in an infinite loop.",
+            "Stops an execution.",
             input(json!({ "execution_id": id() }), &["execution_id"]),
             destructive_annotations(),
         ),
@@ -162,24 +163,23 @@ fn run_properties(config: &RunConfig, has_sessions: bool) -> Value {
     let mut properties = json!({
         "code": { "type": "string" },
         "language": { "type": "string", "enum": ["auto", "javascript", "typescript"] },
-        "input": { "description": "Any JSON value; the code reads it as the global `input`" },
+        "input": { "description": "Any JSON value; becomes the global `input`" },
         "files": {
             "type": "object",
-            "description": "Files to write to /workspace before the run: {\"path\": \"text\" or {\"base64\": \"...\"}}",
+            "description": "Files to write first: {\"path\": \"text\" or {\"base64\": \"...\"}}",
         },
         "return_files": {
             "type": "array",
             "items": { "type": "string" },
-            "description": "Files or directories in /workspace to hand over after the run, as resource links",
+            "description": "Paths to return as links",
         },
         "session": {
             "type": "string",
-            "description": "Session name. Variables, functions and files persist between runs with this name. A run \
-                            that throws keeps its changes; a run that exceeds a limit keeps none",
+            "description": "Runs with this name share state. A run keeps its changes if it throws, but not if it exceeds a limit",
         },
         "heap": {
             "type": "string",
-            "description": "Start from a saved state (the `heap` id of an earlier run) without changing its session",
+            "description": "Start from an earlier run's heap id, outside its session",
         },
         "idempotency_key": {
             "type": "string",
@@ -188,7 +188,7 @@ fn run_properties(config: &RunConfig, has_sessions: bool) -> Value {
         "wait_ms": {
             "type": "integer",
             "maximum": WAIT_MS_MAX,
-            "description": "Return after this long even if the code is still running; then use execution_get",
+            "description": "Stop waiting after this long; then use execution_get",
         },
     });
     if let Some(properties) = properties.as_object_mut() {
@@ -225,12 +225,12 @@ fn start_properties(config: &RunConfig, has_sessions: bool) -> Value {
 
 /// Builds the schema of `wait_ms` for a tool that fetches an execution or a task.
 pub(super) fn wait_ms_schema() -> Value {
-    json!({ "type": "integer", "maximum": WAIT_MS_MAX, "description": "Wait up to this long for it to finish" })
+    json!({ "type": "integer", "maximum": WAIT_MS_MAX })
 }
 
-/// Builds the schema of a pagination argument whose value is `field` of the previous page.
-pub(super) fn cursor_schema(field: &str) -> Value {
-    json!({ "type": "string", "description": format!("`{field}` from the previous page") })
+/// Builds the schema of a pagination argument. It needs no description, because each page says how to continue.
+pub(super) fn cursor_schema() -> Value {
+    json!({ "type": "string" })
 }
 
 /// Builds the schema of an integer with a default and a maximum.
@@ -266,9 +266,9 @@ mod tests {
     use super::*;
     use common::config::{HostEntry, Mount, NetConfig, NetRule, SecretConfig, SecretSource};
 
-    /// Size budget of `tools/list`, which a client may send to the model on every turn. It must stay below 5,000
-    /// tokens, and a token of this JSON is about four bytes.
-    const LIST_BYTES_MAX: usize = 17_000;
+    /// Size budget of `tools/list`, which a client may send to the model on every turn. `tests/api/run`
+    /// counts its tokens.
+    const LIST_BYTES_MAX: usize = 16_000;
 
     #[test]
     fn tool_list_is_stable_and_valid() {

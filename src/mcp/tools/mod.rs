@@ -15,6 +15,7 @@ mod sessions;
 mod tags;
 pub(super) mod task_reply;
 mod tasks;
+mod template_create;
 mod tool_search;
 mod truncate;
 
@@ -79,6 +80,13 @@ impl Tools {
         let mut offered = definitions::all(&config.run, features);
         if services.agents.is_configured() {
             offered.extend(agents::definitions());
+        }
+        if let Some(description) = &config.mcp.run_js_description
+            && let Some(run_js) = offered
+                .iter_mut()
+                .find(|definition| definition.tool.name == "run_js")
+        {
+            run_js.tool.description = Some(description.clone().into());
         }
         offered.retain(|definition| config.mcp.offers(&definition.tool.name));
         Self {
@@ -149,7 +157,7 @@ impl Tools {
                 sessions::with_default_run_session(arguments, session)
             }
             "session_list" => arguments,
-            name if sessions::is_session_tool(name) => {
+            name if sessions::is_session_tool(name) || name == template_create::NAME => {
                 sessions::with_default_session(arguments, session)
             }
             _ => arguments,
@@ -177,6 +185,9 @@ impl Tools {
             "tag_get" => Box::pin(tags::get(tags, arguments)).await,
             "tag_list" => Box::pin(tags::list(tags, arguments)).await,
             "tag_delete" => Box::pin(tags::delete(tags, arguments)).await,
+            template_create::NAME => {
+                Box::pin(template_create::call(&self.services, arguments)).await
+            }
             "session_diff" => Box::pin(session_diff::call(&self.services.files, arguments)).await,
             name if sessions::is_session_tool(name) => {
                 let sessions = self

@@ -11,6 +11,10 @@ use serde_json::value::RawValue;
 const LOSSY_JSON_NOTE: &str =
     "(as JSON, which omits class names and values such as undefined, functions and Maps)";
 
+/// Precedes JSON that loses only `undefined`.
+const UNDEFINED_NOTE: &str =
+    "(as JSON, which omits undefined fields and shows undefined items as null)";
+
 /// What the console prints in place of the parts of a value that it leaves out.
 const ABBREVIATIONS: [&str; 4] = [" more item", " more character", "[Object]", "[Array]"];
 /// The console's labels that say nothing that JSON would not.
@@ -37,8 +41,11 @@ pub(super) fn compact<'a>(json: Option<&'a RawValue>, console_text: &'a str) -> 
     if !json.starts_with(['[', '{']) {
         return console_text.into();
     }
-    if is_plain_data(console_text) {
+    if is_plain_data(console_text, false) {
         return json.into();
+    }
+    if UNDEFINED_NOTE.len() + json.len() < console_text.len() && is_plain_data(console_text, true) {
+        return format!("{UNDEFINED_NOTE}\n{json}").into();
     }
     match ABBREVIATIONS.iter().any(|it| console_text.contains(it)) {
         true => format!("{LOSSY_JSON_NOTE}\n{json}").into(),
@@ -47,7 +54,7 @@ pub(super) fn compact<'a>(json: Option<&'a RawValue>, console_text: &'a str) -> 
 }
 
 /// Whether a value in the console's format consists only of what JSON can represent.
-fn is_plain_data(console_text: &str) -> bool {
+fn is_plain_data(console_text: &str, allows_undefined: bool) -> bool {
     let mut open_brackets = Vec::new();
     let mut rest = console_text;
     while let Some(first) = rest.chars().next() {
@@ -74,7 +81,9 @@ fn is_plain_data(console_text: &str) -> bool {
                 let length = length_while(rest, |it| it.is_alphanumeric() || "_$".contains(it));
                 let (word, after) = rest.split_at(length);
                 let is_key = length > 0 && after.starts_with(':');
-                if !is_key && !matches!(word, "true" | "false" | "null") {
+                let is_value = matches!(word, "true" | "false" | "null")
+                    || (allows_undefined && word == "undefined");
+                if !is_key && !is_value {
                     return false;
                 }
                 length

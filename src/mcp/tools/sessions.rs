@@ -35,11 +35,11 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<SessionListBody>(
             "session_list",
             "List sessions",
-            "Lists sessions by name, with the number of runs in each.",
+            "Lists sessions.",
             input(
                 json!({
                     "prefix": text(),
-                    "after": cursor_schema("next_after"),
+                    "after": cursor_schema(),
                     "limit": integer_schema(LIST_DEFAULT, LIST_MAX),
                 }),
                 &[],
@@ -49,19 +49,18 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<SessionBody>(
             "session_info",
             "Get a session",
-            "Returns a session's current heap (the id of its saved state) and its number of runs.",
+            "Returns a session's heap id and number of runs.",
             input(json!({ "session": text() }), &["session"]),
             read_only_annotations(),
         ),
         tool::<CommitListBody>(
             "session_log",
             "Read a session's history",
-            "Lists a session's runs, newest first: run number, heap id, code and result. Pass a heap id as `heap` to \
-             run_js, session_fork or session_reset.",
+            "Lists a session's runs, newest first: run number, heap id, code and result.",
             input(
                 json!({
                     "session": text(),
-                    "from": string_schema("Where to start: `next_from` from the previous page, a heap id or a run number"),
+                    "from": string_schema("A heap id or run number"),
                     "limit": integer_schema(LOG_DEFAULT, LOG_MAX),
                 }),
                 &["session"],
@@ -72,14 +71,14 @@ pub(super) fn definitions() -> Vec<Definition> {
             "session_diff",
             "Compare two states of a session",
             "Shows the variables and files that differ between two states. `from` and `to` are `head`, a heap id, a run \
-             number (0: before the first run) or another session's name. Without `from`, shows what run `to` changed, \
+             number or another session's name. Without `from`, shows what run `to` changed, \
              or how the session `to` differs.",
             input(
                 json!({
                     "session": text(),
                     "from": text(),
                     "to": { "type": "string", "default": "head" },
-                    "patch": { "type": "boolean", "description": "Include unified diffs of text files" },
+                    "patch": { "type": "boolean", "description": "Include file diffs" },
                 }),
                 &["session"],
             ),
@@ -88,8 +87,7 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<SessionBody>(
             "session_fork",
             "Fork a session",
-            "Creates the session `name` as a copy of `session`: its current state, its state after run number \
-             `commit`, or `heap`. The original is unchanged.",
+            "Copies `session` to `name`, as of now, run number `commit` or `heap`.",
             input(
                 json!({ "session": text(), "name": text(), "commit": number(), "heap": text() }),
                 &["session", "name"],
@@ -99,7 +97,7 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<SessionBody>(
             "session_reset",
             "Roll back a session",
-            "Rolls a session back to its state after run number `commit` (0: before the first run; -1: undo the \
+            "Rolls a session back to run number `commit` (0: empty; -1: undo the \
              last run), or to `heap`.",
             input(
                 json!({ "session": text(), "commit": number(), "heap": text() }),

@@ -26,17 +26,16 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<TagVersionBody>(
             "tag_put",
             "Write a tag",
-            "Stores a JSON value of up to 64 KB under a name such as `plan/step`. Use tags as notes for later or for \
-             other agents that use this server.",
+            "Stores a JSON value of up to 64 KB as a note for later or for other agents.",
             input(
                 json!({
                     "name": text(),
                     "value": { "description": "Any JSON value" },
                     "heap": {
                         "type": "string",
-                        "description": "A heap id to attach; the heap is retained as long as the tag exists",
+                        "description": "A heap id to retain",
                     },
-                    "if_version": version("Write only if the tag has this version; 0: only if it does not exist"),
+                    "if_version": version("Required version; 0: must not exist"),
                 }),
                 &["name"],
             ),
@@ -52,12 +51,12 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<TagListBody>(
             "tag_list",
             "List tags",
-            "Lists tags and their values by name. Filter by either name `prefix` or attached `heap`.",
+            "Lists tags and their values.",
             input(
                 json!({
                     "prefix": text(),
                     "heap": text(),
-                    "after": cursor_schema("next_after"),
+                    "after": cursor_schema(),
                     "limit": integer_schema(LIST_DEFAULT, LIST_MAX),
                 }),
                 &[],
@@ -69,7 +68,7 @@ pub(super) fn definitions() -> Vec<Definition> {
             "Delete a tag",
             "Deletes a tag.",
             input(
-                json!({ "name": text(), "if_version": version("Delete only if the tag has this version") }),
+                json!({ "name": text(), "if_version": version("Required version") }),
                 &["name"],
             ),
             destructive_annotations(),

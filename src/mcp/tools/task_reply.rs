@@ -134,6 +134,9 @@ fn task_text(task: &TaskBody, attachments: &Attachments, whole: impl Fn() -> Str
             run.task_id,
             run.status.as_str()
         ));
+        if let Some(result) = &run.result_text {
+            text.push_str(&format!(" → {result}"));
+        }
     }
     // A single failure is not listed, because the report has the last one.
     if task.failed_attempts.len() > 1 {

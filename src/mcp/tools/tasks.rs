@@ -33,7 +33,7 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
             "Create a task",
             format!(
                 "Runs code as a background task: now, later (`delay_ms`, `run_at`) or on a schedule (`cron`). \
-                 {durability}. Returns a task_id for task_get. Other arguments are as for run_js. The \
+                 {durability}. Other arguments are as for run_js. The \
                  code can wait for days: `await sleep(\"3d\")`, `await signal(name, {{question, schema, timeout}})`."
             ),
             input(properties(config, features.has_sessions), &["code"]),
@@ -42,8 +42,7 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
         tool::<TaskBody>(
             "task_get",
             "Get a task",
-            "Returns a task's status and, once it has finished, its result, error and console output. Waiting \
-             ends early if the task has a question or requests an approval.",
+            "Returns a task's status, questions, result and output.",
             input(
                 json!({ "task_id": id(), "wait_ms": wait_ms_schema() }),
                 &["task_id"],
@@ -53,13 +52,13 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
         tool::<TaskListBody>(
             "task_list",
             "List tasks",
-            "Lists tasks, newest first, with the first line of their code.",
+            "Lists tasks, newest first.",
             input(
                 json!({
                     "status": { "type": "string", "enum": TaskStatus::ALL.map(TaskStatus::as_str) },
                     "labels": labels_property(),
                     "limit": integer_schema(LIST_DEFAULT, LIST_MAX),
-                    "cursor": cursor_schema("next_cursor"),
+                    "cursor": cursor_schema(),
                 }),
                 &[],
             ),
@@ -68,7 +67,7 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
         tool::<TaskBody>(
             "task_cancel",
             "Cancel a task",
-            "Cancels a task permanently. A `cron` task stops creating tasks.",
+            "Cancels a task or schedule permanently.",
             input(json!({ "task_id": id() }), &["task_id"]),
             destructive_annotations(),
         ),
@@ -94,14 +93,14 @@ fn properties(config: &RunConfig, has_sessions: bool) -> Value {
     let own = json!({
         "name": { "type": "string" },
         "delay_ms": { "type": "integer" },
-        "deadline": { "type": "string", "description": "Time limit for the whole task, including waits, such as 30d" },
-        "run_at": { "type": "string", "description": "Start time, such as 2026-01-02T03:04:05Z" },
+        "deadline": { "type": "string", "description": "Total time limit, such as 30d" },
+        "run_at": { "type": "string", "description": "RFC 3339" },
         "cron": {
             "type": "string",
-            "description": "Minute, hour, day of month, month, day of week; with six fields, seconds first",
+            "description": "Five fields, or six with seconds first",
         },
-        "time_zone": { "type": "string", "description": "Time zone of `cron`, such as Europe/Berlin; default UTC" },
-        "retries": { "type": "integer", "maximum": 100, "description": "Retries after the code fails; default 0" },
+        "time_zone": { "type": "string", "description": "IANA name; default UTC" },
+        "retries": { "type": "integer", "maximum": 100 },
         "labels": labels_property(),
     });
     if let (Some(all), Value::Object(own)) = (properties.as_object_mut(), own) {

@@ -45,6 +45,12 @@ fn text(matches: &ToolMatches) -> String {
         .map(|it| it.signature.clone())
         .collect();
     match matches.total - matches.tools.len() {
+        0 if parts.is_empty() && !matches.warnings.is_empty() => {
+            parts.push(
+                "The search is incomplete, because some servers are not ready. Try again shortly."
+                    .to_owned(),
+            );
+        }
         0 if parts.is_empty() => {
             parts.push(
                 "No tool matches. Try other words, or read ALL_TOOLS in run_js for all names."

@@ -48,6 +48,12 @@ fn table() -> Vec<Row> {
             json!({"session": "IT", "name": "renamed"}),
         ),
         ("session_delete", ItsUsers, Session, session()),
+        (
+            "template_create",
+            ItsUsers,
+            Session,
+            json!({"session": "IT", "name": "saved"}),
+        ),
         ("task_create", Users, Nothing, code()),
         ("task_get", ItsReaders, Task, task()),
         ("task_list", Readers, Nothing, json!({})),

@@ -16,7 +16,7 @@ fn text(reply: &Value) -> &str {
     text.unwrap_or_else(|| panic!("{reply}"))
 }
 
-async fn request(node: &Node, method: &str, params: Value) -> Value {
+pub async fn request(node: &Node, method: &str, params: Value) -> Value {
     let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
     let reply = post(node).body(body.to_string()).send().await;
     result(reply.expect("a response")).await
@@ -298,4 +298,49 @@ async fn session_tools_compare_branches_and_undo_runs() {
     );
     let undone = tool("session_reset", json!({"session": "cafe", "commit": -1})).await;
     assert_eq!(undone["structuredContent"]["commits"], 1, "{undone}");
+}
+
+#[tokio::test]
+async fn replies_are_short_and_explain_surprises() {
+    let node = Node::start(&[]).await;
+    let svg = r#"<svg width="60" height="30"><text y="20">売上</text></svg>"#;
+    let chart = run_js(&node, json!({"code": "input", "input": svg})).await;
+    assert_eq!(chart["structuredContent"]["result"], svg);
+    assert_eq!(chart["content"][1]["mimeType"], "image/png");
+    assert!(
+        !text(&chart).contains("<svg") && text(&chart).contains('売'),
+        "{chart}"
+    );
+
+    let rows = "Array.from({length: 80}, (_, id) => ({id, note: id ? 'a' : undefined}))";
+    let rows = run_js(&node, json!({"code": rows})).await;
+    assert!(
+        text(&rows).contains(r#"[{"id":0},{"id":1,"note":"a"}"#),
+        "{rows}"
+    );
+
+    for (session, code, is_new) in [
+        ("sales", "const total = 4", true),
+        ("sales", "total", false),
+        ("sale", "total", true),
+    ] {
+        let reply = run_js(&node, json!({"code": code, "session": session})).await;
+        let note = format!("Session `{session}` is new.");
+        assert_eq!(text(&reply).contains(&note), is_new, "{reply}");
+    }
+
+    let from_template = json!({"code": "total", "template": "t"});
+    let missing = run_js(&node, from_template.clone()).await;
+    assert!(text(&missing).contains("template_create"), "{missing}");
+    for (session, is_error) in [("sales", false), ("sale", true)] {
+        let reply = call(
+            &node,
+            "template_create",
+            json!({"session": session, "name": "t"}),
+            None,
+        )
+        .await;
+        assert_eq!(reply["isError"], is_error, "{reply}");
+    }
+    assert_eq!(text(&run_js(&node, from_template).await), "Result:\n4");
 }

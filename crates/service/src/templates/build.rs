@@ -120,7 +120,7 @@ impl Templates {
             preload: Some(record.preload),
             ..TemplateOptions::default()
         };
-        Box::pin(self.put(caller, name, source, options)).await
+        self.put(caller, name, source, options).await
     }
 
     /// Replays the run that produced `original` on top of `parent`.

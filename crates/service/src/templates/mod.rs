@@ -13,6 +13,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{DeleteTemplate, PutTemplate, Reason, TemplateRecord};
 use cluster::state::{TEMPLATE_TEXT_BYTES_MAX, TemplateIndex};
 use common::caller::{Caller, Owner, Role, Scope};
+use common::erased::boxed;
 use common::util::clock::rfc3339;
 use common::util::hex;
 use serde::{Deserialize, Serialize};
@@ -29,7 +30,7 @@ use crate::sessions::{self, HeapId};
 const NAME_BYTES_MAX: usize = 64;
 
 /// A named heap that runs start from.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema, ToSchema)]
 pub struct Template {
     /// The name.
     pub name: String,
@@ -149,6 +150,7 @@ impl Templates {
     ///
     /// # Errors
     /// Fails if the request is invalid, the code fails, a limit is exceeded, or the cluster cannot commit.
+    #[boxed]
     pub async fn put(
         &self,
         caller: &Caller,

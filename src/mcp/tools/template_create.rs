@@ -1,0 +1,57 @@
+//! The tool template_create, which saves a session's state as a template.
+
+use rmcp::model::CallToolResult;
+use serde_json::json;
+use service::Services;
+use service::sessions;
+use service::templates::{Template, TemplateOptions, TemplateSource};
+
+use super::arguments::{ArgumentError, Arguments};
+use super::definitions::{Definition, additive_annotations, input, tool};
+use super::{ToolError, reply};
+
+pub(super) const NAME: &str = "template_create";
+
+pub(super) fn definition() -> Definition {
+    let text = json!({ "type": "string" });
+    tool::<Template>(
+        NAME,
+        "Create a template",
+        "Saves a session's state under a new name. Runs start from it with `template`.",
+        input(
+            json!({ "session": text, "name": text, "description": text }),
+            &["session", "name"],
+        ),
+        additive_annotations(),
+    )
+}
+
+pub(super) async fn call(
+    services: &Services,
+    mut arguments: Arguments,
+) -> Result<CallToolResult, ToolError> {
+    let session = arguments.required_text("session")?;
+    let name = arguments.required_text("name")?;
+    let options = TemplateOptions {
+        description: arguments.text("description")?,
+        // Other clients may depend on an existing template.
+        if_version: Some(0),
+        ..TemplateOptions::default()
+    };
+    arguments.finish()?;
+    let caller = &arguments.caller;
+    let sessions = services.sessions.as_ref().ok_or(sessions::Error::Off)?;
+    let heap = sessions.info(caller, &session).await?.heap;
+    let heap = heap.ok_or_else(|| ArgumentError::Invalid {
+        name: "session",
+        reason: "the session has no runs; run the setup code in it first".to_owned(),
+    })?;
+    let template = services
+        .templates
+        .put(caller, &name, TemplateSource::Heap(heap), options)
+        .await?;
+    let text = format!(
+        "Template {name} was created. Pass \"template\": {name:?} to run_js to start from it."
+    );
+    Ok(reply::of_body(text, &template))
+}

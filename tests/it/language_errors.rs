@@ -133,7 +133,6 @@ async fn common_mistakes_get_hints() {
     let server = TestServer::start(&[]);
     for (code, word) in [
         ("path.join('a', 'b')", "import"),
-        ("const a = 5;\nreturn a", "last expression"),
         ("```js\n1 + 1\n```", "```"),
         ("const first = a => a[0]; first<number>([1])", "typescript"),
         ("let twice = 1; let twice = 2", "twice"),

@@ -23,6 +23,7 @@ mod language;
 mod language_errors;
 mod limits;
 mod mcp;
+mod mcp_js;
 mod mcp_servers;
 mod module_files;
 mod modules;

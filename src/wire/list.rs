@@ -24,6 +24,9 @@ pub struct ExecutionSummary {
     /// The session it runs in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
+    /// The task it is a part of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task_id: Option<String>,
     /// The total size of the console output, in bytes.
     pub output_bytes: u64,
     /// Whether the result or output is truncated.
@@ -92,6 +95,7 @@ impl From<Execution> for ExecutionSummary {
             summary: execution.asked.summary,
             belongs_to: execution.asked.owner.non_admin_name(),
             session: execution.asked.session,
+            task_id: execution.asked.task_id,
             output_bytes: execution.reply.output_bytes,
             truncated: execution.reply.is_truncated(),
             error: execution.reply.error.map(ErrorBody::from),

@@ -44,6 +44,9 @@ pub struct RequestSummary {
     pub summary: String,
     /// The session that the request targeted.
     pub session: Option<String>,
+    /// The task that the execution is a part of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task_id: Option<String>,
     /// The execution's owner.
     #[serde(default, skip_serializing_if = "Owner::is_admin")]
     pub owner: Owner,
@@ -61,6 +64,7 @@ impl RequestSummary {
         Self {
             summary: summary(&request.code),
             session: session.map(str::to_owned),
+            task_id: request.task.as_ref().map(|task| task.id.clone()),
             owner: request.owner.clone(),
         }
     }

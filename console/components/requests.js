@@ -91,7 +91,7 @@ function outcomeForm({ again, fail, supply }) {
  * The method, host and path of a request, or the name of any other tool.
  * @param {Approval} approval
  */
-function callTitle({ tool, arguments: call }) {
+export function callTitle({ tool, arguments: call }) {
   if (tool !== "fetch" || !URL.canParse(call?.url)) return tool;
   const { host, pathname } = new URL(call.url);
   return `${call.method} ${host}${pathname}`;

@@ -45,6 +45,7 @@ export function changesPane(agent, { signal, me }) {
     try {
       const diff = parseDiff(await readDiff(agent.agent_id, signal));
       files.update(diff);
+      download.hidden = !diff.length;
       fill(totals, diffTotals(diff));
       fill(state, !diff.length && emptyState("file", "No changes", "Files that the agent adds, changes or removes appear here."));
     } catch (error) {

@@ -68,7 +68,7 @@ function forkCard(agent, chooser, { signal, me }) {
   const body = h("div", "stack grow", loading());
   const actions = projectActions(agent);
   const link = h("a", { class: "grow", href: address("agents", agent.agent_id) }, "Conversation");
-  const footer = h("div", "actions", link, agent.project && me.role !== "viewer" && [actions.undo, actions.apply]);
+  const footer = h("div", "actions fork-actions", link, agent.project && me.role !== "viewer" && [actions.undo, actions.apply]);
   let shownVersion = "";
   /** @type {FileDiff[]} */
   let files = [];

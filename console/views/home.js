@@ -3,6 +3,7 @@
 import { button } from "../components/actions.js";
 import { badge, disclosure, errorNotice, loading, pageHeader, timeAgo } from "../components/basics.js";
 import { icon } from "../components/icons.js";
+import { callTitle } from "../components/requests.js";
 import { welcome } from "../components/welcome.js";
 import { address, ownerOf } from "../lib/address.js";
 import { requestOptional, send } from "../lib/api.js";
@@ -13,15 +14,16 @@ import { readNodes } from "../lib/nodes.js";
 import { poll } from "../lib/stream.js";
 import { agentStatus } from "./agents.js";
 import { EXAMPLES } from "./examples.js";
-import { displayStatus } from "./tasks.js";
+import { displayStatus, taskTitle } from "./tasks.js";
 
 const POLL_MS = 2500;
 const ROWS_MAX = 6;
-/** More are read than shown, because those that wait for a person are listed elsewhere. */
-const TASKS_READ_MAX = 50;
+/** More are read than shown, because some items belong to another panel or to an agent. */
+const ITEMS_READ_MAX = 50;
 /** Each node lists only its own runs. */
 const NODES_READ_MAX = 8;
 const NODE_TIMEOUT_MS = 5000;
+const AGENT_SESSION = /^agent-([0-9a-f]{8})[0-9a-f]{24}$/;
 
 /**
  * @typedef {{ icon: import("../components/icons.js").IconName, title: string, href: string, details: (string | false | undefined)[],
@@ -32,7 +34,7 @@ const NODE_TIMEOUT_MS = 5000;
 /** @param {Row} row */
 function rowView({ icon: iconName, title, href, details, status, time }) {
   const facts = h("span", "help name", details.filter(Boolean).join(" · "), time && [" · ", timeAgo(time)]);
-  return h("li", "", h("a", { href }, icon(iconName), h("span", "identity", h("span", "name", title), facts), status && badge(status)));
+  return h("li", "", h("a", { href }, icon(iconName), h("span", "grow", h("span", "name", title), facts), status && badge(status)));
 }
 
 /**
@@ -65,7 +67,7 @@ function panel(title, emptyText, sections, watch) {
 /** @type {(task: Task) => Row} */
 const taskRow = (task) => ({
   icon: "clock",
-  title: task.name || task.summary || shortId(task.task_id),
+  title: taskTitle(task),
   href: address("tasks", task.task_id),
   details: ["Task", task.session],
   status: displayStatus(task),
@@ -87,7 +89,7 @@ const runRow = (run) => ({
   icon: "code",
   title: run.summary || "Run",
   href: address("runs", run.execution_id),
-  details: [run.session ?? "No session", run.duration_ms !== undefined && formatDuration(run.duration_ms)],
+  details: [run.session?.replace(AGENT_SESSION, "Agent $1") ?? "No session", run.duration_ms !== undefined && formatDuration(run.duration_ms)],
   status: run.status,
   time: run.created_at,
 });
@@ -99,8 +101,8 @@ const runRow = (run) => ({
 function inboxRows({ approvals, questions, agents }) {
   const common = /** @type {const} */ ({ icon: "inbox", href: address("inbox"), status: "needs_input" });
   return [
-    ...approvals.map((approval) => ({ ...common, key: approval.approval_id, title: approval.tool, details: [approval.kind === "call" ? "Approval" : "Call in doubt", approval.requested_by], time: approval.requested_at })),
-    ...questions.map(({ task_id, ask }) => ({ ...common, key: ask.id, href: address("tasks", task_id), title: ask.question ?? ask.name, details: [`Question from task ${shortId(task_id)}`] })),
+    ...approvals.map((approval) => ({ ...common, key: approval.approval_id, title: callTitle(approval), details: [approval.kind === "call" ? "Approval" : "Call in doubt", approval.requested_by], time: approval.requested_at })),
+    ...questions.map(({ task_id, name, ask }) => ({ ...common, key: ask.id, href: address("tasks", task_id), title: ask.question ?? ask.name, details: ["Question", name ?? `Task ${shortId(task_id)}`] })),
     ...agents.map((agent) => ({ ...agentRow(agent), title: agent.waiting?.message ?? "", details: ["Agent", agent.title] })),
   ];
 }
@@ -124,11 +126,11 @@ async function readList(name, query, signal) {
 async function readRunning(signal) {
   const [agents, running, queued] = await Promise.all([
     readList("agents", { status: "running" }, signal),
-    readList("tasks", { status: "running", limit: TASKS_READ_MAX }, signal),
+    readList("tasks", { status: "running", limit: ITEMS_READ_MAX }, signal),
     readList("tasks", { status: "queued" }, signal),
   ]);
   const rows = [...agents.map(agentRow), ...[...running, ...queued].filter(isStandalone).map(taskRow)].filter((row) => row.status !== "needs_input");
-  return { rows, isPartial: rows.length > ROWS_MAX || running.length === TASKS_READ_MAX };
+  return { rows, isPartial: rows.length > ROWS_MAX || running.length === ITEMS_READ_MAX };
 }
 
 /**
@@ -143,8 +145,8 @@ function isStandalone(task) {
 async function readRecent(signal, me) {
   const [agents, tasks, sessions] = await Promise.all([
     readList("agents", {}, signal),
-    readList("tasks", { group_schedules: true, limit: TASKS_READ_MAX }, signal),
-    readList("sessions", { order: "recent" }, signal),
+    readList("tasks", { group_schedules: true, limit: ITEMS_READ_MAX }, signal),
+    readList("sessions", { order: "recent", limit: ITEMS_READ_MAX }, signal),
   ]);
   /** @type {(session: Session) => Row} */
   const sessionRow = (session) => ({
@@ -157,7 +159,7 @@ async function readRecent(signal, me) {
   return newestFirst([
     ...agents.filter(({ status }) => status !== "running" && status !== "waiting").map(agentRow),
     ...tasks.filter((task) => (task.finished_at || task.cron) && isStandalone(task)).map(taskRow),
-    ...sessions.filter(({ name }) => !/^agent-[0-9a-f]{32}$/.test(name)).map(sessionRow),
+    ...sessions.filter(({ name }) => !AGENT_SESSION.test(name)).map(sessionRow),
   ]);
 }
 
@@ -174,8 +176,9 @@ async function readRuns(signal) {
   for (const node of nodes.length ? nodes : [""]) {
     try {
       for (const status of ["running", undefined]) {
-        const response = await send("/api/executions", { query: { node, status, limit: ROWS_MAX }, signal: AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)]) });
-        for (const run of (await response.json()).executions) runs.set(run.execution_id, runRow(run));
+        const response = await send("/api/executions", { query: { node, status, limit: ITEMS_READ_MAX }, signal: AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)]) });
+        // A task's run completes whenever the task starts to wait, so its status would mislead.
+        for (const run of (await response.json()).executions) if (!run.task_id) runs.set(run.execution_id, runRow(run));
       }
     } catch {
       signal.throwIfAborted();
@@ -220,7 +223,7 @@ export async function homeView({ root, signal, me }, onInbox) {
       poll(POLL_MS, signal, () => readRunning(signal).then(({ rows, isPartial }) => show(rows, isPartial && "Only the newest are shown."))),
     ),
     panel("Recent work", "Sessions, and finished tasks and agents, appear here.", ["sessions"], (show) => poll(POLL_MS, signal, () => readRecent(signal, me).then(show))),
-    panel("Latest runs", "No code has run recently.", [], (show) => poll(POLL_MS, signal, () => readRuns(signal).then(({ rows, note }) => show(rows, note)))),
+    panel("Latest runs", "No code has run outside a task recently.", [], (show) => poll(POLL_MS, signal, () => readRuns(signal).then(({ rows, note }) => show(rows, note)))),
   ];
   fill(root, pageHeader("Home"), h("div", "columns", panels), disclosure("Client configuration and examples", () => firstSteps, { open: firstSteps.isConnected }));
 }

@@ -1,7 +1,7 @@
 // The list of templates.
 
 import { button, openDialog, toast } from "../components/actions.js";
-import { badge, emptyState, field, loading, metaItems, pageHeader, timeAgo } from "../components/basics.js";
+import { badge, emptyState, field, loading, metaItems, pageHeader, timeAgo, withCode } from "../components/basics.js";
 import { address, ownerOf, path } from "../lib/address.js";
 import { coalesced, post, request } from "../lib/api.js";
 import { fill, h, liveList } from "../lib/dom.js";
@@ -81,7 +81,7 @@ export function templatesView({ root, signal, me }) {
   function card(template) {
     const title = h("div", "row", h("h2", "", template.name), template.shared && badge("shared"), !template.engine_current && badge("other_engine"));
     const details = metaItems(`Owned by ${template.belongs_to ?? "admin"}`, formatBytes(template.memory_bytes), ["Changed ", timeAgo(template.changed_at)]);
-    return h("section", "card row template", h("div", "page-title", title, h("p", "", template.description), h("p", "meta help", details)), canWrite && templateActions(template, me, reload));
+    return h("section", "card row template", h("div", "page-title", title, h("p", "", withCode(template.description)), h("p", "meta help", details)), canWrite && templateActions(template, me, reload));
   }
 
   const show = liveList(list, card, (template) => JSON.stringify([template.belongs_to, template.name, template.version, template.isShadowed]));

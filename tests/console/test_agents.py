@@ -174,4 +174,4 @@ class AgentTest(ConsoleTest):
         self.check_accessibility()
         page.get_by_role("link", name="Changes").click()
         expect(page.get_by_text("No changes")).to_be_visible()
-        expect(page.locator("main button:not([hidden])")).to_have_text(["Download the patch"])
+        expect(page.locator("main button:not([hidden])")).to_have_count(0)

@@ -29,6 +29,7 @@ class PageTest(ConsoleTest):
         for panel in ("Needs you", "In progress", "Recent work", "Latest runs"):
             self.sees_as_text(f"[aria-label='{panel}'] li")
         expect(page.get_by_label("In progress").get_by_role("listitem")).to_have_count(1)
+        expect(page.get_by_label("Latest runs").get_by_role("listitem")).to_have_count(2)
         page.set_viewport_size(PHONE)
         self.check_accessibility()
         page.get_by_role("link", name="throw new Error").click()

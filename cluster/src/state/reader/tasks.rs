@@ -99,6 +99,49 @@ impl StateReader {
         self.page_by(prefix, after, limit, task).await
     }
 
+    /// Lists the tasks that no schedule created, newest first, for one owner other than `admin` or for all. It skips
+    /// the others by their ids without reading their records, so only the retention limits bound that scan.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
+    pub async fn newest_top_level_tasks(
+        &self,
+        owner: Option<&str>,
+        after: Option<(u64, &str)>,
+        limit: usize,
+    ) -> Result<Page<TaskRecord>, StoreError> {
+        let store = Arc::clone(&self.0.store);
+        let prefix = owner.map_or_else(|| Table::NewestTasks.key(&[]), table::owner_tasks);
+        let from = match (after, owner) {
+            (None, _) => prefix.clone(),
+            (Some((created_ms, id)), None) => table::newest_task(created_ms, id),
+            (Some((created_ms, id)), Some(owner)) => table::owner_task(owner, created_ms, id),
+        };
+        blocking(move || {
+            let mut keys = Vec::new();
+            store.scan(&from, &table::end_of_prefix(&prefix), |row, _| {
+                // The id follows the prefix and the 8-byte time.
+                let id = row.get(prefix.len() + 8..).unwrap_or_default();
+                if row != from && !id.contains(&b'.') {
+                    keys.push(table::task(&String::from_utf8_lossy(id)));
+                }
+                keys.len() <= limit
+            })?;
+            let mut records: Vec<TaskRecord> = Vec::new();
+            for key in keys.iter().take(limit) {
+                if let Some(value) = store.get(key)? {
+                    records.push(super::decode(key, value)?);
+                }
+            }
+            Ok(Page {
+                rows: records,
+                more: keys.len() > limit,
+            })
+        })
+        .await
+    }
+
     /// Lists the unfinished tasks in `state`, ordered by due time.
     ///
     /// # Errors

@@ -279,12 +279,17 @@ impl Tasks {
         let (mut cursor, mut looked_at) = (after, 0);
         loop {
             let from = cursor.as_ref().map(|at| (at.created_ms, &at.id[..]));
-            let page = match caller.scope() {
-                Scope::One(owner) if !owner.is_admin() => {
-                    let (owner, limit) = (owner.record(), limit.max(100));
-                    state.newest_tasks_of(owner, from, limit).await?
+            let owner = match caller.scope() {
+                Scope::One(owner) if !owner.is_admin() => Some(owner.record()),
+                _ => None,
+            };
+            let batch = limit.max(100);
+            let page = match owner {
+                _ if filter.groups_schedules => {
+                    state.newest_top_level_tasks(owner, from, batch).await?
                 }
-                _ => state.newest_tasks(from, limit.max(100)).await?,
+                Some(owner) => state.newest_tasks_of(owner, from, batch).await?,
+                None => state.newest_tasks(from, batch).await?,
             };
             for record in page.rows {
                 if tasks.len() == limit || looked_at == SCANNED_MAX {

@@ -109,6 +109,7 @@ interface Ask { id: string; name: string; question?: string; schema?: Json; unti
 interface Question { task_id: string; name?: string; belongs_to?: string; ask: Ask }
 interface Approval {
   approval_id: string;
+  task_name?: string;
   task_id: string;
   kind: "call" | "outcome";
   tool: string;

@@ -28,6 +28,9 @@ pub struct ApprovalBody {
     pub approval_id: String,
     /// The task that makes the call.
     pub task_id: String,
+    /// The name that the task's creator gave it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task_name: Option<String>,
     /// What is to be decided.
     pub kind: ApprovalKind,
     /// `SERVER.TOOL`, `fetch` or `WebSocket`.
@@ -59,6 +62,7 @@ impl From<&Approval> for ApprovalBody {
         Self {
             approval_id: approval.id.to_string(),
             task_id: approval.task.to_string(),
+            task_name: approval.task_name.clone(),
             kind: approval.kind,
             tool: approval.tool.clone(),
             arguments: approval.arguments.as_deref().map(parse),

@@ -167,6 +167,7 @@ fn call_summary(event: &TimelineEvent) -> String {
         TimelineEventState::Waiting => "in progress",
         TimelineEventState::Succeeded => status.as_deref().unwrap_or("done"),
         TimelineEventState::Failed => event.detail.as_str(),
+        TimelineEventState::Abandoned if !event.detail.is_empty() => event.detail.as_str(),
         TimelineEventState::Abandoned => "abandoned",
         TimelineEventState::Unknown => "outcome unknown",
     };

@@ -187,7 +187,8 @@ async fn list(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResult,
             let session = task.session.as_deref();
             let session = session.map_or(String::new(), |name| format!(" in session {name:?}"));
             let status = task.status.as_str();
-            format!("{}: {status}{session}: {}", task.task_id, task.summary)
+            let title = task.name.as_ref().unwrap_or(&task.summary);
+            format!("{}: {status}{session}: {title}", task.task_id)
         })
         .collect();
     if lines.is_empty() {

@@ -182,7 +182,8 @@ fn latest_events(
     }
     if let Some(finished_ms) = task.finished_ms {
         for event in &mut events {
-            if last_slice.is_none()
+            // A worker that is killed does not report the sleeps that have ended.
+            if event.is_open()
                 && event
                     .until_ms
                     .is_some_and(|until_ms| until_ms <= finished_ms)

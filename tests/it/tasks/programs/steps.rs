@@ -178,6 +178,9 @@ async fn program_continues_after_old_steps_are_pruned() {
     assert!(scene.exec("look", "n").await.as_u64() >= Some(first));
     scene.signal(&id, "go", json!(1)).await;
     assert_eq!(scene.result(&id).await, json!([10, true]));
+    let events = scene.timeline(&id, 1).await;
+    assert!(events[0].ends_with("no longer retained"), "{events:?}");
+    assert_eq!(events[events.len() - 1], "3 Received signal go: 1");
     let task = scene.wait_until_finished(&id).await;
     let output = task["report"]["output"].as_str().expect("a string");
     assert!(

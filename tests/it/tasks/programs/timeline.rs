@@ -3,6 +3,8 @@
 use serde_json::{Value, json};
 
 use super::ProgramFixture;
+use crate::access::released::binary;
+use crate::cluster::fleet::Fleet;
 use crate::support::wait_until;
 
 const REFUND: &str = "interface Order { total: number }
@@ -15,7 +17,7 @@ const REFUND: &str = "interface Order { total: number }
 
 impl ProgramFixture {
     /// Reads all pages of a timeline, and returns the line and summary of each event.
-    async fn timeline(&self, id: &str, limit: usize) -> Vec<String> {
+    pub(super) async fn timeline(&self, id: &str, limit: usize) -> Vec<String> {
         let mut events: Vec<Value> = Vec::new();
         let mut cursor = String::new();
         loop {
@@ -152,6 +154,11 @@ async fn paused_schedule_runs_only_when_triggered() {
     assert_eq!(scene.wait_until_finished(&triggered).await["name"], "Tick");
     assert_eq!(scene.count_tasks(&children).await, count + 1);
 
+    let newest = scene.get("/api/tasks?group_schedules=true&limit=1").await;
+    assert_eq!(newest["tasks"][0]["task_id"], delayed);
+    let cursor = newest["next_cursor"].as_str().expect("a cursor");
+    let rest = format!("group_schedules=true&cursor={cursor}");
+    assert_eq!(scene.count_tasks(&rest).await, 1);
     let grouped = "group_schedules=true&search=tick";
     assert_eq!(scene.count_tasks(grouped).await, 1);
     let page = scene.get(&format!("/api/tasks?{grouped}")).await;
@@ -191,4 +198,35 @@ async fn paused_schedule_runs_only_when_triggered() {
             .await;
         assert_eq!(problem["code"], "invalid_request");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn timeline_continues_from_the_steps_of_the_previous_release() {
+    let Some(released) = binary(3) else {
+        return;
+    };
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &["--verify-states=false"]);
+    let current = std::mem::replace(&mut fleet.members[0].program, released);
+    let mut scene = ProgramFixture::start(fleet).await;
+    let code = "await fetch(input + '/plain/before', { method: 'POST' });
+        await signal('go');
+        await fetch(input + '/plain/after', { method: 'POST' })";
+    let id = scene.start_task(code).await;
+    scene.wait_until_parked(&id).await;
+    scene.fleet.members[0].program = current;
+    scene.crash().await;
+    scene.signal(&id, "go", json!(1)).await;
+    scene.wait_until_finished(&id).await;
+    let mut events = scene.timeline(&id, 100).await;
+    events.sort();
+    let before = format!("null POST {}, 200", scene.bank.host());
+    assert_eq!(
+        events,
+        [
+            "null POST /plain/after, 200",
+            before.as_str(),
+            "null Received signal go: 1"
+        ]
+    );
 }

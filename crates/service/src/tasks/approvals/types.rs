@@ -87,6 +87,8 @@ pub struct Approval {
     pub requested_ms: u64,
     /// The principal that started the task.
     pub author: Principal,
+    /// The task's name.
+    pub task_name: Option<String>,
     /// The task's owner.
     pub owner: Owner,
     /// The session that the task started in.
@@ -107,6 +109,7 @@ impl Approval {
             arguments: (!approval.arguments.is_empty()).then(|| approval.arguments[..].into()),
             requested_ms: approval.requested_ms,
             author: Principal::of_record(&task.principal),
+            task_name: crate::tasks::record::name(task),
             owner: Owner::of_record(&task.owner),
             session: (!task.session.is_empty())
                 .then(|| Name::from_stored(&task.session).plain().to_owned()),

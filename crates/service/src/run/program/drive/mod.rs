@@ -1,5 +1,6 @@
 //! Runs a durable program slice by slice, committing a step after each slice.
 
+mod end;
 mod inbox_watch;
 
 use std::ops::ControlFlow;
@@ -7,7 +8,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cluster::node::ProposeError;
 use cluster::state::APPROVALS;
 use common::util::clock::now_ms;
 use egress::{CallContext, CallFactory};
@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use worker_protocol::{Paused, SliceSettings};
 
 use super::delivery::Delivery;
-use super::history::{collect_output, load_step};
+use super::history::load_step;
 use super::inbox::TaskInbox;
 use super::pending_calls::PendingCalls;
 use super::recover::Recovery;
@@ -30,7 +30,7 @@ use crate::run::output::Output;
 use crate::run::record::ExecutionEnd;
 use crate::run::{RunInputs, Status, StoredReply, outcome};
 use crate::sessions::{
-    Attempt, AttemptOutcome, Error, HeapId, Reply, RunOutcome, SessionLock, Sessions, StatefulRun,
+    Attempt, Error, HeapId, Reply, RunOutcome, SessionLock, Sessions, StatefulRun,
 };
 use crate::workspace::Workspace;
 use supervisor::Outcome;
@@ -428,76 +428,6 @@ impl Program<'_> {
         }
         self.deliver_inbox(&task).await?;
         Ok(ControlFlow::Continue(lock))
-    }
-
-    /// Builds the final result of the whole program, and commits it together with the heap if that is retained.
-    async fn end(
-        &self,
-        attempt: Option<Box<Attempt>>,
-        mut reply: StoredReply,
-        workspace: &Arc<Workspace>,
-    ) -> Result<ExecutionEnd, Error> {
-        let FinishGuard { inner, record, .. } = self.guard;
-        reply.warnings.extend(self.delivery.discarded().warnings());
-        reply.timeline = self.pending_calls.table().timeline.take_last(self.steps);
-        if self.told_before.is_some() {
-            let last = (
-                std::mem::take(&mut reply.output),
-                std::mem::take(&mut reply.calls),
-            );
-            let (output, calls, _) = collect_output(
-                &self.sessions,
-                self.told_before,
-                last,
-                self.limits.output_bytes_max,
-                None,
-            )
-            .await?;
-            set_output(&mut reply, &output);
-            reply.calls = calls;
-            record.set_final_output(output);
-        }
-        let Some(attempt) = attempt else {
-            return Ok(reply.into());
-        };
-        let (packs, _references) = workspace.store_packs().await?;
-        let last = Step {
-            task: self.inbox.task.id.clone(),
-            is_last: true,
-            ..Step::default()
-        };
-        let kept = StoredReply {
-            given: RunInputs {
-                journal: self
-                    .call_context
-                    .journal
-                    .as_ref()
-                    .and_then(|it| it.encode()),
-                brought: workspace.file_inputs(),
-                ..self.given.clone()
-            },
-            step: self.terms.resumes.then(|| Arc::new(last)),
-            ..reply.clone()
-        };
-        let kept = Reply {
-            bytes: kept.encode(),
-            end_of_task: kept.to_finish_task(),
-            packs,
-            step: None,
-        };
-        let mut unknown = || {
-            inner.finish(
-                record,
-                run::Error::from(Error::Propose(ProposeError::Unknown)),
-            )
-        };
-        match attempt.commit(kept, &mut unknown).boxed().await? {
-            AttemptOutcome::Now(position) => Ok(ExecutionEnd {
-                position: Some(position),
-                ..outcome::with_commit_hint(reply, true).into()
-            }),
-            AttemptOutcome::Before(_) => Err(Error::Record),
-        }
     }
 }
 

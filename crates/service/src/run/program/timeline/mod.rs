@@ -309,6 +309,10 @@ impl TimelineEvent {
 
     /// Ends the event without an outcome, unless it has one.
     pub fn abandon(&mut self, time_ms: u64) {
+        if self.state == TimelineEventState::Pending {
+            self.started_ms = time_ms;
+            self.detail = "not sent".to_owned();
+        }
         if self.is_open() {
             let state = if self.side_effect {
                 TimelineEventState::Unknown

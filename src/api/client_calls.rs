@@ -14,6 +14,7 @@ use utoipa_axum::routes;
 
 use super::Problem;
 use super::executions::execution_id;
+use super::id_path::IdPath;
 use super::input::JsonBody;
 use super::openapi::problems;
 use super::prefer::LONG_POLL_MAX;
@@ -98,7 +99,7 @@ pub async fn answer_execution_call(
 pub async fn claim_task_calls(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     JsonBody(body): JsonBody<ClaimRequestBody>,
 ) -> Result<Json<ClaimedCallsBody>, Problem> {
     let id = task_id(&id)?;
@@ -134,7 +135,7 @@ pub async fn claim_task_calls(
 pub async fn renew_task_calls(
     State(state): State<Services>,
     caller: Caller,
-    Path(id): Path<String>,
+    IdPath(id): IdPath<String>,
     JsonBody(body): JsonBody<RenewRequestBody>,
 ) -> Result<Json<RenewedCallsBody>, Problem> {
     let id = task_id(&id)?;
@@ -164,7 +165,7 @@ pub async fn renew_task_calls(
 pub async fn answer_task_call(
     State(state): State<Services>,
     caller: Caller,
-    Path((id, call)): Path<(String, String)>,
+    IdPath((id, call)): IdPath<(String, String)>,
     JsonBody(body): JsonBody<CallResultBody>,
 ) -> Result<Json<CallReceiptBody>, Problem> {
     let id = task_id(&id)?;

@@ -47,8 +47,9 @@ impl RunSource {
         }
     }
 
-    fn file_excerpt(&self, frame: &str) -> Option<String> {
-        let (_, location) = frame.trim_end_matches(')').split_once("/workspace/")?;
+    /// Renders the line of the location at the end of `text`, such as `(/workspace/a.js:2:9)`.
+    pub fn file_excerpt(&self, text: &str) -> Option<String> {
+        let (_, location) = text.trim_end_matches(')').split_once("/workspace/")?;
         let (path, line, column) = split_location(location)?;
         let path = percent_decode_str(path).decode_utf8().ok()?;
         let file = self

@@ -1,6 +1,6 @@
 //! The `exec` command: runs code locally or on a server.
 
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -210,7 +210,10 @@ async fn remote(
         Body::from(serde_json::to_vec(&request)?),
     ));
     let prints_output = !args.json && !args.script.separate_output;
-    let accept = prints_output.then_some(ACCEPT_EVENTS);
+    // A stream is not truncated, and a script may rely on --output-bytes to bound what it reads.
+    let is_bounded =
+        args.options.to_options().limits.output_bytes.is_some() && !io::stdout().is_terminal();
+    let accept = (prints_output && !is_bounded).then_some(ACCEPT_EVENTS);
     let response =
         http_client::open_with_headers(url, Method::POST, "/api/exec", body, accept.as_slice())
             .await?;

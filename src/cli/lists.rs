@@ -22,6 +22,10 @@ pub fn sessions(rows: &[SessionBody]) -> Table {
         )
         .text("NODE", rows.iter().map(|row| or_empty(&row.owner)))
         .column("CREATED", rows.iter().map(|row| age(&row.created_at)))
+        .column(
+            "LAST USED",
+            rows.iter().map(|row| age(&or_empty(&row.last_used_at))),
+        )
 }
 
 /// The table of `session log`.

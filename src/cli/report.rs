@@ -47,7 +47,10 @@ impl Report {
     /// Adds the source line to the error.
     pub fn locate_error(&mut self, source: &RunSource) {
         let Some(error) = &mut self.error else { return };
-        error.excerpt = source.excerpt(error.stack.as_deref(), error.line.zip(error.column));
+        // A file that cannot be compiled has no stack frame. Its location ends the message.
+        let in_file = source.file_excerpt(&error.message);
+        let position = error.line.zip(error.column);
+        error.excerpt = in_file.or_else(|| source.excerpt(error.stack.as_deref(), position));
         // For a module, the position refers to the generated code that imports it, and the error names the file.
         if source.code.is_none() {
             error.line = None;
@@ -66,11 +69,10 @@ impl Report {
         }
     }
 
-    /// Prints the retained console output, from byte `start` on.
-    pub fn print_output(&self, start: usize, out: &mut impl Write) -> std::io::Result<()> {
-        let output = self.output.as_bytes().get(start..).unwrap_or_default();
-        out.write_all(output)?;
-        if !output.is_empty() && !output.ends_with(b"\n") {
+    /// Prints the retained console output.
+    pub fn print_output(&self, out: &mut impl Write) -> std::io::Result<()> {
+        out.write_all(self.output.as_bytes())?;
+        if !self.output.is_empty() && !self.output.ends_with('\n') {
             writeln!(out)?;
         }
         Ok(())
@@ -132,7 +134,7 @@ mod tests {
     fn printed(json: &str) -> (Exit, String, String) {
         let report = Report::parse(json.as_bytes()).unwrap();
         let (mut out, mut err) = (Vec::new(), Vec::new());
-        report.print_output(0, &mut out).unwrap();
+        report.print_output(&mut out).unwrap();
         report.print_end(&mut out, &mut err).unwrap();
         (
             report.exit().unwrap(),

@@ -14,28 +14,20 @@ use tokio::sync::watch;
 use super::event_stream::EventStream;
 use super::http_client::{self, ConnectionLost, Refused, Reply};
 use super::report::Report;
-use crate::wire::{GapBody, LineBody, LineLevel};
+use crate::wire::{GapBody, LineBody, LineLevel, StartBody};
 
 /// The request header that asks `/api/exec` for events. An older node ignores it and responds with JSON.
 pub const ACCEPT_EVENTS: (&str, &str) = ("accept", "text/event-stream");
-
-#[derive(Deserialize)]
-struct StartEvent {
-    execution_id: String,
-}
 
 #[derive(Deserialize)]
 struct ErrorEvent {
     status: u16,
 }
 
-/// Prints one run's output, across all attempts to send its request.
+/// Prints one run's output.
 pub struct RunPrinter {
     prints_output: bool,
     execution_id: watch::Sender<String>,
-    /// The last console call of the current execution that was printed.
-    printed_seq: u64,
-    printed_bytes: usize,
 }
 
 impl RunPrinter {
@@ -44,8 +36,6 @@ impl RunPrinter {
         Self {
             prints_output,
             execution_id: watch::Sender::new(String::new()),
-            printed_seq: 0,
-            printed_bytes: 0,
         }
     }
 
@@ -54,11 +44,16 @@ impl RunPrinter {
         self.execution_id.subscribe()
     }
 
+    /// Whether a node has accepted the run.
+    pub fn has_started(&self) -> bool {
+        !self.execution_id.borrow().is_empty()
+    }
+
     /// Reads a response of `/api/exec`, and returns the finished execution as JSON.
     ///
     /// # Errors
     /// A node's error becomes [`Refused`], and an incomplete response [`ConnectionLost`].
-    pub async fn read(&mut self, response: Response<Body>) -> anyhow::Result<Bytes> {
+    pub async fn read(&self, response: Response<Body>) -> anyhow::Result<Bytes> {
         let kind = response.headers().get(CONTENT_TYPE);
         if !kind.is_some_and(|kind| kind.as_bytes().starts_with(ACCEPT_EVENTS.1.as_bytes())) {
             let json = http_client::read_accepted(response).await?.body;
@@ -70,10 +65,8 @@ impl RunPrinter {
         while let Some(event) = events.next_event().await? {
             match event.name.as_str() {
                 "start" => {
-                    let StartEvent { execution_id } = serde_json::from_str(&event.data)?;
-                    if self.execution_id.send_replace(execution_id.clone()) != execution_id {
-                        self.printed_seq = 0;
-                    }
+                    let start: StartBody = serde_json::from_str(&event.data)?;
+                    self.execution_id.send_replace(start.execution_id);
                 }
                 "line" => {
                     has_lines = true;
@@ -103,12 +96,9 @@ impl RunPrinter {
         bail!(ConnectionLost)
     }
 
-    fn print_line(&mut self, line: &LineBody) -> io::Result<()> {
-        if !self.prints_output || line.seq <= self.printed_seq {
+    fn print_line(&self, line: &LineBody) -> io::Result<()> {
+        if !self.prints_output {
             return Ok(());
-        }
-        if self.printed_seq == 0 {
-            self.printed_bytes = 0;
         }
         let prefix = level_prefix(match line.level {
             LineLevel::Log => ConsoleLevel::Log,
@@ -117,15 +107,13 @@ impl RunPrinter {
             LineLevel::Warn => ConsoleLevel::Warn,
             LineLevel::Error => ConsoleLevel::Error,
         });
-        self.printed_seq = line.seq;
-        self.printed_bytes += prefix.len() + line.text.len() + 1;
         writeln!(io::stdout(), "{prefix}{}", line.text)
     }
 
     /// Prints the output of a response that had no `line` events, such as the stored response to a repeated request.
     fn print_stored_output(&self, json: &[u8]) -> anyhow::Result<()> {
         if self.prints_output {
-            Report::parse(json)?.print_output(self.printed_bytes, &mut io::stdout())?;
+            Report::parse(json)?.print_output(&mut io::stdout())?;
         }
         Ok(())
     }

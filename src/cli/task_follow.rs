@@ -35,13 +35,15 @@ pub async fn follow(server: &Server, path: &str) -> anyhow::Result<Exit> {
                     "this task is a cron schedule and has no output: follow one of the tasks it creates"
                 );
                 if task.attempts != attempts {
+                    // The current attempt may already have failed too.
+                    let earlier_failures = task.failures.min(task.attempts.saturating_sub(1));
                     // A retry after an error has its own output. A task that only moved continues its output.
-                    if attempts > 0 && task.failures > failures {
+                    if attempts > 0 && earlier_failures > failures {
                         eprintln!("mcp-v8: attempt {} has started", task.attempts);
                         log = PrintedLog::default();
                     }
                     attempts = task.attempts;
-                    failures = task.failures;
+                    failures = earlier_failures;
                 }
             }
             "output" => {

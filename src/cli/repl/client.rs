@@ -18,8 +18,6 @@ use crate::cli::http_client::{self, ConnectionLost, Refused, Reply};
 /// How long a request is retried. A failover takes a few seconds.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// A retry resolves a commit that was not confirmed in time, but not a lost run that had side effects.
-const UNKNOWN_OUTCOMES_MAX: u32 = 3;
 const JSON: &str = "application/json";
 
 /// The way to the REPL's node. Clones share the choice of the node.
@@ -59,7 +57,8 @@ impl Client {
         }
     }
 
-    fn select_next_node(&self) {
+    /// Sends later requests to the next node.
+    pub fn select_next_node(&self) {
         if let Self::Remote(_, current) = self {
             current.fetch_add(1, Ordering::Relaxed);
         }
@@ -116,7 +115,6 @@ impl Client {
 #[derive(Default)]
 pub struct Retries {
     first_failure: Option<Instant>,
-    unknown_outcomes: u32,
 }
 
 impl Retries {
@@ -128,7 +126,7 @@ impl Retries {
         let Some(failed_url) = client.url().filter(|_| !is_late) else {
             return Err(error);
         };
-        let Some(reason) = self.transient_reason(&error) else {
+        let Some(reason) = transient_reason(&error) else {
             return Err(error);
         };
         client.select_next_node();
@@ -140,24 +138,35 @@ impl Retries {
         sleep(RETRY_DELAY).await;
         Ok(())
     }
+}
 
-    fn transient_reason(&mut self, error: &anyhow::Error) -> Option<String> {
-        let Some(Refused(reply)) = error.downcast_ref::<Refused>() else {
-            let is_lost = error.is::<ConnectionLost>() || error.is::<http_client::Error>();
-            return is_lost.then(|| "does not respond".to_owned());
-        };
-        // A load balancer's response is not a problem document.
-        let code = problem(reply).map_or_else(|_| reply.status.to_string(), |problem| problem.code);
-        let is_transient = match reply.status {
-            StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE => true,
-            StatusCode::GATEWAY_TIMEOUT => {
-                self.unknown_outcomes += 1;
-                self.unknown_outcomes <= UNKNOWN_OUTCOMES_MAX
-            }
-            _ => code == "execution_lost",
-        };
-        is_transient.then(|| format!("reports {code}"))
-    }
+fn refusal_status(error: &anyhow::Error) -> Option<StatusCode> {
+    error
+        .downcast_ref::<Refused>()
+        .map(|refusal| refusal.0.status)
+}
+
+/// Describes an error that another node or a later attempt may not have.
+fn transient_reason(error: &anyhow::Error) -> Option<String> {
+    let Some(Refused(reply)) = error.downcast_ref::<Refused>() else {
+        return is_disconnect(error).then(|| "does not respond".to_owned());
+    };
+    // A load balancer's response is not a problem document.
+    let code = problem(reply).map_or_else(|_| reply.status.to_string(), |problem| problem.code);
+    matches!(reply.status.as_u16(), 502..=504).then(|| format!("reports {code}"))
+}
+
+/// Whether a request got no complete response.
+pub fn is_disconnect(error: &anyhow::Error) -> bool {
+    error.is::<ConnectionLost>() || error.is::<http_client::Error>()
+}
+
+/// Whether a request was never sent, or was refused by an unavailable node.
+pub fn had_no_effect(error: &anyhow::Error) -> bool {
+    matches!(
+        error.downcast_ref::<http_client::Error>(),
+        Some(http_client::Error::Connect { .. })
+    ) || refusal_status(error) == Some(StatusCode::SERVICE_UNAVAILABLE)
 }
 
 /// Whether the server refused a request with this error code.

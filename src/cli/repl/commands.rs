@@ -30,8 +30,7 @@ pub const COMMANDS: [(&str, &str, &str); 7] = [
     (".help", "", "Show this list"),
     (".exit", "", "Exit, like Ctrl-D"),
 ];
-const KEYS: &str =
-    "Tab completes, Ctrl-R searches the history, and Ctrl-C cancels a run or the input.";
+const KEYS: &str = "Tab completes, Ctrl-R searches the history, and Ctrl-C cancels a run.";
 const LOG_RUNS: usize = 20;
 /// The width of tables when standard output is not a terminal.
 const PIPED_WIDTH: usize = 120;
@@ -190,10 +189,15 @@ impl Repl {
     }
 
     async fn list_variables(&self) -> anyhow::Result<()> {
-        let list = self
+        let list = match self
             .read::<VariableListBody>(&self.session, "/variables")
-            .await?;
-        let list = list.unwrap_or_default();
+            .await
+        {
+            Err(error) if has_code(&error, "not_found") => {
+                bail!(".vars needs a node of release 0.4.0 or later")
+            }
+            list => list?.unwrap_or_default(),
+        };
         let table = Table::default()
             .text("NAME", list.variables.iter().map(|row| row.name.clone()))
             .text("VALUE", list.variables.iter().map(|row| row.text.clone()));

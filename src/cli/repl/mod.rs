@@ -1,7 +1,8 @@
 //! `mcp-v8 repl`: an interactive prompt for a session.
 //!
-//! The REPL is a client of the HTTP API, also when its node runs in the same process. Each input is one run with its
-//! own idempotency key, so it can be sent again to another node without being committed twice.
+//! The REPL is a client of the HTTP API, also when its node runs in the same process. It tries another node only
+//! if a run cannot have started: an idempotency key does not protect the external calls of a run that was lost before
+//! its commit. The key only lets a node forward the run again where the node knows that to be safe.
 
 mod client;
 mod commands;
@@ -23,7 +24,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use self::client::{Client, Retries};
+use self::client::{Client, Retries, had_no_effect, is_disconnect};
 use self::input::InputReader;
 use super::Exit;
 use super::excerpt::RunSource;
@@ -38,6 +39,8 @@ use crate::wire::{ExecutionRequestBody, SessionBody};
 
 const LOCAL_SESSION: &str = "local";
 const STOPPED_WAITING: &str = "stopped waiting; .log shows whether the input took effect";
+const NOT_REPEATED: &str =
+    "it is not repeated, in case it had side effects; .log shows if it was committed";
 
 /// Arguments of `repl`.
 #[derive(Debug, Args)]
@@ -223,11 +226,11 @@ impl Repl {
         print_end(&json, self.args.json, &source)
     }
 
-    /// Sends a run until a node reports its end. A run is not sent again once it is `cancelled`.
+    /// Sends a run until a node may have started it, or until it is `cancelled`.
     async fn send_run(
         &self,
         request: Bytes,
-        mut printer: RunPrinter,
+        printer: RunPrinter,
         cancelled: &CancellationToken,
     ) -> anyhow::Result<Bytes> {
         let mut retries = Retries::default();
@@ -242,7 +245,15 @@ impl Repl {
             };
             match outcome {
                 Ok(json) => return Ok(json),
-                Err(error) => retries.prepare(&self.client, error).await?,
+                Err(error) if !printer.has_started() && had_no_effect(&error) => {
+                    retries.prepare(&self.client, error).await?
+                }
+                Err(error) if is_disconnect(&error) => {
+                    let url = self.client.url().unwrap_or("the node");
+                    self.client.select_next_node();
+                    bail!("lost the connection to {url} during the run\n{NOT_REPEATED}");
+                }
+                Err(error) => return Err(error),
             }
         }
         bail!(STOPPED_WAITING)
@@ -258,7 +269,7 @@ impl Repl {
         cancelled.cancel();
         eprintln!();
         let cancel = async {
-            // The id arrives when a node accepts the run, and changes if a retry was already under way.
+            // The id arrives when a node accepts the run, and changes if the session moves.
             while execution_id.changed().await.is_ok() {
                 let path = format!(
                     "/api/executions/{}/cancel",

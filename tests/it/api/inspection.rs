@@ -119,3 +119,16 @@ async fn database_preview_reads_an_open_database_at_any_run() {
     }
     assert_eq!(server.get_json(BASE).await["commits"], 2);
 }
+
+#[tokio::test]
+async fn browsing_a_history_leaves_sessions_warm() {
+    let server = TestServer::start(&["--sessions-warm-max", "5"]);
+    for number in 1..=7 {
+        run(&server, "notes", &format!("var n = {number}")).await;
+    }
+    for number in 1..=6 {
+        let listed = variables(&server, &format!("at={number}")).await;
+        assert_eq!(listed, json!({"n": number.to_string()}));
+    }
+    assert_eq!(server.get_json(BASE).await["warm"], true);
+}

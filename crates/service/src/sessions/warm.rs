@@ -55,6 +55,8 @@ pub struct SlotState {
 
 /// A warm process, and how far its state has moved from the last image.
 pub struct WarmProcess {
+    /// The heap that this process was restored for, if that was only to inspect it.
+    pub inspected_heap: Option<HeapId>,
     /// The process.
     pub session: Session,
     /// The deltas that a restore would have to read.
@@ -276,6 +278,7 @@ impl WarmPool {
         let mut live = WarmProcess {
             session,
             chain,
+            inspected_heap: None,
             template_bytes: 0,
             _process: self.processes.count(1),
             bytes: self.bytes.count(0),
@@ -319,7 +322,10 @@ impl WarmPool {
         while self.count() + more > self.config.warm_max
             || self.bytes() > self.config.warm_mb_max << 20
         {
-            let Some(oldest) = self.take_oldest(|_| true) else {
+            let Some(oldest) = self
+                .take_surplus_inspection()
+                .or_else(|| self.take_oldest(|_| true))
+            else {
                 // The remaining processes are all busy, so the limit is exceeded until they finish.
                 break;
             };
@@ -327,6 +333,22 @@ impl WarmPool {
             excess.push((oldest.into_session(), chain));
         }
         excess
+    }
+
+    /// Keeps a reader who browses a history from evicting all sessions.
+    fn take_surplus_inspection(&self) -> Option<WarmProcess> {
+        const INSPECTED_MAX: usize = 4;
+        let mut branches = self.branches();
+        let inspected: Vec<(u64, HeapId)> = branches
+            .iter()
+            .filter(|(heap, (_, live))| live.inspected_heap == Some(**heap))
+            .map(|(heap, (used, _))| (*used, *heap))
+            .collect();
+        if inspected.len() < INSPECTED_MAX {
+            return None;
+        }
+        let (_, oldest) = inspected.into_iter().min()?;
+        branches.remove(&oldest).map(|(_, live)| live)
     }
 
     /// Removes the least recently used idle process whose engine matches `is_meant`.

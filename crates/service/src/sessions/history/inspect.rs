@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cluster::names::Name;
 use common::caller::Caller;
+use common::erased::TrackerExt as _;
 use worker_protocol::{Done, RunFileSettings};
 
 use super::Point;
@@ -68,7 +69,10 @@ impl Sessions {
         let heap = self.heap_at(caller, &record, point).await?;
         // A heap outside the session's history may have another engine.
         let engine = (!matches!(point, Point::Heap(_))).then_some(&record.engine_id[..]);
-        self.inspect_at(engine, heap, look, files).await
+        // A plain download never delays a run. A reader who follows the history would need a restore after each run.
+        let lender = (point != Point::Head).then(|| caller.name(name));
+        self.inspect_borrowing(lender.as_ref(), engine, heap, look, files)
+            .await
     }
 
     /// Returns what [`Self::inspect_at`] needs to inspect a session's present state, even if that is empty.
@@ -147,7 +151,13 @@ impl Inner {
             .filter(|live| heap == Some(HeapId(live.session.state().0)))?;
         let mut request = request.clone();
         request.limits = self.limits_in(live, request.limits);
-        Some(live.session.inspect(request).await.ok()?.outcome)
+        // The inspection must finish even if the caller disconnects. An abandoned fork could fail the session's next run.
+        let task = self.tasks.spawn_boxed(async move {
+            let live = state.live.as_mut()?;
+            let finished = live.session.inspect(request).await.ok()?;
+            Some(finished.outcome)
+        });
+        task.await.ok().flatten()
     }
 
     /// Runs a request in a heap and discards the changes. Returns the heap's engine and the outcome.
@@ -180,7 +190,11 @@ impl Inner {
     ) -> Result<(EngineId, Outcome), Error> {
         let mut live = match heap.and_then(|heap| self.warm.take_branch(&heap)) {
             Some(live) => live,
-            None => self.open(engine, heap).await?,
+            None => {
+                let mut live = self.open(engine, heap).await?;
+                live.inspected_heap = heap;
+                live
+            }
         };
         self.sync_with_template(&mut live).await?;
         request.limits = self.limits_in(&live, request.limits);

@@ -15,6 +15,8 @@ from protocol import Client, Json, wait_for
 CONFIG = """
 timeout-secs = 120
 task-park-ms = 300
+[quotas.bob]
+calls = 0
 [tools]
 approve = ["client.refund"]
 [mcp_servers.github]

@@ -1,7 +1,8 @@
 """Client calls of ordinary runs."""
 
-from cluster import ClusterTest
 from protocol import Json, wait_for
+
+from cluster import ClusterTest
 
 ECHO = {"name": "echo"}
 ORDERS = {
@@ -35,7 +36,9 @@ class RunTests(ClusterTest):
         values = [None, False, 0, "", "123", "null", "a\nb\u2028é", [], {"isError": True}]
         code = """[await Promise.all(input.map(result => tools.echo({result}))), typeof await tools.echo(),
             await tools.echo({error: 'no stock'}).catch(error => [error.name, error.code, error.message])]"""
-        self.assertEqual(self.end_of(code, ECHO, input=values)["result"], [values, "undefined", ["ToolError", "tool_error", "echo: no stock"]])
+        self.assertEqual(
+            self.end_of(code, ECHO, input=values)["result"], [values, "undefined", ["ToolError", "tool_error", "echo: no stock"]]
+        )
 
     def test_many_and_large_calls(self) -> None:
         code = """[await Promise.all(Array.from({length: 150}, (_, result) => tools.echo({result}))),

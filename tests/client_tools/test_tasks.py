@@ -3,8 +3,9 @@
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import ClusterTest, Task
 from protocol import wait_for
+
+from cluster import ClusterTest, Task
 
 PAY = {"name": "pay", "input_schema": {"type": "object", "properties": {"n": {"type": "integer"}}}}
 SHORT_LEASE_MS = 1000
@@ -28,6 +29,12 @@ class TaskTests(ClusterTest):
         self.assertTrue(task.answer(call, result=call["arguments"]["text"] * 2))
         self.assertFalse(task.answer(call, result=""))
         self.assertEqual(task.result(), ["invalid_arguments", 2_000_000])
+
+    def test_calls_count_towards_the_quota(self) -> None:
+        bob = self.cluster.bob
+        request = {"code": "await tools.pay({}).catch(error => error.code)", "tools": [PAY]}
+        self.assertEqual(Task(bob, bob.call("/api/tasks", request)).result(), "calls_limit")
+        self.assertEqual(bob.run(request, self.fail)[-1][1]["result"], "calls_limit")
 
     def test_competing_clients_get_each_call_once(self) -> None:
         task = self.task("await Promise.all(Array.from({length: 150}, (_, n) => tools.pay({n})))", PAY)

@@ -6,8 +6,9 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster import ClusterTest, Task
 from protocol import PATIENCE_SECS, Client
+
+from cluster import ClusterTest, Task
 
 PROGRAM = """
 const squares = [];

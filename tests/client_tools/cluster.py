@@ -14,7 +14,7 @@ from protocol import Client, Json, wait_for
 
 CONFIG = """
 timeout-secs = 120
-task-park-ms = 300
+task-park-ms = 5000
 [quotas.bob]
 calls = 0
 [tools]

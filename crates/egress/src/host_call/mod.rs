@@ -58,9 +58,9 @@ fn built_in(operation: i32) -> &'static dyn HostCall {
         Operation::Fetch => &fetch::Fetch,
         Operation::WebSocket => &other::WebSocket,
         Operation::Signal => &other::Signal,
-        Operation::Tool => {
-            &NotConfigured("this node has no MCP servers; start it with --mcp-servers")
-        }
+        Operation::Tool => &NotConfigured(
+            "this node has no MCP servers; start it with --mcp-servers, or declare a client's tool in this request's `tools`",
+        ),
         Operation::Command => {
             &NotConfigured("commands are disabled on this node; start it with --allow-commands")
         }

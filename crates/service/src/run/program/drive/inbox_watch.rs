@@ -30,16 +30,15 @@ impl Program<'_> {
         let mut changes = self.inbox.cluster.state().watch_task(&self.inbox.task.id);
         // A result may have arrived since the last step read the record.
         changes.mark_changed();
-        // Most functions return soon, and resuming a parked program costs more than a short wait.
-        let client_pause_delay =
-            Duration::from_millis(self.terms.park_ms).min(self.limits.run.timeout / 4);
-        let mut idle_since = Instant::now();
+        let started = Instant::now();
+        let mut idle_since = started;
         loop {
             let awaits_client = self.pending_calls.table().awaits_client();
             tokio::select! {
                 Ok(()) = changes.changed(), if awaits_client => {}
                 () = tokio::time::sleep(INBOX_POLL_PERIOD) => {}
             }
+            let news = self.news_seen.load(Ordering::Relaxed);
             if let Err(error) = self.poll_inbox().await {
                 return error;
             }
@@ -47,10 +46,14 @@ impl Program<'_> {
             let pause_delay = if table.awaits_approval() {
                 self.approval_pause_delay
             } else {
-                client_pause_delay
+                self.client_pause_delay.min(self.limits.run.timeout / 4)
             };
             let is_waiting = table.is_idle() && (table.awaits_approval() || table.awaits_client());
-            if !is_waiting {
+            // While results keep arriving, only the slice's timeout calls for a pause.
+            let is_being_served = awaits_client
+                && self.news_seen.load(Ordering::Relaxed) != news
+                && started.elapsed() < self.limits.run.timeout / 4;
+            if !is_waiting || is_being_served {
                 idle_since = Instant::now();
             } else if idle_since.elapsed() >= pause_delay {
                 idle_since = Instant::now();

@@ -43,6 +43,10 @@ const WAKE_AHEAD_MS: u64 = 30;
 /// takes these for calls in flight, so it would never pause by itself.
 const APPROVAL_PAUSE_DELAY: Duration = Duration::from_millis(50);
 
+/// A program waits for its client for `park_ms` divided by this before it parks. Waiting occupies a task slot, but is
+/// faster than resuming if the function returns soon.
+const CLIENT_PAUSE_DIVISOR: u64 = 10;
+
 /// A durable program on this node, from its start or resumption until it finishes or leaves the node.
 struct Program<'a> {
     guard: &'a FinishGuard,
@@ -62,6 +66,8 @@ struct Program<'a> {
     cpu: Duration,
     /// The current value of [`APPROVAL_PAUSE_DELAY`]. It doubles while short timers keep the program from parking.
     approval_pause_delay: Duration,
+    /// The same for client calls.
+    client_pause_delay: Duration,
     /// Whether this slice has waited for its client for so long that the program should park.
     is_client_slow: AtomicBool,
 }
@@ -126,6 +132,7 @@ pub(in crate::run) fn drive(
             news_seen: AtomicU64::new(0),
             cpu: Duration::ZERO,
             approval_pause_delay: APPROVAL_PAUSE_DELAY,
+            client_pause_delay: Duration::from_millis(config.park_ms / CLIENT_PAUSE_DIVISOR),
             is_client_slow: AtomicBool::new(false),
         };
         if let Some(client) = &record.context.client {
@@ -341,6 +348,11 @@ impl Program<'_> {
                 .timer_ms
                 .is_none_or(|ms| ms.saturating_sub(now_ms()) >= self.terms.park_ms);
             let is_client_slow = self.is_client_slow.swap(false, Ordering::Relaxed);
+            self.client_pause_delay = if is_client_slow {
+                self.client_pause_delay.saturating_mul(2)
+            } else {
+                Duration::from_millis(inner.config.programs.park_ms / CLIENT_PAUSE_DIVISOR)
+            };
             let may_park = table.awaits_approval() || (is_client_slow && table.awaits_client());
             let is_idle = paused.is_idle || (may_park && is_timer_far && !paused.has_local_work);
             if !table.called_servers.is_empty()

@@ -15,6 +15,14 @@ from provider import SECRET_PREFIX, Client, Provider
 
 LOGIN_HINT = "`mcp-v8 admin login web`"
 POOL = ThreadPoolExecutor(8)
+CONFIG = """
+drain-timeout-secs = 1
+heartbeat-ms = 250
+election-ms-min = 1000
+election-ms-max = 2000
+placement.enabled = false
+tools.result-mb = 1
+"""
 
 
 def echo(node: Node, server: str = "web") -> str:
@@ -50,16 +58,20 @@ class Suite:
             scope="read",
             token_endpoint_auth_method="client_secret_post",
         )
+        machine = {"grant": "client-credentials", "client-id": "machine", "secret-in-body": False}
         servers = {
             "web": {"url": self.web.url},
             "registered": {"url": self.web.url, "oauth": {**client, "callbackPort": callback_port}},
             "mislabelled": {"url": self.web.url, "type": "sse"},
             "sse": {"url": self.sse.url, "type": "sse"},
             "detected": {"url": self.sse.url},
+            "machine": {"url": self.web.url, "oauth": {**machine, "client-secret": "password"}},
+            "wrong_secret": {"url": self.web.url, "oauth": {**machine, "client-secret": "wrong"}},
+            "foreign": {"url": self.sse.url.replace("/sse", "/foreign"), "type": "sse"},
             "disabled": {"url": self.web.url, "oauth": False},
         }
         config = directory / "config.toml"
-        config.write_text("drain-timeout-secs = 1\n[placement]\nenabled = false\n[tools]\nresult-mb = 1")
+        config.write_text(CONFIG)
         addresses = {f"n{number}": address_of(cleanup.enter_context(reserve_port())) for number in range(3)}
         peers = ",".join(f"{name}={address}" for name, address in addresses.items())
         self.nodes = []
@@ -120,6 +132,23 @@ class Suite:
         expect(self.first.run("tools.sse.echo({text: 'x', times: 1100000})"), "may have taken effect")
         expect(echo(self.first, "sse"), "echoed")
         assert self.sse.calls == calls + 2
+        expect(echo(self.first, "foreign"), "another origin")
+
+    def test_client_credentials_need_no_login(self) -> None:
+        issued = len(self.web.issued)
+        for _ in range(2):
+            self.web.access_tokens.clear()
+            assert list(POOL.map(echo, [self.first] * 3, ["machine"] * 3)) == ["echoed"] * 3
+        assert len(self.web.issued) == issued + 2
+        expect(echo(self.first, "wrong_secret"), "tool_server_failed", "_client")
+
+    def test_rejected_new_token_is_not_refreshed_again(self) -> None:
+        before = self.web.refreshes
+        self.web.accepts_tokens = False
+        for _ in range(2):
+            expect(echo(self.first), "401", LOGIN_HINT)
+        self.web.accepts_tokens = True
+        assert self.web.refreshes == before + 1
 
     def test_concurrent_calls_share_one_refresh(self) -> None:
         for _ in range(5):
@@ -153,7 +182,7 @@ class Suite:
 
     def test_refresh_does_not_undo_a_logout(self) -> None:
         with self.refresh_in_flight(self.first):
-            self.second.admin("logout", "web")
+            assert not self.second.admin("logout", "web")["revoked"]
         # The revocation named the token that had just been spent.
         self.web.replayed.pop()
         expect(echo(self.first), LOGIN_HINT)

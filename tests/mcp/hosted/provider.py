@@ -1,6 +1,7 @@
-"""An MCP server with an authorization server, both from the official Python SDK. This file supplies only their storage."""
+"""An MCP server with an authorization server, both from the official Python SDK. This file supplies their storage."""
 
 import asyncio
+import base64
 import secrets
 import threading
 import time
@@ -13,7 +14,8 @@ from mcp.server.auth.settings import AuthSettings, ClientRegistrationOptions, Re
 from mcp.shared.auth import OAuthClientInformationFull as Client
 from mcp.shared.auth import OAuthToken
 from nodes import address_of, reserve_port
-from starlette.responses import Response
+from starlette.requests import Request
+from starlette.responses import JSONResponse, Response
 
 # Starts every code and token, so that a test can search files for them.
 SECRET_PREFIX = "issued-secret-"
@@ -35,6 +37,7 @@ class Provider:
         self.rotates = True
         self.holds_refreshes = False
         self.is_overloaded = False
+        self.accepts_tokens = True
 
         listener = reserve_port()
         listener.listen()
@@ -56,8 +59,21 @@ class Provider:
         threading.Thread(target=runner.run, args=([listener],), daemon=True).start()
 
     async def serve(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
-        app = Response(status_code=503) if self.is_overloaded and scope.get("path") == "/token" else self.app
-        await app(scope, receive, send)
+        response = await self.intercept(Request(scope, receive)) if scope["type"] == "http" else None
+        await (response or self.app)(scope, receive, send)
+
+    async def intercept(self, request: Request) -> Response | None:
+        """Adds faults, and the client credentials grant, which the SDK's server lacks."""
+        if request.url.path == "/token" and self.is_overloaded:
+            return Response(status_code=503)
+        if request.url.path == "/foreign":
+            return Response(f"event: endpoint\ndata: {self.url.replace('127.0.0.1', 'localhost')}\n\n", media_type="text/event-stream")
+        if request.headers.get("authorization") == f"Basic {base64.b64encode(b'machine:password').decode()}":
+            form = await request.form()
+            assert form["grant_type"] == "client_credentials"
+            grant = RefreshToken(token="", client_id="machine", scopes=form["scope"].split(), resource=form["resource"])
+            return JSONResponse(self.issue(grant, with_refresh_token=False).model_dump(exclude_none=True))
+        return None
 
     async def echo(self, text: str, times: int = 1) -> str:
         self.calls += 1
@@ -97,7 +113,7 @@ class Provider:
         return self.issue(code, with_refresh_token=True)
 
     async def load_access_token(self, token: str) -> AccessToken | None:
-        return self.access_tokens.get(token)
+        return self.access_tokens.get(token) if self.accepts_tokens else None
 
     async def load_refresh_token(self, _: Client, token: str) -> RefreshToken | None:
         if token not in self.refresh_tokens:

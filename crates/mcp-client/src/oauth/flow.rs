@@ -306,7 +306,8 @@ impl Authorizer {
         }
         let provider = self.provider().ok()?;
         let response = provider.post_form(endpoint, &client, &fields).await.ok()?;
-        Some(response.status().is_success())
+        // During a refresh, the provider also confirms the revocation of a token that it has already replaced.
+        Some(response.status().is_success() && matches!(login.refresh, RefreshState::Idle))
     }
 }
 

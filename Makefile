@@ -1,5 +1,5 @@
 # `make verify` never modifies source files; `make fix` does.
-.PHONY: help build dist serve test quick advisories lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents applies
+.PHONY: help build dist serve test quick advisories lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents applies api-judges
 
 help: ## List the targets
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
@@ -76,6 +76,7 @@ soak: ## Run the long versions of the CI tests overnight: mixed load, failovers,
 	$(MAKE) tasks
 	$(MAKE) programs
 	$(MAKE) applies
+	$(MAKE) api-judges
 	$(MAKE) session-twins
 	$(MAKE) twins
 
@@ -119,6 +120,12 @@ tasks: ## Run 100 rounds of 24 tasks while three nodes are killed, frozen and pa
 applies: ## Compare 2,000 rounds of random edits, applies, undos and kills with git; PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	tests/projects/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --rounds 2000
+
+api-judges: ## Generate and use a client from the OpenAPI document, and count the MCP tool list's tokens; PROGRAM=… tests an existing binary
+	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
+	python3 -m venv target/api-venv
+	target/api-venv/bin/pip install -q -r tests/api/requirements.txt
+	target/api-venv/bin/python tests/api/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}"
 
 session-faults: ## Run a session 1,000 times under each kind of node fault
 	SESSION_COUNT=$${SESSION_COUNT:-1000} cargo test --locked --test it -- sessions::cluster --nocapture

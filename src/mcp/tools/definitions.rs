@@ -355,6 +355,25 @@ mod tests {
     }
 
     #[test]
+    fn optional_tools_fit_size_budget() {
+        use crate::mcp::tools::{agents, bash, tool_search};
+
+        // 5,000 tokens are about 17,400 bytes, of which a server's own hosts, mounts and templates need some.
+        const ALL_TOOLS_BYTES_MAX: usize = 16_600;
+        let mut tools = all(&RunConfig::default(), Features::default());
+        tools.extend([
+            bash::definition(&Default::default(), true),
+            tool_search::definition(),
+        ]);
+        tools.extend(agents::definitions());
+        let bytes: usize = tools
+            .iter()
+            .map(|definition| serde_json::to_string(&definition.tool).unwrap().len())
+            .sum();
+        assert!(bytes <= ALL_TOOLS_BYTES_MAX, "{bytes} bytes");
+    }
+
+    #[test]
     fn code_is_the_first_argument() {
         let tools = all(&RunConfig::default(), Features::default());
         let properties = tools[0].tool.input_schema["properties"]

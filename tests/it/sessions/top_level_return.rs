@@ -6,7 +6,8 @@ use super::{get, post, run};
 use crate::support::Node;
 
 /// Function bodies. Each must give the same result at the top level as in a function.
-const BODIES: [&str; 14] = [
+const BODIES: [&str; 15] = [
+    "for await (const n of [1]) return n",
     "return {a: 1}",
     "return 1, 2 // comment",
     "5; return\n6",

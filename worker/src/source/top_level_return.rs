@@ -32,7 +32,7 @@ pub fn rewrite(code: &str, language: Language) -> Result<Option<String>, SyntaxE
     let source_type = if language == Language::JavaScript {
         SourceType::mjs()
     } else {
-        SourceType::ts()
+        SourceType::ts().with_module(true)
     };
     let allocator = Allocator::default();
     let options = ParseOptions {

@@ -105,7 +105,11 @@ fn strip_types(
     jsx: Option<&JsxSettings>,
 ) -> Result<Stripped, SyntaxError> {
     let allocator = Allocator::default();
-    let parsed = Parser::new(&allocator, code, source_type).parse();
+    let mut parsed = Parser::new(&allocator, code, source_type).parse();
+    // The parser accepts a top-level `for await` only in code that it knows to be a module.
+    if !parsed.diagnostics.is_empty() && code.contains("await") {
+        parsed = Parser::new(&allocator, code, source_type.with_module(true)).parse();
+    }
     if let Some(error) = parsed.diagnostics.into_iter().next() {
         return Err(syntax_error(code, &error));
     }

@@ -327,6 +327,12 @@ fn write_session_details(session: &SessionBody, out: &mut dyn io::Write) -> io::
     if let Some(left) = &session.left {
         writeln!(out, "{}", restore_hint(left))?;
     }
+    for (name, value) in &session.labels {
+        writeln!(out, "label: {name}={value}")?;
+    }
+    if let Some(seconds) = session.idle_secs {
+        writeln!(out, "deleted after {seconds} s without use")?;
+    }
     let next = match (session.warm, session.restore_bytes) {
         (Some(true), _) => "warm: a process is ready for the next run".to_owned(),
         (_, Some(bytes)) => format!("cold: the next run first restores {bytes} bytes"),

@@ -4,7 +4,7 @@ use rmcp::model::CallToolResult;
 use serde_json::json;
 use service::Services;
 use service::sessions;
-use service::templates::{Template, TemplateOptions, TemplateSource};
+use service::templates::{Error, Template, TemplateOptions, TemplateSource};
 
 use super::arguments::{ArgumentError, Arguments};
 use super::definitions::{Definition, additive_annotations, input, tool};
@@ -49,7 +49,14 @@ pub(super) async fn call(
     let template = services
         .templates
         .put(caller, &name, TemplateSource::Heap(heap), options)
-        .await?;
+        .await
+        .map_err(|error| match error {
+            Error::Changed { .. } => ToolError::from(ArgumentError::Invalid {
+                name: "name",
+                reason: "a template with this name exists; choose another name".to_owned(),
+            }),
+            other => ToolError::from(other),
+        })?;
     let text = format!(
         "Template {name} was created. Pass \"template\": {name:?} to run_js to start from it."
     );

@@ -49,7 +49,8 @@ function renderLink(node) {
   const label = node.kind === "image" ? `Image: ${textOf(node) || "no description"}` : node.children.map((child) => render({ ...child, url: undefined }));
   if (!node.url) return label;
   const link = h("a", { href: node.url, title: node.url, target: "_blank", rel: "noopener noreferrer" }, label);
-  return [link, link.host && link.text !== node.url && h("span", "help", ` (${link.host})`)];
+  const destination = link.host || link.pathname;
+  return [link, ![node.url, destination].includes(link.text) && h("span", "help", ` (${destination})`)];
 }
 
 /** @param {Tree} node */

@@ -107,7 +107,7 @@ export async function compareView(view) {
     ? await request(path`/api/agents/${otherId}`, { signal })
     : (relatives.find((agent) => agent.agent_id === subject.forked_from?.agent_id) ?? relatives.at(-1));
   if (!other) return root.append(emptyState("fork", "No forks yet", "Choose “Fork” at any turn of the conversation to try another approach, and compare the results here."));
-  updateAddress({ with: other.agent_id });
+  updateAddress({ with: other.agent_id, focus: undefined });
 
   const agents = [subject, other];
   const ids = agents.map((agent) => agent.agent_id);
@@ -117,11 +117,13 @@ export async function compareView(view) {
     const chooser = h("select", { class: "strong", "aria-label": index ? "Second fork" : "First fork" }, options);
     chooser.addEventListener("change", () => {
       const [first, second] = ids.includes(chooser.value) ? ids.toReversed() : ids.with(index, chooser.value);
-      location.hash = address("agents", first, { tab: "compare", with: second });
+      location.hash = address("agents", first, { tab: "compare", with: second, focus: index });
     });
     return forkCard(agent, chooser, view);
   });
   const files = fileList((/** @type {FilePair} */ pair, open) => pairView(pair, open, agents));
   root.append(h("div", "columns", cards.map((card) => card.element)), ...files.elements);
+  // Each arrow key changes a chooser and so renders the view again, which must not take the focus away.
+  if (query.has("focus")) root.querySelectorAll("select")[Number(query.get("focus"))]?.focus();
   await poll(POLL_MS, signal, async () => files.update(pairFiles(await Promise.all(cards.map((card) => card.refresh())))));
 }

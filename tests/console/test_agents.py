@@ -71,6 +71,9 @@ class AgentTest(ConsoleTest):
 
         expect(page.locator(".agent-changes > header")).to_contain_text("1 file +1 \N{MINUS SIGN}1")
         self.sees_as_text(".agent-changes .added[data-new='2'] .token-string")
+        with page.expect_download() as download:
+            self.click("Download the patch")
+        self.system.output_of(["git", "apply", "--check", download.value.path()], cwd=self.system.project)
         self.click("Apply")
         self.confirm("Apply")
         cart = self.system.project / "cart.js"
@@ -133,6 +136,7 @@ class AgentTest(ConsoleTest):
         self.check_accessibility()
         page.get_by_label("First fork").select_option(nested)
         expect(page.get_by_role("region", name=nested[:8])).to_contain_text("No changes")
+        expect(page.get_by_label("First fork")).to_be_focused()
 
         self.system.api("root", f"DELETE /api/agents/{original}")
         family = self.system.api("root", f"GET /api/agents/{nested}/forks")

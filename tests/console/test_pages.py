@@ -5,6 +5,7 @@ import re
 from urllib.parse import quote
 
 from browser import MARKUP, PHONE, ConsoleTest
+from harness import wait_until
 from playwright.sync_api import expect
 
 
@@ -85,9 +86,8 @@ class PageTest(ConsoleTest):
 
         held = []
         page.route("**/api/keys", lambda route: held.append(route))
-        with page.expect_request("**/api/keys"):
-            self.go("keys")
-        expect(page.locator(".skeleton")).to_be_visible()
+        self.go("keys")
+        wait_until("the loading state", lambda: page.locator(".skeleton").is_visible() and held)
         held[0].continue_()
         self.sees_as_text("td")
         expect(page.locator(".skeleton")).to_be_hidden()

@@ -34,8 +34,9 @@ def oauth_settings(scenario: str, context: dict[str, Any]) -> dict[str, str]:
 
 def act_as_client(program: str, url: str, directory: Path) -> None:
     """Calls the scenario's tools from code. As the operator, runs the login command that an error asks for."""
+    scenario = os.environ["MCP_CONFORMANCE_SCENARIO"]
     context = json.loads(os.environ.get("MCP_CONFORMANCE_CONTEXT", "{}"))
-    node = Node(program, directory, {"s": {"url": url, "oauth": oauth_settings(os.environ["MCP_CONFORMANCE_SCENARIO"], context)}})
+    node = Node(program, directory, {"s": {"url": url, "oauth": oauth_settings(scenario, context)}})
     script = """{
         const calls = input.calls ?? Object.keys(tools.s).map(name => ({name, arguments: input.arguments[name] ?? {}}));
         const errors = [];
@@ -53,7 +54,9 @@ def act_as_client(program: str, url: str, directory: Path) -> None:
                 break
     finally:
         node.kill()
-    sys.exit(error or None)
+    # This scenario's server has no `tools/call`. The call only makes the node compile the schema.
+    is_expected = scenario == "json-schema-ref-no-deref" and "-32601" in error
+    sys.exit(None if is_expected or not error else error)
 
 
 def run_suite(program: str, fixtures: Path, selected: list[str], directory: Path) -> None:
@@ -62,6 +65,8 @@ def run_suite(program: str, fixtures: Path, selected: list[str], directory: Path
     listing = subprocess.run([*suite, "list", "--client"], check=True, capture_output=True, text=True).stdout
     scenarios = re.findall(r"- (\S+) \[(.*)\]", listing)
     runs = [(name, version) for name, versions in scenarios for version in versions.split(",") if name in (selected or [name])]
+    # The suite passes a client without skills in these scenarios, but checks nothing.
+    runs = [(name, version) for name, version in runs if not name.startswith("sep-2640")]
     assert runs, listing
     reasons = tomllib.loads((HERE / "expected-failures.toml").read_text())
     passed = unexpected = 0
@@ -70,7 +75,7 @@ def run_suite(program: str, fixtures: Path, selected: list[str], directory: Path
         command += ["--command", f"{sys.executable} {HERE / 'conformance.py'} --client {program}"]
         command += [] if version == "extension" else ["--spec-version", version]
         result = subprocess.run(command, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        has_passed = result.returncode == 0 and "OVERALL: PASSED" in result.stdout
+        has_passed = result.returncode == 0 and "OVERALL: PASSED" in result.stdout and "Passed: 0/" not in result.stdout
         passed += has_passed
         print("pass" if has_passed else "FAIL", name, version, reasons.get(name, ""), flush=True)
         if has_passed == (name in reasons):

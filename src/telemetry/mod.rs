@@ -44,8 +44,9 @@ pub fn start(
         .map(without_raft_retries)
         .and_then(|configured| EnvFilter::try_new(with_current_targets(&configured)).ok())
         .unwrap_or_else(|| {
+            // rmcp's worker logs each refused handshake, even if the next transport succeeds.
             EnvFilter::new(format!(
-                "{level},rmcp=error,openraft=error,h2=error,aws_config=error,opentelemetry=error"
+                "{level},rmcp=error,rmcp::transport::worker=off,openraft=error,h2=error,aws_config=error,opentelemetry=error"
             ))
         });
     // This module logs authorization codes and ID tokens.

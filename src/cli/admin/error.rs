@@ -121,6 +121,9 @@ pub fn retry_decision(status: &Status) -> RetryDecision {
         Code::Unavailable | Code::DeadlineExceeded | Code::Unknown | Code::Cancelled => {
             RetryDecision::Again
         }
+        Code::Unimplemented if message.is_empty() => RetryDecision::Final(AdminError::Refused {
+            message: "the node runs an older version without this command: upgrade it".to_owned(),
+        }),
         Code::Aborted => RetryDecision::Final(AdminError::NotYet { message }),
         Code::Unauthenticated | Code::PermissionDenied => {
             RetryDecision::Final(AdminError::Unauthenticated { message })

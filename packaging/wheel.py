@@ -25,7 +25,7 @@ Description-Content-Type: text/markdown
 WHEEL = """\
 Wheel-Version: 1.0
 Generator: mcp-v8
-Root-Is-Purelib: false
+Root-Is-Purelib: {pure}
 Tag: {tag}
 """
 
@@ -33,12 +33,16 @@ Tag: {tag}
 def main(directory: str, program: str, version: str, glibc: str, architecture: str, level: str, *licences: str) -> None:
     tag = f"py3-none-manylinux_{glibc.replace('.', '_')}_{architecture}"
     name = f"mcp_v8-{version}"
-    about = f"{name}.dist-info"
     description = (Path(__file__).parent / "README.md").read_text()
     files = {f"{name}.data/scripts/mcp-v8": Path(program).read_bytes()}
-    files |= {f"{about}/licenses/{Path(file).name}": Path(file).read_bytes() for file in licences}
-    files[f"{about}/METADATA"] = METADATA.format(version=version, description=description).encode()
-    files[f"{about}/WHEEL"] = WHEEL.format(tag=tag).encode()
+    write_wheel(directory, name, tag, METADATA.format(version=version, description=description), files, int(level), *licences)
+
+
+def write_wheel(directory: str, name: str, tag: str, metadata: str, files: dict[str, bytes], level: int, *licences: str) -> None:
+    about = f"{name}.dist-info"
+    files = files | {f"{about}/licenses/{Path(file).name}": Path(file).read_bytes() for file in licences}
+    files[f"{about}/METADATA"] = metadata.encode()
+    files[f"{about}/WHEEL"] = WHEEL.format(tag=tag, pure=str(tag.endswith("-any")).lower()).encode()
     record = ""
     for path, content in files.items():
         digest = base64.urlsafe_b64encode(hashlib.sha256(content).digest()).rstrip(b"=").decode()
@@ -51,7 +55,7 @@ def main(directory: str, program: str, version: str, glibc: str, architecture: s
         for path, content in files.items():
             entry = zipfile.ZipInfo(path, made)
             entry.external_attr = (0o100755 if "/scripts/" in path else 0o100644) << 16
-            archive.writestr(entry, content, zipfile.ZIP_DEFLATED, int(level))
+            archive.writestr(entry, content, zipfile.ZIP_DEFLATED, level)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,183 @@
+"""The client, and the functions that create one."""
+
+import os
+from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import Any, Self, Unpack
+
+import httpx
+
+from ._agents import Agent
+from ._modes import Async, Mode, Sync, listing, operation
+from ._node import LocalNode, StrPath
+from ._runner import Runner
+from ._sessions import Session
+from ._tasks import Task
+from ._tools import Tools, index
+from ._transport import Transport, segment, with_key
+from .errors import ConflictError
+from .models import AgentInfo, Approval, SessionInfo, TaskInfo, Template
+from .options import SessionOptions, TemplateOptions
+
+RETRY_SECS = 15
+# With a limit, the streams of runs could hold every connection while their results wait for one.
+CONNECTIONS = httpx.Limits(max_connections=None, max_keepalive_connections=20)
+
+
+class Client(Runner[Mode]):
+    """A connection to a node or a cluster. Its own `run` and `bash` retain no state."""
+
+    def __init__(self, transport: Transport[Mode], node: LocalNode | None = None) -> None:
+        super().__init__(transport, {}, {})
+        self._node = node
+
+    @operation
+    async def session(self, name: str | None = None, *, tools: Tools = (), **options: Unpack[SessionOptions]) -> Session[Mode]:
+        """Opens a session, or creates it with `options`. Without a name, the server generates one."""
+        by_name = index(tools)
+        try:
+            info = await self._transport.post("/api/sessions", with_key({"name": name, **options}))
+        except ConflictError as error:
+            if name is None or error.code != "session_exists":
+                raise
+            info = await self._transport.get(f"/api/sessions/{segment(name)}")
+            _check_allowlists(info, options)
+        return Session(self._transport, info, by_name)
+
+    @operation
+    async def get_session(self, name: str, *, session_id: str | None = None, tools: Tools = ()) -> Session[Mode]:
+        """Opens an existing session, or raises `NotFoundError`."""
+        return Session(self._transport, await self._transport.get(f"/api/sessions/{segment(name)}", session_id=session_id), index(tools))
+
+    def task(self, task_id: str, *, tools: Tools = ()) -> Task[Mode]:
+        """Returns a handle to an existing task. Pass its `tools` again to answer its calls."""
+        return Task(self._transport, task_id, index(tools))
+
+    def agent(self, agent_id: str) -> Agent[Mode]:
+        """Returns a handle to an existing agent."""
+        return Agent(self._transport, agent_id)
+
+    @listing
+    async def sessions(self, *, prefix: str | None = None, labels: Mapping[str, str] | None = None) -> AsyncIterator[SessionInfo]:
+        async for item in self._transport.pages("/api/sessions", "sessions", prefix=prefix, labels=_selector(labels)):
+            yield SessionInfo(**item)
+
+    @listing
+    async def tasks(
+        self, *, status: str | None = None, session: str | None = None, labels: Mapping[str, str] | None = None
+    ) -> AsyncIterator[TaskInfo]:
+        async for item in self._transport.pages("/api/tasks", "tasks", status=status, session=session, labels=_selector(labels)):
+            yield TaskInfo(**item)
+
+    @listing
+    async def agents(self, *, status: str | None = None) -> AsyncIterator[AgentInfo]:
+        async for item in self._transport.pages("/api/agents", "agents", status=status):
+            yield AgentInfo(**item)
+
+    @listing
+    async def templates(self) -> AsyncIterator[Template]:
+        async for item in self._transport.pages("/api/templates", "templates"):
+            yield Template(**item)
+
+    @listing
+    async def approvals(self) -> AsyncIterator[Approval]:
+        async for item in self._transport.pages("/api/approvals", "approvals"):
+            yield Approval(**item)
+
+    @operation
+    async def put_template(self, name: str, code: str | None = None, **options: Unpack[TemplateOptions]) -> Template:
+        """Creates or replaces a template, from setup code or from a `heap`."""
+        response = await self._transport.request("PUT", f"/api/templates/{segment(name)}", {"code": code, **options}, repeatable=False)
+        return Template(**response.json())
+
+    @operation
+    async def delete_template(self, name: str) -> None:
+        await self._transport.delete(f"/api/templates/{segment(name)}")
+
+    @operation
+    async def decide(self, approval: Approval, *, approve: bool, reason: str | None = None, outcome: Any = None) -> None:
+        """Approves or denies a call."""
+        # The author of a task cannot approve its calls, and a local node has no other users.
+        headers = _authorization(self._node.token("approver") if self._node else None)
+        path = f"/api/tasks/{segment(approval.task_id)}/approvals/{segment(approval.approval_id)}"
+        await self._transport.post(path, {"approve": approve, "reason": reason, "outcome": outcome}, headers=headers)
+
+    @operation
+    async def close(self) -> None:
+        """Closes the connections, and stops the node if `local()` started it."""
+
+        async def release() -> None:
+            await self._mode.close()
+            if self._node:
+                await self._mode.call(self._node.stop)
+
+        await self._mode.shield(release)
+
+    def __enter__(self) -> Self:
+        if not isinstance(self._mode, Sync):
+            raise TypeError("this client is asynchronous; use `async with`")
+        return self
+
+    def __exit__(self: "Client[Sync]", *exception: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        if not isinstance(self._mode, Async):
+            raise TypeError("this client blocks; use connect_async() or local_async()")
+        return self
+
+    async def __aexit__(self: "Client[Async]", *exception: object) -> None:
+        await self.close()
+
+
+def connect(urls: str | Sequence[str], *, key: str | None = None, retry_secs: float = RETRY_SECS, **http: Any) -> Client[Sync]:
+    """Returns a client for one or more nodes of a cluster. `key` defaults to MCP_V8_TOKEN, and `http` goes to httpx."""
+    return _connect(Sync, urls, key, retry_secs, http)
+
+
+def connect_async(urls: str | Sequence[str], *, key: str | None = None, retry_secs: float = RETRY_SECS, **http: Any) -> Client[Async]:
+    """Like `connect`, for asynchronous code."""
+    return _connect(Async, urls, key, retry_secs, http)
+
+
+def local(
+    directory: StrPath | None = None, *, binary: StrPath | None = None, env: Mapping[str, str] | None = None, **settings: object
+) -> Client[Sync]:
+    """Starts a private node, whose data is temporary without a `directory`. `settings` are flags, as in `allow_commands=True`."""
+    return _local(Sync, LocalNode(directory, binary, env or {}, settings))
+
+
+def local_async(
+    directory: StrPath | None = None, *, binary: StrPath | None = None, env: Mapping[str, str] | None = None, **settings: object
+) -> Client[Async]:
+    """Like `local`, for asynchronous code. It blocks while the node starts."""
+    return _local(Async, LocalNode(directory, binary, env or {}, settings))
+
+
+def _connect(mode: type[Mode], urls: str | Sequence[str], key: str | None, retry_secs: float, http: dict[str, Any]) -> Client[Mode]:
+    nodes = [url.rstrip("/") for url in ([urls] if isinstance(urls, str) else urls)]
+    if not nodes or not all(url.startswith(("http://", "https://")) for url in nodes):
+        raise ValueError(f"expected one or more URLs that start with http:// or https://, but got {urls!r}")
+    headers = {**_authorization(os.environ.get("MCP_V8_TOKEN") if key is None else key), **http.get("headers", {})}
+    return Client(Transport(mode(**{"limits": CONNECTIONS, **http, "headers": headers}), nodes, retry_secs))
+
+
+def _local(mode: type[Mode], node: LocalNode) -> Client[Mode]:
+    # Without trust_env=False, HTTP_PROXY would receive the token.
+    io = mode(limits=CONNECTIONS, headers=_authorization(node.token("admin")), trust_env=False)
+    return Client(Transport(io, [node.url], RETRY_SECS, node.check_running), node)
+
+
+def _authorization(key: str | None) -> dict[str, str]:
+    return {"Authorization": f"Bearer {key.strip()}"} if key else {}
+
+
+def _selector(labels: Mapping[str, str] | None) -> str | None:
+    return ",".join(f"{name}={value}" for name, value in labels.items()) if labels else None
+
+
+def _check_allowlists(info: Mapping[str, Any], options: Mapping[str, Any]) -> None:
+    """Refuses an existing session that could reach more than the caller has allowed."""
+    for field in "allow_net", "allow_tools":
+        if field in options and not any(set(stored) <= set(options[field]) for stored in info.get(field, [])):
+            detail = f"session {info['name']!r} exists without this {field}; fork it to add the restriction"
+            raise ConflictError({"code": "session_exists", "status": 409, "detail": detail})

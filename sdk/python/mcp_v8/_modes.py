@@ -1,0 +1,188 @@
+"""Provides the blocking and the asynchronous API from one implementation.
+
+The library consists of coroutines that do all their I/O through a mode. The methods of `Sync` block instead of
+suspending, so such a coroutine finishes in one step, without an event loop. `operation` and `listing` take that step,
+and give each public method the type that matches its mode.
+"""
+
+import contextlib
+import functools
+import inspect
+import threading
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, overload
+
+import anyio
+import httpx
+from typing_extensions import TypeVar
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Job = Callable[[], Coroutine[Any, Any, object]]
+Spawn = Callable[[Job], Awaitable[object]]
+
+
+def finish(awaitable: Awaitable[T]) -> T:
+    """Returns the value of an awaitable that never suspends."""
+    try:
+        next(awaitable.__await__())
+    except StopIteration as stop:
+        value: T = stop.value
+        return value
+    raise RuntimeError("a blocking operation tried to suspend")
+
+
+class Sync:
+    """Blocking I/O. Jobs and tools run one at a time, on the calling thread."""
+
+    def __init__(self, **options: Any) -> None:
+        self.http = httpx.Client(**options)
+
+    @contextlib.asynccontextmanager
+    async def send(self, method: str, url: str, **options: Any) -> AsyncIterator[httpx.Response]:
+        with self.http.stream(method, url, **options) as response:
+            yield response
+
+    async def read(self, response: httpx.Response) -> bytes:
+        return response.read()
+
+    async def chunks(self, response: httpx.Response) -> AsyncIterator[bytes]:
+        for chunk in response.iter_bytes():
+            yield chunk
+
+    async def sleep(self, secs: float) -> None:
+        time.sleep(secs)
+
+    async def call(self, function: Callable[[], Any]) -> Any:
+        value = function()
+        return anyio.run(lambda: value) if inspect.iscoroutine(value) else value
+
+    async def shield(self, job: Job) -> None:
+        await job()
+
+    @contextlib.asynccontextmanager
+    async def jobs(self, *, cancel_at_exit: bool) -> AsyncIterator[Spawn]:
+        yield lambda job: job()
+
+    @contextlib.asynccontextmanager
+    async def repeating(self, job: Job, interval_secs: float) -> AsyncIterator[None]:
+        stopped = threading.Event()
+
+        def repeat() -> None:
+            while not stopped.wait(interval_secs):
+                finish(job())
+
+        threading.Thread(target=repeat, daemon=True).start()
+        try:
+            yield
+        finally:
+            stopped.set()
+
+    async def close(self) -> None:
+        self.http.close()
+
+
+class Async:
+    """Asynchronous I/O. Jobs run concurrently, and blocking tools run in worker threads."""
+
+    def __init__(self, **options: Any) -> None:
+        self.http = httpx.AsyncClient(**options)
+
+    def send(self, method: str, url: str, **options: Any) -> contextlib.AbstractAsyncContextManager[httpx.Response]:
+        return self.http.stream(method, url, **options)
+
+    async def read(self, response: httpx.Response) -> bytes:
+        return await response.aread()
+
+    def chunks(self, response: httpx.Response) -> AsyncIterator[bytes]:
+        return response.aiter_bytes()
+
+    async def sleep(self, secs: float) -> None:
+        await anyio.sleep(secs)
+
+    async def call(self, function: Callable[[], Any]) -> Any:
+        value = function() if inspect.iscoroutinefunction(function) else await anyio.to_thread.run_sync(function)
+        return await value if inspect.isawaitable(value) else value
+
+    async def shield(self, job: Job) -> None:
+        with anyio.CancelScope(shield=True):
+            await job()
+
+    @contextlib.asynccontextmanager
+    async def jobs(self, *, cancel_at_exit: bool) -> AsyncIterator[Spawn]:
+        async def spawn(job: Job) -> None:
+            group.start_soon(job)
+
+        try:
+            async with anyio.create_task_group() as group:
+                yield spawn
+                if cancel_at_exit:
+                    group.cancel_scope.cancel()
+        except BaseExceptionGroup as failures:
+            # Callers catch the same exceptions in both modes.
+            first = failures.exceptions[0]
+            raise first from first.__cause__
+
+    @contextlib.asynccontextmanager
+    async def repeating(self, job: Job, interval_secs: float) -> AsyncIterator[None]:
+        async def repeat() -> None:
+            while True:
+                await anyio.sleep(interval_secs)
+                await job()
+
+        async with self.jobs(cancel_at_exit=True) as spawn:
+            await spawn(repeat)
+            yield
+
+    async def close(self) -> None:
+        await self.http.aclose()
+
+
+Mode = TypeVar("Mode", bound=Sync | Async, default=Sync, covariant=True)
+
+
+class HasMode(Protocol[Mode]):
+    @property
+    def _mode(self) -> Mode: ...
+
+
+class operation(Generic[P, T]):
+    """Marks a coroutine method that blocks in the `Sync` mode."""
+
+    def __init__(self, method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> None:
+        self.method = method
+
+    @overload
+    def __get__(self, handle: HasMode[Sync], owner: type) -> Callable[P, T]: ...
+    @overload
+    def __get__(self, handle: HasMode[Async], owner: type) -> Callable[P, Coroutine[Any, Any, T]]: ...
+    def __get__(self, handle: Any, owner: type) -> Any:
+        return _bind(self.method, handle, owner, finish)
+
+
+class listing(Generic[P, T]):
+    """Marks an asynchronous generator method that is a plain generator in the `Sync` mode."""
+
+    def __init__(self, method: Callable[Concatenate[Any, P], AsyncIterator[T]]) -> None:
+        self.method = method
+
+    @overload
+    def __get__(self, handle: HasMode[Sync], owner: type) -> Callable[P, Iterator[T]]: ...
+    @overload
+    def __get__(self, handle: HasMode[Async], owner: type) -> Callable[P, AsyncIterator[T]]: ...
+    def __get__(self, handle: Any, owner: type) -> Any:
+        return _bind(self.method, handle, owner, _iterate)
+
+
+def _bind(method: Any, handle: Any, owner: type, block: Callable[[Any], Any]) -> Any:
+    bound = method.__get__(handle, owner)
+    if handle is None or isinstance(handle._mode, Async):
+        return bound
+    return functools.wraps(bound)(lambda *args, **kwargs: block(bound(*args, **kwargs)))
+
+
+def _iterate(items: AsyncGenerator[T]) -> Iterator[T]:
+    with contextlib.suppress(StopAsyncIteration):
+        while True:
+            yield finish(anext(items))

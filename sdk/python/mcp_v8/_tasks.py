@@ -1,0 +1,108 @@
+"""Tasks: code that outlives both the client and the node."""
+
+import contextlib
+import functools
+import math
+import uuid
+from collections.abc import Mapping
+from typing import Any
+
+from ._modes import Mode, Spawn, operation
+from ._tools import Tool, answer
+from ._transport import POLL_SECS, POLL_TIMEOUT, Deadline, Handle, Transport, encode, key_header, segment
+from .errors import Error, RunError
+from .models import Run, TaskInfo
+
+LEASE_SECS = 30
+# A long poll does not return early for every open question.
+INPUT_POLL_SECS = 1
+OUTPUT_PAGE_BYTES = 1 << 20
+
+
+class Task(Handle[Mode]):
+    """A handle to a task. Its calls to `tools` are answered during `wait` and `result`."""
+
+    def __init__(self, transport: Transport[Mode], task_id: str, tools: Mapping[str, Tool]) -> None:
+        super().__init__(transport)
+        self.id = task_id
+        self._tools = tools
+        self._path = f"/api/tasks/{segment(task_id)}"
+
+    def __repr__(self) -> str:
+        return f"Task({self.id!r})"
+
+    @operation
+    async def info(self) -> TaskInfo:
+        return TaskInfo(**await self._transport.get(self._path))
+
+    @operation
+    async def wait(self, timeout_secs: float | None = None, *, lease_secs: float = LEASE_SECS) -> TaskInfo:
+        """Waits until the task ends, asks a question or needs an approval."""
+        return await self._serve(Deadline(timeout_secs), lease_secs, until_input=True)
+
+    @operation
+    async def result(self, timeout_secs: float | None = None, *, lease_secs: float = LEASE_SECS) -> Any:
+        """Waits until the task ends, and returns its value. Raises `RunError` unless it succeeded."""
+        info = await self._serve(Deadline(timeout_secs), lease_secs, until_input=False)
+        if info.report and info.status == "succeeded":
+            return info.report.result
+        raise RunError(info.report if info.report and not info.report.ok else Run(status=info.status, output=""))
+
+    @operation
+    async def output(self) -> str:
+        """Returns the console output so far."""
+        parts = []
+        offset = 0
+        while True:
+            page = await self._transport.get(f"{self._path}/log", byte_offset=offset, byte_limit=OUTPUT_PAGE_BYTES)
+            parts.append(page["data"])
+            offset = page["next_byte_offset"]
+            if not page["has_more"]:
+                return "".join(parts)
+
+    @operation
+    async def signal(self, name: str, value: Any = None, *, question: str | None = None) -> None:
+        """Resolves `await signal(name)` in the code. With the id of a `question`, answers only that one."""
+        headers = {"Content-Type": "application/json", **key_header()}
+        await self._transport.post(f"{self._path}/signals/{segment(name)}", encode(value), query={"question": question}, headers=headers)
+
+    @operation
+    async def cancel(self, *, force: bool = False) -> None:
+        """Stops the task. With `force`, its `finally` blocks do not run."""
+        await self._transport.post(f"{self._path}/cancel", query={"force": force})
+
+    @operation
+    async def delete(self) -> None:
+        await self._transport.delete(self._path)
+
+    async def _serve(self, deadline: Deadline, lease_secs: float, *, until_input: bool) -> TaskInfo:
+        poll_secs = 0.0
+        async with self._mode.jobs(cancel_at_exit=False) as spawn:
+            while True:
+                if not (self._tools and await self._claim(spawn, poll_secs, lease_secs)):
+                    info = TaskInfo(**await self._transport.get(self._path, wait=0 if self._tools else math.ceil(poll_secs)))
+                    if info.finished or (until_input and info.needs_input):
+                        return info
+                # Leaving the block normally lets the claimed calls finish.
+                if deadline.has_passed():
+                    break
+                poll_secs = deadline.remaining_secs(INPUT_POLL_SECS if until_input else POLL_SECS)
+        raise TimeoutError(f"{self} is still running")
+
+    async def _claim(self, spawn: Spawn, poll_secs: float, lease_secs: float) -> bool:
+        """Claims and starts at most one call, so that a crash leaves no unstarted call in doubt."""
+        lease = {"claim": uuid.uuid4().hex, "lease_ms": round(lease_secs * 1000)}
+        request = {**lease, "limit": 1, "wait_ms": round(poll_secs * 1000), "tools": list(self._tools)}
+        claimed = await self._transport.post(f"{self._path}/calls/claim", request, timeout=POLL_TIMEOUT)
+        for call in claimed["calls"]:
+            await spawn(functools.partial(self._answer, call, lease))
+        return bool(claimed["calls"])
+
+    async def _answer(self, call: Mapping[str, Any], lease: Mapping[str, Any]) -> None:
+        async def renew() -> None:
+            # The server accepts a late result until someone decides the call's outcome.
+            with contextlib.suppress(Error):
+                await self._transport.post(f"{self._path}/calls/renew", lease, timeout=POLL_TIMEOUT)
+
+        async with self._mode.repeating(renew, lease["lease_ms"] / 1000 / 3):
+            await answer(self._transport, self._tools, self._path, call, claim=lease["claim"])

@@ -1,0 +1,126 @@
+"""The Python library with lost responses, killed nodes and killed clients."""
+
+import contextlib
+import socket
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import httpx
+import mcp_v8
+import pytest
+from support import PROGRAM, WAIT_SECS, process, serving, wait_until
+
+DYING_CLIENT = """
+import sys, mcp_v8
+def pay(n: int):
+    if n == 2:
+        print(task.id, flush=True)
+        sys.stdin.read()
+    return n
+code = "[await tools.pay({n: 1}), await tools.pay({n: 2}), await tools.pay({n: 3})]"
+task = mcp_v8.connect(sys.argv[1], key=sys.argv[2]).start_task(code, tools=[pay])
+task.result(lease_secs=2)
+"""
+
+
+def test_unreachable_node_is_skipped(node, dead_url):
+    with mcp_v8.connect([dead_url, node.url], key=node.key) as js:
+        assert js.run("1").result == 1
+    with mcp_v8.connect(dead_url, retry_secs=0) as js, pytest.raises(mcp_v8.UnavailableError, match=dead_url):
+        js.run("1")
+
+
+def test_write_with_a_lost_response_happens_once(js, proxy):
+    def lossy(operation, *arguments, **options):
+        proxy.cuts.append(b"")
+        return operation(*arguments, **options)
+
+    labels = {"test": "lost"}
+    session = lossy(js.session, labels=labels)
+    assert lossy(session.run, "var n = (n ?? 0) + 1; n", safe=True).result == 1
+    lossy(session.files.write, "a", "a")
+    lossy(session.files.remove, "a")
+    assert session.info().commits == 3
+    lossy(js.start_task, "1", labels=labels)
+    assert len(list(js.tasks(labels=labels))) == 1
+    for operation, argument in (session.run, "1"), (session.reset, 0):
+        with pytest.raises(mcp_v8.OutcomeUnknownError):
+            lossy(operation, argument)
+    lossy(session.delete)
+    assert list(js.sessions(labels=labels)) == []
+
+
+def test_broken_stream_does_not_repeat_a_call(js, proxy):
+    calls = []
+    session = js.session(tools=[mcp_v8.Tool(lambda: calls.append(1), name="pay")])
+    proxy.cuts.append(b"event: call")
+    assert session.run("await tools.pay().catch(() => {}); 'ended'").result == "ended"
+    assert calls == [1]
+
+
+def test_claim_is_renewed_while_a_function_runs(node, proxy):
+    renewed = threading.Event()
+
+    def observe(response):
+        if response.url.path.endswith("/renew") and response.is_success:
+            renewed.set()
+
+    with mcp_v8.connect(proxy.url, key=node.key, event_hooks={"response": [observe]}) as js:
+        task = js.start_task("await tools.slow()", tools=[mcp_v8.Tool(lambda: renewed.wait(WAIT_SECS), name="slow")])
+        assert task.result(WAIT_SECS, lease_secs=1) is True
+
+
+def test_new_client_continues_the_task_of_a_killed_one(js, node):
+    paid = []
+
+    def pay(n: int):
+        paid.append(n)
+        return n
+
+    with process(sys.executable, "-c", DYING_CLIENT, node.url, node.key) as (_, task_id):
+        task = js.task(task_id, tools=[pay])
+    [question] = task.wait(WAIT_SECS).waiting.signals
+    task.signal("outcome", {"status": 200, "body": "checked"}, question=question.id)
+    assert (task.result(WAIT_SECS), paid) == ([1, "checked", 3], [3])
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    """Three nodes, as their process and URL by name."""
+    with contextlib.ExitStack() as stack:
+        ports = {f"n{n}": stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for n in range(3)}
+    peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
+    with contextlib.ExitStack() as stack:
+        nodes = {}
+        for name, port in ports.items():
+            flags = [f"--node-id={name}", f"--cluster-addr=127.0.0.1:{port}", f"--peers={peers}", f"--directory-path={tmp_path / name}"]
+            nodes[name] = stack.enter_context(process(PROGRAM, "--http-port=0", "--verify-states=false", "--allow-net=127.0.0.1", *flags))
+        with httpx.Client() as http:
+            wait_until(lambda: all(http.get(f"{url}/readyz", timeout=WAIT_SECS).is_success for _, url in nodes.values()))
+        yield nodes
+
+
+@pytest.mark.parametrize(("call", "safe"), [("tools.kill()", True), ("fetch(input, {method: 'POST'})", False)])
+def test_killed_node_does_not_repeat_a_side_effect(cluster, call, safe):
+    kills = []
+
+    def kill():
+        kills.append(session.info().node)
+        owner, _ = cluster[kills[0]]
+        owner.kill()
+        owner.wait()
+
+    class Receiver(BaseHTTPRequestHandler):
+        def do_POST(self):
+            kill()
+
+    with (
+        serving(HTTPServer(("127.0.0.1", 0), Receiver)) as receiver,
+        mcp_v8.connect([url for _, url in cluster.values()], retry_secs=WAIT_SECS) as js,
+    ):
+        session = js.session(tools=[kill])
+        session.run("let n = 1", safe=True)
+        with pytest.raises(mcp_v8.OutcomeUnknownError):
+            session.run(f"n = 100; await {call}", input=f"http://127.0.0.1:{receiver.server_port}", safe=safe)
+        assert (session.run("++n", safe=True).result, len(kills)) == (2, 1)

@@ -1,0 +1,52 @@
+// Conversions between the library's values and those of the HTTP API.
+
+import type { CommandOptions, Contents, Run } from "./types.ts";
+
+type EncodedContents = string | { base64: string };
+
+/** Encodes a name as one segment of a URL path. */
+export function segment(name: string): string {
+  if (["", ".", ".."].includes(name)) throw new TypeError(`"${name}" is not a valid name`);
+  return encodeURIComponent(name);
+}
+
+/** Adds an idempotency key to a request body, unless the caller chose one. */
+export function withKey(fields: Record<string, unknown>): Record<string, unknown> {
+  return { ...fields, idempotency_key: fields.idempotency_key ?? crypto.randomUUID() };
+}
+
+export function keyHeader(): Record<string, string> {
+  return { "Idempotency-Key": crypto.randomUUID() };
+}
+
+/** Like `JSON.stringify`, but rejects the values that it would silently replace with `null` or `{}`. */
+export function stringify(value: unknown): string {
+  return JSON.stringify(value, (_key, item) => {
+    const isLost = item instanceof Map || item instanceof Set || item instanceof Promise || item instanceof ArrayBuffer;
+    if (isLost || (typeof item === "number" && !Number.isFinite(item))) throw new TypeError(`${item} has no JSON form`);
+    return item;
+  });
+}
+
+export function encodeOptions({ stdin, files, ...fields }: CommandOptions): Record<string, unknown> {
+  return { ...fields, stdin: stdin && encode(stdin), files: files && mapValues(files, encode) };
+}
+
+export function decodeRun(run: Run): Run {
+  run.stdout &&= decode(run.stdout);
+  run.stderr &&= decode(run.stderr);
+  run.files &&= mapValues(run.files, decode);
+  return run;
+}
+
+function encode(data: Contents): EncodedContents {
+  return typeof data === "string" ? data : { base64: btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join("")) };
+}
+
+function decode(data: Contents | EncodedContents): Contents {
+  return typeof data === "object" && "base64" in data ? Uint8Array.from(atob(data.base64), (char) => char.charCodeAt(0)) : data;
+}
+
+function mapValues<From, To>(record: Record<string, From>, convert: (value: From) => To): Record<string, To> {
+  return Object.fromEntries(Object.entries(record).map(([key, value]) => [key, convert(value)]));
+}

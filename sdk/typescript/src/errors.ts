@@ -1,0 +1,63 @@
+import type { Problem, Run } from "./types.ts";
+
+/** The code ran and did not complete. */
+export class RunError extends Error {
+  override name = "RunError";
+  readonly run: Run;
+
+  constructor(run: Run) {
+    super(run.error ? `${run.error.name}: ${run.error.message}` : run.status);
+    this.run = run;
+  }
+}
+
+/** A request failed. `code` is a stable error code, and `problem` is the server's whole response. */
+export class ApiError extends Error {
+  readonly code: string;
+  readonly problem: Problem;
+
+  constructor(problem: Problem, options?: ErrorOptions) {
+    super(`${problem.code}: ${problem.detail}${problem.hint ? ` (${problem.hint})` : ""}`, options);
+    this.name = new.target.name;
+    this.code = problem.code;
+    this.problem = problem;
+  }
+}
+
+/** The request is malformed or too large. */
+export class InvalidRequestError extends ApiError {}
+/** The key is missing or invalid, or its role does not allow the operation. */
+export class AccessError extends ApiError {}
+/** The session, file, task, agent or template does not exist. */
+export class NotFoundError extends ApiError {}
+/** The resource's state does not allow the operation. */
+export class ConflictError extends ApiError {}
+/** No node could accept the request, so it had no effect. */
+export class UnavailableError extends ApiError {}
+/** The response was lost, so the request may have taken effect. */
+export class OutcomeUnknownError extends ApiError {}
+
+const BY_STATUS: Record<number, typeof ApiError | undefined> = {
+  400: InvalidRequestError,
+  401: AccessError,
+  403: AccessError,
+  404: NotFoundError,
+  409: ConflictError,
+  413: InvalidRequestError,
+  422: InvalidRequestError,
+  429: UnavailableError,
+  503: UnavailableError,
+  504: OutcomeUnknownError,
+};
+
+export function fromProblem(problem: Problem): ApiError {
+  return new (BY_STATUS[problem.status ?? 0] ?? ApiError)(problem);
+}
+
+export function outcomeUnknown(detail: string, cause?: unknown): OutcomeUnknownError {
+  return new OutcomeUnknownError({ code: "outcome_unknown", detail }, { cause });
+}
+
+export function isTransient(error: unknown): error is ApiError {
+  return error instanceof UnavailableError || error instanceof OutcomeUnknownError;
+}

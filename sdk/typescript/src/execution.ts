@@ -1,0 +1,94 @@
+import { decodeRun, withKey } from "./encoding.ts";
+import { fromProblem, isTransient, outcomeUnknown, RunError } from "./errors.ts";
+import { answer, type Call, declarations, type Tools } from "./tools.ts";
+import { buffer, events, POLL_SECS, POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
+import type { Problem, Run } from "./types.ts";
+
+const CANCEL_TIMEOUT_MS = 2000;
+
+export interface RunControls {
+  /** Receives each line of output while the code runs. */
+  on_output?: (text: string) => void;
+  /** Throw `RunError` unless the run completes. The default is true for `run`, and false for `bash`. */
+  check?: boolean;
+  /** The code may run again after a node fails, and so repeat its side effects outside the session. */
+  safe?: boolean;
+  /** Cancels the run. */
+  signal?: AbortSignal;
+}
+
+type RunEvent =
+  | { name: "start"; data: { execution_id: string } }
+  | { name: "line"; data: { text: string } }
+  | { name: "call"; data: Call }
+  | { name: "end"; data: Run }
+  | { name: "error"; data: Problem };
+
+/** Follows one run: forwards its output, answers its calls, and recovers from a lost connection. */
+export async function execute(transport: Transport, fields: Record<string, unknown>, tools: Tools, controls: RunControls): Promise<Run> {
+  const json = withKey({ ...fields, tools: declarations(tools) });
+  const undelivered = new AbortController();
+  const signal = controls.signal ? AbortSignal.any([undelivered.signal, controls.signal]) : undelivered.signal;
+  const repeatable = controls.safe ?? false;
+  let path = "";
+  let hasCalled = false;
+
+  async function follow(): Promise<Run> {
+    const headers = { Accept: "text/event-stream" };
+    const reply = await transport.open("POST", "/api/exec", { json, headers, signal, timeoutMs: POLL_TIMEOUT_MS });
+    let outcome: Run | undefined;
+    // Reading past the last event lets the connection be reused.
+    for await (const { name, data } of events<RunEvent>(reply)) {
+      if (name === "start") path = `/api/executions/${data.execution_id}`;
+      if (name === "line") controls.on_output?.(data.text);
+      if (name === "end") outcome = data;
+      if (name === "error") throw fromProblem(data);
+      if (name === "call") {
+        hasCalled = true;
+        answer(transport, tools, path, data).catch((cause) => {
+          undelivered.abort(outcomeUnknown(`${data.tool} ran, but its result was not delivered`, cause));
+        });
+      }
+    }
+    if (!outcome) throw outcomeUnknown("the event stream ended before the run");
+    return outcome;
+  }
+
+  /** Returns nothing if the outcome is unknown and the run must not be sent again. */
+  async function attempt(): Promise<Run | undefined> {
+    try {
+      return await follow();
+    } catch (error) {
+      // An idempotency key does not protect the side effects of a run that was not committed.
+      if (isTransient(error) && (hasCalled || (path && !repeatable))) return undefined;
+      throw error;
+    }
+  }
+
+  async function recover(): Promise<Run> {
+    try {
+      for (;;) {
+        const run = await transport.get<Run>(path, { wait: POLL_SECS }, signal);
+        if (run.status !== "queued" && run.status !== "running") return run;
+      }
+    } catch (cause) {
+      signal.throwIfAborted();
+      throw outcomeUnknown("the run was interrupted, and was not repeated because it may have had effects", cause);
+    }
+  }
+
+  async function cancel(): Promise<void> {
+    if (path) await buffer(await transport.open("POST", `${path}/cancel`, { timeoutMs: CANCEL_TIMEOUT_MS }));
+  }
+
+  let run: Run;
+  try {
+    run = decodeRun((await transport.retry(attempt, { repeatable, signal })) ?? (await recover()));
+  } catch (error) {
+    // A run that has an idempotency key outlives its connection.
+    await cancel().catch(() => {});
+    throw error;
+  }
+  if (controls.check && run.status !== "completed") throw new RunError(run);
+  return run;
+}

@@ -1,0 +1,55 @@
+import { Agent } from "./agents.ts";
+import { encodeOptions, withKey } from "./encoding.ts";
+import { execute, type RunControls } from "./execution.ts";
+import { Task } from "./tasks.ts";
+import { declarations, type Tools } from "./tools.ts";
+import type { Transport } from "./transport.ts";
+import type { AgentInfo, AgentOptions, CommandOptions, Run, RunOptions, TaskInfo, TaskOptions } from "./types.ts";
+
+export interface WithTools {
+  tools?: Tools;
+}
+
+/** The operations that work both with and without a session. */
+export class Runner {
+  readonly tools: Tools;
+  protected readonly transport: Transport;
+  /** The request fields that select a session, if any. */
+  readonly #scope: object;
+
+  constructor(transport: Transport, scope: object = {}, tools: Tools = {}) {
+    this.transport = transport;
+    this.#scope = scope;
+    this.tools = tools;
+  }
+
+  /** Runs JavaScript or TypeScript. */
+  run(code: string, { tools, on_output, check = true, safe, signal, ...options }: RunOptions & RunControls & WithTools = {}): Promise<Run> {
+    const fields = { code, ...encodeOptions(options), ...this.#scope };
+    return execute(this.transport, fields, this.#toolsFor(tools, options), { on_output, check, safe, signal });
+  }
+
+  /** Runs a shell script. */
+  bash(script: string, { check = false, ...options }: CommandOptions & RunControls = {}): Promise<Run> {
+    const command: CommandOptions = { separate_output: true, ...options, language: "bash" };
+    return this.run(script, { ...command, check });
+  }
+
+  /** Stores code that runs even if this client or a node fails. */
+  async startTask(code: string, { tools, ...options }: TaskOptions & WithTools = {}): Promise<Task> {
+    const allTools = this.#toolsFor(tools, options);
+    const fields = { code, tools: declarations(allTools), ...encodeOptions(options), ...this.#scope };
+    const created = await this.transport.post<TaskInfo>("/api/tasks", withKey(fields));
+    return new Task(this.transport, created.task_id, allTools);
+  }
+
+  /** Starts a coding agent. If this is a session, the agent works on a fork of it. */
+  async startAgent(prompt: string, options: AgentOptions = {}): Promise<Agent> {
+    const created = await this.transport.post<AgentInfo>("/api/agents", withKey({ prompt, ...options, ...this.#scope }));
+    return new Agent(this.transport, created.agent_id);
+  }
+
+  #toolsFor(tools: Tools | undefined, { language }: RunOptions): Tools {
+    return { ...(language === "bash" ? {} : this.tools), ...tools };
+  }
+}

@@ -1,0 +1,110 @@
+import { keyHeader, segment, withKey } from "./encoding.ts";
+import { ConflictError } from "./errors.ts";
+import { Runner } from "./runner.ts";
+import type { Tools } from "./tools.ts";
+import type { Query, Transport } from "./transport.ts";
+import type { Commit, Contents, FileInfo, SessionInfo, SessionOptions } from "./types.ts";
+
+const WORKSPACE = "/workspace";
+
+/** A handle to a session. Once the session is deleted, operations throw `NotFoundError`, even if its name is reused. */
+export class Session extends Runner {
+  readonly name: string;
+  readonly id: string;
+  readonly files: Files;
+  readonly #path: string;
+
+  constructor(transport: Transport, { name, session_id }: SessionInfo, tools?: Tools) {
+    super(transport, { session: name, session_id }, tools);
+    this.name = name;
+    this.id = session_id;
+    this.#path = `/api/sessions/${segment(name)}`;
+    this.files = new Files(transport, `${this.#path}/files`, session_id);
+  }
+
+  info(): Promise<SessionInfo> {
+    return this.transport.get(this.#path, { session_id: this.id });
+  }
+
+  /** Copies the session as it is now, or as it was after `commit` runs. The fork has the same tools. */
+  async fork(name?: string, options: SessionOptions & { commit?: number } = {}): Promise<Session> {
+    const fields = withKey({ name, from: this.name, from_session_id: this.id, ...options });
+    return new Session(this.transport, await this.transport.post("/api/sessions", fields), this.tools);
+  }
+
+  /** Lists the session's runs, newest first. */
+  history(): AsyncIterable<Commit> {
+    return this.transport.pages(`${this.#path}/log`, "commits", { session_id: this.id });
+  }
+
+  /** Returns to the state after a number of runs, or to a heap. */
+  async reset(to: number | string): Promise<void> {
+    const target = typeof to === "number" ? { commit: to } : { heap: to };
+    // A repeat would discard the runs that other clients have made meanwhile.
+    await this.transport.post(`${this.#path}/reset`, target, { query: { session_id: this.id }, repeatable: false });
+  }
+
+  delete(): Promise<void> {
+    return this.transport.delete(this.#path, { session_id: this.id });
+  }
+}
+
+/** A session's files. Paths are relative to /workspace, and failures have `problem.errno`. */
+export class Files {
+  readonly #transport: Transport;
+  readonly #route: string;
+  readonly #sessionId: string;
+
+  constructor(transport: Transport, route: string, sessionId: string) {
+    this.#transport = transport;
+    this.#route = route;
+    this.#sessionId = sessionId;
+  }
+
+  async read(path: string): Promise<Uint8Array> {
+    const response = await this.#request("GET", path);
+    if (!isFile(response)) throw new ConflictError({ code: "file_conflict", errno: "EISDIR", detail: `${path} is a directory` });
+    return new Uint8Array(await response.arrayBuffer());
+  }
+
+  /** Creates or replaces a file, and creates its parent directories. */
+  async write(path: string, data: Contents): Promise<void> {
+    await this.#request("PUT", path, {}, data);
+  }
+
+  async list(path = WORKSPACE, options: { recursive?: boolean } = {}): Promise<FileInfo[]> {
+    const response = await this.#request("GET", path, options);
+    if (isFile(response)) throw new ConflictError({ code: "file_conflict", errno: "ENOTDIR", detail: `${path} is not a directory` });
+    return (await response.json()).entries;
+  }
+
+  /** Deletes a file, or a directory with its contents. */
+  async remove(path: string): Promise<void> {
+    await this.#request("DELETE", path);
+  }
+
+  /** Returns a directory as a tar archive. */
+  async pack(directory = WORKSPACE): Promise<Uint8Array> {
+    const response = await this.#request("GET", directory, { format: "tar" });
+    return new Uint8Array(await response.arrayBuffer());
+  }
+
+  /** Extracts a tar archive, which may be gzipped, in one commit. */
+  async unpack(archive: Uint8Array, directory = WORKSPACE): Promise<void> {
+    await this.#request("PUT", directory, { format: "tar" }, archive);
+  }
+
+  #request(method: string, path: string, query?: Query, body?: Contents): Promise<Response> {
+    if (!path) throw new TypeError("the path is empty");
+    const absolute = path.startsWith("/") ? path : `${WORKSPACE}/${path}`;
+    const names = absolute.split("/").filter((name) => name !== "" && name !== ".");
+    const route = `${this.#route}/${segment(`/${names.join("/")}`)}`;
+    const headers = method === "GET" ? {} : keyHeader();
+    return this.#transport.request(method, route, { body, headers, query: { session_id: this.#sessionId, ...query } });
+  }
+}
+
+function isFile(response: Response): boolean {
+  // A listing and a JSON file have the same content type.
+  return response.headers.has("Last-Modified");
+}

@@ -1,0 +1,184 @@
+// HTTP requests, with retries on other nodes, paging and event streams.
+
+import { stringify } from "./encoding.ts";
+import { type ApiError, fromProblem, isTransient, NotFoundError, OutcomeUnknownError, outcomeUnknown, UnavailableError } from "./errors.ts";
+
+export const POLL_SECS = 20;
+/** Event streams have a keep-alive every 15 s, and long polls return within POLL_SECS. */
+export const POLL_TIMEOUT_MS = 45_000;
+/** A file write is silent while it waits behind a run, which can take 300 s. */
+const TIMEOUT_MS = 330_000;
+const PROBE_TIMEOUT_MS = 5000;
+const PROBE_AFTER_MS = 1000;
+const RETRY_MS = 15_000;
+const BACKOFF_MS_MIN = 50;
+const BACKOFF_MS_MAX = 1000;
+/** Retrying does not resolve these within seconds. */
+const LASTING_CODES = ["quota_exceeded", "older_member"];
+
+export interface ConnectOptions {
+  /** An API key or a token. */
+  key?: string;
+  /** How long to retry after a request's first failure. */
+  retry_ms?: number;
+  fetch?: typeof fetch;
+}
+
+export type Query = Record<string, string | number | boolean | undefined>;
+
+export interface RequestOptions {
+  json?: unknown;
+  body?: string | Uint8Array;
+  query?: Query;
+  headers?: Record<string, string>;
+  signal?: AbortSignal;
+  /** The longest silence of the server. */
+  timeoutMs?: number;
+  /** Whether a request whose outcome is unknown may be sent again. The default is true. */
+  repeatable?: boolean;
+}
+
+export interface Reply {
+  headers: Headers;
+  chunks: AsyncIterable<Uint8Array<ArrayBuffer>>;
+}
+
+/** Sends requests to one node until it fails, and then to the next. */
+export class Transport {
+  readonly #urls: string[];
+  readonly #options: ConnectOptions;
+  #node = 0;
+  #respondedAt = -Infinity;
+
+  constructor(urls: string[], options: ConnectOptions) {
+    this.#urls = urls;
+    this.#options = options;
+  }
+
+  /** Makes one attempt. The caller must iterate over the chunks, which releases the connection. */
+  async open(method: string, path: string, options: RequestOptions = {}): Promise<Reply> {
+    const url = new URL(this.#urls[this.#node] + path);
+    for (const [name, value] of Object.entries(options.query ?? {})) {
+      if (value !== undefined) url.searchParams.set(name, String(value));
+    }
+    const headers = new Headers(options.headers);
+    if (this.#options.key) headers.set("Authorization", `Bearer ${this.#options.key}`);
+    if (options.json !== undefined) headers.set("Content-Type", "application/json");
+    const body = (options.json === undefined ? options.body : stringify(options.json)) as BodyInit | undefined;
+    const silence = new AbortController();
+    const signal = options.signal ? AbortSignal.any([silence.signal, options.signal]) : silence.signal;
+
+    async function receive<T>(pending: Promise<T>): Promise<T> {
+      const timer = setTimeout(() => silence.abort(), options.timeoutMs ?? TIMEOUT_MS);
+      try {
+        return await pending;
+      } catch (cause) {
+        options.signal?.throwIfAborted();
+        const detail = `the connection to ${url.origin} failed`;
+        throw method === "GET" ? new UnavailableError({ code: "unavailable", detail }, { cause }) : outcomeUnknown(detail, cause);
+      } finally {
+        clearTimeout(timer);
+      }
+    }
+
+    async function* chunks(reader?: ReadableStreamDefaultReader<Uint8Array<ArrayBuffer>>): Reply["chunks"] {
+      if (!reader) return;
+      try {
+        for (let next = await receive(reader.read()); !next.done; next = await receive(reader.read())) yield next.value;
+      } finally {
+        await reader.cancel().catch(() => {});
+      }
+    }
+
+    const response = await receive((this.#options.fetch ?? fetch)(url, { method, headers, body, signal }));
+    if (!response.ok) throw failure(response, await receive(response.text()));
+    this.#respondedAt = performance.now();
+    return { headers: response.headers, chunks: chunks(response.body?.getReader()) };
+  }
+
+  /** Retries an attempt that had no effect. If it is `repeatable`, also retries one whose outcome is unknown. */
+  async retry<T>(attempt: () => Promise<T>, { repeatable = true, signal }: RequestOptions): Promise<T> {
+    let deadline: number | undefined;
+    let doubt: ApiError | undefined;
+    for (let backoffMs = BACKOFF_MS_MIN; ; backoffMs = Math.min(backoffMs * 2, BACKOFF_MS_MAX)) {
+      const node = this.#node;
+      try {
+        // `fetch` does not report whether a failed request was sent, so the only attempt must go to a live node.
+        if (!repeatable && performance.now() - this.#respondedAt > PROBE_AFTER_MS) {
+          await buffer(await this.open("GET", "/api/me", { signal, timeoutMs: PROBE_TIMEOUT_MS }));
+        }
+        return await attempt();
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        this.#node = (node + 1) % this.#urls.length;
+        this.#respondedAt = -Infinity;
+        deadline ??= performance.now() + (this.#options.retry_ms ?? RETRY_MS);
+        const pauseMs = Math.max((backoffMs * (1 + Math.random())) / 2, error.problem.retry_after_ms ?? 0);
+        const isFinal = LASTING_CODES.includes(error.code) || performance.now() + pauseMs > deadline;
+        if (error instanceof OutcomeUnknownError) doubt = error;
+        // A later refusal does not prove that an earlier attempt had no effect.
+        if (isFinal || (doubt && !repeatable)) throw doubt ?? error;
+        await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      }
+    }
+  }
+
+  request(method: string, path: string, options: RequestOptions = {}): Promise<Response> {
+    return this.retry(async () => buffer(await this.open(method, path, options)), options);
+  }
+
+  async get<T>(path: string, query?: Query, signal?: AbortSignal): Promise<T> {
+    return (await this.request("GET", path, { query, signal, timeoutMs: POLL_TIMEOUT_MS })).json();
+  }
+
+  async post<T>(path: string, json?: unknown, options?: RequestOptions): Promise<T> {
+    return (await this.request("POST", path, { json, ...options })).json();
+  }
+
+  /** Deletes a resource if it exists. A retry cannot tell whether it existed before the first attempt. */
+  async delete(path: string, query?: Query): Promise<void> {
+    try {
+      await this.request("DELETE", path, { query });
+    } catch (error) {
+      if (!(error instanceof NotFoundError && error.code.endsWith("_not_found"))) throw error;
+    }
+  }
+
+  async *pages<T>(path: string, field: string, filter: Query = {}): AsyncGenerator<T> {
+    for (let query = filter; ; ) {
+      const page = await this.get<Record<string, T[]> & { next_cursor?: string }>(path, query);
+      yield* page[field];
+      if (!page.next_cursor) return;
+      query = { ...filter, after: undefined, cursor: page.next_cursor };
+    }
+  }
+}
+
+/** Yields the name and data of each event. The server writes the data as one line of JSON. */
+export async function* events<Event extends { name: string; data: unknown }>(reply: Reply): AsyncGenerator<Event> {
+  const decoder = new TextDecoder();
+  let unfinished = "";
+  let name = "";
+  for await (const chunk of reply.chunks) {
+    const lines = decoder.decode(chunk, { stream: true }).split("\n");
+    lines[0] = unfinished + lines[0];
+    unfinished = lines.pop() ?? "";
+    for (const line of lines) {
+      if (line.startsWith("event:")) name = line.slice("event:".length).trim();
+      if (line.startsWith("data:")) yield { name, data: JSON.parse(line.slice("data:".length)) } as Event;
+    }
+  }
+}
+
+export async function buffer(reply: Reply): Promise<Response> {
+  const parts = [];
+  for await (const chunk of reply.chunks) parts.push(chunk);
+  return new Response(new Blob(parts), { headers: reply.headers });
+}
+
+function failure(response: Response, text: string): ApiError {
+  if (response.headers.get("Content-Type")?.startsWith("application/problem+json")) return fromProblem(JSON.parse(text));
+  const detail = `${response.url} returned ${response.status}: ${text.slice(0, 200)}`;
+  // A proxy's error does not say whether a node received the request.
+  return response.status >= 500 ? outcomeUnknown(detail) : fromProblem({ code: "http_error", status: response.status, detail });
+}

@@ -67,6 +67,7 @@ cpu-models: ## Move twin programs between this CPU and an emulated Haswell; need
 soak: ## Run the long versions of the CI tests overnight: mixed load, failovers, partitions, upgrades, power loss, faults, twin tests
 	bench/soak --seconds 600
 	SOAK=1 cargo test --locked --test it
+	sdk/tests/run target/debug/mcp-v8 --inspect
 	$(MAKE) failover
 	$(MAKE) partitions
 	$(MAKE) upgrades

@@ -106,6 +106,8 @@ test("tasks and approvals", async () => {
   await task.delete();
   await rejects(task.info(), NotFoundError);
   const delayed = await js.startTask("1", { delay_ms: 3_600_000 });
+  equal(await delayed.output(), "");
+  await rejects((await js.startTask("() => 1")).result(), /no JSON form/);
   await delayed.cancel();
   await rejects(delayed.result(), RunError);
 });

@@ -8,7 +8,10 @@ from inspect_ai.util._sandbox.self_check import *  # noqa: F403
 from mcp_v8.pydantic_ai import Sandbox
 from pydantic_ai.workspaces import Workspace
 
-KNOWN_FAILURES = {}
+KNOWN_FAILURES = {
+    **dict.fromkeys(["test_exec_as_user", "test_read_file_as_user", "test_write_file_as_user"], "the sandbox has one user"),
+    "test_read_file_is_directory": "outside the session's files, the error's message has only the path",
+}
 
 
 def reject_user(user):

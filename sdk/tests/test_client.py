@@ -223,10 +223,14 @@ def test_task_with_a_question_and_an_approval(js, node, proxy):
         task.info()
 
 
-def test_unsuccessful_tasks_raise(js):
+def test_tasks_without_a_value(js):
     with pytest.raises(mcp_v8.RunError, match="ReferenceError"):
         js.start_task("missing").result(WAIT_SECS)
+    with pytest.raises(mcp_v8.Error, match="result_bytes"):
+        js.start_task("'x'.repeat(5000)", result_bytes=2000).result(WAIT_SECS)
+    assert js.start_task("true", language="bash").result(WAIT_SECS) is None
     task = js.start_task("1", delay_ms=3_600_000)
+    assert task.output() == ""
     task.cancel()
     with pytest.raises(mcp_v8.RunError, match="cancel"):
         task.result(WAIT_SECS)

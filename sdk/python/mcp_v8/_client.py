@@ -34,12 +34,13 @@ class Client(Runner[Mode]):
     async def session(self, name: str | None = None, *, tools: Tools = (), **options: Unpack[SessionOptions]) -> Session[Mode]:
         """Opens a session, or creates it with `options`. Without a name, the server generates one."""
         by_name = index(tools)
+        path = None if name is None else f"/api/sessions/{segment(name)}"
         try:
             info = await self._transport.post("/api/sessions", with_key({"name": name, **options}))
         except ConflictError as error:
-            if name is None or error.code != "session_exists":
+            if path is None or error.code != "session_exists":
                 raise
-            info = await self._transport.get(f"/api/sessions/{segment(name)}")
+            info = await self._transport.get(path)
             _check_allowlists(info, options)
         return Session(self._transport, info, by_name)
 

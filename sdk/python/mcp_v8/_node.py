@@ -34,6 +34,8 @@ class LocalNode:
             raise Error("local() needs Linux; run mcp-v8 in Docker and use connect()")
         if reserved := sorted(settings.keys() & {*PRIVATE_SETTINGS, "cluster_addr"}):
             raise ValueError(f"a local node is private, so it does not accept {reserved[0]}; start a server and use connect()")
+        if settings.get("audit_log") == "-":
+            raise ValueError("a local node's standard output is not read; set audit_log to a file")
         program = _find_binary(binary)
         scratch = Path(tempfile.mkdtemp(prefix="mcp-v8-local-"))
         settings = {"directory_path": directory or scratch / "data", "drain_timeout_secs": 0, **settings, **PRIVATE_SETTINGS}

@@ -45,12 +45,16 @@ class Task(Handle[Mode]):
         """Waits until the task ends, and returns its value. Raises `RunError` unless it succeeded."""
         info = await self._serve(Deadline(timeout_secs), lease_secs, until_input=False)
         if info.report and info.status == "succeeded":
+            if info.report.result is None and info.report.result_text not in (None, "undefined", "null"):
+                raise Error(f"{self} succeeded, but its value exceeds result_bytes or has no JSON form; see info().report")
             return info.report.result
         raise RunError(info.report if info.report and not info.report.ok else Run(status=info.status, output=""))
 
     @operation
     async def output(self) -> str:
         """Returns the console output so far."""
+        if not (await self._transport.get(self._path))["attempts"]:
+            return ""
         parts = []
         offset = 0
         while True:

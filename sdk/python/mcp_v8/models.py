@@ -123,6 +123,7 @@ class TaskInfo(Model):
     status: str
     session: str | None = None
     labels: dict[str, str] = Field(default_factory=dict)
+    attempts: int
     waiting: TaskWait = Field(default_factory=TaskWait)
     report: Run | None = None
     created_at: datetime

@@ -20,12 +20,13 @@ export function connect(urls: string | string[], options: ConnectOptions = {}): 
 export class Client extends Runner {
   /** Opens a session, or creates it with `options`. Without a name, the server generates one. */
   async session(name?: string, { tools, ...options }: SessionOptions & WithTools = {}): Promise<Session> {
+    const path = name && `/api/sessions/${segment(name)}`;
     let info: SessionInfo;
     try {
       info = await this.transport.post("/api/sessions", withKey({ name, ...options }));
     } catch (error) {
-      if (!(name && error instanceof ConflictError && error.code === "session_exists")) throw error;
-      info = await this.transport.get(`/api/sessions/${segment(name)}`);
+      if (!(path && error instanceof ConflictError && error.code === "session_exists")) throw error;
+      info = await this.transport.get(path);
       checkAllowlists(info, options);
     }
     return new Session(this.transport, info, tools);

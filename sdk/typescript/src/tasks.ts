@@ -47,12 +47,16 @@ export class Task {
   /** Waits until the task ends, and returns its value. Throws `RunError` unless it succeeded. */
   async result(options: WaitOptions = {}): Promise<unknown> {
     const { status, report } = await this.#serve(isFinished, options.signal ? SHORT_POLL_SECS : POLL_SECS, options);
-    if (status === "succeeded") return report?.result;
-    throw new RunError(report?.error ? report : { status, output: "" });
+    if (status !== "succeeded") throw new RunError(report?.error ? report : { status, output: "" });
+    if (report?.result === undefined && ![undefined, "undefined", "null"].includes(report?.result_text)) {
+      throw new Error(`task ${this.id} succeeded, but its value exceeds result_bytes or has no JSON form; see the report in info()`);
+    }
+    return report?.result;
   }
 
   /** Returns the console output so far. */
   async output(): Promise<string> {
+    if ((await this.info()).attempts === 0) return "";
     let text = "";
     for (let page = { data: "", next_byte_offset: 0, has_more: true }; page.has_more; text += page.data) {
       page = await this.#transport.get(`${this.#path}/log`, { byte_offset: page.next_byte_offset, byte_limit: OUTPUT_PAGE_BYTES });

@@ -187,6 +187,7 @@ export interface TaskInfo {
   status: string;
   session?: string;
   labels?: Labels;
+  attempts: number;
   waiting?: TaskWait;
   report?: Run;
   created_at: string;

@@ -30,7 +30,7 @@ enum RequiredCredentials {
     Key(Audience, ResourceKind),
 }
 
-const TABLE: [(&str, RequiredCredentials); 46] = [
+const TABLE: [(&str, RequiredCredentials); 49] = [
     (
         "Tags/Put",
         RequiredCredentials::Key(Audience::Users, ResourceKind::Nothing),
@@ -64,6 +64,9 @@ const TABLE: [(&str, RequiredCredentials); 46] = [
     ("Admin/SetEngine", RequiredCredentials::Secret),
     ("Admin/CreateKey", RequiredCredentials::Secret),
     ("Admin/ListMcpServers", RequiredCredentials::Secret),
+    ("Admin/BeginMcpLogin", RequiredCredentials::Secret),
+    ("Admin/FinishMcpLogin", RequiredCredentials::Secret),
+    ("Admin/McpLogout", RequiredCredentials::Secret),
     ("Admin/ListKeys", RequiredCredentials::Secret),
     ("Admin/RevokeKey", RequiredCredentials::Secret),
     ("Backup/Save", RequiredCredentials::Secret),

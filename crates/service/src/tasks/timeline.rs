@@ -100,6 +100,9 @@ impl Tasks {
                 event.line = None;
             }
         }
+        if !stored.called_out {
+            mark_unclaimed(&mut events);
+        }
         events.sort_by(|a, b| order(a).cmp(&order(b)));
         Ok(TimelinePage { events, next })
     }
@@ -117,6 +120,20 @@ impl Tasks {
             None => self.heap_of(task, number).await?,
         };
         Ok(load_step(self.inner.executions.sessions()?, heap).await?)
+    }
+}
+
+/// Corrects the events of a task without side effects. A step records a client call as sent when it offers the call,
+/// but only a claim can give it an effect.
+fn mark_unclaimed(events: &mut [TimelineEvent]) {
+    for event in events.iter_mut().filter(|event| event.side_effect) {
+        event.side_effect = false;
+        if event.state == TimelineEventState::Waiting {
+            event.state = TimelineEventState::Pending;
+        } else if event.state == TimelineEventState::Unknown {
+            event.state = TimelineEventState::Abandoned;
+            event.detail = String::from("not sent");
+        }
     }
 }
 

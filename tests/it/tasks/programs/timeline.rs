@@ -115,6 +115,18 @@ async fn timeline_has_each_event_once_across_a_crash() {
     scene.command(&["task", "cancel", "--force", &again]).await;
     assert_eq!(scene.timeline(&again, 100).await[2], "4 Not answered");
 
+    let unclaimed = scene
+        .create(json!({"code": "await tools.pay({})", "tools": [{"name": "pay"}]}))
+        .await;
+    scene.wait_until_parked(&unclaimed).await;
+    let events = scene.timeline(&unclaimed, 100).await;
+    assert_eq!(events, ["1 tool pay, not sent yet"]);
+    scene
+        .command(&["task", "cancel", "--force", &unclaimed])
+        .await;
+    let events = scene.timeline(&unclaimed, 100).await;
+    assert_eq!(events[0], "1 tool pay, not sent");
+
     let busy = scene
         .start_task("await Promise.all(Array.from({ length: 250 }, () => sleep(0)))")
         .await;

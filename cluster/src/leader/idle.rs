@@ -8,6 +8,10 @@ use crate::proto::command::Kind;
 use crate::proto::{DeleteSession, SessionRecord};
 use crate::state::{PAGE_ROWS_MAX, PREVIOUS_HEAPS_LEVEL, StateReader, StoreError};
 
+/// Nobody can use a session during an outage or in a backup, so a node that has just started waits for the session's
+/// idle timeout, but no longer than this.
+const STARTUP_GRACE_MAX: Duration = Duration::from_secs(3600);
+
 /// Scans all sessions, page by page, for those that have been idle for too long.
 pub(crate) struct IdleSessions {
     idle: Duration,
@@ -50,11 +54,15 @@ impl IdleSessions {
         state: &StateReader,
         liveness: &Liveness,
         name: &Name,
+        uptime: Duration,
         now_ms: u64,
     ) -> Result<Option<Kind>, StoreError> {
         match state.session_by_name(name).await? {
             Some(session) if session.idle_secs > 0 => {
                 let idle = Duration::from_secs(session.idle_secs);
+                if uptime < idle.min(STARTUP_GRACE_MAX) {
+                    return Ok(None);
+                }
                 deletion(state, liveness, session, idle, now_ms).await
             }
             _ => Ok(None),

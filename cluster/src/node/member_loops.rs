@@ -296,23 +296,28 @@ async fn garbage_loop(core: Arc<Core>) {
 /// On the leader, deletes sessions whose own idle timeout has passed.
 async fn expiry_loop(core: Arc<Core>) {
     let member = core.member.get().expect("the node is a member");
+    let started = Instant::now();
     loop {
         tokio::time::sleep(EXPIRY_PERIOD).await;
         if member.leader.is_local()
-            && let Err(error) = expire_sessions(&core, member).await
+            && let Err(error) = expire_sessions(&core, member, started.elapsed()).await
         {
             tracing::warn!(%error, "cannot scan for expired sessions");
         }
     }
 }
 
-async fn expire_sessions(core: &Core, member: &MemberParts) -> Result<(), StoreError> {
+async fn expire_sessions(
+    core: &Core,
+    member: &MemberParts,
+    uptime: Duration,
+) -> Result<(), StoreError> {
     for name in core.state.expired_sessions(now_ms()).await? {
         if !member.leader.is_local() {
             break;
         }
         if let Some(command) =
-            IdleSessions::expire(&core.state, &core.liveness, &name, now_ms()).await?
+            IdleSessions::expire(&core.state, &core.liveness, &name, uptime, now_ms()).await?
         {
             delete_idle_session(core, command).await;
         }

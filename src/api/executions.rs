@@ -265,11 +265,12 @@ mod tests {
         let lines = |offset, limit| Some(OutputQuery::Lines { offset, limit });
         let bytes = |offset, limit| Some(OutputQuery::Bytes { offset, limit });
         assert_eq!(parse_page("").ok(), lines(1, 100));
+        assert_eq!(parse_page("line_offset=0").ok(), lines(1, 100));
         assert_eq!(parse_page("line_offset=7&line_limit=2").ok(), lines(7, 2));
         assert_eq!(parse_page("byte_offset=5&byte_limit=7").ok(), bytes(5, 7));
         assert_eq!(parse_page("byte_limit=7").ok(), bytes(0, 7));
         for wrong in [
-            "line_offset=0",
+            "line_offset=-1",
             "line_limit=0",
             "byte_limit=99999999",
             "line_limit=1&byte_offset=1",

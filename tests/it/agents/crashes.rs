@@ -109,9 +109,11 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
     fleet.assert_same_state().await;
 }
 
-/// Creates a project with a virtual environment that has pip, and a wheel that is not installed.
+/// Creates a project with a virtual environment that has pip, and a wheel that is not installed. Commands have a low
+/// priority, so pip is compiled here.
 const PYTHON_PROJECT: &str = r"git init -q shop; cd shop; /usr/bin/python3 -m venv --without-pip .venv; echo .venv >.gitignore
-    cp /usr/share/python-wheels/pip-*.whl .venv/pip.whl
+    .venv/bin/python -m zipfile -e /usr/share/python-wheels/pip-*.whl .; .venv/bin/python -m compileall -qb pip
+    find pip -name '*.py' -delete; .venv/bin/python -m zipfile -c .venv/pip.whl pip; rm -r pip pip-*
     mkdir tax-1.dist-info; echo 'RATE = 19' >tax.py; cd tax-1.dist-info; touch RECORD
     printf 'Metadata-Version: 2.1\nName: tax\nVersion: 1\n' >METADATA
     printf 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n' >WHEEL; cd ..

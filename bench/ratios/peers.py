@@ -1,13 +1,14 @@
 """The systems that mcp-v8 is compared with. They are installed into target/bench-tools on first use."""
 
+import contextlib
 import json
 import os
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from harness import ROOT, TARGET, Harness, free_port, running, wait_for
+from harness import ROOT, TARGET, Harness, Json, free_port, running, wait_for
 
 TOOLS = TARGET / "bench-tools"
 WORKERD = Path(os.environ.get("PEERS") or ROOT.parent / "shared" / "peers") / "workerd"
@@ -36,21 +37,29 @@ def python_with(*packages: str) -> Path:
     return python
 
 
-def workerd(harness: Harness, code: str, imports: str = "", modules: dict[str, str] | None = None) -> Callable[[int], float]:
-    """Returns a function from a number of clients to the rate at which workerd evaluates `code` in fresh isolates."""
+@contextlib.contextmanager
+def workerd_server(harness: Harness, main: str, probe: Json) -> Iterator[str]:
+    """Runs workerd with the module `main`, and yields its address once it responds to the request body `probe`."""
     program, config = TOOLS / "package/bin/workerd", harness.work / "config.capnp"
     if not program.exists():
         archive = next(WORKERD.glob("*.tgz"), None) or sys.exit(f"{WORKERD} has no archive of workerd; set PEERS")
         TOOLS.mkdir(parents=True, exist_ok=True)
         subprocess.run(["tar", "xzf", archive, "-C", TOOLS], check=True)
     config.write_text((WORKERD / "config.capnp").read_text())
-    (harness.work / "main.js").write_text(f"const IMPORTS = {json.dumps(imports)}, MODULES = {json.dumps(modules or {})};{LOADER}")
+    (harness.work / "main.js").write_text(main)
+    address = f"127.0.0.1:{free_port()}"
+    with running(program, "serve", "--experimental", config, f"-shttp={address}"):
+        wait_for(address, "/", probe)
+        yield address
+
+
+def workerd(harness: Harness, code: str, imports: str = "", modules: dict[str, str] | None = None) -> Callable[[int], float]:
+    """Returns a function from a number of clients to the rate at which workerd evaluates `code` in fresh isolates."""
+    main = f"const IMPORTS = {json.dumps(imports)}, MODULES = {json.dumps(modules or {})};{LOADER}"
 
     def rate(clients: int) -> float:
         # workerd never unloads a worker, so each measurement gets a new server.
-        address = f"127.0.0.1:{free_port()}"
-        with running(program, "serve", "--experimental", config, f"-shttp={address}"):
-            wait_for(address, "/", 3)
+        with workerd_server(harness, main, 3) as address:
             # The responses of many clients arrive in bursts, which a short measurement would miscount.
             return harness.rate(f"http://{address}/", code, clients, seconds_min=clients / (3 if modules else 8))
 

@@ -26,7 +26,7 @@ def chart(rows: list[Comparison]) -> str:
     lines = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH_PX}" height="{height}" font-family="sans-serif" font-size="14">',
         '<rect width="100%" height="100%" rx="8" fill="#fff"/>',
-        f'<text x="{MARGIN_PX}" y="30" font-weight="bold">Throughput with 16 clients, relative to the other system (grey)</text>',
+        f'<text x="{MARGIN_PX}" y="30" font-weight="bold">Speed relative to the other system (grey), with 16 clients unless noted</text>',
     ]
     for index, row in enumerate(rows, start=1):
         top, length = ROW_PX * index, row.ratio * scale

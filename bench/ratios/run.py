@@ -3,6 +3,7 @@
 
 MCP_V8 and LOAD name binaries to use instead of building them. BASELINE names an older binary to measure in the same rounds.
 PEERS has workerd (default: ../shared/peers). Data is created in WORK (default: target). Needs micromamba and Node.js.
+SCRIPTS is a regular expression that selects realistic scripts by name.
 """
 
 import argparse
@@ -13,12 +14,15 @@ from pathlib import Path
 
 import compute
 import programs
+import realistic
 import report
 import small_runs
 import templates
 from harness import ROOT, TARGET, Harness
 
 PARTS = {
+    "scripts": realistic.beside_workerd,
+    "monty": realistic.beside_monty,
     "stateless": small_runs.stateless,
     "templates": templates.data,
     "zod": templates.zod,

@@ -54,7 +54,7 @@ def imported_modules(package: Path) -> dict[str, str]:
     while pending:
         if (name := pending.pop()) not in sources:
             sources[name] = (package / name).read_text()
-            specifiers = re.findall(r'^(?:import|export|\}).* "(\.[^"]+\.js)";', sources[name], re.MULTILINE)
+            specifiers = re.findall(r"""^(?:import|export|\}).* ["'](\.[^"']+\.js)["']""", sources[name], re.MULTILINE)
             pending += [os.path.normpath(Path(name).parent / it) for it in specifiers]
     return sources
 

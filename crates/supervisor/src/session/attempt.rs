@@ -6,7 +6,7 @@ use bytes::Bytes;
 use process_image::capture::CatchUp;
 use process_image::{Delta, StateId};
 
-use super::{CommitRefusal, Session, SessionProcess};
+use super::{CommitRefusal, DelayedTeardown, Session, SessionProcess};
 use crate::FinishedRun;
 
 /// A finished run that has been neither committed nor aborted. Dropping it aborts it.
@@ -69,6 +69,14 @@ impl Attempt<'_> {
     /// The same as for [`Self::commit`].
     pub fn commit_step(self, state: StateId) -> Result<FinishedRun, CommitRefusal> {
         self.switch(state, true)
+    }
+
+    /// Ends a run whose delta was stored as a branch. The session keeps its state.
+    pub fn branch(self) {
+        if let Ok(successor) = self.successor {
+            self.session.leaving = Some(DelayedTeardown::new(successor.living));
+        }
+        self.session.prepare();
     }
 
     fn switch(self, state: StateId, is_step: bool) -> Result<FinishedRun, CommitRefusal> {

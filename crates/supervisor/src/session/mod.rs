@@ -97,6 +97,7 @@ pub struct Session {
     /// The expected memory contents, for verification. Shared with the capture while a run is compared with it.
     shadow: Option<Arc<Shadow>>,
     is_template_setup: bool,
+    is_pinned: bool,
 }
 
 impl Session {
@@ -123,6 +124,7 @@ impl Session {
             leaving: None,
             shadow: opened.shadow.map(Arc::new),
             is_template_setup: false,
+            is_pinned: false,
         };
         session.prepare();
         Ok(session)
@@ -131,6 +133,17 @@ impl Session {
     /// The id of the current state.
     pub fn state(&self) -> StateId {
         self.state
+    }
+
+    /// Announces whether the next runs end with [`Attempt::branch`]. Each then prepares another fork of the current
+    /// state instead of a process for its own.
+    pub fn set_pinned(&mut self, is_pinned: bool) {
+        self.is_pinned = is_pinned;
+    }
+
+    /// Whether the session is [pinned](Self::set_pinned) to its state.
+    pub fn is_pinned(&self) -> bool {
+        self.is_pinned
     }
 
     /// The session's engine.
@@ -347,8 +360,11 @@ impl Session {
                 // An idle durable program is about to release its process, so do not prepare another.
                 if is_idle == Some(true) {
                     successor.catch_up = None;
+                } else if self.is_pinned {
+                    self.next = Some(self.fork_ahead(&self.living, &successor.living.changed));
                 } else if successor.catch_up.is_none() && !successor.can_continue {
-                    self.undecided = Some(self.fork_ahead(&successor.living));
+                    self.undecided =
+                        Some(self.fork_ahead(&successor.living, &successor.living.changed));
                 }
             }
             Err(_) => {
@@ -420,7 +436,7 @@ impl Session {
         if self.next.is_some() || self.living.is_outdated {
             return;
         }
-        self.next = Some(self.fork_ahead(&self.living));
+        self.next = Some(self.fork_ahead(&self.living, &self.living.changed));
     }
 
     /// After a commit, either makes the previous process (`before`) the spare for the next run, or retires it.
@@ -438,9 +454,14 @@ impl Session {
         self.next = Some(spare::prepare((before, catch_up), after, supply, bytes_max));
     }
 
-    fn fork_ahead(&self, living: &Arc<SessionProcess>) -> PreforkTask {
+    fn fork_ahead(&self, living: &Arc<SessionProcess>, likely: &PageSet) -> PreforkTask {
         let supply = self.workers.supply().clone();
-        prefork::fork(living.clone(), supply, self.limits.page_table_bytes_max)
+        prefork::fork(
+            living.clone(),
+            likely.clone(),
+            supply,
+            self.limits.page_table_bytes_max,
+        )
     }
 
     /// Kills the session's processes and waits until they are reaped.

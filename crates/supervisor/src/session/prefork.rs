@@ -40,17 +40,21 @@ pub type PreforkTask = tokio::task::JoinHandle<io::Result<ReadyProcess>>;
 ///
 /// The order is sent from a task, once the caller yields. By then the caller's commit is on its way to the disk.
 /// Otherwise the disk thread would find the CPU busy with the fork.
+///
+/// The fork prefaults the pages in `likely`.
 pub fn fork(
     living: Arc<SessionProcess>,
+    likely: PageSet,
     supply: Arc<ForkPool>,
     page_table_bytes_max: u64,
 ) -> PreforkTask {
-    erased::spawn(fork_now(living, supply, page_table_bytes_max))
+    erased::spawn(fork_now(living, likely, supply, page_table_bytes_max))
 }
 
 /// Like [`fork`], but in the caller's task.
 pub async fn fork_now(
     living: Arc<SessionProcess>,
+    likely: PageSet,
     supply: Arc<ForkPool>,
     page_table_bytes_max: u64,
 ) -> io::Result<ReadyProcess> {
@@ -59,7 +63,7 @@ pub async fn fork_now(
     let ordered = living
         .line
         .get()
-        .fork_parkable(&living.changed.difference(&table))?;
+        .fork_parkable(&likely.difference(&table))?;
     let forked = wait_for_fork(living.line.get(), ordered);
     let child = tokio::time::timeout(FORK_TIMEOUT, forked).await??;
     let child = Guard::new(child, supply);

@@ -31,7 +31,8 @@ pub fn prepare(
                 }
             }
         }
-        prefork::fork_now(after, supply, page_table_bytes_max).await
+        let likely = after.changed.clone();
+        prefork::fork_now(after, likely, supply, page_table_bytes_max).await
     })
 }
 

@@ -66,6 +66,7 @@ cpu-models: ## Move twin programs between this CPU and an emulated Haswell; need
 
 soak: ## Run the long versions of the CI tests overnight: mixed load, failovers, partitions, upgrades, power loss, faults, twin tests
 	bench/soak --seconds 600
+	bench/ratios/endurance.py $${CARGO_TARGET_DIR:-target}/release/mcp-v8
 	SOAK=1 cargo test --locked --test it
 	sdk/tests/run target/debug/mcp-v8 --inspect
 	$(MAKE) failover

@@ -1,0 +1,96 @@
+"""The time to a first result, the memory of an idle node, and repeated runs from one heap."""
+
+import contextlib
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+import footprint
+from harness import CLIENTS, Client, Comparison, Harness, describe_clients, listening_address, ratios
+from small_runs import store_engine
+from templates import LOOKUP, TABLE
+
+# About 20 MB.
+HEAP_ROWS = 140_000
+# A node stores its engine 5 s after its first session.
+IDLE_SECS = 10
+
+
+@contextlib.contextmanager
+def launched(program: str, directory: str, *flags: str) -> Iterator[tuple[int, str]]:
+    """Runs a node, and yields its process id and address as soon as it listens."""
+    command = [program, "--http-port", "0", "--verify-states=false", "--directory-path", directory, *flags]
+    with subprocess.Popen(command, env={"RUST_LOG": "error"}, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as node:
+        try:
+            yield node.pid, listening_address(iter(node.stdout or []))
+        finally:
+            node.terminate()
+
+
+def node_ms(program: str, directory: str) -> float:
+    started = time.perf_counter()
+    with launched(program, directory) as (_, address):
+        Client(address).run("1 + 2")
+        return (time.perf_counter() - started) * 1000
+
+
+def exec_ms(program: str) -> float:
+    started = time.perf_counter()
+    if (output := subprocess.check_output([program, "exec", "1 + 2"])) != b"3\n":
+        sys.exit(f"{program} exec printed {output!r}")
+    return (time.perf_counter() - started) * 1000
+
+
+def launch_times(work: Path, program: str) -> dict[str, float]:
+    with tempfile.TemporaryDirectory(dir=work) as directory:
+        return {"a new node": node_ms(program, directory), "a restarted node": node_ms(program, directory), "`mcp-v8 exec`": exec_ms(program)}
+
+
+def launch(harness: Harness) -> Iterator[Comparison]:
+    if "baseline" not in harness.programs:
+        return
+    measure = partial(launch_times, harness.work)
+    # The first round only reads the binaries into the page cache.
+    rounds = [{build: measure(program) for build, program in harness.programs.items()} for _ in range(harness.rounds + 1)][1:]
+    for name in rounds[0]["current"]:
+        current, baseline = ([times[build][name] for times in rounds] for build in ("current", "baseline"))
+        yield Comparison(f"Launch to first result of {name} ÷ baseline", "ms", current, baseline, "≤ 0.5")
+
+
+def idle_memory(harness: Harness) -> Iterator[Comparison]:
+    """Takes one sample. Another process of the same binary would share its pages, and lower the PSS."""
+    if "baseline" not in harness.programs:
+        return
+    with contextlib.ExitStack() as stack:
+        pids = {}
+        for build, program in harness.programs.items():
+            directory = stack.enter_context(tempfile.TemporaryDirectory(dir=harness.work))
+            pids[build], address = stack.enter_context(launched(program, directory))
+            client = Client(address)
+            client.run("let n = 1", session="idle")
+            task = client.call("/api/tasks", {"code": "1 + 2"})["task_id"]
+            client.call(f"/api/tasks/{task}?wait=50")
+        time.sleep(IDLE_SECS)
+        for name, measure, goal in (("PSS", footprint.pss_mib, "≤ 0.6"), ("Unreclaimable memory", footprint.unreclaimable_mib, "")):
+            yield Comparison(f"{name} of an idle node ÷ baseline", "MiB", [measure(pids["current"])], [measure(pids["baseline"])], goal)
+
+
+def reused_heap(harness: Harness) -> Iterator[Comparison]:
+    scripts = {"`1 + 2`": ("1 + 2", "≤ 3"), "Reading a random row": (LOOKUP, "")}
+    with harness.nodes() as nodes:
+        cases = {}
+        for build, address in nodes.items():
+            heap = Client(address).run(TABLE % HEAP_ROWS, session="table")["heap"]
+            store_engine(address)
+            cases[build] = harness.runs(address, "1 + 2")
+            cases |= {f"{build} {name}": harness.runs(address, code, heap=heap) for name, (code, _) in scripts.items()}
+        for clients in CLIENTS:
+            times = {name: [1000 * clients / rate for rate in rates] for name, rates in harness.alternate(cases, clients).items()}
+            for name, (_, goal) in scripts.items():
+                label = f"{name} from a saved heap of 20 MB ÷ empty run, {describe_clients(clients)}"
+                baseline = ratios(times.get(f"baseline {name}"), times.get("baseline"))
+                yield Comparison(label, "ms", times[f"current {name}"], times["current"], goal, baseline)

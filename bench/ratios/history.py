@@ -35,11 +35,11 @@ class Node:
     directory: Path
     address: str
 
-    def rate(self, runs_per_session: int) -> float:
+    def rate(self, runs_per_session: int, prefix: str = "") -> float:
         def client(session: str) -> None:
             connection = Client(self.address)
             for _ in range(runs_per_session):
-                connection.run(SCRIPT, session=session)
+                connection.run(SCRIPT, session=prefix + session)
 
         started = time.monotonic()
         with ThreadPoolExecutor(len(SESSIONS)) as pool:
@@ -75,16 +75,17 @@ def start(program: Path, directory: Path, config: str = "") -> Iterator[Node]:
 
 def fill(current: Node, baseline: Node, runs_per_round: int) -> None:
     compared = min(runs_per_round, COMPARED_RUNS_MAX)
-    print("| Runs | `state/`, MiB | `blobs/`, MiB | Runs/s | Baseline: runs | `state/`, MiB | Runs/s |")
-    print("|---:|---:|---:|---:|---:|---:|---:|")
+    print("| Runs | `state/`, MiB | `blobs/`, MiB | Runs/s | In new sessions | Baseline: runs | `state/`, MiB | In new sessions |")
+    print("|---:|---:|---:|---:|---:|---:|---:|---:|")
     ratios = []
     for number in range(1, ROUNDS + 1):
-        current.rate(runs_per_round - compared)
+        sustained_rate = current.rate(runs_per_round - compared)
         order = (current, baseline) if number % 2 else (baseline, current)
-        rates = {node.address: node.rate(compared) for node in order}
+        # A heap grows with every script, so the nodes are compared in sessions of equal length.
+        rates = {node.address: node.rate(compared, f"round{number}-") for node in order}
         ratios.append(rates[current.address] / rates[baseline.address])
-        cells = [number * runs_per_round * len(SESSIONS), current.disk_mb("state"), current.disk_mb("blobs"), rates[current.address]]
-        cells += [number * compared * len(SESSIONS), baseline.disk_mb("state"), rates[baseline.address]]
+        cells = [number * runs_per_round * len(SESSIONS), current.disk_mb("state"), current.disk_mb("blobs"), sustained_rate]
+        cells += [rates[current.address], number * compared * len(SESSIONS), baseline.disk_mb("state"), rates[baseline.address]]
         print("|", " | ".join(f"{cell:,.0f}" for cell in cells), "|", flush=True)
     print(f"\n* Rate relative to the baseline: {statistics.median(ratios):.2f} (rounds: {min(ratios):.2f} to {max(ratios):.2f})")
     print(f"* State of the baseline: {baseline.state_bytes() / (ROUNDS * compared * len(SESSIONS)):,.0f} bytes a run")
@@ -105,7 +106,8 @@ def measure(program: Path, baseline_program: Path, baseline_config: str, work: P
             time.sleep(0.5)
         bytes_per_run = current.state_bytes() / runs
         print(f"* State with the last {unpacked} runs packed: {bytes_per_run:,.0f} bytes a run")
-        counts = [Client(current.address).run("count", session=session)["result"] for session in SESSIONS]
+        sessions = SESSIONS + [f"round{number}-{session}" for number in range(1, ROUNDS + 1) for session in SESSIONS]
+        counts = [Client(current.address).run("globalThis.count ?? 0", session=session)["result"] for session in sessions]
     if sum(counts) != runs:
         sys.exit(f"the sessions counted {counts} runs instead of {runs}")
     if bytes_per_run > STATE_BYTES_PER_RUN_MAX:

@@ -34,8 +34,9 @@ impl StateOptions {
             disk_free_min: 0,
             overlay_bytes_max: 64 << 20,
             merge_bytes: 256 << 10,
-            // Each batch adds a sync on top of the log's, and replies settled during the delay are never written.
-            merge_delay: Duration::from_millis(500),
+            // Each batch adds a sync on top of the log's. Replies that are settled and payloads that are packed during
+            // the delay are never written.
+            merge_delay: Duration::from_secs(1),
             level: LEVEL,
         }
     }

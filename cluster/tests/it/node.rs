@@ -1,4 +1,4 @@
-//! Tests restarts of a single in-process node.
+//! Tests restarts and maintenance of a single in-process node.
 
 use std::fs;
 use std::path::Path;
@@ -7,16 +7,21 @@ use std::time::{Duration, Instant};
 use cluster::node::{Cluster, Failure, Options, Phase, Writer};
 use cluster::proto::PutTag;
 use cluster::proto::command::Kind;
+use futures::{StreamExt as _, stream};
 use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 async fn start(directory: &Path) -> Cluster {
+    start_with(Options::single(directory.to_owned())).await
+}
+
+async fn start_with(options: Options) -> Cluster {
     let deadline = Instant::now() + TIMEOUT;
     let mut tick = tokio::time::interval(Duration::from_millis(20));
     loop {
         tick.tick().await;
-        match Cluster::start(Options::single(directory.to_owned())).await {
+        match Cluster::start(options.clone()).await {
             Ok(cluster) => return cluster,
             // The previous incarnation's threads keep the database locked briefly.
             Err(error) if Instant::now() < deadline => println!("retrying the start: {error:?}"),
@@ -26,17 +31,52 @@ async fn start(directory: &Path) -> Cluster {
 }
 
 async fn write(node: &Cluster) {
+    put(node, "kept".to_owned(), 1).await;
+}
+
+async fn put(node: &Cluster, name: String, bytes: usize) {
     let deadline = Instant::now() + TIMEOUT;
     node.member(deadline)
         .await
         .expect("the node becomes a member");
     let put = Kind::PutTag(PutTag {
-        name: "kept".to_owned(),
-        value: b"1".to_vec(),
+        name,
+        value: vec![b'1'; bytes],
         ..PutTag::default()
     });
     let written = node.propose(put, Writer::default(), deadline).await;
     written.expect("a single node commits the write");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replaced_values_are_compacted_without_an_operator() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start(directory.path()).await;
+    for bytes in [60_000, 1] {
+        let puts = (0..1300).map(|tag| put(&node, format!("tag-{tag}"), bytes));
+        stream::iter(puts).buffer_unordered(16).count().await;
+        node.state().flush().await.unwrap();
+    }
+    let before_bytes = node.state().state_bytes();
+    node.shutdown().await;
+    drop(node);
+
+    // Only now is a snapshot due, so it measures the small values.
+    let node = start_with(Options {
+        snapshot_log_bytes: 1 << 20,
+        ..Options::single(directory.path().to_owned())
+    })
+    .await;
+    let compacted = async {
+        while node.state().state_bytes() > before_bytes / 8 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(2 * TIMEOUT, compacted)
+        .await
+        .expect("the state shrinks");
+    write(&node).await;
+    node.shutdown().await;
 }
 
 /// A node that has purged its log needs a snapshot for lagging followers, and taking one of a large state is slow.

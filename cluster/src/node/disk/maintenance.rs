@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use openraft::async_runtime::WatchReceiver as _;
 
+use super::compaction;
 use crate::erased::{boxed, spawn_blocking};
 use crate::node::cluster::Cluster;
 use crate::node::core::Core;
@@ -85,7 +86,7 @@ impl Cluster {
         let is_worth_it = needed.is_some_and(|needed| needed < before.1);
         if is_worth_it
             && needed.is_some_and(|needed| core.disk.can_take(needed))
-            && let Err(error) = core.state.compact().await
+            && let Err(error) = compaction::compact(core).await
         {
             tracing::warn!(%error, "cannot compact the state");
         }
@@ -145,7 +146,7 @@ impl Cluster {
                 free_bytes,
             });
         }
-        Ok(core.state.compact().await?)
+        Ok(compaction::compact(core).await?)
     }
 }
 

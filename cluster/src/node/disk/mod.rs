@@ -13,6 +13,7 @@
 //! Each node holds a [`Reserve`] of disk space, which it releases when an operator reclaims space or when it starts on
 //! a full disk. The disk is then only low, so the node accepts the writes that free space.
 
+mod compaction;
 pub(super) mod maintenance;
 pub(super) mod monitor;
 pub(super) mod reserve;

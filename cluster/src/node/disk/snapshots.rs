@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
 
+use super::compaction;
 use crate::node::core::Core;
 
 /// Interval between checks of the log and state sizes.
@@ -19,10 +20,12 @@ pub(in crate::node) async fn snapshot_loop(core: Arc<Core>) {
         let behind = core
             .log
             .bytes_after(snapshot.map_or(0, |log_id| log_id.index));
-        let due = core
-            .options
-            .snapshot_log_bytes
-            .max(core.state.state_bytes());
+        // Unused space must not postpone the snapshot that leads to its compaction.
+        let state_bytes = core
+            .state
+            .state_bytes()
+            .min(compaction::threshold_bytes(&core));
+        let due = core.options.snapshot_log_bytes.max(state_bytes);
         if behind > due {
             tracing::info!(log_bytes = behind, "taking a snapshot");
             if let Err(error) = member.raft.trigger().snapshot().await {
@@ -36,6 +39,7 @@ pub(in crate::node) async fn snapshot_loop(core: Arc<Core>) {
                     return;
                 }
             }
+            compaction::compact_if_due(&core).await;
         }
     }
 }

@@ -199,10 +199,13 @@ impl StateReader {
     /// Rewrites the database to reclaim the space of deleted rows. Needs free disk space for a copy of the rows.
     ///
     /// # Errors
-    /// Fails on an I/O error, which leaves the state unchanged.
-    pub async fn compact(&self) -> Result<CompactionStats, StoreError> {
+    /// Fails on an I/O error or once `should_stop` returns true, which leaves the rows unchanged.
+    pub async fn compact(
+        &self,
+        should_stop: impl Fn() -> bool + Send + 'static,
+    ) -> Result<CompactionStats, StoreError> {
         let store = Arc::clone(&self.0.store);
-        blocking(move || store.compact()).await
+        blocking(move || store.compact(&should_stop)).await
     }
 
     /// Returns a node's record from memory.

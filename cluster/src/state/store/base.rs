@@ -31,7 +31,7 @@ const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Number of keys loaded into the Bloom filter per batch, which takes a few tens of milliseconds.
 const FILTER_BATCH_KEYS: usize = 20_000;
 /// The lower bound of all row keys. The header sorts before it.
-const FIRST_ROW: [u8; 1] = [Table::ALL[0].number()];
+pub(super) const FIRST_ROW: [u8; 1] = [Table::ALL[0].number()];
 /// The format version of rows and header. All versions up to this one can be read.
 const FORMAT: u32 = 2;
 
@@ -278,7 +278,15 @@ impl Base {
 
     /// Iterates over all rows in key order.
     pub fn rows(&self) -> impl Iterator<Item = Result<(sled::IVec, sled::IVec), StoreError>> {
-        self.database().range(FIRST_ROW..).map(|row| Ok(row?))
+        self.rows_from(&FIRST_ROW)
+    }
+
+    /// Iterates over the rows in key order, starting at `from`.
+    pub fn rows_from(
+        &self,
+        from: &[u8],
+    ) -> impl Iterator<Item = Result<(sled::IVec, sled::IVec), StoreError>> {
+        self.database().range(from..).map(|row| Ok(row?))
     }
 
     /// Writes rows and the header atomically. A row whose value is `None` is deleted.
@@ -305,11 +313,15 @@ impl Base {
         Ok(())
     }
 
-    /// Writes a single row, outside any batch.
-    pub fn put(&self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
+    /// Writes a single row, outside any batch, and returns its previous value.
+    pub fn put(&self, key: &[u8], value: &[u8]) -> Result<Option<sled::IVec>, StoreError> {
         self.keys().add(key);
-        self.database().insert(key, value)?;
-        Ok(())
+        Ok(self.database().insert(key, value)?)
+    }
+
+    /// Deletes a single row, outside any batch, and returns its previous value.
+    pub fn remove(&self, key: &[u8]) -> Result<Option<sled::IVec>, StoreError> {
+        Ok(self.database().remove(key)?)
     }
 
     /// Makes all previous writes durable.

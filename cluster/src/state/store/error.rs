@@ -68,6 +68,19 @@ pub enum StoreError {
         /// A lower bound on the free space needed, in bytes.
         needed_bytes: u64,
     },
+    /// The rows that a compaction copied do not match the state hash.
+    #[error(
+        "the copied rows hash to {found}, expected {expected}: if this repeats, the state is damaged and the node must be replaced"
+    )]
+    CopyDiffers {
+        /// The hash of the copied rows.
+        found: StateHash,
+        /// The state hash.
+        expected: StateHash,
+    },
+    /// A compaction was told to stop.
+    #[error("the copy was discarded because the disk is almost full or the node is stopping")]
+    CopyStopped,
     /// An entry does not directly follow the last applied one.
     #[error("entry {index} is out of order: the last applied entry is {applied:?}")]
     OutOfOrder {

@@ -19,6 +19,9 @@ const HASHES_MAX: usize = 16_384;
 const ANSWERS_BYTES_MAX: usize = 32 << 10;
 /// Maximum number of changes that a scan reads from each overlay per batch.
 const STEP_ROWS: usize = 1024;
+/// A batch may have this many times as many bytes of commits as of other rows. The commits of a busy session are then
+/// packed before they are written, so their payloads never reach the database.
+const COMMIT_BATCH_FACTOR: usize = 32;
 
 /// Changes that are being written.
 pub(super) struct FrozenLayer {
@@ -83,9 +86,12 @@ impl Layers {
         frozen
     }
 
-    /// Returns the size of the changes since the last freeze, in bytes.
-    pub fn unwritten_bytes(&self) -> usize {
-        self.active.bytes().saturating_sub(self.active_bytes_kept)
+    /// Returns whether the changes since the last freeze are enough for a batch of `batch_bytes`.
+    pub fn fills_batch(&self, batch_bytes: usize) -> bool {
+        let commit_bytes = self.active.commit_bytes();
+        let other_bytes =
+            (self.active.bytes() - commit_bytes).saturating_sub(self.active_bytes_kept);
+        other_bytes >= batch_bytes || commit_bytes >= COMMIT_BATCH_FACTOR * batch_bytes
     }
 
     /// Returns the estimated memory use of both overlays, in bytes.

@@ -58,6 +58,9 @@ fn merge(store: &Store) -> Result<(), StoreError> {
         (layers.freeze(), Arc::clone(&layers.base))
     };
     base.write(frozen.overlay.iter(), &frozen.header)?;
+    store
+        .writes
+        .record(frozen.overlay.iter().map(|(key, _)| key));
     base.sync()?;
     base.require_no_blobs()?;
     store.disk_bytes.store(base.bytes()?, Ordering::Relaxed);

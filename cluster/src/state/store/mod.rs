@@ -24,6 +24,7 @@ use openraft::EntryPayload;
 
 pub(super) use self::base::{Base, Header};
 pub use self::compact::CompactionStats;
+use self::compact::WriteTracker;
 use self::control::Control;
 pub(super) use self::control::Pause;
 use self::directory::Directory;
@@ -52,6 +53,7 @@ pub(super) struct Store {
     level: u32,
     /// Held while the database is being replaced by a snapshot install or a compaction.
     replacing: Mutex<()>,
+    writes: WriteTracker,
 }
 
 fn read(layers: &RwLock<Layers>) -> RwLockReadGuard<'_, Layers> {
@@ -139,6 +141,7 @@ impl Store {
             disk_bytes,
             level,
             replacing: Mutex::new(()),
+            writes: WriteTracker::default(),
         });
         let merging = merge::MergeThread {
             store: Arc::downgrade(&store),
@@ -161,7 +164,7 @@ impl Store {
                 .wait_for_capacity(|| self.bytes() < self.overlay_bytes_max)?;
             replies.push(self.apply_one(entry, &mut touched)?);
         }
-        let enough = read(&self.layers).unwritten_bytes() >= self.merge_bytes;
+        let enough = read(&self.layers).fills_batch(self.merge_bytes);
         self.control.changed(enough);
         Ok((replies, touched))
     }
@@ -326,8 +329,7 @@ impl Store {
         let (number, base) = self.next_base()?;
         let header = fill(&base, meta, snapshot)?;
         require_level(&base, self.level)?;
-        self.directory.switch(number)?;
-        base.keep();
+        self.activate(number, &base)?;
         self.disk_bytes.store(base.bytes()?, Ordering::Relaxed);
         let old = {
             let mut layers = write(&self.layers);
@@ -337,6 +339,14 @@ impl Store {
         drop(pause);
         self.control.changed(false);
         Ok(())
+    }
+
+    /// Makes a complete database the one that the next start opens. After a failure, `CURRENT` may name either
+    /// database, so both are kept and neither is written again.
+    fn activate(&self, number: u64, base: &Base) -> Result<(), StoreError> {
+        base.keep();
+        let switched = self.directory.switch(number).map_err(StoreError::from);
+        switched.inspect_err(|error| self.control.fail(error.clone()))
     }
 
     fn lock_replacement(&self) -> MutexGuard<'_, ()> {

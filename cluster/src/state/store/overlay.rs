@@ -21,10 +21,18 @@ struct Slot {
 pub(in crate::state) struct Overlay {
     slots: BTreeMap<Bytes, Slot>,
     bytes: usize,
+    commit_bytes: usize,
 }
 
 fn size(key: &Bytes, value: Option<&Bytes>) -> usize {
     ROW_BYTES + key.len() + value.map_or(0, Bytes::len)
+}
+
+fn commit_size(key: &Bytes, value: Option<&Bytes>) -> usize {
+    match (Table::of(key), value) {
+        (Some(Table::Commits), Some(value)) => value.len(),
+        _ => 0,
+    }
 }
 
 impl Overlay {
@@ -36,6 +44,7 @@ impl Overlay {
             None => was,
             Some(slot) => {
                 self.bytes -= size(&key, slot.value.as_ref());
+                self.commit_bytes -= commit_size(&key, slot.value.as_ref());
                 slot.below
             }
         };
@@ -44,6 +53,7 @@ impl Overlay {
             return;
         }
         self.bytes += size(&key, value.as_ref());
+        self.commit_bytes += commit_size(&key, value.as_ref());
         self.slots.insert(key, Slot { value, below });
     }
 
@@ -86,6 +96,11 @@ impl Overlay {
     /// Returns the estimated memory use, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Returns the part of [`Overlay::bytes`] that the values of commit rows take.
+    pub fn commit_bytes(&self) -> usize {
+        self.commit_bytes
     }
 }
 

@@ -58,6 +58,11 @@ async fn work(inside: &VictimContext) -> io::Result<()> {
                 .await;
             let snapshot = ahead.snapshot().await;
             stage.install(&snapshot).await;
+        } else if draws.once_in(15) {
+            let reader = stage.reader.clone();
+            let entries = author.entries(next..next + 1 + draws.below(30));
+            let (compacted, ()) = tokio::join!(reader.compact(|| false), stage.apply(entries));
+            compacted.map_err(io::Error::other)?;
         } else {
             stage
                 .apply(author.entries(next..next + 1 + draws.below(30)))

@@ -5,6 +5,7 @@ mod approvals;
 mod claims;
 mod client_calls;
 pub mod commands;
+mod compaction;
 mod compute;
 mod contributors;
 pub mod generator;

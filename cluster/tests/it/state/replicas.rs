@@ -1,13 +1,10 @@
 //! Tests that the same log gives the same state regardless of batching, and of what happens between batches:
 //! restarts with or without a flush, compactions, and building or installing snapshots.
 
-use cluster::command::Command;
-use cluster::proto::{self, command::Kind};
 use cluster::state::Table;
-use cluster::types::{Entry, EntryPayload};
 use proptest::prelude::*;
 
-use super::generator::{LogGenerator, log_id, prelude};
+use super::generator::{LogGenerator, prelude};
 use super::harness::StateHarness;
 
 /// One event in a replica's history.
@@ -62,7 +59,7 @@ async fn replay(author: LogGenerator, events: &[Event]) {
             Event::Compact(count) => {
                 let reader = replica.reader.clone();
                 let (compacted, ()) = tokio::join!(
-                    reader.compact(),
+                    reader.compact(|| false),
                     replica.apply(author.entries(next..next + count))
                 );
                 compacted.expect("compact the state");
@@ -123,73 +120,5 @@ async fn prelude_fills_every_table() {
     {
         let rows = counts.get(&table.number()).copied().unwrap_or(0);
         assert!(rows > 0, "{table:?} is empty: {counts:?}");
-    }
-}
-
-/// Compaction reclaims the space of deleted rows, even if the process exits right afterwards.
-#[tokio::test(flavor = "multi_thread")]
-async fn compaction_shrinks_state_and_preserves_rows() {
-    let directory = tempfile::tempdir().expect("create a temporary directory");
-    let mut stage = StateHarness::open(directory.path()).expect("open the state");
-    let put = |index: u64, value: Vec<u8>| {
-        let kind = Kind::PutTag(proto::PutTag {
-            name: format!("tag-{}", index % 2000),
-            value,
-            ..proto::PutTag::default()
-        });
-        entry(index, kind)
-    };
-    let large = (0..4000).map(|index| put(index, vec![index as u8; 30_000]));
-    stage.apply(large.collect()).await;
-    let gone = (4000..5990).map(|index| {
-        let name = format!("tag-{}", index % 2000);
-        entry(
-            index,
-            Kind::DeleteTag(proto::DeleteTag {
-                name,
-                if_version: None,
-            }),
-        )
-    });
-    stage.apply(gone.collect()).await;
-    stage.reader.flush().await.expect("flush the state");
-    let hash = stage.hash();
-    let compacted = stage.reader.compact().await.expect("compact the state");
-    println!("{compacted:?}");
-    // The remaining rows take 300 KB.
-    assert!(compacted.after_bytes < 2 << 20, "{compacted:?}");
-    assert!(
-        compacted.after_bytes < compacted.before_bytes / 2,
-        "{compacted:?}"
-    );
-    assert_eq!(stage.reader.state_bytes(), compacted.after_bytes);
-    assert_eq!(stage.hash(), hash);
-    let stage = stage.reopened(directory.path(), false).await;
-    assert_eq!(stage.hash(), hash);
-    assert_eq!(
-        stage.reader.scan_hash().await.expect("read the state").1,
-        hash
-    );
-    let page = stage
-        .reader
-        .tags(&cluster::names::Name::from_stored(""), None, 1000)
-        .await
-        .expect("read the state");
-    assert_eq!(page.rows.len(), 10);
-    let databases =
-        std::fs::read_dir(directory.path().join("state")).expect("list the state directory");
-    let databases = databases.flatten().filter(|entry| entry.path().is_dir());
-    assert_eq!(databases.count(), 1, "the old database must be deleted");
-}
-
-fn entry(index: u64, kind: Kind) -> Entry {
-    let command = proto::Command {
-        time_ms: 1,
-        kind: Some(kind),
-        ..proto::Command::default()
-    };
-    Entry {
-        log_id: log_id(index),
-        payload: EntryPayload::Normal(Command::encode(&command)),
     }
 }

@@ -30,8 +30,8 @@ SCRIPT = """(async () => {
   await batch(%(cold_calls)d);
   const cold = (performance.now() - started) / i, result = last, times = [];
   // Each batch takes about 2 ms. The first half of them is the warm-up.
-  while (times.length < %(batches)d) {
-    const calls = Math.ceil(2 / Math.max(times.at(-1) ?? cold, 1e-5));
+  for (let calls = i; times.length < %(batches)d; ) {
+    calls = Math.min(Math.ceil(2 / (times.at(-1) ?? cold)), 8 * calls);
     started = performance.now();
     await batch(calls);
     times.push((performance.now() - started) / calls);

@@ -152,11 +152,14 @@ declare namespace Prelude {
     copyHash(handle: unknown): unknown;
     cryptography(operation: string, ...args: NodeCrypto.HostArgument[]): ArrayBuffer[] | undefined;
     fillRandom(bytes: Uint8Array): void;
-    finishHash(handle: unknown, outputBytes?: number): Uint8Array;
+    finishHash(handle: unknown, outputBytes?: number, encoding?: number): ArrayBuffer | string;
+    hashOnce(name: string, data: ArrayBufferView | string, outputBytes: number, encoding?: number): ArrayBuffer | string;
     openCipher(algorithm: string, mode: string, key: Uint8Array, iv: Uint8Array, tagBytes: number | undefined, isDecrypting: boolean): unknown;
     openHash(name: string, hmacKey?: Uint8Array): unknown;
+    randomUint48(): number;
+    randomUuid(): string;
     stepCipher(handle: unknown, data: Uint8Array): Uint8Array | undefined;
-    updateHash(handle: unknown, data: ArrayBufferView): void;
+    updateHash(handle: unknown, data: ArrayBufferView | string): void;
   }
 
   interface Internal {

@@ -9,7 +9,13 @@ declare namespace Prelude {
     builtinFunction: (name: string) => ((...args: any[]) => any) | undefined;
     hasModule: (name: string) => boolean;
 
+    // host/buffer_text.rs
+    readText: (encoding: number, view: ArrayBufferView, start?: number, end?: number) => string | undefined;
+    writeText: (encoding: number, view: ArrayBufferView, text: string, start?: number, end?: number) => number;
+
     // host/bytes.rs
+    copyBytes: (source: ArrayBufferView, target: ArrayBufferView, targetStart?: number, start?: number, end?: number) => number;
+    findBytes: (view: ArrayBufferView, needle: ArrayBufferView | string, start?: number) => number;
     compareBytes: (a: ArrayBufferView, b: ArrayBufferView) => number;
     isAscii: (view: ArrayBufferView) => boolean;
 
@@ -20,6 +26,8 @@ declare namespace Prelude {
 
     // host/inspect.rs
     constructorName: (object: object) => string;
+    hasType: (value: unknown, id: number) => boolean;
+    typeId: (tag: string) => number;
     nonIndexKeys: (object: object, includeHidden?: boolean) => (string | symbol)[];
     previewEntries: (collection: object) => [entries: unknown[], isKeyValue: boolean];
     promiseDetails: (promise: Promise<unknown>) => [state: number, result: unknown];
@@ -27,6 +35,7 @@ declare namespace Prelude {
     sourcePosition: (error: object) => [line: string, column: number] | undefined;
 
     // host/text.rs
+    decode: (encoding: string, bytes: Uint8Array, fatal: boolean, ignoreBOM: boolean) => string | undefined;
     utf8Encode: (text: string) => Uint8Array;
     utf8Length: (text: string) => number;
   }

@@ -6,10 +6,11 @@
 //!
 //! A run can request a virtual clock instead. Each of the two clocks then advances by a fixed step per read.
 
+use core::cell::Cell;
 use core::ffi::{c_int, c_void};
 use core::sync::atomic::{AtomicI64, Ordering};
 
-use crate::arch::syscall;
+use crate::arch::{coarse_ticks, syscall};
 
 /// Nanoseconds to add to the kernel's monotonic clocks.
 static MONOTONIC_OFFSET_NS: AtomicI64 = AtomicI64::new(0);
@@ -26,6 +27,38 @@ static VIRTUAL_REALTIME_NS: AtomicI64 = AtomicI64::new(0);
 static VIRTUAL_MONOTONIC_NS: AtomicI64 = AtomicI64::new(0);
 
 const SECOND_NS: i64 = 1_000_000_000;
+
+/// A value of `coarse_ticks`, and the time in nanoseconds that was read during it.
+type RecentReading = Cell<Option<(u64, i64)>>;
+
+thread_local! {
+    static RECENT_MONOTONIC: RecentReading = const { Cell::new(None) };
+    static RECENT_REALTIME: RecentReading = const { Cell::new(None) };
+}
+
+/// Reuses a reading for a few microseconds. Without the vDSO, every read is a system call, and JavaScript sees steps of
+/// at least 100 µs anyway.
+fn read_coarsely(recent: &RecentReading, read: fn() -> i64) -> i64 {
+    if is_virtual() {
+        return read();
+    }
+    let Some(ticks) = coarse_ticks() else {
+        return read();
+    };
+    if let Some((read_at, nanoseconds)) = recent.get()
+        && read_at == ticks
+    {
+        return nanoseconds;
+    }
+    let nanoseconds = read();
+    recent.set(Some((ticks, nanoseconds)));
+    nanoseconds
+}
+
+/// Like [`monotonic_ns`], but cheaper and up to 17 µs behind.
+pub fn coarse_monotonic_ns() -> i64 {
+    RECENT_MONOTONIC.with(|recent| read_coarsely(recent, monotonic_ns))
+}
 
 /// Replaces libc's `clock_gettime`, applying the monotonic offset or the virtual clock.
 ///
@@ -83,6 +116,9 @@ pub fn pause() {
     // The read is redundant with a virtual clock, but it makes both kinds of clock take the same path.
     PAUSED_NS.store(monotonic_ns(), Ordering::Relaxed);
     VIRTUAL_STEP_NS.store(0, Ordering::Relaxed);
+    // Ticks are not comparable between machines.
+    RECENT_MONOTONIC.set(None);
+    RECENT_REALTIME.set(None);
 }
 
 /// Resumes monotonic time from the value at which it was paused, possibly on another machine. Switches to
@@ -103,22 +139,16 @@ pub fn resume(virtual_clock: Option<worker_protocol::VirtualClock>) {
 pub fn advance_to(nanoseconds: i64) {
     let behind = nanoseconds.saturating_sub(monotonic_ns()).max(0);
     MONOTONIC_OFFSET_NS.fetch_add(behind, Ordering::Relaxed);
+    RECENT_MONOTONIC.set(None);
 }
 
-/// Replaces libc's `gettimeofday`. The time zone argument is ignored.
+/// Replaces libc's `gettimeofday`, which `Date` reads. The time zone argument is ignored.
 ///
 /// # Safety
 /// `time` must be null or valid for writes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn gettimeofday(time: *mut libc::timeval, _zone: *mut c_void) -> c_int {
-    let mut now = libc::timespec {
-        tv_sec: 0,
-        tv_nsec: 0,
-    };
-    // SAFETY: `now` is writable.
-    if unsafe { clock_gettime(libc::CLOCK_REALTIME, &mut now) } != 0 {
-        return -1;
-    }
+    let now = timespec(RECENT_REALTIME.with(|recent| read_coarsely(recent, realtime_ns)));
     if !time.is_null() {
         // SAFETY: the caller guarantees that a non-null `time` is writable.
         unsafe {

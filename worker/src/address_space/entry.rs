@@ -41,6 +41,7 @@ static SEGMENT_END: AtomicUsize = AtomicUsize::new(0);
 /// Sends `reply` and waits for orders. Returns in each forked child, and in this process when the node resumes it
 /// as a spare. The caller then still owns the reply that was sent and must free it.
 pub fn reply_and_park(reply: &[u8]) {
+    crate::prelude::wipe_random_buffer();
     THREAD_POINTER.store(thread_pointer(), Ordering::Relaxed);
     // SAFETY: this is the V8 thread, no libc lock is held, the flags share no memory, and `entered` is false
     // because this process has not just entered an image.

@@ -50,7 +50,7 @@ fn parts() -> BTreeMap<usize, TextSection> {
     parts.collect()
 }
 
-/// Returns each library whose code has a matching sequence of `bytes`, with the name of one such function.
+/// Returns each library whose code has a matching sequence of `bytes`, with the names of those functions on separate lines.
 pub fn libraries_with(
     bytes: usize,
     alignment: usize,
@@ -81,7 +81,8 @@ pub fn libraries_with(
         {
             let part =
                 part_at(text.as_ptr() as usize + at).expect("the address is in a text section");
-            found.insert(part.library.clone(), part.name.clone());
+            let names: &mut String = found.entry(part.library.clone()).or_default();
+            names.extend([&part.name, "\n"]);
         }
     }
     found

@@ -17,7 +17,7 @@ const POOL_MARK = Symbol.for("nodejs.worker_threads.untransferable");
  * @param {unknown} encoding
  */
 function fromString(text, encoding) {
-  const codec = typeof encoding === "string" ? encodings[normalizeEncoding(encoding)] : encodings.utf8;
+  const codec = typeof encoding === "string" ? (encodings[encoding] ?? encodings[normalizeEncoding(encoding)]) : encodings.utf8;
   // The crate throws the error for an unknown encoding.
   if (codec === undefined) return pooledFrom(text, encoding);
   const bytes = new FastBuffer(codec.length(text));

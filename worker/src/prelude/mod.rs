@@ -17,7 +17,7 @@ mod workspace;
 use calls::CallCallbacks;
 pub use calls::EndedCalls;
 use files::FILES;
-pub use host::{fill_import_meta, on_import, with_source_positions};
+pub use host::{fill_import_meta, on_import, wipe_random_buffer, with_source_positions};
 pub use program::ProgramEvent;
 use shared::SharedWords;
 

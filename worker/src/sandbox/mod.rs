@@ -157,6 +157,8 @@ pub fn enter_run(layers: u32) -> Result<(), Errno> {
     if layers & layer::SECCOMP != 0 {
         clone_ban::enter()?;
     }
+    // This process is never captured, so it may depend on the CPU model.
+    crate::arch::allow_cpu_extensions();
     Ok(())
 }
 

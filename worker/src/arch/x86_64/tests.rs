@@ -42,6 +42,13 @@ fn only_allowed_libraries_use_cpuid() {
     let mut asking = libraries_with(8, 1, is_cpuid_sequence);
     // Confirm that the scan works, using a library that is known to execute `cpuid`.
     assert!(asking.contains_key(CPUID_ALLOWED[0].0), "{asking:?}");
+    // The worker's only detection is for processes that are never captured.
+    let own = asking.remove(env!("CARGO_PKG_NAME")).unwrap_or_default();
+    assert!(
+        own.lines()
+            .all(|name| name.contains("detect_sha_extensions")),
+        "{own}"
+    );
     asking.retain(|library, _| CPUID_ALLOWED.iter().all(|(may, _)| may != library));
     assert!(
         asking.is_empty(),

@@ -4,9 +4,11 @@ const { Buffer, boundsError } = require("ext:deno_node/internal/buffer.mjs");
 const { encodings } = require("internal:buffer_text");
 const { codes } = require("internal:errors");
 const { validateNumber } = require("internal:validators");
+const { TypedArrayPrototypeGetToStringTag, TypedArrayPrototypeIndexOf } = internal.primordials;
+const { compareBytes, copyBytes, findBytes } = host;
 
 const { prototype } = Buffer;
-const { copy, fill } = prototype;
+const { compare, copy, fill, includes, indexOf, toString: crateToString, write: crateWrite } = prototype;
 const fillBytes = Uint8Array.prototype.fill;
 
 /**
@@ -27,7 +29,7 @@ for (const [name, encoding] of Object.entries({ ascii: "ascii", latin1: "latin1"
     if (offset < 0 || offset > this.length) throw new codes.ERR_BUFFER_OUT_OF_BOUNDS("offset");
     const room = this.length - offset;
     if (length < 0 || (length > room && name !== "ucs2")) throw new codes.ERR_BUFFER_OUT_OF_BOUNDS("length");
-    return write(new Uint8Array(this.buffer, this.byteOffset + offset, Math.min(length, room)), text);
+    return write(this, text, +offset, +offset + +length);
   });
 }
 
@@ -50,9 +52,55 @@ for (const bits of [16, 32, 64]) {
   });
 }
 
-// The crate returns a negative count if the range ends at 0 and starts later.
+// The following methods handle the usual arguments directly, and leave conversions and errors to the crate.
+
+/** @param {unknown} value */
+const isBytes = (value) => TypedArrayPrototypeGetToStringTag(value) === "Uint8Array";
+
+/** @param {unknown} value @param {number} max */
+const isOptionalIndex = (value, max) => value === undefined || (typeof value === "number" && value >>> 0 === value && value <= max);
+
+override("toString", function (encoding, start, end) {
+  const isUtf8 = encoding === undefined || encoding === "utf8" || encoding === "utf-8";
+  if (isUtf8 && start === undefined && end === undefined && isBytes(this)) return encodings.utf8.read(this);
+  return crateToString.call(this, encoding, start, end);
+});
+prototype.toLocaleString = prototype.toString;
+
+override("write", function (text, offset, length, encoding) {
+  const isUsual = typeof text === "string" && length === undefined && encoding === undefined;
+  if (isUsual && isBytes(this) && isOptionalIndex(offset, this.length)) return encodings.utf8.write(this, text, offset);
+  return crateWrite.call(this, text, offset, length, encoding);
+});
+
+override("compare", function (target, start, end, sourceStart, sourceEnd) {
+  const isWhole = start === undefined && end === undefined && sourceStart === undefined && sourceEnd === undefined;
+  if (isWhole && isBytes(this) && isBytes(target)) return compareBytes(this, target);
+  return compare.call(this, target, start, end, sourceStart, sourceEnd);
+});
+
 override("copy", function (target, targetStart, sourceStart, sourceEnd) {
+  const isUsual = isBytes(this) && isBytes(target) && isOptionalIndex(targetStart, target.length) &&
+    isOptionalIndex(sourceStart, this.length) && isOptionalIndex(sourceEnd, this.length);
+  if (isUsual) return copyBytes(this, target, targetStart, sourceStart, sourceEnd);
+  // The crate returns a negative count if the range ends at 0 and starts later.
   return Math.max(0, copy.call(this, target, targetStart, sourceStart, sourceEnd));
+});
+
+/** @type {(bytes: Uint8Array, value: any, start: any, end: unknown, encoding: unknown) => number | undefined} */
+function findDirectly(bytes, value, start, end, encoding) {
+  if (end !== undefined || encoding !== undefined || !isBytes(bytes) || !isOptionalIndex(start, bytes.length - 1)) return undefined;
+  if (typeof value === "number") return bytes.length === 0 ? -1 : TypedArrayPrototypeIndexOf(bytes, value & 0xff, start);
+  return typeof value === "string" || isBytes(value) ? findBytes(bytes, value, start) : undefined;
+}
+
+override("indexOf", function (value, start, end, encoding) {
+  return findDirectly(this, value, start, end, encoding) ?? indexOf.call(this, value, start, end, encoding);
+});
+
+override("includes", function (value, start, end, encoding) {
+  const index = findDirectly(this, value, start, end, encoding);
+  return index === undefined ? includes.call(this, value, start, end, encoding) : index !== -1;
 });
 
 override("fill", function (value, start, end, encoding) {

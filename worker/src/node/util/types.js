@@ -1,18 +1,20 @@
 // node:util/types: what V8 itself says of a value.
 
-const { typeTag } = host;
+const { hasType, typeId, typeTag } = host;
 
 const tagOf = (value) => value === null || (typeof value !== "object" && typeof value !== "function")
   ? ""
   : typeTag(value);
-const is = (tag) => (value) => tagOf(value) === tag;
+const is = (tag) => {
+  const id = typeId(tag);
+  return (value) => hasType(value, id);
+};
+const isAnyOf = (...tags) => tags.map(is).reduce((first, second) => (value) => first(value) || second(value));
 
 const typedArrayName = Object.getOwnPropertyDescriptor(
   Object.getPrototypeOf(Uint8Array.prototype), Symbol.toStringTag,
 ).get;
 const isTypedArrayOf = (name) => (value) => typedArrayName.call(value) === name;
-
-const boxed = new Set(["BooleanObject", "NumberObject", "StringObject", "SymbolObject", "BigIntObject"]);
 
 const isGeneratorFunction = (value) => {
   const tag = tagOf(value);
@@ -29,7 +31,7 @@ module.exports = {
   isNumberObject: is("NumberObject"),
   isStringObject: is("StringObject"),
   isSymbolObject: is("SymbolObject"),
-  isBoxedPrimitive: (value) => boxed.has(tagOf(value)),
+  isBoxedPrimitive: isAnyOf("BooleanObject", "NumberObject", "StringObject", "SymbolObject", "BigIntObject"),
   isNativeError: is("NativeError"),
   isRegExp: is("RegExp"),
   isAsyncFunction: is("AsyncFunction"),
@@ -47,7 +49,7 @@ module.exports = {
   isSharedArrayBuffer: is("SharedArrayBuffer"),
   isProxy: is("Proxy"),
   isModuleNamespaceObject: is("ModuleNamespace"),
-  isAnyArrayBuffer: (value) => tagOf(value) === "ArrayBuffer" || tagOf(value) === "SharedArrayBuffer",
+  isAnyArrayBuffer: isAnyOf("ArrayBuffer", "SharedArrayBuffer"),
   isArrayBufferView: ArrayBuffer.isView,
   isTypedArray: (value) => typedArrayName.call(value) !== undefined,
   isUint8Array: isTypedArrayOf("Uint8Array"),

@@ -36,7 +36,7 @@ pub fn now_ms(
     _arguments: v8::FunctionCallbackArguments<'_>,
     mut result: v8::ReturnValue<'_, v8::Value>,
 ) {
-    let since = clock::monotonic_ns() - State::current().started_ns.get();
+    let since = clock::coarse_monotonic_ns() - State::current().started_ns.get();
     result.set_double((since / STEP_NS * STEP_NS) as f64 / 1e6);
 }
 

@@ -9,6 +9,8 @@ pub fn install<'s>(scope: &mut v8::PinScope<'s, '_>, host: v8::Local<'s, v8::Obj
         "isPromiseHandled" => is_promise_handled,
         "proxyDetails" => proxy_details,
         "previewEntries" => preview_entries,
+        "hasType" => has_type,
+        "typeId" => type_id,
         "typeTag" => type_tag,
         "nonIndexKeys" => non_index_keys,
         "constructorName" => constructor_name,
@@ -140,52 +142,78 @@ pub fn type_tag(
 }
 
 fn tag_of(value: v8::Local<'_, v8::Value>) -> &'static str {
-    macro_rules! first {
-        ($($test:ident => $tag:literal,)*) => { $(if value.$test() { return $tag; })* };
-    }
-    first! {
-        is_proxy => "Proxy",
-        is_array => "Array",
-        is_async_function => "AsyncFunction",
-        is_generator_function => "GeneratorFunction",
-        is_function => "Function",
-        is_map => "Map",
-        is_set => "Set",
-        is_weak_map => "WeakMap",
-        is_weak_set => "WeakSet",
-        is_map_iterator => "MapIterator",
-        is_set_iterator => "SetIterator",
-        is_promise => "Promise",
-        is_date => "Date",
-        is_reg_exp => "RegExp",
-        is_native_error => "NativeError",
-        is_generator_object => "Generator",
-        is_arguments_object => "Arguments",
-        is_boolean_object => "BooleanObject",
-        is_number_object => "NumberObject",
-        is_string_object => "StringObject",
-        is_symbol_object => "SymbolObject",
-        is_big_int_object => "BigIntObject",
-        is_uint8_array => "Uint8Array",
-        is_uint8_clamped_array => "Uint8ClampedArray",
-        is_uint16_array => "Uint16Array",
-        is_uint32_array => "Uint32Array",
-        is_int8_array => "Int8Array",
-        is_int16_array => "Int16Array",
-        is_int32_array => "Int32Array",
-        is_float32_array => "Float32Array",
-        is_float64_array => "Float64Array",
-        is_big_int64_array => "BigInt64Array",
-        is_big_uint64_array => "BigUint64Array",
-        is_typed_array => "Float16Array",
-        is_data_view => "DataView",
-        is_array_buffer => "ArrayBuffer",
-        is_shared_array_buffer => "SharedArrayBuffer",
-        is_module_namespace_object => "ModuleNamespace",
-        is_wasm_module_object => "WasmModuleObject",
-        is_wasm_memory_object => "WasmMemoryObject",
-        is_external => "External",
-        is_object => "Object",
-    }
-    ""
+    TYPES
+        .iter()
+        .find(|(_, test)| test(&value))
+        .map_or("", |(tag, _)| tag)
 }
+
+/// `typeId(tag)`: returns the number by which `hasType` knows a result of `typeTag`.
+fn type_id(
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    let wanted = arguments.get(0).to_rust_string_lossy(scope);
+    if let Some(id) = TYPES.iter().position(|(tag, _)| *tag == wanted) {
+        result.set_uint32(id as u32);
+    }
+}
+
+/// `hasType(value, id)`: runs one of the tests of `typeTag`, which is much faster than running all of them.
+fn has_type(
+    _scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    let row = super::bytes::to_index(arguments.get(1)).and_then(|id| TYPES.get(id));
+    result.set_bool(row.is_some_and(|(_, test)| test(&arguments.get(0))));
+}
+
+type TypeTest = fn(&v8::Value) -> bool;
+
+/// A value's tag is that of the first test that it passes.
+static TYPES: &[(&str, TypeTest)] = &[
+    ("Proxy", v8::Value::is_proxy),
+    ("Array", v8::Value::is_array),
+    ("AsyncFunction", v8::Value::is_async_function),
+    ("GeneratorFunction", v8::Value::is_generator_function),
+    ("Function", v8::Value::is_function),
+    ("Map", v8::Value::is_map),
+    ("Set", v8::Value::is_set),
+    ("WeakMap", v8::Value::is_weak_map),
+    ("WeakSet", v8::Value::is_weak_set),
+    ("MapIterator", v8::Value::is_map_iterator),
+    ("SetIterator", v8::Value::is_set_iterator),
+    ("Promise", v8::Value::is_promise),
+    ("Date", v8::Value::is_date),
+    ("RegExp", v8::Value::is_reg_exp),
+    ("NativeError", v8::Value::is_native_error),
+    ("Generator", v8::Value::is_generator_object),
+    ("Arguments", v8::Value::is_arguments_object),
+    ("BooleanObject", v8::Value::is_boolean_object),
+    ("NumberObject", v8::Value::is_number_object),
+    ("StringObject", v8::Value::is_string_object),
+    ("SymbolObject", v8::Value::is_symbol_object),
+    ("BigIntObject", v8::Value::is_big_int_object),
+    ("Uint8Array", v8::Value::is_uint8_array),
+    ("Uint8ClampedArray", v8::Value::is_uint8_clamped_array),
+    ("Uint16Array", v8::Value::is_uint16_array),
+    ("Uint32Array", v8::Value::is_uint32_array),
+    ("Int8Array", v8::Value::is_int8_array),
+    ("Int16Array", v8::Value::is_int16_array),
+    ("Int32Array", v8::Value::is_int32_array),
+    ("Float32Array", v8::Value::is_float32_array),
+    ("Float64Array", v8::Value::is_float64_array),
+    ("BigInt64Array", v8::Value::is_big_int64_array),
+    ("BigUint64Array", v8::Value::is_big_uint64_array),
+    ("Float16Array", v8::Value::is_typed_array),
+    ("DataView", v8::Value::is_data_view),
+    ("ArrayBuffer", v8::Value::is_array_buffer),
+    ("SharedArrayBuffer", v8::Value::is_shared_array_buffer),
+    ("ModuleNamespace", v8::Value::is_module_namespace_object),
+    ("WasmModuleObject", v8::Value::is_wasm_module_object),
+    ("WasmMemoryObject", v8::Value::is_wasm_memory_object),
+    ("External", v8::Value::is_external),
+    ("Object", v8::Value::is_object),
+];

@@ -10,7 +10,9 @@ macro_rules! define {
     )* };
 }
 
+mod base64;
 mod blocking_calls;
+mod buffer_text;
 mod bytes;
 mod calls;
 mod clone;
@@ -35,6 +37,7 @@ mod vm;
 
 use std::cell::RefCell;
 
+pub use crypto::random::wipe_random_buffer;
 pub use module_files::fill_import_meta;
 pub use module_text::with_source_positions;
 pub use modules::on_import;
@@ -104,8 +107,6 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
         "askNode" => blocking_calls::ask_node,
         "dropBytes" => blocking_calls::drop_bytes,
         "structuredClone" => clone::structured_clone,
-        "urlParse" => url::parse,
-        "urlSet" => url::set,
         "isPromiseWanted" => promise_graph::is_promise_wanted,
         "isPromiseAwaited" => promise_graph::is_promise_awaited,
         "compileModule" => module_files::compile_module,
@@ -129,6 +130,9 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
     module_text::install(scope, host);
     inspect::install(scope, host);
     text::install(scope, host);
+    base64::install(scope, host);
+    buffer_text::install(scope, host);
+    url::install(scope, host);
     bytes::install(scope, host);
     idna::install(scope, host);
     http_parser::install(scope, host);
@@ -161,19 +165,20 @@ fn array_buffer<'s>(
     bytes: &[u8],
 ) -> v8::Local<'s, v8::ArrayBuffer> {
     let buffer = v8::ArrayBuffer::new(scope, bytes.len());
-    for (cell, byte) in buffer.get_backing_store().iter().zip(bytes) {
-        cell.set(*byte);
+    if let Some(data) = buffer.data() {
+        // SAFETY: the buffer is new and has exactly this length.
+        unsafe {
+            data.cast::<u8>()
+                .as_ptr()
+                .copy_from_nonoverlapping(bytes.as_ptr(), bytes.len())
+        };
     }
     buffer
 }
 
 /// Copies the bytes of an ArrayBuffer view. Returns `None` for any other value.
 pub fn view_bytes(value: v8::Local<'_, v8::Value>) -> Option<Vec<u8>> {
-    let view: v8::Local<v8::ArrayBufferView> = value.try_into().ok()?;
-    let mut bytes = vec![0; view.byte_length()];
-    let copied = view.copy_contents(&mut bytes);
-    bytes.truncate(copied);
-    Some(bytes)
+    bytes::with_view_bytes(value, <[u8]>::to_vec)
 }
 
 /// Removes the prelude's own frames from a stack trace.

@@ -2,6 +2,7 @@
 //! of an ArrayBuffer that user code never sees, and is dropped when that buffer is garbage collected. It is ordinary
 //! process memory, so it is preserved in an image.
 
+use core::cell::OnceCell;
 use core::ffi::c_void;
 use core::mem::MaybeUninit;
 
@@ -40,8 +41,13 @@ pub fn create_handle<'s, T, const ROOM: usize>(
 
 /// Returns the private symbol that marks handles. JavaScript cannot put it on its own buffers.
 fn mark<'s>(scope: &v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Private> {
-    let name = v8::String::new(scope, "held");
-    v8::Private::for_api(scope, name)
+    thread_local! {
+        static MARK: OnceCell<v8::Global<v8::Private>> = const { OnceCell::new() };
+    }
+    MARK.with(|mark| {
+        let mark = mark.get_or_init(|| v8::Global::new(scope, v8::Private::new(scope, None)));
+        v8::Local::new(scope, mark)
+    })
 }
 
 /// Drops the value. V8 calls this when it frees the buffer.

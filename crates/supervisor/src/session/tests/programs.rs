@@ -119,6 +119,8 @@ pub const KINDS: &[&str] = &[
     "S.proto = Object.create(S.proto ?? { deep: 1 }); S.proto.own = #; S.proto.deep",
     "Object.defineProperty(S, 'getter', { get() { return S.n * 2 }, configurable: true }); S.getter",
     "crypto.subtle ? 'subtle' : typeof crypto.randomUUID",
+    "require('crypto').createHash('sha256').update(btoa('a'.repeat(#))).digest('hex')",
+    "(# / 7).toLocaleString('de', { maximumFractionDigits: # % 5 }) + new Date(# * 1e9).toLocaleTimeString()",
     "new TextDecoder().decode(new TextEncoder().encode('añb€'.repeat(# % 20 + 1))).length",
     "btoa(String.fromCharCode(...new Uint8Array(S.resizable.slice(0, 90)))).length",
     "new Uint8Array(300).fill(#).toBase64().length + Uint8Array.fromBase64('AAEC').length",

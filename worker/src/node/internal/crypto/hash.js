@@ -1,14 +1,25 @@
 // Hash, Hmac and the one-shot `hash`.
 
 const { Buffer } = require("node:buffer");
-const { Transform } = require("node:stream");
+const { LazyTransform } = require("ext:deno_node/internal/streams/lazy_transform.js");
+const { encodings } = require("internal:buffer_text");
 const { chunkBytes, encodeOutput } = require("internal:crypto/arguments");
 const { cryptoError, opensslError, warnDeprecated } = require("internal:crypto/errors");
 const { findHash, missingHashHint, requireHash } = require("internal:crypto/hash_table");
 const { secretBytes } = require("internal:crypto/key_data");
 const { ERR_INVALID_ARG_VALUE } = require("internal:errors").codes;
 const { validateObject, validateString, validateUint32 } = require("internal:validators");
-const { copyHash, finishHash, openHash, updateHash } = host;
+const { copyHash, finishHash, hashOnce, openHash, updateHash } = host;
+
+/** The host reads a string as UTF-8 without a copy. @param {unknown} data @param {string} [encoding] @param {string} [name] */
+const hashInput = (data, encoding, name) =>
+  typeof data === "string" && (encoding === undefined || encoding === "utf8") ? data : chunkBytes(data, encoding, name);
+
+/** @param {unknown} encoding */
+const encodingId = (encoding) => (typeof encoding === "string" ? encodings[encoding]?.id : undefined);
+
+/** Converts a digest that the host has not encoded. @param {string | ArrayBuffer} digest @param {unknown} encoding */
+const hashOutput = (digest, encoding) => (typeof digest === "string" ? digest : encodeOutput(Buffer.from(digest), encoding));
 
 /** A hash or HMAC in progress. It keeps the host's handle private. */
 class Hasher {
@@ -24,15 +35,15 @@ class Hasher {
     this.#handle = copyHash(other.#handle);
   }
 
-  /** @param {ArrayBufferView} bytes */
+  /** @param {ArrayBufferView | string} bytes */
   update(bytes) {
     updateHash(this.#handle, bytes);
     return this;
   }
 
-  /** @param {number} [outputBytes] used by extendable-output functions */
-  digest(outputBytes) {
-    return Buffer.from(finishHash(this.#handle, outputBytes).buffer);
+  /** @param {number} [outputBytes] used by extendable-output functions @param {unknown} [encoding] */
+  digest(outputBytes, encoding) {
+    return hashOutput(finishHash(this.#handle, outputBytes, encodingId(encoding)), encoding);
   }
 }
 
@@ -54,7 +65,7 @@ function outputBytesOf(hash, length) {
   return hash.digestBytes;
 }
 
-class Hash extends Transform {
+class Hash extends LazyTransform {
   #algorithm;
   #hasher;
   #outputBytes;
@@ -84,21 +95,21 @@ class Hash extends Transform {
   /** @param {unknown} data @param {string} [encoding] */
   update(data, encoding) {
     if (this.#isFinalized) throw finalized();
-    this.#hasher.update(chunkBytes(data, encoding));
+    this.#hasher.update(hashInput(data, encoding));
     return this;
   }
 
   /** @param {string} [encoding] */
   digest(encoding) {
     if (this.#isFinalized) throw finalized();
-    const output = encodeOutput(this.#hasher.digest(this.#outputBytes), encoding);
+    const output = this.#hasher.digest(this.#outputBytes, encoding);
     this.#isFinalized = true;
     return output;
   }
 
   /** @param {unknown} chunk @param {string} encoding @param {() => void} callback */
   _transform(chunk, encoding, callback) {
-    this.#hasher.update(chunkBytes(chunk, encoding));
+    this.#hasher.update(hashInput(chunk, encoding));
     callback();
   }
 
@@ -112,7 +123,7 @@ class Hash extends Transform {
   }
 }
 
-class Hmac extends Transform {
+class Hmac extends LazyTransform {
   #hasher;
   #isFinalized = false;
 
@@ -128,20 +139,20 @@ class Hmac extends Transform {
   /** @param {unknown} data @param {string} [encoding] */
   update(data, encoding) {
     if (this.#isFinalized) throw finalized();
-    this.#hasher.update(chunkBytes(data, encoding));
+    this.#hasher.update(hashInput(data, encoding));
     return this;
   }
 
   /** As in Node, a second call returns an empty result. @param {string} [encoding] */
   digest(encoding) {
-    const output = encodeOutput(this.#isFinalized ? Buffer.alloc(0) : this.#hasher.digest(), encoding);
+    const output = this.#isFinalized ? encodeOutput(Buffer.alloc(0), encoding) : this.#hasher.digest(undefined, encoding);
     this.#isFinalized = true;
     return output;
   }
 
   /** @param {unknown} chunk @param {string} encoding @param {() => void} callback */
   _transform(chunk, encoding, callback) {
-    this.#hasher.update(chunkBytes(chunk, encoding));
+    this.#hasher.update(hashInput(chunk, encoding));
     callback();
   }
 
@@ -155,7 +166,7 @@ class Hmac extends Transform {
 /** @param {string} algorithm @param {unknown} input @param {any} [options] the options, or the output encoding */
 function hash(algorithm, input, options) {
   validateString(algorithm, "algorithm");
-  const bytes = chunkBytes(input, undefined, "input");
+  const bytes = hashInput(input, undefined, "input");
   const settings = typeof options === "string" ? { outputEncoding: options } : (options ?? {});
   validateObject(settings, "options");
   const { outputEncoding = "hex", outputLength } = settings;
@@ -172,7 +183,7 @@ function hash(algorithm, input, options) {
   if (!found.isExtendable && outputBytes !== found.digestBytes) {
     throw new Error(`Output length ${outputBytes} is invalid for ${algorithm}, which does not support XOF`);
   }
-  return encodeOutput(new Hasher(found).update(bytes).digest(outputBytes), outputEncoding);
+  return hashOutput(hashOnce(found.hostName, bytes, outputBytes, encodingId(outputEncoding)), outputEncoding);
 }
 
 module.exports = { Hash, Hasher, Hmac, hash };

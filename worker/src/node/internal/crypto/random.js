@@ -1,10 +1,10 @@
-// Random bytes and numbers. Every call reads from the kernel, so a session's image holds no generator state.
+// Random bytes and numbers. They come from the kernel, and a session's image holds no generator state.
 
 const { Buffer } = require("node:buffer");
 const { INT32_MAX, binaryBytes, deliver, isBinary, returnOrDeliver } = require("internal:crypto/arguments");
 const { ERR_INVALID_ARG_TYPE, ERR_OUT_OF_RANGE } = require("internal:errors").codes;
 const { validateBoolean, validateNumber, validateObject } = require("internal:validators");
-const { fillRandom } = host;
+const { fillRandom, randomUint48, randomUuid } = host;
 
 const RANDOM_INT_RANGE_MAX = 2 ** 48 - 1;
 
@@ -71,18 +71,28 @@ function randomFill(target, ...rest) {
   deliver(rest.at(callbackIndex), prepareFill([target, ...range]));
 }
 
-/** @param {any[]} args optionally `min`, then `max`, then optionally a callback */
-function randomInt(...args) {
-  const hasMin = args[1] !== undefined && typeof args[1] !== "function";
-  const [min, max, callback] = hasMin ? args : [0, ...args];
-  for (const [name, value] of Object.entries({ min, max })) {
-    if (!Number.isSafeInteger(value)) throw new ERR_INVALID_ARG_TYPE(name, "a safe integer", value);
+/** Returns a uniform integer below a limit of at most 48 bits, by rejection sampling. @param {number} limit */
+function randomNumberBelow(limit) {
+  const bucketSize = Math.floor(2 ** 48 / limit);
+  for (;;) {
+    const candidate = Math.floor(randomUint48() / bucketSize);
+    if (candidate < limit) return candidate;
   }
+}
+
+/** Takes optionally `min`, then `max`, then optionally a callback. @type {(first: any, second?: any, third?: any) => unknown} */
+function randomInt(first, second, third) {
+  const hasMin = second !== undefined && typeof second !== "function";
+  const min = hasMin ? first : 0;
+  const max = hasMin ? second : first;
+  const callback = hasMin ? third : second;
+  if (!Number.isSafeInteger(min)) throw new ERR_INVALID_ARG_TYPE("min", "a safe integer", min);
+  if (!Number.isSafeInteger(max)) throw new ERR_INVALID_ARG_TYPE("max", "a safe integer", max);
   const range = max - min;
   if (range <= 0) throw new ERR_OUT_OF_RANGE("max", `greater than the value of "min" (${min})`, max);
   if (range > RANDOM_INT_RANGE_MAX)
     throw new ERR_OUT_OF_RANGE(hasMin ? "max - min" : "max", `<= ${RANDOM_INT_RANGE_MAX}`, range);
-  return returnOrDeliver(callback, () => min + Number(randomBelow(BigInt(range))));
+  return returnOrDeliver(callback, () => min + randomNumberBelow(range));
 }
 
 /** @param {any} [options] */
@@ -90,7 +100,7 @@ function randomUUID(options = {}) {
   validateObject(options, "options");
   const { disableEntropyCache = false } = options;
   validateBoolean(disableEntropyCache, "options.disableEntropyCache");
-  return crypto.randomUUID();
+  return randomUuid();
 }
 
 module.exports = {

@@ -4,6 +4,8 @@
 const formatter = require("internal:deno/loader").loadOriginal("ext:deno_web/01_console.js", {
   // The file applies this getter only to an ArrayBuffer, for which the real one throws.
   TypedArrayPrototypeGetByteLength: (/** @type {ArrayBuffer} */ buffer) => buffer.byteLength,
+  // A subclass of RegExp misses V8's fast paths.
+  SafeRegExp: internal.primordials.RegExp,
 });
 
 /** An escape sequence or a lone surrogate. */

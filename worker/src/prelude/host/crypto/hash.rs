@@ -10,9 +10,9 @@ use sha2::digest::{DynDigest, ExtendableOutput, Update};
 macro_rules! with_hash {
     ($name:expr, $hash:ident => $result:expr) => {
         with_hash!($name, $hash => $result;
-            "SHA-1": sha1::Sha1,
+            "SHA-1": super::sha::Sha1,
             "SHA-224": sha2::Sha224,
-            "SHA-256": sha2::Sha256,
+            "SHA-256": super::sha::Sha256,
             "SHA-384": sha2::Sha384,
             "SHA-512": sha2::Sha512,
             "SHA-512/224": sha2::Sha512_224,
@@ -53,7 +53,7 @@ macro_rules! use_hmac {
     };
 }
 // `Hmac` is twice as fast in PBKDF2, but needs a block-level interface that the other hash functions lack.
-use_hmac!(Hmac: sha1::Sha1, sha2::Sha224, sha2::Sha256, sha2::Sha384, sha2::Sha512);
+use_hmac!(Hmac: super::sha::Sha1, sha2::Sha224, super::sha::Sha256, sha2::Sha384, sha2::Sha512);
 use_hmac!(Hmac: sha2::Sha512_224, sha2::Sha512_256, md5::Md5, ripemd::Ripemd160, sm3::Sm3);
 use_hmac!(SimpleHmac: sha3::Sha3_224, sha3::Sha3_256, sha3::Sha3_384, sha3::Sha3_512);
 use_hmac!(SimpleHmac: blake2::Blake2b512, blake2::Blake2s256);

@@ -2,8 +2,10 @@
 
 use super::cipher::{self, Cipher, Direction, Parameters};
 use super::hash::{self, Hasher};
+use crate::prelude::host::buffer_text::BufferEncoding;
+use crate::prelude::host::bytes::with_input_bytes;
 use crate::prelude::host::native_handle::{borrow_handle, create_handle};
-use crate::prelude::host::{uint8_array, view_bytes};
+use crate::prelude::host::{array_buffer, uint8_array, view_bytes};
 
 type Arguments<'a> = v8::FunctionCallbackArguments<'a>;
 
@@ -41,21 +43,43 @@ pub fn open_hash(
     }
 }
 
-/// `updateHash(handle, bytes)`: adds bytes to the hash.
+/// `updateHash(handle, data)`: adds a view's bytes or a string's UTF-8 to the hash.
 pub fn update_hash(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: Arguments<'_>,
     _result: v8::ReturnValue<'_, v8::Value>,
 ) {
-    if let (Some(IncrementalState::Hash(hash)), Some(data)) = (
-        state_of(scope, arguments.get(0)),
-        view_bytes(arguments.get(1)),
-    ) {
-        hash.absorb(&data);
+    if let Some(IncrementalState::Hash(hash)) = state_of(scope, arguments.get(0)) {
+        with_input_bytes(scope, arguments.get(1), |data| hash.absorb(data));
     }
 }
 
-/// `finishHash(handle, outputBytes)`: returns the digest. Only SHAKE uses `outputBytes`.
+/// Returns a string if `encoding` is the id of one, or else an ArrayBuffer.
+fn digest_value<'s>(
+    scope: &mut v8::PinScope<'s, '_>,
+    digest: &[u8],
+    encoding: v8::Local<'_, v8::Value>,
+) -> v8::Local<'s, v8::Value> {
+    match BufferEncoding::from_id(encoding).and_then(|encoding| encoding.read(scope, digest)) {
+        Some(text) => text.into(),
+        None => array_buffer(scope, digest).into(),
+    }
+}
+
+/// `hashOnce(name, data, outputBytes, encoding?)`: combines `openHash`, `updateHash` and `finishHash`.
+pub fn hash_once(
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    if let Some(mut hash) = hash::hasher(&arguments.get(0).to_rust_string_lossy(scope)) {
+        with_input_bytes(scope, arguments.get(1), |data| hash.absorb(data));
+        let digest = hash.output(length(arguments.get(2)));
+        result.set(digest_value(scope, &digest, arguments.get(3)));
+    }
+}
+
+/// `finishHash(handle, outputBytes, encoding?)`: returns the digest. Only SHAKE uses `outputBytes`.
 pub fn finish_hash(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: Arguments<'_>,
@@ -63,7 +87,11 @@ pub fn finish_hash(
 ) {
     let output_bytes = length(arguments.get(1));
     if let Some(IncrementalState::Hash(hash)) = state_of(scope, arguments.get(0)) {
-        result.set(uint8_array(scope, &hash.output(output_bytes)).into());
+        result.set(digest_value(
+            scope,
+            &hash.output(output_bytes),
+            arguments.get(2),
+        ));
     }
 }
 

@@ -11,6 +11,9 @@ pub fn parse(text: &str, is_special: bool) -> Result<String, InvalidUrl> {
         let host = Host::parse_opaque(text);
         return host.map(|host| host.to_string()).map_err(|_| InvalidUrl);
     }
+    if is_plain_domain(text) {
+        return Ok(text.to_owned());
+    }
     if text.starts_with('[') {
         return Host::parse(text)
             .map(|host| host.to_string())
@@ -27,6 +30,20 @@ pub fn parse(text: &str, is_special: bool) -> Result<String, InvalidUrl> {
     Host::parse(&domain)
         .map(|host| host.to_string())
         .map_err(|_| InvalidUrl)
+}
+
+/// Matches the usual domains, which need no decoding or mapping and cannot be IPv4 addresses.
+pub(super) fn is_plain_domain(text: &str) -> bool {
+    let last_label = text
+        .bytes()
+        .rposition(|byte| byte == b'.')
+        .map_or(0, |dot| dot + 1);
+    text.as_bytes()
+        .get(last_label)
+        .is_some_and(u8::is_ascii_lowercase)
+        && text
+            .bytes()
+            .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-'))
 }
 
 /// Matches a range that is unassigned in Unicode, but that the `url` crate's tables treat as assigned.

@@ -27,7 +27,7 @@ const USERINFO: &AsciiSet = &PATH
     .add(b'|');
 
 pub(super) fn encoded(text: &str, set: &'static AsciiSet) -> String {
-    utf8_percent_encode(text, set).to_string()
+    Cow::from(utf8_percent_encode(text, set)).into_owned()
 }
 
 pub(super) fn userinfo(text: &str) -> String {
@@ -36,10 +36,11 @@ pub(super) fn userinfo(text: &str) -> String {
 
 /// Removes tabs and line breaks, which the standard ignores so that a long URL can be wrapped.
 pub(super) fn without_breaks(text: &str) -> Cow<'_, str> {
-    let is_break = |character| matches!(character, '\t' | '\n' | '\r');
-    match text.contains(is_break) {
-        true => text.replace(is_break, "").into(),
-        false => text.into(),
+    // Unlike a search, the minimum is computed with vector instructions.
+    if text.bytes().fold(u8::MAX, u8::min) < b' ' {
+        text.replace(['\t', '\n', '\r'], "").into()
+    } else {
+        text.into()
     }
 }
 
@@ -62,8 +63,9 @@ fn starts_with_drive_letter(text: &str) -> bool {
 }
 
 fn is_double_dot(segment: &str) -> bool {
-    let segment = segment.to_ascii_lowercase();
-    matches!(segment.as_str(), ".." | ".%2e" | "%2e." | "%2e%2e")
+    ["..", ".%2e", "%2e.", "%2e%2e"]
+        .iter()
+        .any(|dots| segment.eq_ignore_ascii_case(dots))
 }
 
 fn is_single_dot(segment: &str) -> bool {

@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+const TYPICAL_HREF_BYTES: usize = 112;
+
 /// A parsed URL. The components are stored percent-encoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Url {
@@ -33,11 +35,11 @@ impl Default for Path {
     }
 }
 
-impl fmt::Display for Path {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Path {
+    fn append_to(&self, target: &mut String) {
         match self {
-            Self::Opaque(text) => f.write_str(text),
-            Self::Segments(segments) => segments.iter().try_for_each(|part| write!(f, "/{part}")),
+            Self::Opaque(text) => target.push_str(text),
+            Self::Segments(segments) => target.extend(segments.iter().flat_map(|part| ["/", part])),
         }
     }
 }
@@ -111,7 +113,9 @@ impl Url {
 
     /// Returns the path, including the leading slash of a hierarchical path.
     pub fn pathname(&self) -> String {
-        self.path.to_string()
+        let mut path = String::new();
+        self.path.append_to(&mut path);
+        path
     }
 
     /// Returns `?query`, or an empty string if the query is absent or empty.
@@ -147,33 +151,44 @@ fn with_delimiter(mark: char, text: Option<&str>) -> String {
     }
 }
 
-impl fmt::Display for Url {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:", self.scheme)?;
-        if self.host.is_some() {
-            f.write_str("//")?;
+impl Url {
+    /// Serializes the URL.
+    pub fn href(&self) -> String {
+        let mut href = String::with_capacity(TYPICAL_HREF_BYTES);
+        href.extend([&self.scheme, ":"]);
+        if let Some(host) = &self.host {
+            href.push_str("//");
             if self.has_credentials() {
-                f.write_str(&self.username)?;
+                href.push_str(&self.username);
                 if !self.password.is_empty() {
-                    write!(f, ":{}", self.password)?;
+                    href.extend([":", &self.password]);
                 }
-                f.write_str("@")?;
+                href.push('@');
             }
-            f.write_str(&self.host())?;
+            href.push_str(host);
+            if self.port.is_some() {
+                href.extend([":", &self.port()]);
+            }
         } else if let Path::Segments(segments) = &self.path
             && segments.len() > 1
             && segments[0].is_empty()
         {
             // Without this prefix, the path's leading `//` would be parsed as the start of a host.
-            f.write_str("/.")?;
+            href.push_str("/.");
         }
-        write!(f, "{}", self.path)?;
+        self.path.append_to(&mut href);
         if let Some(query) = &self.query {
-            write!(f, "?{query}")?;
+            href.extend(["?", query]);
         }
-        match &self.fragment {
-            Some(fragment) => write!(f, "#{fragment}"),
-            None => Ok(()),
+        if let Some(fragment) = &self.fragment {
+            href.extend(["#", fragment]);
         }
+        href
+    }
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.href())
     }
 }

@@ -1,7 +1,7 @@
 // crypto: random values, UUIDs, and the way to `subtle`.
 
 const {
-  ArrayBufferIsView, NumberPrototypeToString, ObjectCreate, Stamp, TypeError,
+  ArrayBufferIsView, ObjectCreate, Stamp, TypeError,
   TypedArrayPrototypeGetBuffer, TypedArrayPrototypeGetByteLength, TypedArrayPrototypeGetByteOffset,
   TypedArrayPrototypeGetToStringTag, Uint8Array, defineGlobal, requireArguments, webidlInterface,
 } = internal.primordials;
@@ -9,7 +9,7 @@ const {
   domException, inspectHooks, platformObjects, quotaExceededError, shownAs, subtle,
 } = internal;
 const { typeError } = internal.bytes;
-const { fillRandom } = host;
+const { fillRandom, randomUuid } = host;
 
 const RANDOM_BYTES_MAX = 65_536;
 
@@ -28,9 +28,6 @@ class Brand extends Stamp {
     if (!Brand.is(value)) throw typeError("ERR_INVALID_THIS", "Illegal invocation");
   }
 }
-
-const hex = [];
-for (let i = 0; i < 256; i++) hex[i] = (i < 16 ? "0" : "") + NumberPrototypeToString(i, 16);
 
 class Crypto {
   constructor() {
@@ -68,16 +65,7 @@ class Crypto {
   }
   randomUUID() {
     Brand.check(this);
-    const bytes = new Uint8Array(16);
-    fillRandom(bytes);
-    bytes[6] = (bytes[6] & 0x0f) | 0x40;
-    bytes[8] = (bytes[8] & 0x3f) | 0x80;
-    let text = "";
-    for (let i = 0; i < 16; i++) {
-      if (i === 4 || i === 6 || i === 8 || i === 10) text += "-";
-      text += hex[bytes[i]];
-    }
-    return text;
+    return randomUuid();
   }
 }
 

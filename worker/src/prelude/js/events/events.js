@@ -221,12 +221,15 @@ const dispatch = (target, event, state) => {
   const listeners = listenersOf(target);
   // At the target, listeners that capture come first; a stop in their pass ends the other one.
   for (let pass = 0; pass < 2 && !state.stopped; pass++) {
-    const chosen = list();
+    let chosen;
     for (let i = 0; i < listeners.length; i++) {
       const entry = listeners[i];
       const isChosen = entry.type === state.type && entry.capture === (pass === 0);
-      if (isChosen) chosen[chosen.length] = entry;
+      if (!isChosen) continue;
+      chosen ??= list();
+      chosen[chosen.length] = entry;
     }
+    if (chosen === undefined) continue;
     for (let i = 0; i < chosen.length && !state.stoppedNow; i++) {
       const entry = chosen[i];
       if (entry.removed) continue;

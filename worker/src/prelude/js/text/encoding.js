@@ -61,6 +61,7 @@ class TextEncoder {
       throw withCode(new TypeError("TextEncoder.encodeInto: the destination must be a Uint8Array"), "ERR_INVALID_ARG_TYPE");
     }
     const counts = utf8EncodeInto(text, destination);
+    if (typeof counts === "number") return { read: text.length, written: counts };
     return { read: counts[0], written: counts[1] };
   }
   static isTextEncoder(value) {
@@ -178,7 +179,7 @@ class TextDecoder {
       fatal = !!dictionary.fatal;
       ignoreBOM = !!dictionary.ignoreBOM;
     }
-    const encoding = encodingFor(name);
+    const encoding = name === "utf-8" ? name : encodingFor(name);
     if (encoding === undefined || encoding === "replacement") {
       const error = new RangeError(`TextDecoder: the encoding label ${quote(name)} is not known`);
       throw withCode(error, "ERR_ENCODING_NOT_SUPPORTED");
@@ -200,7 +201,8 @@ class TextDecoder {
     const encoding = this.#encoding;
     const dictionary = requireDictionary(options, "TextDecoder.decode");
     const stream = dictionary !== null && !!dictionary.stream;
-    let bytes = input === undefined ? new Uint8Array(0) : bytesOf(input, "TextDecoder.decode");
+    let bytes = input === undefined ? new Uint8Array(0) : input;
+    if (TypedArrayPrototypeGetToStringTag(bytes) !== "Uint8Array") bytes = bytesOf(bytes, "TextDecoder.decode");
     if (stream && encoding === "iso-2022-jp") {
       throw domException(
         "TextDecoder.decode: iso-2022-jp can't be decoded as a stream",

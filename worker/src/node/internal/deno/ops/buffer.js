@@ -5,8 +5,9 @@ const { compareBytes, isAscii } = host;
 
 /** The encodings of `op_node_encoding_slice`, by their number. */
 const SLICE_ENCODINGS = [encodings.utf8, encodings.latin1, encodings.ascii, encodings.utf16le];
-/** The longest string that V8 can create. */
-const STRING_MAX_LENGTH = 0x1fffffe8;
+/** Above this size, V8 encodes base64. It is slower to call than the host, but needs no temporary copy. */
+const HOST_BASE64_BYTES_MAX = 4096;
+const toBase64 = internal.primordials.uncurryThis(/** @type {any} */ (Uint8Array.prototype).toBase64);
 
 /**
  * Returns a plain view of a range of bytes.
@@ -29,10 +30,7 @@ function op_node_encoding_slice(buffer, start, end, encoding) {
     throw new (require("internal:errors").codes.ERR_BUFFER_OUT_OF_BOUNDS)();
   }
   if (end <= start) return "";
-  const text = SLICE_ENCODINGS[encoding].read(bytesOf(buffer, start, end));
-  if (text !== undefined) return text;
-  const error = new Error(`Cannot create a string longer than 0x${STRING_MAX_LENGTH.toString(16)} characters`);
-  throw Object.assign(error, { code: "ERR_STRING_TOO_LONG" });
+  return SLICE_ENCODINGS[encoding].read(buffer, start, end);
 }
 
 /**
@@ -55,10 +53,12 @@ function op_transcode(source, from, to) {
 
 /** @param {string} name */
 const encodeAs = (name) => (/** @type {Uint8Array} */ buffer, /** @type {number} */ start, /** @type {number} */ length) =>
-  encodings[name].read(bytesOf(buffer, start, start + length));
+  length <= HOST_BASE64_BYTES_MAX
+    ? encodings[name].read(buffer, +start, +start + length)
+    : toBase64(bytesOf(buffer, start, start + length), { alphabet: name, omitPadding: name === "base64url" });
 
 /** @type {(text: string, target: Uint8Array, offset: number) => number} */
-const decodeBase64Into = (text, target, offset) => encodings.base64.write(bytesOf(target, offset), text);
+const decodeBase64Into = (text, target, offset) => encodings.base64.write(target, text, +offset);
 
 module.exports = {
   op_base64_decode_into: decodeBase64Into,

@@ -1,11 +1,11 @@
-// URL. The host parses; an object holds the parts of its address as strings.
+// URL. The host parses and serializes. The getters slice the serialization, in which every delimiter is unambiguous.
 
 const {
-  ReflectGetOwnPropertyDescriptor, StringPrototypeSlice, TypeError, define, defineGlobal, list,
-  requireArguments, toUSVString, uncurryThis, webidlInterface, withCode,
+  ReflectGetOwnPropertyDescriptor, StringPrototypeIndexOf, StringPrototypeSlice, StringPrototypeStartsWith, TypeError,
+  define, defineGlobal, list, requireArguments, toUSVString, uncurryThis, webidlInterface, withCode,
 } = internal.primordials;
-const { createSearchParams, inspectHooks, platformObjects, setSearchParams, shownAs } = internal;
-const { urlParse, urlSet } = host;
+const { createSearchParams, inspectHooks, platformObjects, serializeSearchParams, setSearchParams, shownAs } = internal;
+const { urlHref, urlParse, urlSet } = host;
 
 // The order in which the host gives the parts.
 const HREF = 0;
@@ -32,123 +32,192 @@ const invalidUrl = (address) => {
   return error;
 };
 
+/** Returns the first index of `mark` from `start` on, but at most `end`. */
+const indexWithin = (text, mark, start, end) => {
+  const index = StringPrototypeIndexOf(text, mark, start);
+  return index === -1 || index > end ? end : index;
+};
+
+/** Locates the components. Without a host, the authority is empty. The query and fragment start at their delimiters. */
+const layoutOf = (href) => {
+  const protocolEnd = StringPrototypeIndexOf(href, ":") + 1;
+  const hashStart = indexWithin(href, "#", protocolEnd, href.length);
+  const searchStart = indexWithin(href, "?", protocolEnd, hashStart);
+  const hasHost = StringPrototypeStartsWith(href, "//", protocolEnd);
+  // Without a host, a path that starts with two slashes is prefixed with "/.".
+  const authorityStart = hasHost || StringPrototypeStartsWith(href, "/.//", protocolEnd) ? protocolEnd + 2 : protocolEnd;
+  const pathStart = hasHost ? indexWithin(href, "/", authorityStart, searchStart) : authorityStart;
+  return { protocolEnd, authorityStart, pathStart, searchStart, hashStart };
+};
+
+/** Returns the index of the colon before the port, or else the length. An IPv6 address ends with a bracket. */
+const hostnameEnd = (address) => indexWithin(address, ":", StringPrototypeIndexOf(address, "]") + 1, address.length);
+
+const hrefOf = (address, base) => urlHref(address, base === undefined ? undefined : `${base}`);
+
+let isURL;
 let partsOf;
 
 class URL {
-  #parts;
+  #href;
+  #layout = undefined;
   #searchParams = undefined;
+  // Whether `#searchParams` has changes that `#href` lacks.
+  #isStale = false;
 
   constructor(url, base = undefined) {
     requireArguments(arguments.length, 1, "URL");
-    const address = toUSVString(url);
-    const parts = urlParse(address, base === undefined ? undefined : toUSVString(base));
-    if (parts === undefined) throw invalidUrl(address);
-    this.#parts = parts;
+    const address = `${url}`;
+    const href = hrefOf(address, base);
+    if (href === undefined) throw invalidUrl(toUSVString(address));
+    this.#href = href;
   }
   static canParse(url, base = undefined) {
     requireArguments(arguments.length, 1, "URL.canParse");
-    const address = toUSVString(url);
-    return urlParse(address, base === undefined ? undefined : toUSVString(base)) !== undefined;
+    return hrefOf(`${url}`, base) !== undefined;
   }
   static parse(url, base = undefined) {
     requireArguments(arguments.length, 1, "URL.parse");
-    const address = toUSVString(url);
-    const baseAddress = base === undefined ? undefined : toUSVString(base);
-    return urlParse(address, baseAddress) === undefined ? null : new URL(address, baseAddress);
+    const address = `${url}`;
+    const baseAddress = base === undefined ? undefined : `${base}`;
+    return urlHref(address, baseAddress) === undefined ? null : new URL(address, baseAddress);
   }
   static {
-    partsOf = (url) => (#parts in url ? url.#parts : undefined);
+    isURL = (value) => #href in value;
+    partsOf = (url) => (#href in url ? urlParse(url.#currentHref(), undefined) : undefined);
   }
 
+  #replace(href) {
+    this.#href = href;
+    this.#layout = undefined;
+    this.#isStale = false;
+  }
+  #currentHref() {
+    if (this.#isStale) {
+      const { searchStart, hashStart } = this.#layout ?? layoutOf(this.#href);
+      const query = serializeSearchParams(this.#searchParams);
+      const start = StringPrototypeSlice(this.#href, 0, searchStart);
+      this.#replace(`${start}${query === "" ? "" : "?"}${query}${StringPrototypeSlice(this.#href, hashStart)}`);
+    }
+    return this.#href;
+  }
+  #currentLayout() {
+    const href = this.#currentHref();
+    return (this.#layout ??= layoutOf(href));
+  }
+  #protocol() {
+    const { protocolEnd } = this.#currentLayout();
+    return StringPrototypeSlice(this.#href, 0, protocolEnd);
+  }
+  #authority() {
+    const { authorityStart, pathStart } = this.#currentLayout();
+    return StringPrototypeSlice(this.#href, authorityStart, pathStart);
+  }
+  #credential(part) {
+    return StringPrototypeIndexOf(this.#authority(), "@") === -1 ? "" : partsOf(this)[part];
+  }
+  #host() {
+    const authority = this.#authority();
+    return StringPrototypeSlice(authority, StringPrototypeIndexOf(authority, "@") + 1);
+  }
+  #search() {
+    const { searchStart, hashStart } = this.#currentLayout();
+    return hashStart - searchStart > 1 ? StringPrototypeSlice(this.#href, searchStart, hashStart) : "";
+  }
   #set(part, value) {
-    const parts = urlSet(this.#parts[HREF], names[part], toUSVString(value));
-    if (parts !== undefined) this.#parts = parts;
+    const text = `${value}`;
+    const parts = urlSet(this.#currentHref(), names[part], text);
+    if (parts !== undefined) this.#replace(parts[HREF]);
   }
   #refreshSearchParams() {
-    if (this.#searchParams !== undefined) {
-      setSearchParams(this.#searchParams, withoutMark(this.#parts[SEARCH]));
-    }
+    if (this.#searchParams !== undefined) setSearchParams(this.#searchParams, withoutMark(this.#search()));
   }
 
   get href() {
-    return this.#parts[HREF];
+    return this.#currentHref();
   }
   set href(value) {
-    this.#parts;
+    this.#href;
     const address = toUSVString(value);
-    const parts = urlParse(address, undefined);
-    if (parts === undefined) throw invalidUrl(address);
-    this.#parts = parts;
+    const href = urlHref(address, undefined);
+    if (href === undefined) throw invalidUrl(address);
+    this.#replace(href);
     this.#refreshSearchParams();
   }
   get origin() {
-    return this.#parts[ORIGIN];
+    const protocol = this.#protocol();
+    return protocol === "https:" || protocol === "http:" ? `${protocol}//${this.#host()}` : partsOf(this)[ORIGIN];
   }
   get protocol() {
-    return this.#parts[PROTOCOL];
+    return this.#protocol();
   }
   set protocol(value) {
     this.#set(PROTOCOL, value);
   }
   get username() {
-    return this.#parts[USERNAME];
+    return this.#credential(USERNAME);
   }
   set username(value) {
     this.#set(USERNAME, value);
   }
   get password() {
-    return this.#parts[PASSWORD];
+    return this.#credential(PASSWORD);
   }
   set password(value) {
     this.#set(PASSWORD, value);
   }
   get host() {
-    return this.#parts[HOST];
+    return this.#host();
   }
   set host(value) {
     this.#set(HOST, value);
   }
   get hostname() {
-    return this.#parts[HOSTNAME];
+    const address = this.#host();
+    return StringPrototypeSlice(address, 0, hostnameEnd(address));
   }
   set hostname(value) {
     this.#set(HOSTNAME, value);
   }
   get port() {
-    return this.#parts[PORT];
+    const address = this.#host();
+    return StringPrototypeSlice(address, hostnameEnd(address) + 1);
   }
   set port(value) {
     this.#set(PORT, value);
   }
   get pathname() {
-    return this.#parts[PATHNAME];
+    const { pathStart, searchStart } = this.#currentLayout();
+    return StringPrototypeSlice(this.#href, pathStart, searchStart);
   }
   set pathname(value) {
     this.#set(PATHNAME, value);
   }
   get search() {
-    return this.#parts[SEARCH];
+    return this.#search();
   }
   set search(value) {
     this.#set(SEARCH, value);
     this.#refreshSearchParams();
   }
   get searchParams() {
-    const query = withoutMark(this.#parts[SEARCH]);
-    this.#searchParams ??= createSearchParams(query, (changed) => this.#set(SEARCH, changed));
+    this.#searchParams ??= createSearchParams(withoutMark(this.#search()), () => {
+      this.#isStale = true;
+    });
     return this.#searchParams;
   }
   get hash() {
-    return this.#parts[HASH];
+    const { hashStart } = this.#currentLayout();
+    return this.#href.length - hashStart > 1 ? StringPrototypeSlice(this.#href, hashStart) : "";
   }
   set hash(value) {
     this.#set(HASH, value);
   }
   toString() {
-    return this.#parts[HREF];
+    return this.#currentHref();
   }
   toJSON() {
-    return this.#parts[HREF];
+    return this.#currentHref();
   }
 }
 
@@ -158,7 +227,7 @@ const getSearchParams = uncurryThis(
 
 webidlInterface(URL);
 defineGlobal("URL", URL);
-platformObjects[platformObjects.length] = (value) => partsOf(value) !== undefined;
+platformObjects[platformObjects.length] = isURL;
 
 const fieldsShown = [
   HREF, ORIGIN, PROTOCOL, USERNAME, PASSWORD, HOST, HOSTNAME, PORT, PATHNAME, SEARCH,

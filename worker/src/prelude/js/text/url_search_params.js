@@ -1,72 +1,20 @@
 // URLSearchParams: a list of names and values, and their form in a query.
 
 const {
-  ArrayPrototypeSort, NumberPrototypeToString, ReflectApply,
-  ReflectGetOwnPropertyDescriptor, ReflectOwnKeys, StringFromCharCode, StringPrototypeCharCodeAt,
-  StringPrototypeIncludes, StringPrototypeIndexOf, StringPrototypeSlice,
-  StringPrototypeToUpperCase, SymbolIterator, TypeError,
-  TypedArrayPrototypeGetBuffer, TypedArrayPrototypeGetByteLength, Uint8Array, define, defineGlobal,
+  ArrayPrototypeSort, RangeError, ReflectApply, ReflectGetOwnPropertyDescriptor, ReflectOwnKeys,
+  StringPrototypeIncludes, StringPrototypeIndexOf, StringPrototypeSlice, SymbolIterator, TypeError, define, defineGlobal,
   invalidThis, iterate, iteratorClass, list, toUSVString, webidlInterface, withCode,
 } = internal.primordials;
 const { inspectHooks, platformObjects, shownAs } = internal;
-const { decode, utf8Encode } = host;
+const { formDecode, formEncode } = host;
 
-const hexValue = (code) => {
-  if (code >= 0x30 && code <= 0x39) return code - 0x30;
-  if (code >= 0x41 && code <= 0x46) return code - 0x37;
-  return code >= 0x61 && code <= 0x66 ? code - 0x57 : -1;
-};
-
-// `+` is a space and `%XX` a byte of UTF-8.
-const decodePart = (text) => {
-  if (!StringPrototypeIncludes(text, "%") && !StringPrototypeIncludes(text, "+")) return text;
-  const source = utf8Encode(text);
-  const length = TypedArrayPrototypeGetByteLength(source);
-  const bytes = new Uint8Array(length);
-  let end = 0;
-  for (let i = 0; i < length; i++) {
-    let byte = source[i];
-    if (byte === 0x2b) {
-      byte = 0x20;
-    } else if (byte === 0x25 && i + 2 < length) {
-      const high = hexValue(source[i + 1]);
-      const low = hexValue(source[i + 2]);
-      if (high !== -1 && low !== -1) {
-        byte = high * 16 + low;
-        i += 2;
-      }
-    }
-    bytes[end++] = byte;
-  }
-  return decode("utf-8", new Uint8Array(TypedArrayPrototypeGetBuffer(bytes), 0, end), false, true);
-};
-
-const isUnreserved = (code) =>
-  (code >= 0x61 && code <= 0x7a) || (code >= 0x41 && code <= 0x5a) ||
-  (code >= 0x30 && code <= 0x39) || code === 0x2a || code === 0x2d || code === 0x2e ||
-  code === 0x5f;
+const decodePart = (text) =>
+  StringPrototypeIncludes(text, "%") || StringPrototypeIncludes(text, "+") ? formDecode(text) : text;
 
 const encodePart = (text) => {
-  let plain = true;
-  for (let i = 0; i < text.length && plain; i++) {
-    plain = isUnreserved(StringPrototypeCharCodeAt(text, i));
-  }
-  if (plain) return text;
-  const bytes = utf8Encode(text);
-  const length = TypedArrayPrototypeGetByteLength(bytes);
-  let result = "";
-  for (let i = 0; i < length; i++) {
-    const byte = bytes[i];
-    if (isUnreserved(byte)) {
-      result += StringFromCharCode(byte);
-    } else if (byte === 0x20) {
-      result += "+";
-    } else {
-      const digits = StringPrototypeToUpperCase(NumberPrototypeToString(byte, 16));
-      result += `%${digits.length < 2 ? "0" : ""}${digits}`;
-    }
-  }
-  return result;
+  const encoded = formEncode(text);
+  if (encoded === undefined) throw new RangeError("Invalid string length");
+  return encoded;
 };
 
 // Names and values take turns.
@@ -199,8 +147,7 @@ class URLSearchParams {
       params.#entries = parse(query);
     };
     createFor = (query, changed) => {
-      const params = new URLSearchParams();
-      params.#entries = parse(query);
+      const params = new URLSearchParams(query[0] === "?" ? `?${query}` : query);
       params.#changed = changed;
       return params;
     };
@@ -208,7 +155,7 @@ class URLSearchParams {
 
   #update() {
     const changed = this.#changed;
-    if (changed !== undefined) changed(serialize(this.#entries));
+    if (changed !== undefined) changed();
   }
 
   get size() {
@@ -346,6 +293,7 @@ define(URLSearchParams.prototype, SymbolIterator, URLSearchParams.prototype.entr
 defineGlobal("URLSearchParams", URLSearchParams);
 
 internal.createSearchParams = createFor;
+internal.serializeSearchParams = (params) => serialize(entriesOf(params));
 internal.setSearchParams = setEntries;
 platformObjects[platformObjects.length] = (value) => entriesOf(value) !== undefined;
 inspectHooks[inspectHooks.length] = (value) => {

@@ -19,7 +19,7 @@ pub static FILES: &[(&str, &str)] = files! {
     "console/text" "console/inspect_basics" "console/inspect_entries" "console/inspect_errors" "console/inspect"
     "console/format" "console/table" "console/console"
     "time/ticks" "time/timers" "time/immediates" "time/wait_async"
-    "text/encoding" "text/base64" "text/url_search_params" "text/url"
+    "text/encoding" "text/base64" "text/url_search_params" "text/url" "text/locale"
     "events/events" "events/abort" "events/global_scope"
     "time/performance" "messages/transfer" "base/functions"
     "messages/tasks" "run/lifetime" "messages/handlers" "messages/message_event" "messages/message_port"

@@ -17,6 +17,7 @@ import programs
 import realistic
 import report
 import small_runs
+import startup
 import templates
 from harness import ROOT, TARGET, Harness
 
@@ -30,6 +31,9 @@ PARTS = {
     "polls": programs.long_polls,
     "growth": small_runs.growth,
     "matrices": compute.matrices,
+    "launch": startup.launch,
+    "idle": startup.idle_memory,
+    "heaps": startup.reused_heap,
     "regression": small_runs.regression,
 }
 

@@ -62,7 +62,7 @@ async fn large_growth_is_mapped_before_the_response() {
 const LARGE: &str = "var n = 0, b = new Uint8Array(16 << 20).fill(1); 0";
 const FROM_FILE: &str = "restores_from_file_total";
 
-async fn session_metric(node: &Node, name: &str) -> u64 {
+pub(super) async fn session_metric(node: &Node, name: &str) -> u64 {
     let text = node.get("/metrics").await.text().await.expect("text");
     let name = format!("mcp_v8_session_{name} ");
     let value = text.lines().find_map(|line| line.strip_prefix(&name));

@@ -27,6 +27,7 @@ mod persistence;
 #[path = "../../../crates/supervisor/src/session/tests/programs.rs"]
 pub mod programs;
 mod redeclaration;
+mod reused_heaps;
 mod sqlite;
 mod top_level_return;
 mod transfer;

@@ -50,7 +50,9 @@ impl Inner {
         // Reading a session's files or variables leaves a process of that heap on any node.
         for heap in self.warm.branch_heaps() {
             if self.is_of_deleted_session(heap, heads).await? {
-                self.stop_process(self.warm.take_branch(&heap));
+                while let Some(process) = self.warm.take_branch(&heap) {
+                    self.stop_process(Some(process));
+                }
             }
         }
         Ok(is_complete)

@@ -11,6 +11,7 @@
 //! * `reach`: decides which heaps an owner may use.
 //! * `room`: the memory budget that restores share.
 //! * `warm`: the pool of warm processes and its eviction order; `usage`: their resource usage.
+//! * `heap_reuse`: detects the heaps that many runs start from.
 //! * `prefix`: resolves heap id prefixes.
 //! * `inspect`: read-only inspection of a heap; `compare`: compares the globals of two heaps.
 //! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
@@ -23,6 +24,7 @@
 mod commit;
 mod deletions;
 mod error;
+mod heap_reuse;
 mod history;
 mod identity;
 mod lock;

@@ -1,6 +1,7 @@
 //! This node's warm session processes, and the queues of runs that wait for a session lock.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
@@ -13,6 +14,7 @@ use supervisor::session::Session;
 use tokio::sync::OwnedMutexGuard;
 use tokio::task::coop::unconstrained;
 
+use super::heap_reuse::HeapReuse;
 use super::restore::mapped::{MappedHeaps, SharedHeapFile};
 use super::restore::renewals::Renewals;
 use super::usage::{Total, UsageGuard};
@@ -25,6 +27,15 @@ pub type SessionId = [u8; 16];
 const WAITING_MAX: usize = 4096;
 /// Maximum number of cached session names. At this many slots, those without a process are also dropped.
 const NAMES_MAX: usize = 10_000;
+/// Maximum number of idle processes of a reused heap. Each serves one run at a time.
+const REUSED_HEAP_PROCESSES_MAX: usize = 16;
+
+/// The idle processes that belong to no session, by their heap and the logical time of their last use.
+type Branches = BTreeMap<(HeapId, u64), WarmProcess>;
+
+fn branch_keys(heap: HeapId) -> RangeInclusive<(HeapId, u64)> {
+    (heap, 0)..=(heap, u64::MAX)
+}
 
 /// The local state of one session that this node runs.
 #[derive(Default)]
@@ -114,7 +125,9 @@ pub struct WarmPool {
     /// Session ids by their last known name, because the cluster state does not keep its name index in memory.
     names: Mutex<HashMap<String, SessionId>>,
     waiting: Arc<AtomicUsize>,
-    branches: Mutex<HashMap<HeapId, (u64, WarmProcess)>>,
+    branches: Mutex<Branches>,
+    /// Which heaps keep their processes after a run.
+    pub reuse: HeapReuse,
     processes: Total,
     bytes: Total,
     /// The heap files that the processes map.
@@ -170,6 +183,7 @@ impl WarmPool {
             names: Mutex::default(),
             waiting: Arc::default(),
             branches: Mutex::default(),
+            reuse: HeapReuse::default(),
             processes: Total::default(),
             bytes: Total::default(),
             mapped: MappedHeaps::default(),
@@ -193,7 +207,7 @@ impl WarmPool {
         self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn branches(&self) -> MutexGuard<'_, HashMap<HeapId, (u64, WarmProcess)>> {
+    fn branches(&self) -> MutexGuard<'_, Branches> {
         self.branches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -270,7 +284,9 @@ impl WarmPool {
 
     /// Returns the heaps that have a warm process outside any session.
     pub fn branch_heaps(&self) -> Vec<HeapId> {
-        self.branches().keys().copied().collect()
+        let mut heaps: Vec<_> = self.branches().keys().map(|(heap, _)| *heap).collect();
+        heaps.dedup();
+        heaps
     }
 
     /// Wraps a process so that it counts toward the warm limits until it is dropped.
@@ -301,15 +317,25 @@ impl WarmPool {
         state.try_lock_owned().ok()
     }
 
-    /// Takes the warm process of a heap that belongs to no session.
+    /// Takes the most recently used process of a heap that belongs to no session, so that surplus ones age out.
     pub fn take_branch(&self, heap: &HeapId) -> Option<WarmProcess> {
-        self.branches().remove(heap).map(|(_, live)| live)
+        let mut branches = self.branches();
+        let (&newest, _) = branches.range(branch_keys(*heap)).next_back()?;
+        branches.remove(&newest)
     }
 
     /// Stores the warm process of a heap that belongs to no session.
     pub fn put_branch(&self, heap: HeapId, live: WarmProcess) {
-        let now = self.now();
-        self.branches().insert(heap, (now, live));
+        let processes_max = if self.reuse.is_reused(heap) {
+            REUSED_HEAP_PROCESSES_MAX
+        } else {
+            1
+        };
+        let mut branches = self.branches();
+        branches.insert((heap, self.now()), live);
+        if let Some((&surplus, _)) = branches.range(branch_keys(heap)).nth_back(processes_max) {
+            branches.remove(&surplus);
+        }
     }
 
     fn now(&self) -> u64 {
@@ -341,14 +367,14 @@ impl WarmPool {
         let mut branches = self.branches();
         let inspected: Vec<(u64, HeapId)> = branches
             .iter()
-            .filter(|(heap, (_, live))| live.inspected_heap == Some(**heap))
-            .map(|(heap, (used, _))| (*used, *heap))
+            .filter(|((heap, _), live)| live.inspected_heap == Some(*heap))
+            .map(|((heap, used), _)| (*used, *heap))
             .collect();
         if inspected.len() < INSPECTED_MAX {
             return None;
         }
-        let (_, oldest) = inspected.into_iter().min()?;
-        branches.remove(&oldest).map(|(_, live)| live)
+        let (used, oldest) = inspected.into_iter().min()?;
+        branches.remove(&(oldest, used))
     }
 
     /// Removes the least recently used idle process whose engine matches `is_meant`.
@@ -368,12 +394,11 @@ impl WarmPool {
                 idle = Some((used, *id, state));
             }
         }
-        let meant = branches.iter().filter(|(_, (_, live))| is_meant(live));
-        let branch = meant.min_by_key(|(_, (used, _))| *used);
-        let branch = branch.map(|(heap, (used, _))| (*used, *heap));
+        let meant = branches.iter().filter(|(_, live)| is_meant(live));
+        let branch = meant.map(|((heap, used), _)| (*used, *heap)).min();
         match (idle, branch) {
             (idle, Some((used, heap))) if idle.as_ref().is_none_or(|(other, ..)| used < *other) => {
-                branches.remove(&heap).map(|(_, live)| live)
+                branches.remove(&(heap, used))
             }
             (Some((_, id, mut state)), _) => {
                 let live = state.live.take();

@@ -104,6 +104,7 @@ impl Attempt {
         } = self;
         let inner = Arc::clone(&lock.sessions.inner);
         let engine = live.session.engine().id();
+        let pinned_heap = lock.heap().filter(|_| live.session.is_pinned());
         let attempt = ran.attach(&mut live.session);
         let (bytes, sha256) = attempt.encoded().expect("the run is committable");
         let (mut delta, mut parent) = ((BlobId(sha256), bytes.clone()), state.heap);
@@ -148,7 +149,17 @@ impl Attempt {
                 Box::pin(join(inner.commit(wanted, unknown).instrument(span), copy)).await
             }
         };
+        if let (Some(parent), Ok(HeapCommitOutcome::Mine(heap))) = (lock.heap(), &committed) {
+            inner.warm.reuse.record_result(parent, *heap);
+        }
         let kept = match committed {
+            Ok(HeapCommitOutcome::Mine(heap)) if let Some(parent) = pinned_heap => {
+                attempt.branch();
+                inner.metrics.committed(bytes, started.elapsed());
+                // One image of the parent shortens the restores of all its branches.
+                lock.sessions.fold_if_due(parent, &live.chain);
+                AttemptOutcome::Now(lock.position(Some(heap), Some(parent)))
+            }
             Ok(HeapCommitOutcome::Mine(heap)) => {
                 let switched = match is_step {
                     true => attempt.commit_step(StateId(heap.0)),

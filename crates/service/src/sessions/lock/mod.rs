@@ -177,8 +177,14 @@ impl SessionLock {
             fence,
             heap: state.heap,
         });
+        // A durable program continues from its own steps.
+        let is_pinned = run.request.program.is_none()
+            && self
+                .heap()
+                .is_some_and(|heap| inner.warm.reuse.record_start(heap));
         let mut is_new = false;
         let (ran, stood) = loop {
+            live.session.set_pinned(is_pinned);
             let ran = live
                 .session
                 .run(run.request.clone(), outside, cancel.clone());
@@ -248,7 +254,12 @@ impl SessionLock {
         let inner = &self.sessions.inner;
         let live = match &self.kind {
             Kind::Session { .. } | Kind::Own(_) => state.live.take(),
-            Kind::Heap(heap) => inner.warm.take_branch(heap),
+            // The processes of a reused heap may outlive its garbage collection.
+            Kind::Heap(heap) => {
+                let is_missing = inner.warm.reuse.is_reused(*heap)
+                    && inner.cluster.state().commit(&heap.0).await?.is_none();
+                inner.warm.take_branch(heap).filter(|_| !is_missing)
+            }
         };
         // A heap determines its engine. The empty state has the same id in every engine, so compare engines too.
         let engine = Some(&state.engine[..]).filter(|engine| !engine.is_empty());
@@ -273,6 +284,14 @@ impl SessionLock {
         match &self.kind {
             Kind::Session { id, .. } => Some((*id, state.fence)),
             Kind::Heap(_) | Kind::Own(_) => None,
+        }
+    }
+
+    /// Returns the heap that the request named instead of a session.
+    pub(super) fn heap(&self) -> Option<HeapId> {
+        match self.kind {
+            Kind::Heap(heap) => Some(heap),
+            Kind::Session { .. } | Kind::Own(_) => None,
         }
     }
 

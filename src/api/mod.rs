@@ -101,7 +101,7 @@ fn routes() -> OpenApiRouter<Services> {
 
 /// The API routes. Apply [`protect`] after merging them with any other routes.
 pub fn router(services: Services, admin: cluster::AdminHandle) -> Router {
-    Router::from(routes())
+    Router::from(openapi::without_error_responses(routes))
         .layer(from_fn_with_state(services.clone(), live::stream_lists))
         .layer(from_fn(session_id::apply))
         .layer(Extension(admin))

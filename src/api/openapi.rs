@@ -1,5 +1,6 @@
 //! Builds the OpenAPI document from the route annotations, including each route's error responses.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -70,8 +71,24 @@ pub(super) use problems;
 /// A route's possible responses, keyed by HTTP status.
 pub type Responses = BTreeMap<String, RefOr<Response>>;
 
+thread_local! {
+    /// The code that utoipa generates for a route has no parameter that could carry this.
+    static OMITS_ERROR_RESPONSES: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Builds routes whose documentation will be discarded. Their error examples would take most of the time.
+pub fn without_error_responses<T>(build: fn() -> T) -> T {
+    OMITS_ERROR_RESPONSES.set(true);
+    let routes = build();
+    OMITS_ERROR_RESPONSES.set(false);
+    routes
+}
+
 /// Documents `codes` and the common errors, grouped by status, with an example for each code.
 pub fn responses(codes: &[ErrorCode]) -> Responses {
+    if OMITS_ERROR_RESPONSES.get() {
+        return Responses::new();
+    }
     let mut by_status: BTreeMap<u16, Vec<ErrorCode>> = BTreeMap::new();
     for code in codes.iter().chain(COMMON) {
         by_status.entry(code.http_status()).or_default().push(*code);

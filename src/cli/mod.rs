@@ -66,6 +66,7 @@ use crate::telemetry;
 /// Parses the command line and runs the selected command.
 pub fn main() -> ExitCode {
     restrict_umask();
+    grow_descriptor_table();
     let command = short_help::shorten(environment::with_variables(Cli::command()))
         .arg(rejected_port_flag())
         .mut_subcommand("doctor", |command| command.mut_args(doctor::adapt_flag))
@@ -142,6 +143,17 @@ fn rejected_port_flag() -> Arg {
 fn restrict_umask() {
     let mask = umask(Mode::RWXO);
     umask(mask | Mode::RWXO);
+}
+
+/// Grows the kernel's table of file descriptors while the process has one thread. With more threads, each doubling
+/// waits for an RCU grace period, which takes about 10 ms.
+fn grow_descriptor_table() {
+    const DESCRIPTORS: i32 = 1000;
+    // After a failure, the table still grows on demand.
+    drop(rustix::io::fcntl_dupfd_cloexec(
+        std::io::stderr(),
+        DESCRIPTORS,
+    ));
 }
 
 fn serve(mut args: ServeArgs, port_is_anybodys: bool) -> ExitCode {

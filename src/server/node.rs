@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use ::cluster::node::Cluster;
 use anyhow::Context as _;
 use commands::Sandbox;
 use common::config::{Config, Machine, MemorySource, capacity, hazards};
@@ -50,23 +51,10 @@ impl Node {
             None => None,
         };
         let bucket = blobs::BucketParts::connect(&config.blobs).await?;
-        let engine = engine(config.engine_file.as_deref())?;
-        let options = Options::new(config.run.runs_ready, config.sandbox);
-        let workers = Workers::start(Arc::clone(&engine), options).await;
-        let workers = workers.context("can't start V8")?;
-        log_startup(&config, &workers);
-        if let Some(bucket) = &bucket {
-            // The restore may wait for other nodes. If it is interrupted, it starts over at the next startup.
-            tokio::select! {
-                restored = bucket.restore(&config.cluster, home) => restored?,
-                () = stop.requested() => {
-                    workers.shutdown().await;
-                    return Ok(None);
-                }
-            }
-        }
-        let outside = bucket.as_ref().and_then(blobs::BucketParts::archived_index);
-        let cluster = cluster::start(&config, home, http, &engine, outside).await?;
+        let started = start_workers_and_cluster(&config, home, http, bucket.as_ref(), stop);
+        let Some((workers, cluster)) = Box::pin(started).await? else {
+            return Ok(None);
+        };
         let archive = bucket.as_ref().map(|bucket| bucket.archive(&cluster));
         let archive = archive.transpose()?;
         let blobs = blobs::open(&config, bucket.as_ref(), &cluster, home.path())?;
@@ -146,6 +134,48 @@ impl Node {
         services.cluster.shutdown().await;
         services.workers.shutdown().await;
     }
+}
+
+/// Starts the two slowest components. Returns `None` if shutdown is requested while restoring from the bucket.
+async fn start_workers_and_cluster(
+    config: &Config,
+    home: &DataDirectory,
+    http: Option<SocketAddr>,
+    bucket: Option<&blobs::BucketParts>,
+    stop: &ShutdownSignal,
+) -> anyhow::Result<Option<(Workers, Cluster)>> {
+    let engine = engine(config.engine_file.as_deref())?;
+    let start_workers = async {
+        let options = Options::new(config.run.runs_ready, config.sandbox);
+        let workers = Workers::start(Arc::clone(&engine), options).await;
+        workers
+            .inspect(|workers| log_startup(config, workers))
+            .context("can't start V8")
+    };
+    let start_cluster = async {
+        let outside = bucket.and_then(blobs::BucketParts::archived_index);
+        cluster::start(config, home, http, &engine, outside).await
+    };
+    // A node that cannot run code must not join others or restore a bucket. Without either, the order does not matter.
+    if config.cluster.is_single_node() && config.cluster.listen.is_none() && bucket.is_none() {
+        let (cluster, workers) = tokio::join!(start_cluster, start_workers);
+        if let (Ok(cluster), Err(_)) = (&cluster, &workers) {
+            cluster.shutdown().await;
+        }
+        return Ok(Some((workers?, cluster?)));
+    }
+    let workers = start_workers.await?;
+    if let Some(bucket) = bucket {
+        // The restore may wait for other nodes. If it is interrupted, it starts over at the next startup.
+        tokio::select! {
+            restored = bucket.restore(&config.cluster, home) => restored?,
+            () = stop.requested() => {
+                workers.shutdown().await;
+                return Ok(None);
+            }
+        }
+    }
+    Ok(Some((workers, start_cluster.await?)))
 }
 
 /// Loads the node's engine from `file`, or the built-in engine if there is no file.

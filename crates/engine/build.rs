@@ -97,7 +97,8 @@ fn main() {
     };
     let packed = write_packed(&worker);
     let expression = format!(
-        "BuiltEngine {{ program: include_bytes!({worker:?}), packed_program: include_bytes!({packed:?}), \
+        "BuiltEngine {{ program: &const {{ &PageAligned(*include_bytes!({worker:?})) }}.0, \
+         packed_program: include_bytes!({packed:?}), \
          program_sha256: {program_sha256:?}, base: {base} }}"
     );
     fs::write(out.join("built_engine.rs"), expression).expect("a writable OUT_DIR");

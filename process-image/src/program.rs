@@ -1,6 +1,8 @@
-//! Parses just enough of an ELF file to find its architecture, its writable segment and its sections.
+//! Parses just enough of an ELF file to find its architecture, its segments and its sections.
 
 use std::ops::Range;
+
+use worker_protocol::layout::LAUNCHER_TABLE_BYTES;
 
 use crate::layout::PAGE;
 
@@ -10,6 +12,7 @@ const ENTRY_BYTES: usize = 56;
 const SECTION_HEADER_BYTES: usize = 64;
 const PT_LOAD: u32 = 1;
 const PT_GNU_RELRO: u32 = 0x6474_e552;
+const PF_X: u32 = 1;
 const PF_W: u32 = 2;
 
 /// An ELF program header entry.
@@ -18,6 +21,73 @@ struct Segment {
     flags: u32,
     start: u64,
     bytes: u64,
+    file_offset: u64,
+    file_bytes: u64,
+}
+
+/// A sparse copy of a worker executable, without its code and constants. Its entry point maps them from a file on
+/// standard input that contains the complete executable (`worker/src/arch/x86_64/launcher.rs`).
+pub struct Launcher {
+    /// The ranges of the executable to copy. The rest of the launcher is holes.
+    pub copied: Vec<Range<usize>>,
+    /// The offset at which `table` overwrites the copy.
+    pub table_offset: usize,
+    /// The mappings that the entry point creates.
+    pub table: Vec<u8>,
+}
+
+impl Launcher {
+    /// Plans a launcher for a worker that starts at `offset` in another file. Returns `None` if the worker has no such
+    /// entry point, or the offset cannot be mapped.
+    pub fn plan(program: &[u8], offset: u64) -> Option<Self> {
+        let entry = section(program, ".launcher")?;
+        let entry_offset = entry.as_ptr().addr() - program.as_ptr().addr();
+        let (writable, read_only): (Vec<_>, Vec<_>) = segments(program)?
+            .into_iter()
+            .filter(|segment| segment.kind == PT_LOAD)
+            .partition(|segment| segment.flags & PF_W != 0);
+        let [constants, code] = &read_only[..] else {
+            return None;
+        };
+        if code.flags & PF_X == 0 || !offset.is_multiple_of(PAGE_BYTES) {
+            return None;
+        }
+        let mapping = |segment: &Segment, protection: i32| {
+            let pages = segment.file_pages();
+            let address = segment.start & !(PAGE_BYTES - 1);
+            [
+                address,
+                pages.len() as u64,
+                protection as u64,
+                offset + pages.start as u64,
+            ]
+        };
+        let mappings = [
+            mapping(constants, libc::PROT_READ),
+            mapping(code, libc::PROT_READ | libc::PROT_EXEC),
+        ];
+        let copied = [0..PAGE, entry_offset..entry_offset + entry.len()]
+            .into_iter()
+            .chain(writable.iter().map(Segment::file_pages))
+            .map(|range| range.start..range.end.min(program.len()));
+        Some(Self {
+            copied: copied.collect(),
+            table_offset: entry_offset + entry.len().checked_sub(LAUNCHER_TABLE_BYTES)?,
+            table: mappings
+                .into_iter()
+                .flatten()
+                .flat_map(u64::to_le_bytes)
+                .collect(),
+        })
+    }
+}
+
+impl Segment {
+    /// The segment's bytes in the file, extended to whole pages.
+    fn file_pages(&self) -> Range<usize> {
+        let start = self.file_offset as usize;
+        start & !(PAGE - 1)..(start + self.file_bytes as usize).next_multiple_of(PAGE)
+    }
 }
 
 /// Returns the page-aligned address range of a worker executable's global variables. This is its writable segment,
@@ -83,6 +153,8 @@ fn segments(program: &[u8]) -> Option<Vec<Segment>> {
                 flags: u32_at(entry, 4)?,
                 start: u64_at(entry, 16)?,
                 bytes: u64_at(entry, 40)?,
+                file_offset: u64_at(entry, 8)?,
+                file_bytes: u64_at(entry, 32)?,
             })
         })
         .collect()

@@ -101,7 +101,10 @@ async fn local(
     input: Option<Arc<RawValue>>,
     script: Option<Arc<ScriptOptions>>,
 ) -> anyhow::Result<Bytes> {
-    let options = Options::new(config.run.runs_ready, config.sandbox);
+    let options = Options {
+        is_short_lived: true,
+        ..Options::new(config.run.runs_ready, config.sandbox)
+    };
     let engine = Engine::embedded(embedded_engine::built()).context("cannot load the engine")?;
     let workers = Workers::start(engine, options)
         .await

@@ -25,6 +25,23 @@ async fn prints_console_output_then_result() {
     assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""));
 }
 
+/// A local run maps the worker's code from a file, and is the only process that reads it.
+#[tokio::test]
+async fn memory_limit_counts_data_but_not_the_workers_code() {
+    let code = "const data: Uint8Array = new Uint8Array(input << 20).fill(1); data.length.toLocaleString(); await sleep(input < 48 ? 300 : 20_000)";
+    for (data_mb, exit_code) in [("38", 0), ("56", 137)] {
+        let ended = exec(&[
+            code,
+            "--input",
+            data_mb,
+            "--memory-mb=48",
+            "--array-buffer-mb=64",
+        ])
+        .await;
+        assert_eq!(ended.code, Some(exit_code), "{}", ended.err);
+    }
+}
+
 #[tokio::test]
 async fn exit_code_matches_outcome() {
     for (arguments, code, word) in [

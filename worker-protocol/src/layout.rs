@@ -64,3 +64,8 @@ pub const ENTRY_STACK_BYTES: usize = 64 << 10;
 
 const _: () = assert!(STACK_START + STACK_BYTES < TABLE_START);
 const _: () = assert!(TABLE_START + TABLE_BYTES < ARENA_START);
+
+/// The size of an entry in a launcher's table: a mapping's address, length, protection and file offset.
+pub const LAUNCHER_ENTRY_BYTES: usize = 4 * size_of::<u64>();
+/// The size of the table at the end of the section `.launcher`: the constants, the code, and an entry of zeros.
+pub const LAUNCHER_TABLE_BYTES: usize = 3 * LAUNCHER_ENTRY_BYTES;

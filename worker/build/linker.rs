@@ -12,16 +12,14 @@ pub fn arguments(out: &str) -> Vec<String> {
         "-fuse-ld=lld".to_owned(),
         // Align segments to the huge page size, because `program_pages.rs` moves the text into huge pages.
         "-Wl,-z,max-page-size=0x200000".to_owned(),
+        // See `src/arch/x86_64/launcher.rs` and `src/arch/aarch64/baseline.rs`.
+        "-Wl,--entry=worker_entry".to_owned(),
         // For `src/arch/linker_map.rs`.
         format!("-Wl,-Map={out}/worker.map"),
     ];
     arguments.extend(bundled_lld().map(|it| format!("-B{}", it.display())));
     let wraps = crate::wraps::of(&architecture).into_iter();
     arguments.extend(wraps.map(|(_, symbol)| format!("-Wl,--wrap={symbol}")));
-    if architecture == "aarch64" {
-        // See `src/arch/aarch64/baseline.rs`.
-        arguments.push("-Wl,--entry=worker_entry".to_owned());
-    }
     arguments
 }
 

@@ -38,7 +38,9 @@ pub fn enter(start: &Start) -> ! {
     check_cpu();
     libc_state::unregister_thread_state();
     libc_state::empty_environment();
-    program_pages::share_with_forks(&start.constants_used);
+    if !start.is_short_lived {
+        program_pages::share_with_forks(&start.constants_used);
+    }
     enter_sandbox_and_report(start, "", Vec::new());
     main_loop::enter()
 }

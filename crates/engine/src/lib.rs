@@ -4,6 +4,10 @@
 
 use process_image::base::BuiltEngine;
 
+/// Aligns the worker in the node's executable, so that a worker process can map its code from there.
+#[repr(C, align(4096))]
+struct PageAligned<T>(T);
+
 /// Returns the embedded engine.
 // Inlining would copy the executable into this crate's metadata and into each caller.
 #[inline(never)]

@@ -125,6 +125,8 @@ pub struct Options {
     pub sandbox: SandboxMode,
     /// The sandbox layers to enable, as bits of [`worker_protocol::layer`]. Only tests disable any.
     pub layers: u32,
+    /// Whether the workers serve only a few runs, so that a quick start matters more than cheap forks.
+    pub is_short_lived: bool,
 }
 
 impl Options {
@@ -134,6 +136,7 @@ impl Options {
             runs_ready,
             sandbox,
             layers: worker_protocol::layer::ALL,
+            is_short_lived: false,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Starts a zygote: spawns the worker, sandboxes it and loads the base image.
 
+use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -39,10 +40,15 @@ pub struct Zygote {
 impl Zygote {
     /// Starts a zygote and waits until it is sandboxed and has loaded the base image.
     pub async fn start(engine: &Arc<Engine>, options: Options) -> Result<Self, StartError> {
-        let mut zygote = Self::start_program(engine, options).await?;
         // A node that keeps only one fork ready has few runs, so a second zygote would cost more time than it saves.
-        if options.runs_ready > 1 && engine.maps_files() {
-            match Box::pin(fork_mapped(&zygote.line, engine)).await {
+        let mapped_base = (options.runs_ready > 1 && engine.maps_files()).then(|| {
+            let engine = Arc::clone(engine);
+            spawn_blocking(move || engine.mapped_base())
+        });
+        let mut zygote = Self::start_program(engine, options).await?;
+        if let Some(mapped_base) = mapped_base {
+            let mapped_base = mapped_base.await.map_err(io::Error::from).flatten();
+            match Box::pin(fork_mapped(&zygote.line, mapped_base)).await {
                 Ok(line) => zygote.of_runs = Some(line),
                 Err(error) => {
                     zygote.end().await;
@@ -124,14 +130,9 @@ async fn end(process: Process) {
 /// Forks a second zygote that maps the base image from a file.
 async fn fork_mapped(
     zygote: &ParkedProcess,
-    engine: &Arc<Engine>,
+    mapped_base: io::Result<(File, Vec<u8>)>,
 ) -> Result<ParkedProcess, StartError> {
-    let engine = Arc::clone(engine);
-    let mapped = spawn_blocking(move || engine.mapped_base()).await;
-    let (file, plan) = mapped
-        .map_err(io::Error::from)
-        .flatten()
-        .map_err(StartError::Spawn)?;
+    let (file, plan) = mapped_base.map_err(StartError::Spawn)?;
     let forking = zygote.fork_into(file.as_fd()).map_err(StartError::Socket)?;
     let mut forked = tokio::select! {
         forked = forking.ready() => forked.map_err(|_| StartError::Ended)?,
@@ -165,6 +166,7 @@ async fn install_sandbox(
         enter: true,
         constants_used: engine.facts().constants_used.clone(),
         more_v8_flags: String::new(),
+        is_short_lived: options.is_short_lived,
     };
     let frame = ToWorker {
         frame: Some(to_worker::Frame::Start(start)),

@@ -111,8 +111,12 @@ impl ProcessMemory {
     /// Returns the file-backed pages in the worker's region. This looks the process up by pid, so it must not have been
     /// reaped.
     pub(crate) fn file_mappings(&self) -> io::Result<PageSet> {
+        self.file_mappings_from(REGION_START)
+    }
+
+    fn file_mappings_from(&self, start: u64) -> io::Result<PageSet> {
         let mut maps = BufReader::new(File::open(format!("/proc/{}/maps", self.pid))?);
-        let (mut line, mut pages, mut end) = (Vec::new(), PageSet::new(), REGION_START);
+        let (mut line, mut pages, mut end) = (Vec::new(), PageSet::new(), start);
         while maps.read_until(b'\n', &mut line)? > 0 {
             let (range, is_file) = mapping(&line).ok_or(io::ErrorKind::InvalidData)?;
             // If the process is running, `maps` can list an address twice.
@@ -125,13 +129,14 @@ impl ProcessMemory {
         Ok(pages)
     }
 
-    /// Counts the file pages in the region that only this process has mapped in. The kernel reports them as private.
+    /// Counts the pages of the executable and of heap files that only this process has mapped in. The kernel reports
+    /// them as private.
     ///
     /// # Errors
     /// Fails if the process cannot be read.
     pub fn file_pages_read_alone(&self) -> io::Result<u64> {
         let mut count = 0;
-        self.entries(&self.file_mappings()?, |_, entry| {
+        self.entries(&self.file_mappings_from(0)?, |_, entry| {
             count += u64::from(entry & OF_FILE != 0 && entry & EXCLUSIVE != 0);
         })?;
         Ok(count)

@@ -22,6 +22,9 @@ pub struct Start {
     /// Without `enter`: V8 flags in addition to the worker's own. Different flags create a different engine.
     #[prost(string, tag = "6")]
     pub more_v8_flags: String,
+    /// With `enter`: the zygote serves too few runs to gain from copying its code into huge pages.
+    #[prost(bool, tag = "7")]
+    pub is_short_lived: bool,
 }
 
 /// The layers of the sandbox, as bits of [`Start::layers`].

@@ -2,12 +2,11 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use bytes::Bytes;
 use process_image::EngineId;
 use process_image::base::BuiltEngine;
 
 use super::program::Program;
-use super::{Engine, EngineError, EngineMetadata, base_cache};
+use super::{Engine, EngineError, EngineMetadata, base_cache, node_binary};
 
 /// The embedded engine, which is loaded once per process.
 static EMBEDDED: Mutex<Option<Arc<Engine>>> = Mutex::new(None);
@@ -22,7 +21,11 @@ impl Engine {
         let mut loaded = EMBEDDED.lock().unwrap_or_else(PoisonError::into_inner);
         match &*loaded {
             Some(engine) => Ok(Arc::clone(engine)),
-            None => Ok(Arc::clone(loaded.insert(Arc::new(load(built)?)))),
+            None => {
+                let engine = Arc::new(load(built)?);
+                node_binary::release(built.program);
+                Ok(Arc::clone(loaded.insert(engine)))
+            }
         }
     }
 
@@ -34,9 +37,9 @@ impl Engine {
 }
 
 fn load(built: BuiltEngine) -> Result<Engine, EngineError> {
-    let program = Program::load(built.program)?;
-    let packed_program = Some(Bytes::from_static(built.packed_program));
+    let packed_program = Some(built.packed_program.into());
     let Some(base) = built.base else {
+        let program = Program::load(built.program)?;
         let base = base_cache::load_or_capture(&program, built.program_sha256)?;
         let id = EngineId(base.engine_id);
         return Ok(Engine {
@@ -55,12 +58,12 @@ fn load(built: BuiltEngine) -> Result<Engine, EngineError> {
     Ok(Engine {
         pages_touched: base.pages_touched.to_vec(),
         packed_program,
-        packed_base_image: Some(Bytes::from_static(base.packed_base_image)),
+        packed_base_image: Some(base.packed_base_image.into()),
         ..Engine::assemble(
             base.id,
             facts,
             built.program,
-            program,
+            Program::load_embedded(built.program)?,
             base.base_image.into(),
         )?
     })

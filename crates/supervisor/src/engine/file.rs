@@ -9,12 +9,14 @@
 //!
 //! The engine id identifies the parts: it is a hash over all of them.
 
+use std::borrow::Cow;
 use std::io::{self, Read as _};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use process_image::base::{engine_id, pack};
 
+use super::node_binary;
 use crate::{Engine, EngineError, EngineMetadata};
 
 const MAGIC: [u8; 8] = *b"mcpv8eng";
@@ -28,12 +30,16 @@ impl Engine {
     /// # Errors
     /// Reading the executable or compressing a part failed for lack of memory.
     pub fn packed_parts(&self) -> io::Result<[Bytes; 2]> {
+        let to_bytes = |packed: &Cow<'static, [u8]>| match packed {
+            Cow::Borrowed(embedded) => node_binary::release_after_use(embedded),
+            Cow::Owned(bytes) => Bytes::copy_from_slice(bytes),
+        };
         let program = match &self.packed_program {
-            Some(packed) => packed.clone(),
+            Some(packed) => to_bytes(packed),
             None => pack(&self.program_bytes()?)?.into(),
         };
         let base_image = match &self.packed_base_image {
-            Some(packed) => packed.clone(),
+            Some(packed) => to_bytes(packed),
             None => pack(self.base_bytes())?.into(),
         };
         Ok([program, base_image])
@@ -91,7 +97,7 @@ impl Engine {
             let length = length.try_into().map_err(|_| malformed())?;
             let packed = take(&mut rest, u64::from_le_bytes(length)).ok_or_else(malformed)?;
             let bytes = unpack(&packed).map_err(|_| EngineError::Malformed { part: name })?;
-            Ok::<_, EngineError>((bytes, Bytes::from(packed)))
+            Ok::<_, EngineError>((bytes, Cow::Owned(packed)))
         };
         let (program, packed_program) = part("program")?;
         let (base_image, packed_base_image) = part("base image")?;

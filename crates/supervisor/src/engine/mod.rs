@@ -4,6 +4,7 @@ mod base_cache;
 pub(super) mod cpu_patch;
 mod embedded;
 pub(super) mod file;
+mod node_binary;
 pub(super) mod program;
 pub(super) mod sealed_file;
 
@@ -14,7 +15,6 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use process_image::base;
 use process_image::entry_plan::{InitialMemory, plan, plan_with_own};
 use process_image::fold::FoldedState;
@@ -72,9 +72,9 @@ pub struct Engine {
     pages_touched: Vec<u64>,
     captured_from: Option<[u8; 32]>,
     /// The compressed executable, if the build or an engine file provided it.
-    packed_program: Option<Bytes>,
+    packed_program: Option<Cow<'static, [u8]>>,
     /// The compressed base image, if the build or an engine file provided it.
-    packed_base_image: Option<Bytes>,
+    packed_base_image: Option<Cow<'static, [u8]>>,
 }
 
 /// Why an engine could not be loaded on this node.
@@ -298,6 +298,9 @@ impl Engine {
         let FoldedState { header, file, .. } =
             FoldedState::of_image((&self.base, &self.base_bytes), out)?;
         seal(&file)?;
+        if let Cow::Borrowed(embedded) = self.base_bytes {
+            node_binary::release(embedded);
+        }
         let steps = plan_with_own(&header, &self.pages_touched.iter().copied().collect());
         Ok((file, steps.into_iter().flat_map(Step::encode).collect()))
     }

@@ -2,7 +2,6 @@
 
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
-use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread;
@@ -73,15 +72,12 @@ fn start_thread() -> Mutex<mpsc::Sender<SpawnRequest>> {
 }
 
 fn start(engine: &Engine, sockets: &[OwnedFd; 3]) -> Result<Pid, StartError> {
-    let mut command = Command::new(engine.program().path());
+    let mut command = engine.program().command().map_err(StartError::Spawn)?;
     let sockets = sockets.each_ref().map(AsRawFd::as_raw_fd);
     command
         .arg0("mcp-v8-worker")
         .env_clear()
         .current_dir("/")
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
         // Use a separate process group, so that a terminal signal reaches only the node, which then drains.
         .process_group(0);
     // SAFETY: only async-signal-safe calls between fork and exec.

@@ -1,5 +1,6 @@
 //! x86-64 support: the CPU baseline, raw system calls, and the assembly that parks and forks a process.
 
+mod launcher;
 #[cfg(test)]
 mod tests;
 

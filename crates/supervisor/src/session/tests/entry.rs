@@ -7,7 +7,9 @@ async fn rule_17_entry_touches_nothing_outside() {
     use worker_protocol::{Start, Step, StepKind, layer};
 
     let engine = super::engine();
-    let program = engine.program().path();
+    let executable = crate::engine::program::Program::load(embedded_engine::built().program)
+        .expect("copy the worker");
+    let program = executable.path();
     let image = engine.image_file().expect("open the image");
     let page = PAGE as u64;
     let (first, end) = (REGION_START as u64, REGION_END as u64);

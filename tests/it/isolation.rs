@@ -14,13 +14,14 @@ async fn forks_get_distinct_random_numbers() {
     let server = TestServer::start(&["--runs-max", "16", "--runs-ready", "8"]);
     let drawn: Vec<Value> = stream::iter(0..runs)
         .map(async |_| {
-            let code = "[Math.random(), crypto.randomUUID(), crypto.getRandomValues(new Uint32Array(2)).join()]";
+            let code = "[Math.random(), crypto.randomUUID(), crypto.getRandomValues(new Uint32Array(2)).join(),
+                require('crypto').randomUUID(), require('crypto').randomBytes(8).join()]";
             server.run(code).await["result"].take()
         })
         .buffer_unordered(8)
         .collect()
         .await;
-    for source in 0..3 {
+    for source in 0..5 {
         let different: BTreeSet<String> = drawn
             .iter()
             .map(|values| values[source].to_string())
@@ -62,4 +63,37 @@ async fn state_does_not_leak_between_runs() {
         assert_eq!(got["result"], expected, "{got}");
         assert_eq!(got["output"], "seen\n");
     }
+}
+
+/// Buffers and objects of many sizes reuse the huge page pool and overflow it. With 24 MiB, a run has no pool.
+#[tokio::test(flavor = "multi_thread")]
+async fn reused_memory_is_zeroed_and_does_not_overlap() {
+    let server = TestServer::start(&[]);
+    let code = "const live = [];
+        const isAll = (bytes, value) => bytes[0] === value && Buffer.compare(bytes.subarray(1), bytes.subarray(0, -1)) === 0;
+        for (let mark = 1; mark < 200; mark++) {
+            const bytes = new Uint8Array(200_000 + mark * 377_911 % input);
+            if (!isAll(bytes, 0)) throw new Error(`buffer ${mark} has old data`);
+            live.push({ mark, bytes: bytes.fill(mark), array: Array(input / 100).fill(mark) });
+            if (live.length < 8) continue;
+            const [old] = live.splice(mark % 7, 1);
+            if (!isAll(old.bytes, old.mark) || old.array.some((value) => value !== old.mark)) throw new Error(`${old.mark} changed`);
+            old.bytes.buffer.transfer(0);
+        }
+        live.length";
+    for (memory_mb, bytes_max) in [(256, 4_500_000), (64, 900_000), (24, 100_000)] {
+        let request = json!({"code": code, "input": bytes_max, "memory_mb": memory_mb});
+        let execution = server.wait(&server.submit(request).await).await;
+        assert_eq!(execution["result"], 7, "{memory_mb} MiB: {execution}");
+    }
+}
+
+/// The warm-up leaves no variable, match or locale setting behind. The expected values are those of Node.js.
+#[tokio::test(flavor = "multi_thread")]
+async fn warm_up_is_invisible() {
+    let server = TestServer::start(&[]);
+    let code = "[typeof rows, typeof date, RegExp.lastMatch, new Date(0).getHours(), 1234.5.toLocaleString('de'),
+        new Date(0).toLocaleTimeString('en-GB', { timeZone: 'Asia/Tokyo' })]";
+    let expected = json!(["undefined", "undefined", "", 0, "1.234,5", "09:00:00"]);
+    assert_eq!(server.run(code).await["result"], expected);
 }

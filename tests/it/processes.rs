@@ -239,6 +239,43 @@ async fn runs_do_not_modify_mapped_base_image() {
     }
 }
 
+/// After large runs, forks come from the zygote that does not map the base image. They have the same sandbox.
+#[tokio::test(flavor = "multi_thread")]
+async fn forks_adapt_to_the_size_of_runs() {
+    let server = TestServer::start(&["--runs-ready", "2"]);
+    let zygote = server.zygote_pid().await;
+    let mut sandboxes = Vec::new();
+    for (length, unmapped_forks) in [(20_000, 2), (1, 0)] {
+        let code = format!("Array.from({{ length: {length} }}, (_, id) => ({{ id }})).length");
+        for _ in 0..4 {
+            assert_eq!(server.run(&code).await["result"], length);
+            server.wait_until_idle().await;
+        }
+        let mut unmapped = 0;
+        let mut sandbox = Vec::new();
+        for child in children(server.pid())
+            .iter()
+            .filter(|child| child.pid != zygote)
+        {
+            let read = |name| {
+                std::fs::read_to_string(format!("/proc/{}/{name}", child.pid)).expect("readable")
+            };
+            unmapped += usize::from(!read("maps").contains("mcp-v8-base-image"));
+            let text = read("status") + &read("limits");
+            let is_relevant = |line: &&str| {
+                ["Seccomp", "THP_enabled", "Max processes"]
+                    .iter()
+                    .any(|name| line.starts_with(name))
+            };
+            sandbox.push(text.lines().filter(is_relevant).collect::<String>());
+        }
+        assert_eq!(unmapped, unmapped_forks, "after {length} objects");
+        sandbox.sort();
+        sandboxes.push(sandbox);
+    }
+    assert_eq!(sandboxes[0], sandboxes[1]);
+}
+
 /// Returns the process's mappings in the address range that images capture.
 fn region(pid: i32) -> Vec<String> {
     const REGION: std::ops::Range<u64> = 0x1000_0000_0000..0x1800_0000_0000;

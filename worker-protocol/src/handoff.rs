@@ -17,7 +17,7 @@ pub const ORDER_TO_CONTINUE: &[u8] = b"go";
 
 /// The role of a newly forked process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
+#[repr(u16)]
 pub enum Role {
     /// Executes one run and exits. Receives one descriptor: its channel.
     Run = 1,
@@ -29,6 +29,9 @@ pub enum Role {
     /// Like [`Role::Line`], for a waiting process that [continues](ORDER_TO_CONTINUE) without forking. It keeps its
     /// descriptors and receives none.
     Again = 4,
+    /// Like [`Role::Run`], and prefaults the pages of a [large run](crate::Done::is_large). Older workers read only the
+    /// low byte, and take it for [`Role::Run`].
+    LargeRun = 0x101,
 }
 
 /// The information that a new process needs before it reads its first frame. It has a fixed layout instead of using
@@ -87,7 +90,7 @@ impl Role {
     /// The number of file descriptors that accompany a hand-off with this role.
     pub const fn descriptors(self) -> usize {
         match self {
-            Self::Run => 1,
+            Self::Run | Self::LargeRun => 1,
             Self::Line => 3,
             Self::Enter => 4,
             Self::Again => 0,
@@ -99,7 +102,7 @@ impl Handoff {
     /// Encodes the hand-off in little-endian byte order.
     pub fn encode(self) -> [u8; HANDOFF_BYTES] {
         let mut bytes = [0; HANDOFF_BYTES];
-        bytes[0] = self.role as u8;
+        bytes[..2].copy_from_slice(&(self.role as u16).to_le_bytes());
         bytes[4..8].copy_from_slice(&self.node_pid.to_le_bytes());
         bytes[8..12].copy_from_slice(&self.layers.to_le_bytes());
         bytes
@@ -108,6 +111,7 @@ impl Handoff {
     /// Decodes a hand-off. Returns `None` if this build does not know the role.
     pub fn decode(bytes: [u8; HANDOFF_BYTES]) -> Option<Self> {
         let role = match bytes[0] {
+            1 if bytes[1] == 1 => Role::LargeRun,
             1 => Role::Run,
             2 => Role::Line,
             3 => Role::Enter,
@@ -135,6 +139,17 @@ mod tests {
         };
         assert_eq!(run.encode(), 0x1000_2007);
         assert_eq!(PageRun::decode(0x1000_2007), run);
+    }
+
+    #[test]
+    fn large_run_is_a_run_for_older_workers() {
+        let handoff = Handoff {
+            role: Role::LargeRun,
+            node_pid: 7,
+            layers: 127,
+        };
+        assert_eq!(handoff.encode()[0], Role::Run as u8);
+        assert_eq!(Handoff::decode(handoff.encode()), Some(handoff));
     }
 
     #[test]

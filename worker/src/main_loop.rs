@@ -6,7 +6,7 @@ use worker_protocol::{
     Role, ToWorker, encode, from_worker, to_worker,
 };
 
-use crate::address_space::written_pages::{self, WrittenPages};
+use crate::address_space::written_pages::{self, TypicalPages};
 use crate::address_space::{clock, entry, heap, stack};
 use crate::channel::ReadError;
 use crate::isolate::Isolate;
@@ -35,7 +35,7 @@ pub fn serve_orders(isolate: &mut Isolate<'_, '_, '_>) -> ! {
             frame: Some(handle_frame(isolate, role)),
         });
         match role {
-            Role::Run => {
+            Role::Run | Role::LargeRun => {
                 channel::send_bytes(&reply);
                 channel::exit(0);
             }
@@ -46,7 +46,7 @@ pub fn serve_orders(isolate: &mut Isolate<'_, '_, '_>) -> ! {
 
 /// Runs a process that has not started V8: it takes a hand-off and enters an image.
 pub fn enter() -> ! {
-    if prepare_child(&WrittenPages::default()) != Role::Enter {
+    if prepare_child(&TypicalPages::default()) != Role::Enter {
         channel::exit(1);
     }
     entry::enter_image()
@@ -57,7 +57,7 @@ pub fn enter() -> ! {
 ///
 /// The node's page list differs between processes, as does whether this process is a fork or a spare. Neither may
 /// leave a trace in memory.
-fn prepare_child(usual: &WrittenPages) -> Role {
+fn prepare_child(usual: &TypicalPages) -> Role {
     // A reference fills its whole register. With a one-byte result, the other bytes would hold leftovers of the path
     // taken, and the caller could spill them.
     *stack::call_on_discardable_stack(|| {
@@ -68,13 +68,15 @@ fn prepare_child(usual: &WrittenPages) -> Role {
         }
         if handoff.role != Role::Enter {
             // A session writes different pages than `usual`, so the node's list takes precedence.
-            if runs == 0 {
-                usual.fetch();
+            if runs == 0 && handoff.role == Role::LargeRun {
+                usual.large_run.fetch();
+            } else if runs == 0 {
+                usual.small_run.fetch();
             }
             written_pages::fetch_runs(&likely[..runs]);
         }
         match handoff.role {
-            Role::Run => &Role::Run,
+            Role::Run | Role::LargeRun => &Role::Run,
             Role::Line | Role::Again => &Role::Line,
             Role::Enter => &Role::Enter,
         }
@@ -85,7 +87,9 @@ fn take_role(likely: &mut [u64; PAGE_RUNS_MAX]) -> (Handoff, usize) {
     let Ok((handoff, runs)) = channel::receive_handoff(likely) else {
         channel::exit(1);
     };
-    if handoff.role == Role::Run && sandbox::enter_run(handoff.layers).is_err() {
+    if matches!(handoff.role, Role::Run | Role::LargeRun)
+        && sandbox::enter_run(handoff.layers).is_err()
+    {
         channel::exit(1);
     }
     if handoff.role != Role::Again {
@@ -101,13 +105,16 @@ fn handle_frame(isolate: &mut Isolate<'_, '_, '_>, role: Role) -> from_worker::F
         Ok(ToWorker {
             frame: Some(to_worker::Frame::Run(run)),
         }) => {
-            let done = isolate.run(&run, role == Role::Run);
+            if role == Role::Run {
+                return from_worker::Frame::Done(isolate.run_stateless(&run));
+            }
+            let done = isolate.run(&run, false);
             match role {
                 Role::Line if !run.keeps(&done) => {}
                 // A run with garbage collection could not be committed. Postpone the next one until the heap grows.
                 Role::Line if run.keep_garbage => isolate.reset_gc_baseline(),
                 Role::Line => isolate.collect_garbage_if_due(),
-                Role::Run | Role::Enter | Role::Again => {}
+                Role::Run | Role::LargeRun | Role::Enter | Role::Again => {}
             }
             from_worker::Frame::Done(done)
         }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, error, info, warn};
+use worker_protocol::Role;
 
 use super::process::Process;
 use super::template::{GroupMonitor, TemplateImage};
@@ -75,6 +76,7 @@ pub struct ForkPool {
     wake: Notify,
     /// Generation of the newest zygote that must be replaced because one of its runs crashed.
     renew: AtomicU64,
+    expects_large_runs: AtomicBool,
     engine: Arc<Engine>,
     options: Options,
     /// What the zygote holds, if that is not the base image.
@@ -139,6 +141,7 @@ impl ForkPool {
             shelf: Mutex::default(),
             wake: Notify::new(),
             renew: AtomicU64::new(0),
+            expects_large_runs: AtomicBool::new(false),
             engine,
             options,
             zygote_starts: AtomicU64::new(0),
@@ -251,6 +254,11 @@ impl ForkPool {
     /// Stops the loop, the zygote and the idle children.
     pub fn stop(&self) {
         self.stop.cancel();
+    }
+
+    /// Prepares the next forks for runs like the one that has just finished.
+    pub fn record_run_size(&self, is_large: bool) {
+        self.expects_large_runs.store(is_large, Ordering::Relaxed);
     }
 
     /// Number of idle children.
@@ -410,7 +418,15 @@ impl ForkPool {
                 successor.set(self.restart_zygote().fuse());
             }
             while forking.len() < self.forks_needed() {
-                match zygote.stateless_parent().fork_run(&likely) {
+                // A large run reads much of the base image. Copying all page table entries is cheaper than its faults.
+                // When the pool is empty, a caller would have to wait for that preparation.
+                let is_large = self.expects_large_runs.load(Ordering::Relaxed) && self.ready() > 0;
+                let (parent, role) = if is_large {
+                    (&zygote.line, Role::LargeRun)
+                } else {
+                    (zygote.stateless_parent(), Role::Run)
+                };
+                match parent.fork_run(role, &likely) {
                     Ok(ordered) => {
                         forks += 1;
                         forking.push(ordered.ready(generation));

@@ -180,7 +180,8 @@ impl Workers {
             )
             .await;
             let process = lease.child().process();
-            if let ChannelOutcome::Outcome(Outcome::Done(_)) = heard {
+            if let ChannelOutcome::Outcome(Outcome::Done(done)) = &heard {
+                pool.record_run_size(done.is_large);
                 // This also makes the kernel update the process's CPU clock.
                 process.deprioritize();
             }

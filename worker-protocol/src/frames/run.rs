@@ -154,6 +154,9 @@ pub struct Done {
     /// The call sites and sleeps of a durable program's slice. Workers up to 0.3.0 report none.
     #[prost(message, optional, boxed, tag = "15")]
     pub wait_trace: Option<Box<super::WaitTrace>>,
+    /// A stateless run needed more memory than the base image has free. This is only a hint for preparing later forks.
+    #[prost(bool, tag = "16")]
+    pub is_large: bool,
 }
 
 /// A global variable and a summary of its value.

@@ -9,6 +9,7 @@ use core::ffi::{c_int, c_void};
 use core::ptr;
 use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use super::huge_pool;
 use super::layout::{
     ARENA_START, CAPABILITIES_OFFSET, CONTINUES_IN_PLACE, MAPS_FILES, PAGE, REGION_END,
     REGION_START, TABLE_BYTES, TABLE_ENTRIES_MAX, TABLE_HEADER_BYTES, TABLE_START, pages,
@@ -106,6 +107,15 @@ pub fn for_each_writable(mut body: impl FnMut(core::ops::Range<usize>)) {
     });
 }
 
+/// Returns whether all of `range` is mapped with exactly this protection.
+pub(super) fn has_protection(range: &core::ops::Range<usize>, protection: usize) -> bool {
+    with_table(|table| {
+        let entries = table.entries();
+        let entry = entries.get(entries.partition_point(|entry| entry.end < range.end));
+        entry.is_some_and(|entry| entry.start <= range.start && entry.protection == protection)
+    })
+}
+
 /// Returns whether a mapping change was ever rejected because the table was full.
 pub fn ran_out_of_entries() -> bool {
     ENTRIES_REFUSED.load(Ordering::Relaxed) > 0
@@ -192,6 +202,9 @@ pub fn unmap(start: usize, bytes: usize) -> isize {
     let Some(bytes) = pages(bytes).filter(|bytes| *bytes > 0) else {
         return -(libc::EINVAL as isize);
     };
+    if huge_pool::release(start..start.saturating_add(bytes)) {
+        return 0;
+    }
     with_table(|table| {
         let end = start.wrapping_add(bytes);
         match table.unmap(start, end) {
@@ -313,6 +326,10 @@ pub unsafe extern "C" fn mmap(
         map_fixed(address as usize, bytes, protection as usize, false)
     } else if flags & libc::MAP_FIXED != 0 {
         map_fixed(address as usize, bytes, protection as usize, true)
+    } else if protection == libc::PROT_READ | libc::PROT_WRITE
+        && let Some(start) = huge_pool::allocate(bytes)
+    {
+        start as isize
     } else {
         let start = map_anywhere(bytes, protection as usize);
         if start >= 0 && protection == libc::PROT_READ | libc::PROT_WRITE {

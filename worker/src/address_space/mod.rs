@@ -11,6 +11,7 @@
 //! | [`mappings`] | the kernel's mappings match the table and are private and unreserved; dropped pages read as zeros |
 //! | [`gaps`] | merging mappings is invisible to their owners and never removes a guard of writable memory |
 //! | [`heap`] | `malloc` takes whole chunks from the table and reuses blocks in last-in, first-out order |
+//! | [`huge_pool`] | only a stateless run has it; the table lists it as one mapping; allocations are zeroed |
 //! | [`stack`] | when a worker parks, no data from earlier calls remains below the live frames |
 //! | [`program_pages`] | read-only segments keep their addresses, bytes and protections; only their backing changes |
 //! | [`written_pages`] | only a hint: a missing page costs a fault, and an extra page costs a copy |
@@ -25,6 +26,7 @@ pub mod entry;
 pub mod fresh_pages;
 pub mod gaps;
 pub mod heap;
+pub mod huge_pool;
 pub mod layout;
 pub mod libc_state;
 pub mod mappings;

@@ -28,6 +28,15 @@ const ENTRY: usize = size_of::<u64>();
 const PRESENT: u64 = 1 << 63;
 const EXCLUSIVE: u64 = 1 << 56;
 
+/// The pages of the base image that runs typically write.
+#[derive(Default)]
+pub struct TypicalPages {
+    /// Those of `1 + 2`.
+    pub small_run: WrittenPages,
+    /// Those of a script that processes a few thousand objects.
+    pub large_run: WrittenPages,
+}
+
 /// Ranges of pages, in ascending order.
 #[derive(Default)]
 pub struct WrittenPages(Vec<Range<usize>>);

@@ -16,6 +16,7 @@ mod rejections;
 mod repl;
 mod run;
 mod source;
+mod stateless;
 mod warm_up;
 mod young_generation;
 
@@ -23,7 +24,7 @@ pub use deadline::report_blocking_call_if_requested;
 
 use std::rc::Rc;
 
-use crate::address_space::written_pages::WrittenPages;
+use crate::address_space::written_pages::TypicalPages;
 use crate::prelude::{self, Prelude};
 use crate::run_state::State;
 
@@ -42,7 +43,7 @@ use crate::run_state::State;
 const FLAGS: &str = "--single-threaded --hash-seed=20261 --random-seed=20261 \
     --stack-size=900 --no-freeze-flags-after-init --no-incremental-marking \
     --no-detect-ineffective-gcs-near-heap-limit --heap-growing-percent=100 \
-    --max-semi-space-size=16 --invocation-count-for-maglev=2000 --invocation-count-for-turbofan=6000 \
+    --max-semi-space-size=16 --invocation-count-for-maglev=3000 --invocation-count-for-turbofan=12000 \
     --no-maglev-osr";
 
 /// The complete V8 flags, including the extra ones that the node requested.
@@ -58,7 +59,7 @@ pub struct Isolate<'a, 's, 'i> {
     state: Rc<State>,
     prelude: Prelude,
     /// The pages that a forked child pre-faults while it waits for its run.
-    pub written_pages: WrittenPages,
+    pub written_pages: TypicalPages,
     /// The huge pages of read-only data that the warm-up used.
     pub constants_used: Vec<u64>,
     collected: garbage::HeapSize,
@@ -104,7 +105,7 @@ impl Isolate<'_, '_, '_> {
             scope,
             state,
             prelude,
-            written_pages: WrittenPages::default(),
+            written_pages: TypicalPages::default(),
             constants_used: Vec::new(),
             collected: garbage::HeapSize::default(),
             asked: garbage::StatsThrottle::default(),

@@ -67,6 +67,10 @@
   crypto.createHmac("sha256", "key").update(bytes).digest("base64");
   texts.push(crypto.randomUUID(), crypto.randomBytes(8).toString("hex"), crypto.randomInt(9));
 
+  const zlib = require("zlib");
+  zlib.gunzipSync(zlib.gzipSync("warm"));
+  zlib.inflateSync(await util.promisify(zlib.deflate)(bytes));
+
   await pipelineLater(
     Readable.from(["a", "b"]),
     new Transform({ transform: (chunk, encoding, callback) => callback(null, `${chunk}`.toUpperCase()) }),

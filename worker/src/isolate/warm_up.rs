@@ -4,7 +4,7 @@
 use worker_protocol::{Language, Run};
 
 use super::{Isolate, limits};
-use crate::address_space::written_pages::WrittenPages;
+use crate::address_space::written_pages::{TypicalPages, WrittenPages};
 use crate::address_space::{gaps, heap, program_pages, stack};
 
 /// How many times the warm-up evaluates the typical snippets. This is enough for V8 to finish tiering up the common
@@ -13,6 +13,12 @@ const WARM_ROUNDS: usize = 6;
 
 /// A script that exercises common uses of Node's built-in modules.
 const MODULES_AT_WORK: &str = include_str!("modules_at_work.js");
+
+/// A script that exercises the common global APIs whose first use is slow.
+const COMMON_APIS: &str = include_str!("common_apis.js");
+
+/// A script that processes a few thousand objects.
+const LARGE_RUN: &str = include_str!("large_run.js");
 
 impl Isolate<'_, '_, '_> {
     /// Runs the prelude's warm-up and some typical evaluations, so that forked children inherit the compiled code.
@@ -29,7 +35,10 @@ impl Isolate<'_, '_, '_> {
         for _ in 0..WARM_ROUNDS {
             self.evaluate_typical();
         }
+        self.evaluate(COMMON_APIS);
         self.load_modules();
+        // This import declares no name.
+        self.evaluate("import 'node:path'");
         self.scope.low_memory_notification();
         self.reset_gc_baseline();
         program_pages::drop_constant_pages();
@@ -40,17 +49,26 @@ impl Isolate<'_, '_, '_> {
         program_pages::share_with_forks(&self.constants_used);
         heap::discard_free_blocks();
         gaps::close();
-        self.written_pages = WrittenPages::record(|| {
+        self.written_pages = TypicalPages {
+            large_run: self.pages_written_by(LARGE_RUN),
+            small_run: self.pages_written_by("1 + 2"),
+        };
+        stack::drop_unused();
+    }
+
+    /// Runs `code` in a helper process.
+    fn pages_written_by(&mut self, code: &str) -> WrittenPages {
+        WrittenPages::record(|| {
+            // The helper shares this process's channel.
+            self.state.muted.set(true);
             let run = Run {
                 seed: vec![0; 32],
-                code: "1 + 2".to_owned(),
+                code: code.to_owned(),
                 limits: Some(limits::defaults()),
                 ..Run::default()
             };
-            let done = self.run(&run, true);
-            drop(worker_protocol::encode(&done));
-        });
-        stack::drop_unused();
+            drop(worker_protocol::encode(&self.run_stateless(&run)));
+        })
     }
 
     /// Preloads the commonly used modules. All modules are first exercised in a trial to compile their code. The trial

@@ -112,9 +112,9 @@ impl ParkedProcess {
 
     /// Orders a fork for one run. The child reads its end of a new channel from the hand-off socket, so the parent
     /// never has to read or write memory. If `likely` is empty, the child prefaults the base image's usual pages.
-    pub fn fork_run(&self, likely: &PageSet) -> io::Result<PendingChild> {
+    pub fn fork_run(&self, role: Role, likely: &PageSet) -> io::Result<PendingChild> {
         let (forking, channel) = PendingChild::pair()?;
-        self.send_descriptors(Role::Run, &[channel.as_fd()], likely)?;
+        self.send_descriptors(role, &[channel.as_fd()], likely)?;
         self.order()?;
         Ok(forking)
     }

@@ -2,7 +2,8 @@
 //!
 //! A block is a 16-byte header followed by the payload. Small blocks come in size classes (16 bytes apart up to
 //! 128, then four per doubling) and are cut from 1 MiB chunks in call order. A freed block goes to the free list
-//! of its class, which is last in, first out. Each block over 256 KiB has its own mapping.
+//! of its class, which is last in, first out. Each block over 256 KiB has its own mapping, or its own
+//! slots in the huge page pool.
 
 use core::cell::UnsafeCell;
 use core::ffi::{c_int, c_void};
@@ -10,6 +11,7 @@ use core::ops::Range;
 use core::ptr;
 use core::sync::atomic::{AtomicBool, Ordering};
 
+use super::huge_pool;
 use super::layout::{PAGE, pages};
 use super::mappings::{drop_writable, map_anywhere, unmap};
 use crate::arch::syscall;
@@ -130,6 +132,12 @@ pub fn discard_free_blocks() {
     });
 }
 
+/// Leaves only enough of the current chunk for a small run, so that a larger one soon continues in the huge page pool.
+pub fn shorten_chunk() {
+    const REMAINING_BYTES_MAX: usize = 192 << 10;
+    with_heap(|heap| heap.chunk_end = heap.chunk_end.min(heap.chunk + REMAINING_BYTES_MAX));
+}
+
 /// Whether a block is wiped when it is freed.
 static WIPES: AtomicBool = AtomicBool::new(false);
 
@@ -203,6 +211,7 @@ const fn bytes_of(class: usize) -> usize {
 
 const _: () = {
     assert!(class_of(SMALL_MAX).0 < CLASSES);
+    assert!(SMALL_MAX <= huge_pool::SLOT_BYTES);
     let mut bytes = 16;
     while bytes <= SMALL_MAX {
         let (class, rounded) = class_of(bytes);
@@ -211,16 +220,20 @@ const _: () = {
     }
 };
 
+/// Returns the start and size of zeroed memory: `pool_bytes` from the huge page pool, or else a mapping of `mapping_bytes`.
+fn obtain_memory(pool_bytes: usize, mapping_bytes: usize) -> Option<(usize, usize)> {
+    if let Some(start) = huge_pool::allocate(pool_bytes) {
+        return Some((start, pool_bytes));
+    }
+    let start = map_anywhere(mapping_bytes, (libc::PROT_READ | libc::PROT_WRITE) as usize);
+    Some((usize::try_from(start).ok()?, mapping_bytes))
+}
+
 /// Allocates a block of at least `bytes` and returns its start and size.
 fn allocate_block(bytes: usize) -> Option<(usize, usize)> {
     if bytes > SMALL_MAX {
         let bytes = pages(bytes)?;
-        let start = map_anywhere(bytes, (libc::PROT_READ | libc::PROT_WRITE) as usize);
-        return if start < 0 {
-            None
-        } else {
-            Some((start as usize, bytes))
-        };
+        return obtain_memory(bytes, bytes);
     }
     let (class, bytes) = class_of(bytes);
     with_heap(|heap| {
@@ -234,15 +247,12 @@ fn allocate_block(bytes: usize) -> Option<(usize, usize)> {
             return Some((first as usize, bytes));
         }
         if heap.chunk + bytes > heap.chunk_end {
-            let start = map_anywhere(CHUNK, (libc::PROT_READ | libc::PROT_WRITE) as usize);
-            if start < 0 {
-                return None;
-            }
+            let (start, chunk_bytes) = obtain_memory(huge_pool::SLOT_BYTES, CHUNK)?;
             // Adjacent chunks are used as one. Otherwise the remainder of the old chunk stays unused.
-            if heap.chunk_end != start as usize {
-                heap.chunk = start as usize;
+            if heap.chunk_end != start {
+                heap.chunk = start;
             }
-            heap.chunk_end = start as usize + CHUNK;
+            heap.chunk_end = start + chunk_bytes;
         }
         let start = heap.chunk;
         heap.chunk += bytes;
@@ -333,7 +343,7 @@ pub extern "C" fn calloc(count: usize, size: usize) -> *mut c_void {
         return ptr::null_mut();
     };
     let payload = allocate(bytes, 16);
-    // A large block has a new mapping of its own, which is already zeroed.
+    // A large block is already zeroed.
     if !payload.is_null() && bytes + HEADER <= SMALL_MAX {
         // SAFETY: the block has at least `bytes`.
         unsafe { ptr::write_bytes(payload.cast::<u8>(), 0, bytes) };

@@ -16,7 +16,7 @@
 //! | `rt_sigaction` `rt_sigprocmask` `rt_sigreturn` `sigaltstack` | only `SIGSEGV`, for stack overflows and timeouts⁵ |
 //! | `set_robust_list` `rseq` `arch_prctl` | per-thread state, reset on entering an image; `arch_prctl` only for FS |
 //! | `clone` | only the fork of a parked process⁶ |
-//! | `prctl` | only arms the parent-death signal with SIGKILL; clearing it or changing dumpability is refused |
+//! | `prctl` | only arms the parent-death signal with SIGKILL, and switches transparent huge pages on and off |
 //! | `prlimit64` `getrlimit` | reading own limits; [`BAN_BY_PROCESS_LIMIT`] also allows setting the process limit |
 //! | `seccomp` | another filter without flags, only with [`BAN_BY_FILTER`] |
 //! | `exit` `exit_group` | exiting |
@@ -30,7 +30,8 @@
 //!    and execute. All three calls are limited to addresses above the executable's text and constants, because the
 //!    `clone` rule relies on those never changing.
 //! 3. `MADV_FREE` is refused because it makes it unpredictable when a page becomes zero; V8 falls back to
-//!    `MADV_DONTNEED`. Advice that enables cross-process merging or huge pages, or changes fork behavior, is refused.
+//!    `MADV_DONTNEED`. Advice that enables cross-process merging or changes fork behavior is refused.
+//!    `MADV_HUGEPAGE` is allowed only for the fixed range of `address_space::huge_pool`.
 //! 4. Priority inheritance is unused and has had kernel bugs. The private flag is optional, because the main thread's
 //!    `pthread_join` waits without it and all memory is private anyway.
 //! 5. No other signal may have a handler, since one could single-step the code after `clone`.
@@ -48,6 +49,7 @@ use libc::{EACCES, EINVAL, ENOMEM, ENOSYS, ENOTTY, EPERM};
 use super::Condition::{AtFork, BehindText};
 use super::Verdict::{Kill, Refuse};
 use super::{Case, Condition, Rule, Verdict, Width};
+use crate::address_space::huge_pool;
 
 /// The `clone` flags that the zygote uses to fork.
 const FORK_FLAGS: u64 = (libc::CLONE_PARENT | libc::SIGCHLD) as u64;
@@ -197,6 +199,11 @@ pub(super) const RULES: &[Rule] = &[
             allow_if(&[int(2, libc::MADV_DODUMP as u64)]),
             allow_if(&[int(2, libc::MADV_POPULATE_READ as u64)]),
             allow_if(&[int(2, libc::MADV_POPULATE_WRITE as u64)]),
+            allow_if(&[
+                long(0, huge_pool::START as u64),
+                long(1, huge_pool::BYTES as u64),
+                int(2, libc::MADV_HUGEPAGE as u64),
+            ]),
         ],
         Refuse(EINVAL),
     ),
@@ -229,10 +236,17 @@ pub(super) const RULES: &[Rule] = &[
     when(
         libc::SYS_prctl,
         "prctl",
-        &[allow_if(&[
-            int(0, libc::PR_SET_PDEATHSIG as u64),
-            long(1, libc::SIGKILL as u64),
-        ])],
+        &[
+            allow_if(&[
+                int(0, libc::PR_SET_PDEATHSIG as u64),
+                long(1, libc::SIGKILL as u64),
+            ]),
+            allow_if(&[
+                int(0, libc::PR_SET_THP_DISABLE as u64),
+                long_ignoring(1, 1, 0),
+                long(2, 0),
+            ]),
+        ],
         Refuse(EPERM),
     ),
     refuse(libc::SYS_gettid, "gettid", ENOSYS),

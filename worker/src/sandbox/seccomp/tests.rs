@@ -368,7 +368,7 @@ fn clone_is_the_exact_fork_of_the_zygote() {
 }
 
 #[test]
-fn prctl_only_arms_the_parent_death_signal() {
+fn prctl_only_arms_the_parent_death_signal_and_switches_huge_pages() {
     let ask = |option: libc::c_int, argument| {
         verdict_for(
             CloneBan::ProcessLimit,
@@ -379,6 +379,9 @@ fn prctl_only_arms_the_parent_death_signal() {
     assert_eq!(ask(libc::PR_SET_PDEATHSIG, 9), Verdict::Allow);
     assert_eq!(ask(libc::PR_SET_PDEATHSIG, 0), errno(libc::EPERM));
     assert_eq!(ask(libc::PR_SET_PDEATHSIG, 15), errno(libc::EPERM));
+    assert_eq!(ask(libc::PR_SET_THP_DISABLE, 0), Verdict::Allow);
+    assert_eq!(ask(libc::PR_SET_THP_DISABLE, 1), Verdict::Allow);
+    assert_eq!(ask(libc::PR_SET_THP_DISABLE, 2), errno(libc::EPERM));
     assert_eq!(ask(libc::PR_SET_DUMPABLE, 0), errno(libc::EPERM));
     assert_eq!(ask(libc::PR_SET_DUMPABLE, 9), errno(libc::EPERM));
     assert_eq!(ask(libc::PR_SET_SECCOMP, 2), errno(libc::EPERM));
@@ -436,6 +439,22 @@ fn refuses_nondeterministic_madvise() {
     for advice in refused {
         assert_eq!(ask(advice), errno(libc::EINVAL), "{advice}");
     }
+}
+
+#[test]
+fn allows_huge_page_advice_only_for_the_pool() {
+    use crate::address_space::huge_pool::{BYTES, START};
+    let ask = |start: usize, bytes: usize| {
+        let advice = libc::MADV_HUGEPAGE as u64;
+        verdict_for(
+            CloneBan::Filter,
+            libc::SYS_madvise,
+            [start as u64, bytes as u64, advice, 0, 0, 0],
+        )
+    };
+    assert_eq!(ask(START, BYTES), Verdict::Allow);
+    assert_eq!(ask(START - (1 << 32), BYTES), errno(libc::EINVAL));
+    assert_eq!(ask(START, BYTES + (1 << 32)), errno(libc::EINVAL));
 }
 
 #[test]

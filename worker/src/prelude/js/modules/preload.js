@@ -7,7 +7,8 @@ const { forgetModules, requireBuiltin } = internal.modules;
 // Each module costs all forks some pages to copy, so the others are loaded when somebody asks for them.
 const PRELOADED = [
   "internal:deno/loader", "internal:deno/adapters",
-  "buffer", "events", "fs", "fs/promises", "http", "module", "os", "path", "process", "stream", "timers", "url", "util",
+  "buffer", "crypto", "events", "fs", "fs/promises", "http", "module", "os", "path", "process", "stream", "timers", "url", "util",
+  "zlib",
   "internal:modules/load", "internal:modules/prepared", "internal:modules/registry", "internal:modules/resolve",
 ];
 const GLOBALS = ["Buffer", "clearImmediate", "setImmediate"];

@@ -2,7 +2,7 @@
 """Sends mixed load to a new node at a fixed rate, checks every result, and fails if the node's resources keep growing.
 
 The node retains finished work only briefly, so that it reaches a steady state in the first quarter of the test. The verdict
-compares the last quarter with the second. It needs about 20 minutes; a shorter test still sees the caches fill.
+compares the last quarter with the second. A test of a few minutes may fail because caches are still filling.
 """
 
 import argparse
@@ -23,7 +23,13 @@ from harness import TARGET, Client, Json, Samples
 from small_runs import store_engine
 from startup import launched
 
-RETENTION_FLAGS = ("--heap-ttl-secs=20", "--task-ttl-secs=20", "--execution-ttl-secs=20", "--blob-check-secs=20", "--snapshot-log-bytes=8388608")
+RETENTION_FLAGS = (
+    "--heap-ttl-secs=20",
+    "--task-ttl-secs=20",
+    "--execution-ttl-secs=20",
+    "--blob-check-secs=20",
+    "--snapshot-log-bytes=8388608",
+)
 SAMPLES = 240
 SCENARIOS_AT_ONCE_MAX = 64
 REQUEST_TIMEOUT_SECS = 60
@@ -121,8 +127,9 @@ def trends_of(node: int, directory: Path) -> list[Trend]:
     return [
         Trend("PSS of all processes, MiB", lambda: footprint.pss_mib(node), 8),
         Trend("Unreclaimable memory, MiB", lambda: footprint.unreclaimable_mib(node), 8),
-        Trend("File descriptors", lambda: len(footprint.descriptors(node)), 32),
-        Trend("Processes", lambda: len(footprint.processes(node)), 4),
+        # The number of warm branches varies with the random mix. Each has two processes and 16 descriptors.
+        Trend("File descriptors", lambda: len(footprint.descriptors(node)), 96),
+        Trend("Processes", lambda: len(footprint.processes(node)), 12),
         Trend("Raft log, peak MiB", lambda: footprint.disk_mib(directory / "raft"), 65, max),
         Trend("State, peak MiB", lambda: footprint.disk_mib(directory / "state"), 16, max),
         Trend("Blobs and other files, MiB", other_files_mib, 8),
@@ -169,7 +176,10 @@ def main() -> None:
         parser.error("--seconds must be at least 4, and --rate at least 1")
     print(f"Seed {options.seed}, {options.rate} scenarios/s for {options.seconds} s.", flush=True)
     options.work.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=options.work) as directory, launched(options.program, directory, *RETENTION_FLAGS) as (node, address):
+    with (
+        tempfile.TemporaryDirectory(dir=options.work) as directory,
+        launched(options.program, directory, *RETENTION_FLAGS) as (node, address),
+    ):
         store_engine(address)
         trends = trends_of(node, Path(directory).resolve())
         counts = send_load(address, trends, options.seconds * options.rate, options.rate, options.seed)

@@ -47,7 +47,11 @@ def exec_ms(program: str) -> float:
 
 def launch_times(work: Path, program: str) -> dict[str, float]:
     with tempfile.TemporaryDirectory(dir=work) as directory:
-        return {"a new node": node_ms(program, directory), "a restarted node": node_ms(program, directory), "`mcp-v8 exec`": exec_ms(program)}
+        return {
+            "a new node": node_ms(program, directory),
+            "a restarted node": node_ms(program, directory),
+            "`mcp-v8 exec`": exec_ms(program),
+        }
 
 
 def launch(harness: Harness) -> Iterator[Comparison]:

@@ -17,7 +17,7 @@ use process_image::hooks::{self, Purpose};
 use process_image::{base, machine, program};
 
 /// The wrappers that only tune garbage collection. The worker is correct without them.
-const TUNING_WRAPS: [&str; 2] = ["grow", "collect"];
+const TUNING_WRAPS: [&str; 3] = ["grow", "collect", "release_pool"];
 
 const TUNING_CONSEQUENCE: &str = "Runs may be slower or use more memory";
 

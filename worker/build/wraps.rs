@@ -12,6 +12,8 @@ const INITIALIZE: &str =
 const GROW: &str = "_ZN2v88internal17SemiSpaceNewSpace4GrowEm";
 /// `v8::internal::Heap::CollectGarbage`
 const COLLECT: &str = "_ZN2v88internal4Heap14CollectGarbageENS0_15AllocationSpaceENS0_23GarbageCollectionReasonENS_15GCCallbackFlagsENS_4base11StrongAliasINS0_24PerformHeapLimitCheckTagEbEENS6_INS0_37PerformIneffectiveMarkCompactCheckTagEbEE";
+/// `v8::internal::MemoryAllocator::ReleasePooledChunksImmediately`
+const RELEASE_POOL: &str = "_ZN2v88internal15MemoryAllocator30ReleasePooledChunksImmediatelyEv";
 /// `v8::internal::Isolate::use_optimizer`
 const USE_OPTIMIZER: &str = "_ZN2v88internal7Isolate13use_optimizerEv";
 
@@ -26,6 +28,8 @@ pub fn of(architecture: &str) -> Vec<(&'static str, &'static str)> {
         ("grow", GROW),
         // The choice of which generation to collect: see `src/isolate/old_generation.rs`.
         ("collect", COLLECT),
+        // The release of free heap pages: see `src/isolate/garbage/v8_heap.rs`.
+        ("release_pool", RELEASE_POOL),
         // The periodic decision whether to optimize a function: see `src/prelude/host/vm/timeout.rs`.
         ("use_optimizer", USE_OPTIMIZER),
     ];

@@ -4,6 +4,8 @@
 //! process little. A session process, however, is forked for each run, scanned afterwards and stored in images, so
 //! every page has a cost, even if it contains only garbage.
 
+pub(super) mod v8_heap;
+
 use worker_protocol::{Collecting, from_worker};
 
 use super::{Isolate, young_generation};
@@ -11,20 +13,27 @@ use crate::address_space::mappings;
 use crate::channel;
 use crate::run_state::array_buffers;
 
-/// A collection is due when V8's objects have grown by this much, or by half of their size after the last collection if
+/// A full collection is due when old objects have grown by this much, or by half of their size after the last collection if
 /// that is more. One collection takes as long as many small runs.
 const OBJECTS_GROWTH_BYTES: usize = 1 << 20;
 /// The corresponding threshold for ArrayBuffers, which are large and often rewritten.
 const BUFFERS_GROWTH_BYTES: usize = 8 << 20;
 
+/// A scavenge is due when the young generation has grown by this much. Capturing less costs no more than a scavenge.
+const YOUNG_GROWTH_BYTES: usize = 192 << 10;
+/// More survivors than this are promoted at once, because a later run would move them and store them a second time.
+/// Fewer stay young, where they are cheap to free if the next run replaces them.
+const SURVIVOR_BYTES_MAX: usize = 1 << 20;
+
 /// To report heap statistics, V8 releases its current allocation area, and acquiring a new one dirties a dozen pages.
 /// Statistics are therefore read only when the mapped size has changed, and otherwise once in this many runs.
 const STATS_INTERVAL_RUNS: u32 = 16;
 
-/// The heap's size after a collection.
+/// The sizes of the heap's parts.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HeapSize {
-    pub objects_bytes: usize,
+    old_bytes: usize,
+    young_bytes: usize,
     buffers_bytes: usize,
 }
 
@@ -51,26 +60,33 @@ impl StatsThrottle {
 }
 
 impl Isolate<'_, '_, '_> {
-    /// Runs a full collection if the heap has grown enough, after notifying the node.
+    /// Collects the generations that have grown enough, after notifying the node.
     pub fn collect_garbage_if_due(&mut self) {
-        let is_young_large = young_generation::take_large();
-        if !self.asked.is_due(mappings::mapped_bytes()) && !is_young_large {
+        let has_filled = young_generation::has_filled();
+        if !self.asked.is_due(mappings::mapped_bytes()) && !has_filled {
             return;
         }
-        let (now, before) = (self.heap(), self.collected);
-        if is_young_large
-            || is_due(
-                now.objects_bytes,
-                before.objects_bytes,
-                OBJECTS_GROWTH_BYTES,
-            )
-            || is_due(
-                now.buffers_bytes,
-                before.buffers_bytes,
-                BUFFERS_GROWTH_BYTES,
-            )
-        {
-            channel::send(from_worker::Frame::Collecting(Collecting {}));
+        let mut size = self.heap();
+        let is_scavenge_due =
+            has_filled || size.young_bytes >= self.collected.young_bytes + YOUNG_GROWTH_BYTES;
+        if !is_scavenge_due && !self.is_full_collection_due(size) {
+            return;
+        }
+        channel::send(from_worker::Frame::Collecting(Collecting {}));
+        // The second scavenge promotes the survivors of the first.
+        for _ in 0..2 {
+            if self.is_full_collection_due(size) {
+                break;
+            }
+            young_generation::collect_and_release(self.scope);
+            size = self.heap();
+            self.collected.young_bytes = size.young_bytes;
+            if size.young_bytes <= SURVIVOR_BYTES_MAX {
+                break;
+            }
+            size.old_bytes += size.young_bytes;
+        }
+        if self.is_full_collection_due(size) {
             // `low_memory_notification` runs at least two full collections and discards compiled code. This call runs
             // a second collection only if that is fast and likely to free a lot.
             self.scope
@@ -79,20 +95,35 @@ impl Isolate<'_, '_, '_> {
         }
     }
 
+    fn is_full_collection_due(&self, size: HeapSize) -> bool {
+        let before = self.collected;
+        is_due(size.old_bytes, before.old_bytes, OBJECTS_GROWTH_BYTES)
+            || is_due(
+                size.buffers_bytes,
+                before.buffers_bytes,
+                BUFFERS_GROWTH_BYTES,
+            )
+    }
+
     /// Records the current heap size as the baseline after a collection.
     pub fn reset_gc_baseline(&mut self) {
         self.collected = self.heap();
     }
 
-    /// Measures the memory that only a full collection frees. V8 collects the young generation by itself.
     fn heap(&mut self) -> HeapSize {
-        let spaces = 0..self.scope.number_of_heap_spaces();
-        let spaces = spaces.filter_map(|index| self.scope.get_heap_space_statistics(index));
-        let old = spaces.filter(|space| !space.space_name().to_bytes().starts_with(b"new_"));
-        HeapSize {
-            objects_bytes: old.map(|space| space.space_used_size()).sum(),
+        let mut size = HeapSize {
             buffers_bytes: array_buffers::used_bytes(),
+            ..HeapSize::default()
+        };
+        let spaces = 0..self.scope.number_of_heap_spaces();
+        for space in spaces.filter_map(|index| self.scope.get_heap_space_statistics(index)) {
+            if space.space_name().to_bytes().starts_with(b"new_") {
+                size.young_bytes += space.space_used_size();
+            } else {
+                size.old_bytes += space.space_used_size();
+            }
         }
+        size
     }
 }
 

@@ -4,9 +4,12 @@
 //! marking, which is disabled here, so garbage would accumulate until the run exceeded its memory limit. This module
 //! turns the next young-generation collection into a full one once the heap is a sizeable part of the run's memory.
 
-use core::ffi::{c_int, c_void};
+use core::ffi::c_int;
 use std::cell::Cell;
 
+use super::garbage::v8_heap::{
+    ALLOCATION_FAILURE, LOW_MEMORY_NOTIFICATION, NEW_SPACE, OLD_SPACE, TASK, V8Heap, real_collect,
+};
 use super::young_generation;
 
 /// Regardless of V8's limit, the old generation may grow to this many times the semi-space size, which is a quarter of
@@ -21,79 +24,47 @@ thread_local! {
     static OLD_BYTES_MAX: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// Values of V8's `AllocationSpace`.
-const NEW_SPACE: c_int = 1;
-const OLD_SPACE: c_int = 2;
-
-unsafe extern "C" {
-    /// The original `Heap::CollectGarbage`. `build.rs` has the linker provide it under this name.
-    #[link_name = "__real__ZN2v88internal4Heap14CollectGarbageENS0_15AllocationSpaceENS0_23GarbageCollectionReasonENS_15GCCallbackFlagsENS_4base11StrongAliasINS0_24PerformHeapLimitCheckTagEbEENS6_INS0_37PerformIneffectiveMarkCompactCheckTagEbEE"]
-    fn real_collect(
-        heap: *mut c_void,
-        space: c_int,
-        reason: c_int,
-        flags: c_int,
-        checks_limit: bool,
-        checks_effect: bool,
-    );
-
-    safe static WORKER_HEAP_QUERIES: HeapQueries;
-}
-
-/// V8's functions that report on the heap. One that this V8 library lacks is `None`.
-#[repr(C)]
-struct HeapQueries {
-    /// `Heap::AllocationLimitOvershotByFixedMargin`
-    is_over_bound: Option<unsafe extern "C" fn(heap: *const c_void, by_bytes: usize) -> bool>,
-    /// `Heap::OldGenerationSizeOfObjects`
-    old_bytes: Option<unsafe extern "C" fn(heap: *const c_void) -> usize>,
-}
-
-// This hook only tunes V8, so a missing function must not fail the link. Stable Rust has no weak references.
-core::arch::global_asm!(
-    ".pushsection .data.rel.ro.heap_queries, \"aw\"",
-    ".balign 8",
-    ".globl WORKER_HEAP_QUERIES",
-    "WORKER_HEAP_QUERIES:",
-    ".weak _ZNK2v88internal4Heap36AllocationLimitOvershotByFixedMarginEm",
-    ".quad _ZNK2v88internal4Heap36AllocationLimitOvershotByFixedMarginEm",
-    ".weak _ZNK2v88internal4Heap26OldGenerationSizeOfObjectsEv",
-    ".quad _ZNK2v88internal4Heap26OldGenerationSizeOfObjectsEv",
-    ".popsection",
-);
-
 /// Forgets the threshold of the previous run, whose memory limit may have been different.
 pub fn begin() {
     OLD_BYTES_MAX.set(None);
 }
 
-/// Wraps `Heap::CollectGarbage`, and upgrades a young-generation collection to a full one when that is due.
+/// Wraps `Heap::CollectGarbage`. Skips a scavenge that is not needed yet, or upgrades it to a full collection.
 #[unsafe(export_name = "__wrap__ZN2v88internal4Heap14CollectGarbageENS0_15AllocationSpaceENS0_23GarbageCollectionReasonENS_15GCCallbackFlagsENS_4base11StrongAliasINS0_24PerformHeapLimitCheckTagEbEENS6_INS0_37PerformIneffectiveMarkCompactCheckTagEbEE")]
 #[unsafe(link_section = ".wrap.collect")]
 unsafe extern "C" fn collect(
-    heap: *mut c_void,
+    heap: V8Heap,
     space: c_int,
     reason: c_int,
     flags: c_int,
     checks_limit: bool,
     checks_effect: bool,
 ) {
+    heap.register();
+    // V8 schedules its task when the young generation is nearly full, which was probably before it grew.
+    if space == NEW_SPACE
+        && (reason == TASK
+            || (reason == ALLOCATION_FAILURE && young_generation::grow_when_full(heap)))
+    {
+        return;
+    }
+    let bytes_min = UNCOLLECTED_SEMI_SPACES * young_generation::bytes_max();
+    let has_reached = |bytes| heap.old_bytes().is_some_and(|old| old >= bytes);
+    let is_over_limit = heap.is_over_limit() || OLD_BYTES_MAX.get().is_some_and(has_reached);
+    let is_due = space == NEW_SPACE && is_over_limit && has_reached(bytes_min);
+    let space = if is_due { OLD_SPACE } else { space };
     // SAFETY: only `space` differs from the caller's arguments, and V8 itself makes the same substitution when needed.
-    unsafe {
-        let bytes_min = UNCOLLECTED_SEMI_SPACES * young_generation::bytes_max();
-        let HeapQueries {
-            is_over_bound,
-            old_bytes,
-        } = WORKER_HEAP_QUERIES;
-        let has_reached = |bytes| old_bytes.is_some_and(|query| query(heap) >= bytes);
-        let is_over_limit = is_over_bound.is_some_and(|query| query(heap, 0))
-            || OLD_BYTES_MAX.get().is_some_and(has_reached);
-        let is_due = space == NEW_SPACE && is_over_limit && has_reached(bytes_min);
-        let space = if is_due { OLD_SPACE } else { space };
-        real_collect(heap, space, reason, flags, checks_limit, checks_effect);
-        // A run with little memory cannot afford the garbage that V8 allows.
-        if is_due && (1..V8_GARBAGE_BYTES_MIN).contains(&bytes_min) {
-            OLD_BYTES_MAX.set(old_bytes.map(|query| query(heap) + bytes_min));
-        }
+    unsafe { real_collect(heap, space, reason, flags, checks_limit, checks_effect) };
+    if space == NEW_SPACE {
+        // SAFETY: a collection has just ended.
+        unsafe { young_generation::reuse_empty_pages(heap) };
+    } else if reason == LOW_MEMORY_NOTIFICATION {
+        // This is the warm-up's collection. Every fork of the base image would otherwise sweep the same pages.
+        // SAFETY: a collection has just ended.
+        unsafe { heap.finish_sweeping() };
+    }
+    // A run with little memory cannot afford the garbage that V8 allows.
+    if is_due && (1..V8_GARBAGE_BYTES_MIN).contains(&bytes_min) {
+        OLD_BYTES_MAX.set(heap.old_bytes().map(|old| old + bytes_min));
     }
 }

@@ -51,7 +51,7 @@ impl Isolate<'_, '_, '_> {
         }
         if let Some(bounds) = &run.limits {
             limits::apply(self.scope, bounds);
-            young_generation::begin(bounds.young_bytes as usize, self.collected.objects_bytes);
+            young_generation::begin(bounds.young_bytes as usize);
             old_generation::begin();
         }
         fresh_pages::begin_run();

@@ -1,27 +1,26 @@
-//! Controls the growth of V8's young generation.
+//! Controls the size of V8's young generation.
 //!
-//! A large young generation halves the run time of code with short-lived objects. However, everything that a run leaves
-//! there becomes part of its delta, and only a full collection shrinks it again. It may therefore grow only once the
-//! run has spent about as much time on young objects as a full collection takes. Growing makes a full collection due.
+//! Most of what a script allocates is live while it runs and dead when it ends. A scavenge during the run copies those
+//! objects, or promotes them to where only a full collection frees them. The young generation therefore grows before its
+//! first scavenge, and a session's process empties it after the run.
 
 use core::ffi::c_void;
 use std::cell::Cell;
 
-/// The size to which each semi-space may always grow.
-const SMALL_BYTES: usize = 1792 << 10;
+use super::garbage::v8_heap::V8Heap;
 
-#[derive(Clone, Copy)]
-struct GrowthLimits {
-    bytes_max: usize,
-    /// The size of the whole heap after its last collection.
-    heap_bytes: usize,
-}
+/// The size to which each semi-space may grow in any run.
+const SMALL_BYTES: usize = 1792 << 10;
+/// The size to which a semi-space grows without a scavenge, if the run's memory allows it.
+const EAGER_BYTES: usize = 4 << 20;
+/// The size of V8's heap pages.
+const V8_PAGE_BYTES: usize = 256 << 10;
 
 thread_local! {
-    static TERMS: Cell<GrowthLimits> = const { Cell::new(GrowthLimits { bytes_max: 0, heap_bytes: 0 }) };
-    /// An estimate of the bytes that have survived young-generation collections in this run.
-    static SURVIVED_BYTES: Cell<usize> = const { Cell::new(0) };
-    static IS_LARGE: Cell<bool> = const { Cell::new(false) };
+    static BYTES_MAX: Cell<usize> = const { Cell::new(0) };
+    /// The size that `expand_to` is asking for, in place of V8's choice.
+    static REQUESTED_BYTES: Cell<Option<usize>> = const { Cell::new(None) };
+    static HAS_FILLED: Cell<bool> = const { Cell::new(false) };
 }
 
 unsafe extern "C" {
@@ -33,41 +32,80 @@ unsafe extern "C" {
 /// Wraps `SemiSpaceNewSpace::Grow`, which V8 calls to double the size whenever a semi-space's worth has survived.
 #[unsafe(export_name = "__wrap__ZN2v88internal17SemiSpaceNewSpace4GrowEm")]
 #[unsafe(link_section = ".wrap.grow")]
-unsafe extern "C" fn grow(space: *mut c_void, bytes: usize) {
-    let is_small = bytes / 2 < SMALL_BYTES;
-    let bytes = if is_small {
-        bytes.min(SMALL_BYTES)
-    } else {
-        bytes
-    };
-    if !is_small {
-        let (terms, survived) = (TERMS.get(), SURVIVED_BYTES.get() + bytes / 2);
-        SURVIVED_BYTES.set(survived);
-        if bytes > terms.bytes_max || survived < terms.heap_bytes / 2 {
-            return;
-        }
-        IS_LARGE.set(true);
+unsafe extern "C" fn grow(space: *mut c_void, doubled_bytes: usize) {
+    let current_bytes = V8Heap::current().and_then(V8Heap::semi_space_bytes);
+    let bytes = REQUESTED_BYTES
+        .get()
+        .unwrap_or(doubled_bytes)
+        .min(capacity_bytes_max());
+    if current_bytes.map_or(bytes == doubled_bytes, |current| bytes > current) {
+        // SAFETY: `space` is the caller's. `bytes` is a whole number of pages, above the current size and within V8's
+        // maximum.
+        unsafe { real_grow(space, bytes) };
     }
-    // SAFETY: `space` is the caller's. `bytes` is a whole number of pages, above the current size and at most the
-    // requested size.
-    unsafe { real_grow(space, bytes) };
 }
 
-/// Starts a run in a heap of `heap_bytes`, with semi-spaces of at most `bytes_max`.
-pub fn begin(bytes_max: usize, heap_bytes: usize) {
-    TERMS.set(GrowthLimits {
-        bytes_max,
-        heap_bytes,
-    });
-    SURVIVED_BYTES.set(0);
+fn capacity_bytes_max() -> usize {
+    BYTES_MAX.get().max(SMALL_BYTES) / V8_PAGE_BYTES * V8_PAGE_BYTES
+}
+
+/// Raises the semi-spaces' capacity to `bytes` as far as the run allows, and returns whether it has changed.
+fn expand_to(heap: V8Heap, bytes: usize) -> bool {
+    let before = heap.semi_space_bytes();
+    if before.is_some_and(|before| before < bytes) {
+        REQUESTED_BYTES.set(Some(bytes));
+        heap.expand_young();
+        REQUESTED_BYTES.set(None);
+    }
+    heap.semi_space_bytes() != before
+}
+
+/// Starts a run with semi-spaces of at most `bytes_max`.
+pub fn begin(bytes_max: usize) {
+    BYTES_MAX.set(bytes_max);
+    HAS_FILLED.set(false);
 }
 
 /// The maximum semi-space size for this run.
 pub fn bytes_max() -> usize {
-    TERMS.get().bytes_max
+    BYTES_MAX.get()
 }
 
-/// Whether the young generation has grown beyond its small size since the last call.
-pub fn take_large() -> bool {
-    IS_LARGE.take()
+/// Grows a full young generation if it is still small. Returns whether that has made a scavenge unnecessary.
+pub fn grow_when_full(heap: V8Heap) -> bool {
+    HAS_FILLED.set(true);
+    expand_to(heap, EAGER_BYTES)
+}
+
+/// Lets the run allocate in the pages that a scavenge has just emptied. V8 would fault in a second semi-space.
+///
+/// # Safety
+/// A collection must be allowed, and none may be in progress.
+pub unsafe fn reuse_empty_pages(heap: V8Heap) {
+    if let Some(bytes) = heap.semi_space_bytes() {
+        // SAFETY: the caller guarantees the requirement.
+        unsafe { heap.shrink_young() };
+        expand_to(heap, bytes);
+    }
+}
+
+/// Whether the young generation has been full in this run.
+pub fn has_filled() -> bool {
+    HAS_FILLED.get()
+}
+
+/// Scavenges between two runs, and unmaps all pages of the young generation that contain no survivors.
+pub fn collect_and_release(_isolate: &mut v8::Isolate) {
+    let Some(heap) = V8Heap::current() else {
+        return;
+    };
+    // SAFETY: the caller has the isolate and could allocate, so a collection is allowed and none is in progress.
+    unsafe {
+        // The survivors must move to fresh pages, because the rest of a reused page is garbage.
+        heap.shrink_young();
+        heap.release_page_pool();
+        heap.scavenge();
+        heap.shrink_young();
+        heap.release_page_pool();
+    }
 }

@@ -142,3 +142,42 @@ async fn young_generation_shrinks_after_run() {
     session.close().await;
     workers.shutdown().await;
 }
+
+/// Each script allocates megabytes and retains nothing. Its delta must fit into a log entry, which saves a blob.
+#[tokio::test(flavor = "multi_thread")]
+async fn temporary_objects_stay_out_of_the_delta() {
+    const DELTA_BYTES_MAX: usize = 32 << 10;
+    let workers = workers().await;
+    for code in [
+        "Array.from({ length: 20_000 }, () => ({ value: Math.random() })).length",
+        "Array.from({ length: 5000 }, () => Math.random().toString(36)).join().split(',').length",
+        "Array(200_000).fill(0.5).map(Math.random).length",
+    ] {
+        let mut session = open(&workers).await;
+        run_and_commit(&mut session, code).await;
+        let (_, bytes) = run_and_commit(&mut session, code).await;
+        assert!(bytes < DELTA_BYTES_MAX, "{bytes} bytes after {code}");
+        session.close().await;
+    }
+    workers.shutdown().await;
+}
+
+/// Objects that stayed young would move in a later run, whose delta would then contain them again.
+#[tokio::test(flavor = "multi_thread")]
+async fn retained_objects_are_stored_once() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    let sum = "rows.reduce((sum, row) => sum + row.value, 0)";
+    let retain = format!(
+        "var rows = Array.from({{ length: 30_000 }}, () => ({{ value: Math.random() }})); {sum}"
+    );
+    let (expected, retained_bytes) = run_and_commit(&mut session, &retain).await;
+    for _ in 0..2 {
+        let (_, bytes) = run_and_commit(&mut session, "Array(100_000).fill(1).length").await;
+        assert!(bytes < retained_bytes / 4, "{bytes} of {retained_bytes}");
+    }
+    let mut session = super::move_to_fresh(session, &workers).await;
+    assert_eq!(run_and_commit(&mut session, sum).await.0, expected);
+    session.close().await;
+    workers.shutdown().await;
+}

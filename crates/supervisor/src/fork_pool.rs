@@ -232,6 +232,15 @@ impl ForkPool {
             .spawn_boxed(self.stop.clone().run_until_cancelled_owned(watch));
     }
 
+    /// Drops `value` after `delay`, or when the pool stops.
+    pub fn drop_later(&self, value: impl Send + 'static, delay: Duration) {
+        let stop = self.stop.clone();
+        self.tracker.spawn_boxed(async move {
+            stop.run_until_cancelled(tokio::time::sleep(delay)).await;
+            drop(value);
+        });
+    }
+
     /// Requests a replacement for the zygote of this generation. Its idle children are discarded with it.
     pub fn renew(&self, generation: u64) {
         self.renew.fetch_max(generation, Ordering::Relaxed);

@@ -15,7 +15,7 @@ use worker_protocol::{Probe, ProbeKind, ToWorker, from_worker, to_worker};
 use super::fork_pool::ForkPool;
 use super::process::Exit;
 use super::run::{self, ChannelOutcome, Collection};
-use super::session::CaptureThread;
+use super::session::{CaptureThread, SharedBase};
 use super::zygote::Zygote;
 use super::{
     Engine, Error, FinishedRun, OomCause, Options, Outcome, ProbeOutcome, RunHost, RunRequest,
@@ -42,6 +42,7 @@ struct Inner {
     running: Arc<AtomicUsize>,
     oom_kills: OomKills,
     captures: CaptureThread,
+    shared_base: SharedBase,
     tracker: TaskTracker,
 }
 
@@ -121,6 +122,7 @@ impl Workers {
             running: Arc::default(),
             oom_kills: OomKills::new(),
             captures,
+            shared_base: SharedBase::default(),
             tracker,
         };
         Ok(Self {
@@ -262,6 +264,11 @@ impl Workers {
     /// The thread that captures the state of session runs.
     pub(super) fn captures(&self) -> &CaptureThread {
         &self.inner.captures
+    }
+
+    /// The process that new sessions can share.
+    pub(super) fn shared_base(&self) -> &SharedBase {
+        &self.inner.shared_base
     }
 
     /// Reaps untracked processes that die in `group`.

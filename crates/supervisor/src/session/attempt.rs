@@ -6,6 +6,7 @@ use bytes::Bytes;
 use process_image::capture::CatchUp;
 use process_image::{Delta, StateId};
 
+use super::process_group::GroupGuard;
 use super::{CommitRefusal, DelayedTeardown, Session, SessionProcess};
 use crate::FinishedRun;
 
@@ -24,6 +25,8 @@ pub struct DetachedAttempt {
 
 /// The session's next process and state, if the run is committed.
 pub struct Successor {
+    /// The process's own group, if it was forked from a shared process.
+    pub group: Option<GroupGuard>,
     pub living: Arc<SessionProcess>,
     /// The pages that turn the previous process into a spare, if it can be one.
     pub catch_up: Option<CatchUp>,
@@ -92,7 +95,10 @@ impl Attempt<'_> {
             true => session.continue_in_place(before),
             false => Err(before),
         };
-        if let Err(before) = continued {
+        if let Some(group) = successor.group {
+            group.keep();
+            session.shared_forks = None;
+        } else if let Err(before) = continued {
             session.reuse_or_retire(before, successor.catch_up);
         }
         session.state = state;

@@ -115,6 +115,7 @@ pub fn successor(
         && encoded.known.count() == scan.unshared.count()
         && backing.mapped.is_empty();
     Ok(Successor {
+        group: None,
         living: Arc::new(SessionProcess {
             line,
             memory: ready.memory,

@@ -8,6 +8,7 @@
 //! * `entry`: loads an image into a process; `session_process`: a parked process; `heap_file`: the file it maps.
 //! * `prefork`: the pre-forked process for the next run; `attempt`: a run that is not committed yet.
 //! * `spare`: reuses the previous process after a small run, in place of that fork.
+//! * `shared_base`: one parent process for the first runs of many sessions.
 //! * `in_place`: lets a durable program continue in one process.
 //! * `page_overhead`: the per-run cost of anonymous pages; `remap`: remaps the state from a new file.
 //! * `probe`: checks that a process is parked.
@@ -29,6 +30,7 @@ mod probe;
 pub(crate) mod process_group;
 mod remap;
 mod session_process;
+mod shared_base;
 mod spare;
 mod teardown;
 mod template;
@@ -53,7 +55,9 @@ use process_image::capture::CatchUp;
 use process_image::{ImageHeader, PageSet, Shadow, StateId};
 pub use remap::StateSource;
 use session_process::SessionProcess;
+pub(super) use shared_base::SharedBase;
 use teardown::DelayedTeardown;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use worker_protocol::ToWorker;
 
@@ -98,6 +102,8 @@ pub struct Session {
     shadow: Option<Arc<Shadow>>,
     is_template_setup: bool,
     is_pinned: bool,
+    /// Set while other sessions share `living`. It limits the forks that they order at once.
+    shared_forks: Option<Arc<Semaphore>>,
 }
 
 impl Session {
@@ -113,21 +119,40 @@ impl Session {
     ) -> Result<Self, SessionError> {
         let opened = entry::open(workers, origin, limits.verify).await?;
         let mut session = Self {
-            workers: workers.clone(),
-            limits,
-            state: opened.header.state(),
-            burden: PageOverhead::new(&opened.living.backing),
             file: opened.file,
-            living: Arc::new(opened.living),
-            next: None,
-            undecided: None,
-            leaving: None,
             shadow: opened.shadow.map(Arc::new),
-            is_template_setup: false,
-            is_pinned: false,
+            ..Self::new(
+                workers,
+                limits,
+                opened.header.state(),
+                Arc::new(opened.living),
+            )
         };
         session.prepare();
         Ok(session)
+    }
+
+    fn new(
+        workers: &Workers,
+        limits: StateLimits,
+        state: StateId,
+        living: Arc<SessionProcess>,
+    ) -> Self {
+        Self {
+            workers: workers.clone(),
+            limits,
+            state,
+            burden: PageOverhead::new(&living.backing),
+            file: None,
+            living,
+            next: None,
+            undecided: None,
+            leaving: None,
+            shadow: None,
+            is_template_setup: false,
+            is_pinned: false,
+            shared_forks: None,
+        }
     }
 
     /// The id of the current state.
@@ -294,7 +319,7 @@ impl Session {
         if let Some(undecided) = self.undecided.take() {
             drop(undecided.await);
         }
-        let mut ready = self.take_ready().await?;
+        let (mut ready, group) = self.take_isolated().await?;
         let started = Instant::now();
         let pid = ready.child.process().pid();
         let mut priority = Priority::new(pid, true);
@@ -357,6 +382,12 @@ impl Session {
                     _ => None,
                 };
                 successor.can_continue &= is_idle == Some(false);
+                // A shared process can become neither a spare nor an outdated parent.
+                if group.is_some() {
+                    successor.catch_up = None;
+                    successor.can_continue = false;
+                }
+                successor.group = group;
                 // An idle durable program is about to release its process, so do not prepare another.
                 if is_idle == Some(true) {
                     successor.catch_up = None;
@@ -365,6 +396,17 @@ impl Session {
                 } else if successor.catch_up.is_none() && !successor.can_continue {
                     self.undecided =
                         Some(self.fork_ahead(&successor.living, &successor.living.changed));
+                }
+            }
+            Err(refusal) if group.is_some() => {
+                drop(group);
+                // Only a run that failed can have left many dead processes. `watch_group` reaps single ones.
+                let is_clean = matches!(
+                    (refusal, &ended.outcome),
+                    (CommitRefusal::NotDone, Outcome::Done(_))
+                );
+                if !is_clean {
+                    self.workers.supply().watch_retired_group(pid);
                 }
             }
             Err(_) => {
@@ -474,8 +516,10 @@ impl Session {
                 ready.child.end().await;
             }
         }
-        let pid = self.living.line.process().pid();
-        let _ = process_group::kill_untracked(pid);
+        // The untracked processes beside a shared one are the forks that other sessions have ordered.
+        if self.shared_forks.is_none() {
+            let _ = process_group::kill_untracked(self.living.line.process().pid());
+        }
         if let Ok(mut living) = Arc::try_unwrap(self.living) {
             living.line.end().await;
         }

@@ -33,6 +33,29 @@ pub fn create_group(pid: Pid) -> io::Result<()> {
     Ok(setpgid(Some(pid), Some(pid))?)
 }
 
+/// A process group that is killed on drop. The kernel does that atomically, so no fork escapes.
+pub struct GroupGuard(Pid);
+
+impl GroupGuard {
+    /// Makes a process the leader of a new group.
+    pub fn create(leader: Pid) -> io::Result<Self> {
+        create_group(leader)?;
+        Ok(Self(leader))
+    }
+
+    /// Lets the group live on.
+    pub fn keep(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for GroupGuard {
+    fn drop(&mut self) {
+        // This fails only if the group is already empty.
+        let _ = kill_process_group(self.0, Signal::KILL);
+    }
+}
+
 /// Kills the untracked processes in the group of `member` and returns whether there were any. No fork that the node
 /// ordered in this group may be in progress, because it would be untracked too.
 ///

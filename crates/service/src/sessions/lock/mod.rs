@@ -269,6 +269,9 @@ impl SessionLock {
         {
             return Ok(live);
         }
+        if matches!(self.kind, Kind::Own(_)) && state.heap.is_none() && !state.is_template_setup {
+            return inner.open_for_program(&state.engine).await;
+        }
         match inner.open(engine, state.heap).await {
             // Another node may have just committed the heap.
             Err(Error::HeapNotFound { .. }) => {

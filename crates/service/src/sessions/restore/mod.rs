@@ -98,6 +98,18 @@ impl Inner {
         Ok(self.warm.live(session, chain))
     }
 
+    /// Like [`Self::open`] without a heap, for a durable program. Most programs finish without a step.
+    #[tracing::instrument(name = "restore", level = "debug", skip_all)]
+    pub(super) async fn open_for_program(&self, engine: &[u8]) -> Result<WarmProcess, Error> {
+        self.evict_excess(1);
+        let started = Instant::now();
+        let workers = self.workers(engine).await?;
+        let opened = Session::open_shared(&workers, self.limits).await;
+        let session = opened.map_err(|error| unavailable(&error))?;
+        self.metrics.restored(started.elapsed());
+        Ok(self.warm.live(session, Chain::default()))
+    }
+
     /// Opens a process from a local heap file. Returns `None` on any failure, because the blobs remain as a fallback.
     async fn open_file(
         &self,

@@ -10,6 +10,7 @@ mod mapped;
 mod memory;
 mod programs;
 mod rules;
+mod shared_base;
 mod spare;
 mod templates;
 mod twins;

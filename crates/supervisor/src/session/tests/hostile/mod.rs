@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::payloads::*;
+use super::shared_base::open_shared;
 use super::{open, request, run_and_commit, workers};
 use crate::session::{CommitRefusal, Session};
 use crate::{NullHost, Outcome};
@@ -184,5 +185,23 @@ async fn kills_unauthorized_forks() {
         assert!(group_size(&session) <= 3, "{}", group_size(&session));
         session.close().await;
     }
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unauthorized_forks_do_not_affect_a_shared_parent() {
+    let workers = workers().await;
+    let (mut session, mut other) = tokio::join!(open_shared(&workers), open_shared(&workers));
+    let ready = session.take_ready().await.expect("a worker is available");
+    let group = ready.child.process().pid();
+    session.next = Some(tokio::spawn(async { Ok(ready) }));
+    let (outcome, ..) = run_with_payload(&mut session, When::Before, forks_where_it_may).await;
+    assert!(matches!(outcome, Outcome::Crashed { .. }), "{outcome:?}");
+    while rustix::process::test_kill_process_group(group).is_ok() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(group_size(&other), 1);
+    assert_eq!(run_and_commit(&mut other, "1").await.0, "1");
+    tokio::join!(session.close(), other.close());
     workers.shutdown().await;
 }

@@ -184,17 +184,6 @@ impl Base {
         Ok((base, header))
     }
 
-    /// Creates an empty database, closes it and makes it durable.
-    pub fn make(path: &Path) -> Result<(), OpenError> {
-        let (base, _) = Self::open(path)?;
-        drop(base);
-        // sled's threads may briefly outlive its handle. The lock is released when the last of them exits.
-        let data = File::open(path.join(DATA)).map_err(StoreError::from)?;
-        data.lock().map_err(StoreError::from)?;
-        // Closing the database wrote to it again, so sync everything.
-        Ok(sync_tree(path).map_err(StoreError::from)?)
-    }
-
     fn database(&self) -> &sled::Db {
         self.database
             .as_ref()
@@ -372,19 +361,6 @@ fn free_replaced_nodes(row_count: usize) {
     for _ in 0..EPOCH_PASSES + row_count.div_ceil(ROWS_PER_PASS) {
         crossbeam_epoch::pin().flush();
     }
-}
-
-/// Recursively syncs a directory's files and directory entries.
-fn sync_tree(path: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(path)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            sync_tree(&entry.path())?;
-        } else {
-            File::open(entry.path())?.sync_all()?;
-        }
-    }
-    sync_directory(path)
 }
 
 /// Deletes sled's unfinished startup snapshots. sled refuses to open if power was lost while it wrote one, and it only

@@ -7,12 +7,13 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use super::base::Base;
+use super::base::{Base, Header};
 use super::{OpenError, StoreError};
 use crate::files::{create_directory, sync_directory};
 
 const CURRENT: &str = "CURRENT";
 const CURRENT_NEW: &str = "CURRENT.new";
+/// A directory whose presence means that the first database has never been used.
 const UNFINISHED: &str = "unfinished";
 
 /// The `state/` subdirectory of a data directory.
@@ -22,55 +23,60 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    /// Opens or creates the directory and deletes leftovers. Also returns the number of the active database.
-    pub fn open(path: &Path) -> Result<(Self, u64), OpenError> {
+    /// Opens or creates the directory and its active database, and deletes leftovers.
+    pub fn open(path: &Path) -> Result<(Self, Base, Header), OpenError> {
+        create_directory(path).map_err(StoreError::from)?;
         let directory = Self {
             path: path.to_owned(),
         };
-        let number = directory.prepare()?;
-        Ok((directory, number))
+        let (base, header) = match directory.current()? {
+            Some(number) => {
+                directory.clean(number).map_err(StoreError::from)?;
+                Base::open(&directory.database(number))?
+            }
+            None => directory.create_first()?,
+        };
+        Ok((directory, base, header))
     }
 
-    fn prepare(&self) -> Result<u64, OpenError> {
-        create_directory(&self.path).map_err(StoreError::from)?;
-        let current = match fs::read_to_string(self.path.join(CURRENT)) {
+    fn current(&self) -> Result<Option<u64>, OpenError> {
+        match fs::read_to_string(self.path.join(CURRENT)) {
             Ok(text) => {
                 let number = text.trim().parse::<u64>().ok();
                 let number = number.filter(|number| self.database(*number).is_dir());
                 let path = self.path.clone();
-                number.ok_or(OpenError::CurrentMalformed { path })?
+                number.map(Some).ok_or(OpenError::CurrentMalformed { path })
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                self.make_first()?;
-                1
-            }
-            Err(error) => return Err(StoreError::from(error).into()),
-        };
-        self.clean(current).map_err(StoreError::from)?;
-        Ok(current)
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(StoreError::from(error).into()),
+        }
     }
 
-    /// Creates the first database under a temporary name, so that it is complete once it has a number.
-    fn make_first(&self) -> Result<(), OpenError> {
+    /// Creates the first database. The marker distinguishes an interrupted creation from a lost `CURRENT`.
+    fn create_first(&self) -> Result<(Base, Header), OpenError> {
         let first = self.database(1);
+        let marker = self.path.join(UNFINISHED);
         for number in self.numbers().map_err(StoreError::from)? {
-            // The only valid case: the first start lost power between the rename and the `switch` below.
-            if number != 1 || !Base::open(&first)?.1.is_unused() {
+            // An interrupted start of 0.3.0 can leave an unused database without the marker.
+            if number != 1 || !(marker.is_dir() || Base::open(&first)?.1.is_unused()) {
                 let path = self.path.clone();
                 return Err(OpenError::CurrentMissing { path });
             }
             fs::remove_dir_all(&first).map_err(StoreError::from)?;
         }
-        let unfinished = self.path.join(UNFINISHED);
-        if unfinished.try_exists().map_err(StoreError::from)? {
-            fs::remove_dir_all(&unfinished).map_err(StoreError::from)?;
-        }
-        Base::make(&unfinished)?;
-        fs::rename(&unfinished, &first).map_err(StoreError::from)?;
-        Ok(self.switch(1).map_err(StoreError::from)?)
+        fs::create_dir_all(&marker).map_err(StoreError::from)?;
+        sync_directory(&self.path).map_err(StoreError::from)?;
+        let opened = Base::open(&first)?;
+        self.switch(1).map_err(StoreError::from)?;
+        self.clean(1).map_err(StoreError::from)?;
+        Ok(opened)
     }
 
     fn clean(&self, current: u64) -> io::Result<()> {
+        let marker = self.path.join(UNFINISHED);
+        if marker.try_exists()? {
+            fs::remove_dir_all(marker)?;
+        }
         for number in self.numbers()? {
             if number != current {
                 fs::remove_dir_all(self.database(number))?;
@@ -114,5 +120,29 @@ impl Directory {
         file.sync_all()?;
         fs::rename(&new, self.path.join(CURRENT))?;
         sync_directory(&self.path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_marker_allows_discarding_a_database() {
+        let root = tempfile::tempdir().expect("create a temporary directory");
+        let (directory, base, mut header) = Directory::open(root.path()).expect("create the state");
+        header.change(&[1], None, Some(b"value"));
+        base.write(std::iter::empty(), &header)
+            .expect("write the header");
+        drop(base);
+        fs::remove_file(directory.path.join(CURRENT)).expect("remove CURRENT");
+        assert!(matches!(
+            Directory::open(root.path()),
+            Err(OpenError::CurrentMissing { .. })
+        ));
+
+        fs::create_dir(directory.path.join(UNFINISHED)).expect("create the marker");
+        let (_, _, header) = Directory::open(root.path()).expect("create the state again");
+        assert!(header.is_unused());
     }
 }

@@ -126,8 +126,7 @@ impl Store {
             merge_delay,
             level,
         } = options;
-        let (directory, number) = Directory::open(&directory)?;
-        let (base, header) = Base::open(&directory.database(number))?;
+        let (directory, base, header) = Directory::open(&directory)?;
         require_level(&base, level)?;
         let snapshots = Snapshots::open(snapshots, disk_free_min, header.last_applied)?;
         let disk_bytes = AtomicU64::new(base.bytes()?);

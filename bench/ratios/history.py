@@ -13,7 +13,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness import TARGET, Client, listening_address, running, wait_for
@@ -21,7 +21,7 @@ from harness import TARGET, Client, listening_address, running, wait_for
 SCRIPT = """const rows = Array.from({length: 100}, (_, id) => ({id, score: Math.random()}));
 rows.sort((a, b) => a.score - b.score);
 globalThis.count = (globalThis.count ?? 0) + 1"""
-SESSIONS = [f"s{number}" for number in range(4)]
+CLIENTS = 4
 STATE_BYTES_PER_RUN_MAX = 300
 ROUNDS = 10
 # The baseline stores every delta, so it runs only this many per session and round.
@@ -34,17 +34,22 @@ class Node:
     program: Path
     directory: Path
     address: str
+    sessions: set[str] = field(default_factory=set)
 
-    def rate(self, runs_per_session: int, prefix: str = "") -> float:
-        def client(session: str) -> None:
+    def rate(self, prefix: str, runs: range, session_runs: int) -> float:
+        """Each client sends the runs with these numbers, and starts a new session after every `session_runs`."""
+
+        def client(number: int) -> None:
             connection = Client(self.address)
-            for _ in range(runs_per_session):
-                connection.run(SCRIPT, session=prefix + session)
+            for run in runs:
+                session = f"{prefix}-{number}-{run // session_runs}"
+                self.sessions.add(session)
+                connection.run(SCRIPT, session=session)
 
         started = time.monotonic()
-        with ThreadPoolExecutor(len(SESSIONS)) as pool:
-            list(pool.map(client, SESSIONS))
-        return runs_per_session * len(SESSIONS) / (time.monotonic() - started)
+        with ThreadPoolExecutor(CLIENTS) as pool:
+            list(pool.map(client, range(CLIENTS)))
+        return len(runs) * CLIENTS / (time.monotonic() - started)
 
     def packed_runs(self) -> int:
         connection = Client(self.address)
@@ -73,28 +78,30 @@ def start(program: Path, directory: Path, config: str = "") -> Iterator[Node]:
         yield Node(program, directory, address)
 
 
-def fill(current: Node, baseline: Node, runs_per_round: int) -> None:
+def fill(current: Node, baseline: Node, runs_per_round: int, session_runs: int) -> None:
     compared = min(runs_per_round, COMPARED_RUNS_MAX)
+    sustained = runs_per_round - compared
     print("| Runs | `state/`, MiB | `blobs/`, MiB | Runs/s | In new sessions | Baseline: runs | `state/`, MiB | In new sessions |")
     print("|---:|---:|---:|---:|---:|---:|---:|---:|")
     ratios = []
     for number in range(1, ROUNDS + 1):
-        sustained_rate = current.rate(runs_per_round - compared)
+        sustained_rate = current.rate("sustained", range((number - 1) * sustained, number * sustained), session_runs)
         order = (current, baseline) if number % 2 else (baseline, current)
-        # A heap grows with every script, so the nodes are compared in sessions of equal length.
-        rates = {node.address: node.rate(compared, f"round{number}-") for node in order}
+        # Each top-level declaration slows a session's later runs, so the nodes are compared in sessions of equal length.
+        rates = {node.address: node.rate(f"round{number}", range(compared), compared) for node in order}
         ratios.append(rates[current.address] / rates[baseline.address])
-        cells = [number * runs_per_round * len(SESSIONS), current.disk_mb("state"), current.disk_mb("blobs"), sustained_rate]
-        cells += [rates[current.address], number * compared * len(SESSIONS), baseline.disk_mb("state"), rates[baseline.address]]
+        cells = [number * runs_per_round * CLIENTS, current.disk_mb("state"), current.disk_mb("blobs"), sustained_rate]
+        cells += [rates[current.address], number * compared * CLIENTS, baseline.disk_mb("state"), rates[baseline.address]]
         print("|", " | ".join(f"{cell:,.0f}" for cell in cells), "|", flush=True)
     print(f"\n* Rate relative to the baseline: {statistics.median(ratios):.2f} (rounds: {min(ratios):.2f} to {max(ratios):.2f})")
-    print(f"* State of the baseline: {baseline.state_bytes() / (ROUNDS * compared * len(SESSIONS)):,.0f} bytes a run")
+    print(f"* State of the baseline: {baseline.state_bytes() / (ROUNDS * compared * CLIENTS):,.0f} bytes a run")
 
 
-def measure(program: Path, baseline_program: Path, baseline_config: str, work: Path, runs_per_round: int) -> None:
-    runs = ROUNDS * runs_per_round * len(SESSIONS)
+def measure(program: Path, baseline_program: Path, baseline_config: str, work: Path, runs_per_round: int, session_runs: int) -> None:
+    runs = ROUNDS * runs_per_round * CLIENTS
     with start(program, work / "current") as current, start(baseline_program, work / "baseline", baseline_config) as baseline:
-        fill(current, baseline, runs_per_round)
+        fill(current, baseline, runs_per_round, session_runs)
+        sessions = current.sessions
         print(f"* State right after the load: {current.state_bytes() / runs:,.0f} bytes a run")
         unpacked = runs - current.packed_runs()
     # This setting saves waiting five minutes for the last runs.
@@ -106,7 +113,6 @@ def measure(program: Path, baseline_program: Path, baseline_config: str, work: P
             time.sleep(0.5)
         bytes_per_run = current.state_bytes() / runs
         print(f"* State with the last {unpacked} runs packed: {bytes_per_run:,.0f} bytes a run")
-        sessions = SESSIONS + [f"round{number}-{session}" for number in range(1, ROUNDS + 1) for session in SESSIONS]
         counts = [Client(current.address).run("globalThis.count ?? 0", session=session)["result"] for session in sessions]
     if sum(counts) != runs:
         sys.exit(f"the sessions counted {counts} runs instead of {runs}")
@@ -120,11 +126,15 @@ def main() -> None:
     parser.add_argument("baseline", type=Path)
     parser.add_argument("--baseline-config", default="", help="TOML, such as history.pack=false")
     parser.add_argument("--runs", type=int, default=200_000)
+    parser.add_argument("--session-runs", type=int, default=1000, help="the runs after which a client starts a new session")
     parser.add_argument("--work", type=Path, default=TARGET, help="a directory with 35 KB of free space per run")
     options = parser.parse_args()
-    runs_per_round = max(1, options.runs // (ROUNDS * len(SESSIONS)))
+    if options.session_runs < 1:
+        parser.error("--session-runs must be at least 1")
+    program, baseline = options.program.resolve(), options.baseline.resolve()
+    runs_per_round = max(1, options.runs // (ROUNDS * CLIENTS))
     with tempfile.TemporaryDirectory(dir=options.work) as work:
-        measure(options.program.resolve(), options.baseline.resolve(), options.baseline_config, Path(work).resolve(), runs_per_round)
+        measure(program, baseline, options.baseline_config, Path(work).resolve(), runs_per_round, options.session_runs)
 
 
 if __name__ == "__main__":

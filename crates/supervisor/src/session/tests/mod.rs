@@ -11,6 +11,8 @@ mod memory;
 mod programs;
 mod rules;
 mod shared_base;
+#[path = "../../../../../tests/it/support/skip.rs"]
+mod skip;
 mod spare;
 mod templates;
 mod twins;

@@ -1,16 +1,29 @@
 //! Tests of spares, where two processes alternate. All memory is verified after each run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ptr;
 use std::time::Duration;
 
 use process_image::StateId;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio_util::sync::CancellationToken;
 
+use super::skip::skip;
 use super::{open, outcome_text, remap_heap, request, run_and_commit, workers};
 use crate::process::parked::ParkableChild;
 use crate::session::Session;
 use crate::{DeterministicInputs, NullHost, Outcome, VirtualClock, run};
+
+/// Skips the test if a seccomp filter denies the call that updates a spare. A node then forks for every run.
+fn skip_without_spares() -> bool {
+    let pid = rustix::process::getpid().as_raw_nonzero().get();
+    // SAFETY: both lists of buffers are empty, so the kernel accesses no memory.
+    let is_denied = unsafe { libc::process_vm_writev(pid, ptr::null(), 0, ptr::null(), 0, 0) } < 0;
+    if is_denied {
+        skip("spare processes need `process_vm_writev`; see docs/install.md#container");
+    }
+    is_denied
+}
 
 /// Runs trivial code until the next run would use a spare, and returns the spare's process id.
 async fn until_spare(session: &mut Session) -> Pid {
@@ -29,6 +42,9 @@ async fn until_spare(session: &mut Session) -> Pid {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn small_runs_reuse_processes() {
+    if skip_without_spares() {
+        return;
+    }
     let workers = workers().await;
     let mut session = open(&workers).await;
     run_and_commit(&mut session, "var b = new Uint8Array(2 << 20).fill(1)").await;
@@ -53,6 +69,9 @@ async fn small_runs_reuse_processes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn spare_can_be_aborted_or_killed() {
+    if skip_without_spares() {
+        return;
+    }
     let workers = workers().await;
     let mut session = open(&workers).await;
     run_and_commit(&mut session, "var n = 1").await;
@@ -105,6 +124,9 @@ async fn spare_can_be_aborted_or_killed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn spare_is_not_charged_for_earlier_runs() {
+    if skip_without_spares() {
+        return;
+    }
     let workers = workers().await;
     let mut session = open(&workers).await;
     let spin = "function spin(n) { let x = 0; for (let i = 0; i < n; i++) x = x + i | 0; return x & 1 } spin(1e6)";
@@ -132,6 +154,9 @@ async fn spare_is_not_charged_for_earlier_runs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_spare_leaves_the_same_deltas_as_a_fork() {
+    if skip_without_spares() {
+        return;
+    }
     let workers = workers().await;
     let mut all = Vec::new();
     for is_forked in [false, true] {
@@ -168,6 +193,9 @@ async fn a_spare_leaves_the_same_deltas_as_a_fork() {
 /// One run makes the buffer's pages accessible, and the next run writes to them.
 #[tokio::test(flavor = "multi_thread")]
 async fn rule_24_a_spare_does_not_follow_a_run_that_changed_a_mapping() {
+    if skip_without_spares() {
+        return;
+    }
     let workers = workers().await;
     let mut session = open(&workers).await;
     let code = "var b = new ArrayBuffer(0, { maxByteLength: 1 << 20 }); 0";
@@ -183,6 +211,9 @@ async fn rule_24_a_spare_does_not_follow_a_run_that_changed_a_mapping() {
 /// This happens when a reply to a host call arrives after the code has finished.
 #[tokio::test(flavor = "multi_thread")]
 async fn rule_25_unread_frames_do_not_reach_a_later_run() {
+    if skip_without_spares() {
+        return;
+    }
     let workers = workers().await;
     let mut session = open(&workers).await;
     run_and_commit(&mut session, "var n = 1").await;
@@ -209,6 +240,9 @@ async fn rule_25_unread_frames_do_not_reach_a_later_run() {
 #[cfg(target_arch = "aarch64")]
 #[tokio::test(flavor = "multi_thread")]
 async fn rule_26_code_is_never_written_to_a_spare() {
+    if skip_without_spares() {
+        return;
+    }
     let workers = workers().await;
     let mut session = open(&workers).await;
     for round in 0..8 {

@@ -62,6 +62,17 @@ pub const PROBES: &[Probe] = &[
         expected: "2",
     },
     Probe {
+        hook: "TransitionsAccessor::ExpectedTransition",
+        source_file: "isolate/json_keys.rs",
+        purpose: Purpose::Correctness,
+        // The first key decides whether the text has one or two bytes per character.
+        scripts: &[r"for (const first of ['narrow', 'wide\u0100']) {
+                const parse = (key) => JSON.parse(JSON.stringify({ [first]: 0, [key]: 0 }));
+                console.log('\n' in ['\\', '\n'].map(parse)[1]);
+            }"],
+        expected: "true true",
+    },
+    Probe {
         hook: "Isolate::SetStackLimit",
         source_file: "isolate/limits.rs",
         purpose: Purpose::Correctness,

@@ -7,6 +7,7 @@ mod errors;
 mod garbage;
 mod globals;
 mod imports;
+mod json_keys;
 mod limits;
 mod names;
 mod old_generation;

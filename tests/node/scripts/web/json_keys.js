@@ -3,7 +3,7 @@ const assert = require("node:assert/strict");
 
 const characters = ["\\", "\n", '"', "n", "u", "0", "\0", "\u00e9", "\u2028", "\ud800"];
 const keys = ["", ...characters, ...characters.flatMap((first) => characters.map((second) => first + second))];
-const escapeAll = (key) => `"${key.replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`)}"`;
+const escapeAll = (key) => `"${key.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`)}"`;
 const parsers = {
   plain: (text) => JSON.parse(text),
   reviver: (text) => JSON.parse(text, (_key, value, _context) => value),

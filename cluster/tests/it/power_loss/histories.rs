@@ -1,6 +1,6 @@
 //! A workload for the power-loss test of a cluster: commits runs, and packs and trims them.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -84,7 +84,7 @@ pub async fn write(node: &Cluster, desk: &Path) -> io::Result<()> {
 
 /// Checks that every acknowledged write is present, and that no heap has lost its payload or its ancestors.
 pub async fn check(state: &StateReader, desk: &Path) -> io::Result<()> {
-    let journal = fs::read_to_string(desk.join(JOURNAL)).unwrap_or_default();
+    let journal = super::progress::recover(&desk.join(JOURNAL));
     for (event, heap) in journal.lines().filter_map(|line| line.split_once(' ')) {
         let commit = state.commit(heap.as_bytes()).await?.unwrap_or_default();
         let pack = state.blob(&commit.history_pack).await?;

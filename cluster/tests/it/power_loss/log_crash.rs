@@ -90,7 +90,7 @@ impl Subject for Log {
 
     fn check(known: &mut LogModel, disk: &Path, desk: &Path) -> Result<(), String> {
         let story = desk.join("story");
-        let text = fs::read_to_string(&story).unwrap_or_default();
+        let text = super::progress::recover(&story);
         fs::remove_file(&story).ok();
         let mut calls = Vec::new();
         let mut promised = 0;

@@ -13,6 +13,7 @@ mod machine;
 mod model_test;
 mod naive_log;
 mod nodes_crash;
+mod progress;
 mod state_crash;
 mod trial;
 mod undo;

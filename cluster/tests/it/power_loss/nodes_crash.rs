@@ -187,7 +187,7 @@ impl Subject for Nodes {
     type Known = ();
 
     fn check((): &mut (), disk: &Path, desk: &Path) -> Result<(), String> {
-        let story = fs::read_to_string(desk.join("story")).unwrap_or_default();
+        let story = super::progress::recover(&desk.join("story"));
         let network = network(desk).map_err(|error| error.to_string())?;
         runtime().block_on(async {
             let nodes = start(disk, network).await?;

@@ -88,7 +88,7 @@ impl Subject for State {
     type Known = ();
 
     fn check((): &mut (), disk: &Path, desk: &Path) -> Result<(), String> {
-        let story = fs::read_to_string(desk.join("story")).unwrap_or_default();
+        let story = super::progress::recover(&desk.join("story"));
         let durable: u64 = story
             .lines()
             .last()

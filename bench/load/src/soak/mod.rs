@@ -1,6 +1,6 @@
 //! The soak test: sends a mixed workload at full speed, with 5% hostile scripts, and checks every response.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -13,6 +13,7 @@ use crate::client::{Connection, Target};
 use crate::error::LoadError;
 
 mod case;
+mod trend;
 mod watch;
 
 use case::Case;
@@ -27,6 +28,9 @@ const FORKS_WAITING_MAX: u64 = 1_000;
 /// Maximum time for the server to return to its idle state after the load.
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
 
+/// Maximum time for the warm-up runs.
+const WARM_UP_LIMIT: Duration = Duration::from_secs(300);
+
 /// Maximum number of wrong or lost responses to print. All of them are counted.
 const SHOWN_MAX: usize = 20;
 
@@ -36,9 +40,12 @@ pub struct SoakArgs {
     /// Send requests to this server (`http://host:port`)
     #[arg(long)]
     url: String,
-    /// Run for this many seconds
+    /// Run for this many seconds after the warm-up
     #[arg(long, default_value_t = 60)]
     seconds: u64,
+    /// Measure memory only after this many runs, which must fill the node's store of finished executions
+    #[arg(long, default_value_t = 0, overrides_with = "warm_up_runs")]
+    warm_up_runs: u64,
     /// Monitor the node with this pid
     #[arg(long)]
     node_pid: u32,
@@ -104,35 +111,29 @@ async fn soak(args: SoakArgs) -> Result<(), LoadError> {
     println!("start:  {start}");
 
     let started = Instant::now();
-    let until = started + Duration::from_secs(args.seconds);
+    let stop = Rc::new(Cell::new(false));
     let mut clients = Vec::new();
     for client in 0..args.concurrency {
         let (target, tally) = (target.clone(), tally.clone());
         let random = case::Random::new(args.seed, client);
         clients.push(tokio::task::spawn_local(drive(
-            target, random, client, until, tally,
+            target,
+            random,
+            client,
+            stop.clone(),
+            tally,
         )));
     }
-    let mut samples: Vec<Sample> = Vec::new();
-    let mut told = Instant::now();
-    let mut samples_lost = 0_usize;
-    while Instant::now() < until {
-        match watch.sample().await {
-            Ok(sample) => {
-                if told.elapsed() >= Duration::from_secs(10) {
-                    told = Instant::now();
-                    println!("{:5.0} s {sample}", started.elapsed().as_secs_f64());
-                }
-                samples.push(sample);
-            }
-            Err(error) => {
-                samples_lost += 1;
-                println!("health: {error}");
-            }
-        }
-        // This sleep sets the sampling interval. It is not waiting for a condition.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+    let warm_up = observe(&mut watch, |elapsed| {
+        let tally = tally.borrow();
+        tally.answered + tally.lost >= args.warm_up_runs || elapsed >= WARM_UP_LIMIT
+    })
+    .await;
+    let warm_up_runs = tally.borrow().answered;
+    println!("warm-up: {warm_up_runs} runs");
+    let measured = observe(&mut watch, |elapsed| elapsed.as_secs() >= args.seconds).await;
+    let samples_lost = warm_up.lost + measured.lost;
+    stop.set(true);
     for client in clients {
         client.await.expect("a client does not panic");
     }
@@ -174,6 +175,11 @@ async fn soak(args: SoakArgs) -> Result<(), LoadError> {
         samples_lost == 0,
         format!("{samples_lost} lost"),
     );
+    checks.check(
+        "the warm-up was completed",
+        warm_up_runs >= args.warm_up_runs,
+        format!("{warm_up_runs} runs, {} needed", args.warm_up_runs),
+    );
     for (whose, of) in [
         (
             "node",
@@ -181,13 +187,14 @@ async fn soak(args: SoakArgs) -> Result<(), LoadError> {
         ),
         ("zygote", |sample: &Sample| sample.zygote_kb),
     ] {
-        let (early, late) = tenths(&samples, of);
+        let memory_kb: Vec<u64> = measured.samples.iter().map(of).collect();
+        let (early, late) = trend::first_and_last_medians(&memory_kb);
         let bound = early
             + ((early as f64 * args.growth_percent_max / 100.0) as u64).max(args.growth_kb_max);
         checks.check(
             &format!("memory of the {whose} is flat"),
             early > 0 && late <= bound,
-            format!("second tenth {early} KiB, last tenth {late} KiB, limit {bound} KiB"),
+            format!("{early} KiB then {late} KiB, limit {bound} KiB"),
         );
     }
     // The zygote must only be replaced after `FORKS_PER_ZYGOTE` forks: one per run, plus the pre-forked processes.
@@ -219,32 +226,50 @@ async fn soak(args: SoakArgs) -> Result<(), LoadError> {
     checks.end()
 }
 
-/// Returns the medians of the second and the last tenth of the samples. The first tenth is warm-up.
-fn tenths(samples: &[Sample], of: fn(&Sample) -> u64) -> (u64, u64) {
-    let tenth = (samples.len() / 10).max(1);
-    let median = |part: &[Sample]| {
-        let mut values: Vec<u64> = part.iter().map(of).collect();
-        values.sort_unstable();
-        values.get(values.len() / 2).copied().unwrap_or(0)
-    };
-    let second = samples.get(tenth..2 * tenth).unwrap_or_default();
-    let last = samples
-        .get(samples.len().saturating_sub(tenth)..)
-        .unwrap_or_default();
-    (median(second), median(last))
+/// The samples of one phase of the test.
+#[derive(Debug, Default)]
+struct Observations {
+    samples: Vec<Sample>,
+    /// Number of health checks that failed.
+    lost: usize,
 }
 
-/// Runs one client until `until`. A broken connection counts as a lost response and is then reopened.
+/// Samples the server every second until `is_done`, which receives the elapsed time, returns true.
+async fn observe(watch: &mut Watch, is_done: impl Fn(Duration) -> bool) -> Observations {
+    let started = Instant::now();
+    let mut printed = started;
+    let mut observations = Observations::default();
+    while !is_done(started.elapsed()) {
+        match watch.sample().await {
+            Ok(sample) => {
+                if printed.elapsed() >= Duration::from_secs(10) {
+                    printed = Instant::now();
+                    println!("{:5.0} s {sample}", started.elapsed().as_secs_f64());
+                }
+                observations.samples.push(sample);
+            }
+            Err(error) => {
+                observations.lost += 1;
+                println!("health: {error}");
+            }
+        }
+        // This sleep sets the sampling interval. It is not waiting for a condition.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    observations
+}
+
+/// Runs one client until `stop` is set. A broken connection counts as a lost response and is then reopened.
 async fn drive(
     target: Target,
     mut random: case::Random,
     client: u64,
-    until: Instant,
+    stop: Rc<Cell<bool>>,
     tally: Rc<RefCell<Tally>>,
 ) {
     let mut connection = None;
     let mut number = client << 32;
-    while Instant::now() < until {
+    while !stop.get() {
         number += 1;
         let case = case::next(&mut random);
         let mut open = match connection.take() {

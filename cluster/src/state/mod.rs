@@ -3,10 +3,12 @@
 //! `apply` holds the rules, which are pure and identical on all nodes. `store` holds the rows: a sled database at one
 //! log position, plus later changes in memory. openraft drives `machine`, and all other code reads through `reader`.
 //! `callers` indexes the API keys, `snapshot` defines the transfer format of a whole state, and `task_queue` tracks which
-//! tasks run next. `row_watchers` wakes the readers that wait for one task or agent.
+//! tasks run next. `row_watchers` wakes the readers that wait for one task or agent. `command_policy` classifies
+//! every command.
 
 mod apply;
 mod callers;
+mod command_policy;
 mod contributors;
 mod hash;
 mod history_events;
@@ -35,6 +37,7 @@ pub use self::apply::{
 };
 pub use self::apply::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
 pub use self::callers::CallerKeys;
+pub use self::command_policy::{Archiving, CommandPolicy, LowDisk};
 pub use self::hash::{MalformedHash, StateHash};
 pub use self::history_events::InlineCommit;
 pub use self::level::{
@@ -46,9 +49,7 @@ pub use self::level::{
     AGENT_NOTIFICATIONS, AGENT_RESOURCES, AGENTS, CLIENT_TOOLS, CONTRIBUTORS, TEMPLATES,
     TRANSFERRED_TASKS,
 };
-pub(crate) use self::level::{
-    ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, level_of, preferred_level,
-};
+pub(crate) use self::level::{ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, preferred_level};
 pub use self::level::{HISTORY_PACKS, SESSION_IDENTITY};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;

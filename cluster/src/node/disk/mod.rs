@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use self::reserve::Reserve;
 use crate::files::free_bytes;
 use crate::proto::command::Kind;
+use crate::state::{CommandPolicy, LowDisk};
 
 /// Upper bound on the space needed to flush state changes that are already applied, in bytes.
 const STATE_FLUSH_BYTES: u64 = 16 << 20;
@@ -247,30 +248,8 @@ impl Disk {
     }
 }
 
-/// Whether a low disk accepts this write: it frees space, tracks membership or liveness, or saves a rotated token.
 fn is_allowed_on_low_disk(kind: &Kind) -> bool {
-    matches!(
-        kind,
-        Kind::DeleteTag(_)
-            | Kind::DeleteTemplate(_)
-            | Kind::DeleteBlob(_)
-            | Kind::DeleteSession(_)
-            | Kind::DeleteTask(_)
-            | Kind::CancelTask(_)
-            | Kind::PauseSchedule(_)
-            | Kind::FinishTask(_)
-            | Kind::ExpireTasks(_)
-            | Kind::AcknowledgeNotifications(_)
-            | Kind::ExpireIdempotencyKeys(_)
-            | Kind::CollectGarbage(_)
-            | Kind::PinImport(crate::proto::PinImport { release: true, .. })
-            | Kind::PutServerLogin(_)
-            | Kind::RegisterNode(_)
-            | Kind::NodeUp(_)
-            | Kind::NodeDown(_)
-            | Kind::SetNodeDraining(_)
-            | Kind::RemoveNode(_)
-    )
+    CommandPolicy::of(kind).low_disk == LowDisk::Allow
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use tokio::sync::watch;
 use crate::command::Command;
 use crate::node::disk::Disk;
 use crate::proto::command::Kind;
+use crate::state::{Archiving, CommandPolicy};
 
 /// The leader's conditions for writes: disk space and, optionally, archiving. Cheap to clone.
 #[derive(Clone)]
@@ -58,38 +59,6 @@ impl WritePolicy {
     }
 }
 
-/// Whether a write must be archived before it is acknowledged. Internal writes are repeated if lost, and must not wait.
 fn requires_archiving(kind: &Kind) -> bool {
-    matches!(
-        kind,
-        Kind::SetSetting(_)
-            | Kind::PutTag(_)
-            | Kind::DeleteTag(_)
-            | Kind::PutTemplate(_)
-            | Kind::DeleteTemplate(_)
-            | Kind::SetEngineState(_)
-            | Kind::CommitHeap(_)
-            | Kind::CreateSession(_)
-            | Kind::MoveSession(_)
-            | Kind::RenameSession(_)
-            | Kind::DeleteSession(_)
-            | Kind::CreateTask(_)
-            | Kind::CancelTask(_)
-            | Kind::DeleteTask(_)
-            | Kind::FinishTask(_)
-            | Kind::TaskCallsOut(_)
-            | Kind::TaskStep(_)
-            | Kind::TellTask(_)
-            | Kind::DecideApproval(_)
-            | Kind::ClaimClientCalls(_)
-            | Kind::AnswerClientCall(_)
-            | Kind::AddContributors(_)
-            | Kind::CreateAgent(_)
-            | Kind::MessageAgent(_)
-            | Kind::AdvanceAgent(_)
-            | Kind::RecordApply(_)
-            | Kind::RefreshAgent(_)
-            | Kind::CancelAgent(_)
-            | Kind::DeleteAgent(_)
-    )
+    CommandPolicy::of(kind).archiving == Archiving::Wait
 }

@@ -19,7 +19,7 @@ use crate::node::leadership::leader::{Leader, LeaderWatch};
 use crate::peers::Peers;
 use crate::proto::command::Kind;
 use crate::proto::{self};
-use crate::state::{OWNERS, level_of};
+use crate::state::{CommandPolicy, OWNERS};
 use crate::types::Raft;
 
 /// Maximum number of proposals that one node has in flight.
@@ -250,9 +250,10 @@ fn is_from_removed_node(reply: &proto::Reply) -> bool {
 
 /// The feature level that a command requires. A command with an owner requires at least `OWNERS`.
 pub(crate) fn level_for(kind: &Kind, writer: Writer<'_>) -> u32 {
+    let level = CommandPolicy::of(kind).level;
     match writer.owner {
-        "" => level_of(kind),
-        _ => level_of(kind).max(OWNERS),
+        "" => level,
+        _ => level.max(OWNERS),
     }
 }
 

@@ -20,6 +20,8 @@ const LABEL: &[u8] = b"mcp-v8 cluster token 1\0";
 pub struct ClusterSecret {
     // 64 hexadecimal digits.
     token: HeaderValue,
+    /// Accepted but never sent, so that the nodes can change their secret one at a time.
+    secondary_token: Option<HeaderValue>,
 }
 
 /// The secret is too short or too long.
@@ -49,19 +51,33 @@ impl FromStr for ClusterSecret {
         let mut token = HeaderValue::try_from(format!("{digest:x}"))
             .expect("hexadecimal digits are a valid header value");
         token.set_sensitive(true);
-        Ok(Self { token })
+        Ok(Self {
+            token,
+            secondary_token: None,
+        })
     }
 }
 
 impl ClusterSecret {
+    /// Also accepts `secondary`.
+    #[must_use]
+    pub fn with_secondary(self, secondary: Self) -> Self {
+        Self {
+            secondary_token: Some(secondary.token),
+            ..self
+        }
+    }
+
     /// The token to send with requests.
     pub(super) fn token(&self) -> HeaderValue {
         self.token.clone()
     }
 
-    /// Whether `token` was derived from this secret. Compares in constant time.
+    /// Whether `token` was derived from this secret or the secondary one. Compares in constant time.
     pub(super) fn accepts(&self, token: &HeaderValue) -> bool {
-        self.token.as_bytes().ct_eq(token.as_bytes()).into()
+        std::iter::once(&self.token)
+            .chain(&self.secondary_token)
+            .any(|accepted| accepted.as_bytes().ct_eq(token.as_bytes()).into())
     }
 }
 

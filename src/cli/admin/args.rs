@@ -142,6 +142,7 @@ impl From<&CredentialArgs> for CredentialSource {
             tls_cert: file(&args.cluster_tls_cert),
             tls_key: file(&args.cluster_tls_key),
             tls_domain: text(&args.cluster_tls_domain),
+            ..Self::default()
         }
     }
 }

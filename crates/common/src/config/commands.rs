@@ -168,6 +168,7 @@ impl CommandsConfig {
             &settings.npmrc,
             &settings.audit_log,
             &settings.cluster_secret_file,
+            &settings.cluster_secondary_secret_file,
             &settings.cluster_tls_key,
             &settings.cache_dir,
             &settings.backup_dir,

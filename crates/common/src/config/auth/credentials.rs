@@ -1,6 +1,6 @@
 //! Loads the credentials that a node or an operator presents to a cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cluster::peers::{ClusterSecret, Credentials, MalformedSecret, TlsError, TlsFiles};
 
@@ -11,6 +11,10 @@ pub struct CredentialSource {
     pub secret: Option<String>,
     /// A file that contains the cluster secret.
     pub secret_file: Option<PathBuf>,
+    /// A second secret that a node accepts.
+    pub secondary_secret: Option<String>,
+    /// A file that contains the secondary secret.
+    pub secondary_secret_file: Option<PathBuf>,
     /// The CA that signs the certificates of nodes and operators.
     pub tls_ca: Option<PathBuf>,
     /// The certificate to present.
@@ -25,8 +29,14 @@ pub struct CredentialSource {
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     /// The secret is set both directly and as a file.
-    #[error("--cluster-secret and --cluster-secret-file are both set: set only one of them")]
-    TwoSecrets,
+    #[error("--{flag} and --{flag}-file are both set: set only one of them")]
+    TwoSecrets {
+        /// The secret's flag.
+        flag: &'static str,
+    },
+    /// There is a secondary secret, but none to send.
+    #[error("--cluster-secondary-secret is only accepted, never sent: also set --cluster-secret")]
+    OnlySecondary,
     /// The secret file cannot be read.
     #[error("cannot read the cluster secret from {}: {source}", path.display())]
     SecretFile {
@@ -36,8 +46,13 @@ pub enum CredentialsError {
         source: std::io::Error,
     },
     /// The secret is malformed.
-    #[error("{0}")]
-    Secret(#[from] MalformedSecret),
+    #[error("--{flag}: {cause}")]
+    Secret {
+        /// The secret's flag.
+        flag: &'static str,
+        /// What is wrong with it.
+        cause: MalformedSecret,
+    },
     /// Only some of the three TLS files are set.
     #[error(
         "--cluster-tls-ca, --cluster-tls-cert and --cluster-tls-key must be used together: set all or none"
@@ -54,18 +69,21 @@ impl CredentialSource {
     /// # Errors
     /// The secret is set twice or is malformed, the TLS settings are incomplete, or a file is unreadable or invalid.
     pub fn load(&self) -> Result<Credentials, CredentialsError> {
-        let text = match (&self.secret, &self.secret_file) {
-            (Some(_), Some(_)) => return Err(CredentialsError::TwoSecrets),
-            (Some(secret), None) => Some(secret.clone()),
-            (None, Some(path)) => Some(std::fs::read_to_string(path).map_err(|source| {
-                CredentialsError::SecretFile {
-                    path: path.clone(),
-                    source,
-                }
-            })?),
-            (None, None) => None,
+        let primary = load_secret(
+            "cluster-secret",
+            self.secret.as_deref(),
+            self.secret_file.as_deref(),
+        )?;
+        let secondary = load_secret(
+            "cluster-secondary-secret",
+            self.secondary_secret.as_deref(),
+            self.secondary_secret_file.as_deref(),
+        )?;
+        let secret = match (primary, secondary) {
+            (Some(primary), Some(secondary)) => Some(primary.with_secondary(secondary)),
+            (None, Some(_)) => return Err(CredentialsError::OnlySecondary),
+            (primary, None) => primary,
         };
-        let secret: Option<ClusterSecret> = text.map(|text| text.parse()).transpose()?;
         let files = match (&self.tls_ca, &self.tls_cert, &self.tls_key) {
             (Some(ca), Some(cert), Some(key)) => Some(TlsFiles {
                 ca: ca.clone(),
@@ -78,4 +96,25 @@ impl CredentialSource {
         };
         Ok(Credentials::load(secret, files.as_ref())?)
     }
+}
+
+fn load_secret(
+    flag: &'static str,
+    value: Option<&str>,
+    file: Option<&Path>,
+) -> Result<Option<ClusterSecret>, CredentialsError> {
+    let text = match (value, file) {
+        (Some(_), Some(_)) => return Err(CredentialsError::TwoSecrets { flag }),
+        (Some(secret), None) => secret.to_owned(),
+        (None, Some(path)) => {
+            std::fs::read_to_string(path).map_err(|source| CredentialsError::SecretFile {
+                path: path.to_owned(),
+                source,
+            })?
+        }
+        (None, None) => return Ok(None),
+    };
+    text.parse()
+        .map(Some)
+        .map_err(|cause| CredentialsError::Secret { flag, cause })
 }

@@ -132,6 +132,8 @@ impl ClusterConfig {
             credentials: CredentialSource {
                 secret: settings.cluster_secret.clone(),
                 secret_file: settings.cluster_secret_file.clone(),
+                secondary_secret: settings.cluster_secondary_secret.clone(),
+                secondary_secret_file: settings.cluster_secondary_secret_file.clone(),
                 tls_ca: settings.cluster_tls_ca.clone(),
                 tls_cert: settings.cluster_tls_cert.clone(),
                 tls_key: settings.cluster_tls_key.clone(),

@@ -274,6 +274,12 @@ settings! {
     /// Read the cluster secret from this file
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     cluster_secret_file: PathBuf,
+    /// Also accept this cluster secret, but never send it, to rotate the secret without an outage
+    #[arg(long, value_name = "SECRET", hide_env_values = true, help_heading = "Cluster")]
+    cluster_secondary_secret: String,
+    /// Read the secondary cluster secret from this file
+    #[arg(long, value_name = "FILE", help_heading = "Cluster")]
+    cluster_secondary_secret_file: PathBuf,
     /// Trust node and operator certificates signed by the CA in this PEM file
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     cluster_tls_ca: PathBuf,

@@ -49,22 +49,11 @@ pub fn node_status(status: &NodeStatus) -> NodeStatusReply {
         state_bytes: status.state_bytes,
         members: status.members.iter().map(member).collect(),
         joint: status.joint,
-        executions_running: 0,
-        executions_queued: 0,
-        agents_running: 0,
-        executions_finished: 0,
-        executions_duration_us: 0,
-        proposals_open: 0,
         disk_free_bytes: status.disk_free_bytes,
         disk: status.disk.as_str().to_owned(),
-        bucket_fails: false,
-        bucket_behind_entries: 0,
-        bucket_failure: String::new(),
-        net_policy: String::new(),
-        programs_hindered: 0,
-        warnings: Vec::new(),
         unreachable: status.unreachable.iter().copied().collect(),
         isolated: status.isolated,
+        ..NodeStatusReply::default()
     }
 }
 

@@ -59,6 +59,7 @@ impl Config {
             state: StateConfig::new(&settings)?,
             cluster: ClusterConfig::new(&settings)?,
             placement: settings.placement.unwrap_or_default(),
+            scrub: settings.scrub.unwrap_or_default(),
             http,
             mcp: McpConfig::new(&settings)?,
             models: super::ModelsConfig::new(&settings),

@@ -23,6 +23,7 @@ mod placement;
 mod project_access;
 mod range;
 mod run_options;
+mod scrub;
 mod sources;
 mod table_schemas;
 mod templates;
@@ -73,6 +74,7 @@ pub use packages::{PackagesConfig, PackagesError, is_package_name};
 pub use placement::PlacementConfig;
 pub use project_access::ProjectAccess;
 pub use run_options::RunOptions;
+pub use scrub::ScrubConfig;
 use serde::Deserialize;
 pub use sources::settings::Settings;
 pub use table_schemas::table_schemas;
@@ -107,6 +109,8 @@ pub struct Config {
     pub cluster: ClusterConfig,
     /// How the nodes of a cluster share their load.
     pub placement: PlacementConfig,
+    /// The background checks of stored data.
+    pub scrub: ScrubConfig,
     /// The HTTP listeners.
     pub http: HttpConfig,
     /// Authentication, quotas and the audit log.

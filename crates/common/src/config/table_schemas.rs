@@ -27,6 +27,7 @@ pub fn table_schemas() -> Value {
         "net": generator.subschema_for::<BTreeMap<String, NetTable>>(),
         "placement": generator.subschema_for::<super::PlacementConfig>(),
         "quotas": generator.subschema_for::<BTreeMap<String, OwnerQuota>>(),
+        "scrub": generator.subschema_for::<super::ScrubConfig>(),
         "secrets": generator.subschema_for::<BTreeMap<String, SecretTable>>(),
         "templates": generator.subschema_for::<TemplatesTable>(),
         "tools": generator.subschema_for::<ToolsTable>(),

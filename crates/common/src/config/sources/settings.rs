@@ -560,6 +560,9 @@ settings! {
     /// The `[placement]` table of the configuration file.
     #[arg(skip)]
     placement: crate::config::PlacementConfig,
+    /// The `[scrub]` table of the configuration file.
+    #[arg(skip)]
+    scrub: crate::config::ScrubConfig,
     /// The `[templates]` table of the configuration file.
     #[arg(skip)]
     templates: crate::config::TemplatesTable,

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 use serde_json::{Value, json};
+use tempfile::{NamedTempFile, TempPath};
 
 use super::AuthNode;
 use crate::cluster::fleet::free_port;
@@ -29,23 +31,34 @@ pub fn release_fixtures_dir() -> Option<PathBuf> {
     None
 }
 
-/// Returns the released binary for a storage format, decompressed once and shared by all tests.
+/// Unpacks a file of a release to a temporary path. Only `released.py` knows how the files are packed.
+fn unpack_release_file(fixtures: &Path, format: u32, name: &str) -> TempPath {
+    let file = NamedTempFile::new_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary file");
+    let path = file.into_temp_path();
+    // The script creates a new file: one that this process had open for writing could fail to execute with ETXTBSY.
+    std::fs::remove_file(&path).expect("the file exists");
+    let status = Command::new("python3")
+        .arg(fixtures.with_file_name("released.py"))
+        .arg(format.to_string())
+        .arg(name)
+        .arg(&path)
+        .status();
+    assert!(
+        status.expect("python3 runs").success(),
+        "released.py cannot unpack {name} of format {format}; it needs zstd, which scripts/test installs"
+    );
+    path
+}
+
+/// Returns the released binary for a storage format, unpacked once and shared by all tests.
 pub fn binary(format: u32) -> Option<PathBuf> {
-    const DECOMPRESS: &str = "\
-import lzma, os, sys
-partial = f'{sys.argv[2]}.{os.getpid()}'
-with open(partial, 'wb') as file: file.write(lzma.open(sys.argv[1]).read())
-os.chmod(partial, 0o755)
-os.rename(partial, sys.argv[2])
-";
-    let packed = release_fixtures_dir()?.with_file_name(format.to_string());
+    static UNPACKING: Mutex<()> = Mutex::new(());
+    let fixtures = release_fixtures_dir()?;
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("mcp-v8-format-{format}"));
+    let _guard = UNPACKING.lock().unwrap_or_else(PoisonError::into_inner);
     if !path.exists() {
-        let mut python = Command::new("python3");
-        python
-            .args(["-c", DECOMPRESS])
-            .arg(packed.join("mcp-v8.xz"));
-        assert!(python.arg(&path).status().expect("python3 runs").success());
+        let unpacked = unpack_release_file(&fixtures, format, "mcp-v8");
+        unpacked.persist(&path).expect("the file can be renamed");
     }
     Some(path)
 }
@@ -56,8 +69,9 @@ async fn data_from_first_release_belongs_to_admin() {
         return;
     };
     let directory = tempfile::tempdir().expect("a directory");
+    let archive = unpack_release_file(&stored, 1, "data.tar");
     let mut python = Command::new("python3");
-    python.args(["-c", UNPACK]).arg(stored.join("data.tar.xz"));
+    python.args(["-c", UNPACK]).arg(&archive);
     let unpacked = python.arg(directory.path()).status();
     assert!(unpacked.expect("python3 runs").success());
     let expected = std::fs::read(stored.join("expected.json")).expect("the file exists");

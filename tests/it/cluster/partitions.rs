@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -10,7 +9,7 @@ use service::blobs::Pack;
 
 use super::fleet::{Fleet, PATIENCE};
 use super::wire::{Block, NodeProxies};
-use crate::access::released::release_fixtures_dir;
+use crate::access::released::binary;
 use crate::server::wait_until;
 
 const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
@@ -295,18 +294,7 @@ async fn a_member_whose_lease_has_expired_does_not_claim_to_be_starting() {
 /// Release 0.1.0 neither answers probes nor transfers the leadership when it is drained.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_of_the_first_release_counts_as_reachable_and_can_be_drained() {
-    const UNPACK: &str = "import lzma, os, sys
-open(sys.argv[2], 'wb').write(lzma.open(sys.argv[1]).read())
-os.chmod(sys.argv[2], 0o755)";
-    let Some(stored) = release_fixtures_dir() else {
-        return;
-    };
-    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
-    let released = directory.path().join("mcp-v8");
-    let mut python = Command::new("python3");
-    python.args(["-c", UNPACK]).arg(stored.join("mcp-v8.xz"));
-    let unpacked = python.arg(&released).status();
-    assert!(unpacked.expect("python3 runs").success());
+    let Some(released) = binary(1) else { return };
     let mut fleet = Fleet::three_nodes_unstarted();
     fleet.members[0].program = released;
     fleet.start_all().await;

@@ -1,12 +1,25 @@
 /* Preloaded into a node, this puts its clock ahead by SKEW_S seconds: the one that tells the time of day, and no
- * other. */
+ * other. If SKEW_FILE is set, that file holds the seconds instead, and replacing it steps a running node's clock. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/time.h>
 #include <time.h>
+#include <unistd.h>
+
+static long read_skew(const char *path) {
+    char text[32] = {0};
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) return 0;
+    ssize_t length = read(file, text, sizeof text - 1);
+    close(file);
+    return length > 0 ? atol(text) : 0;
+}
 
 static long skew(void) {
+    const char *path = getenv("SKEW_FILE");
+    if (path) return read_skew(path);
     const char *text = getenv("SKEW_S");
     return text ? atol(text) : 0;
 }

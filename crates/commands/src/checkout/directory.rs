@@ -7,7 +7,7 @@ use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
 use std::path::Path;
 
-use rustix::fs::{self, AtFlags, Dir, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
+use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, RawDir, Timespec, Timestamps, Uid};
 use rustix::io::Errno;
 use rustix::path::Arg;
 
@@ -17,6 +17,7 @@ const OWNER_READ: u32 = 0o400;
 const OWNER_ALL: u32 = 0o700;
 /// How many names are held in memory while a directory is emptied.
 const REMOVAL_BATCH: usize = 4096;
+const LISTING_BUFFER_BYTES: usize = 32 << 10;
 const NO_FOLLOW: OFlags = OFlags::NOFOLLOW.union(OFlags::CLOEXEC);
 
 /// An open directory that the node may list and modify, whatever its mode was.
@@ -66,13 +67,26 @@ impl Directory {
     }
 
     /// Returns up to `count_max` names.
+    ///
+    /// `rustix::fs::Dir` and libc treat `ENOENT` as the end of a directory. A FUSE file system can return it for a
+    /// directory that still has files, and a scan would then lose them silently.
     pub fn names(&self, count_max: usize) -> io::Result<Vec<CString>> {
-        let names = Dir::read_from(&self.fd)?.map(|entry| Ok(entry?.file_name().to_owned()));
-        let is_dot = |name: &io::Result<CString>| {
-            name.as_ref()
-                .is_ok_and(|name| matches!(name.as_bytes(), b"." | b".."))
-        };
-        names.filter(|name| !is_dot(name)).take(count_max).collect()
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let reopened = fs::openat(&self.fd, c".", flags, Mode::empty())?;
+        let mut buffer = Vec::with_capacity(LISTING_BUFFER_BYTES);
+        let mut entries = RawDir::new(reopened, buffer.spare_capacity_mut());
+        let mut names = Vec::new();
+        while names.len() < count_max
+            && let Some(entry) = entries.next()
+        {
+            match entry {
+                Ok(entry) if matches!(entry.file_name().to_bytes(), b"." | b"..") => {}
+                Ok(entry) => names.push(entry.file_name().to_owned()),
+                Err(Errno::INTR) => {}
+                Err(errno) => return Err(errno.into()),
+            }
+        }
+        Ok(names)
     }
 
     /// Opens a subdirectory whose permission bits are `mode`.

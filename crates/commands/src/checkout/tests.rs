@@ -11,6 +11,7 @@ use std::path::Path;
 use rustix::fs::{FileType, Mode, OFlags};
 use tempfile::TempDir;
 
+use super::directory::Directory;
 use super::*;
 
 const KEY: CheckoutKey = CheckoutKey::Run(0);
@@ -44,9 +45,22 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        // In a container, /tmp may be on fuse-overlayfs, which hides holes, limits depth and reserves device 0:0.
-        let program = std::env::current_exe().unwrap();
-        let directory = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
+        Self::in_directory(&std::env::temp_dir())
+    }
+
+    /// A container's whole root may be on fuse-overlayfs, which hides holes, limits the depth to that of a path, and
+    /// reserves device 0:0. A test that needs these for its input then uses the tmpfs that every container has.
+    fn outside_fuse() -> Self {
+        let file_system = rustix::fs::statfs(std::env::temp_dir()).unwrap();
+        if file_system.f_type == libc::FUSE_SUPER_MAGIC {
+            Self::in_directory(Path::new("/dev/shm"))
+        } else {
+            Self::new()
+        }
+    }
+
+    fn in_directory(parent: &Path) -> Self {
+        let directory = tempfile::tempdir_in(parent).unwrap();
         fs::create_dir(directory.path().join("outside")).unwrap();
         fs::write(directory.path().join("outside/secret"), "secret").unwrap();
         let settings = CheckoutSettings {
@@ -262,7 +276,7 @@ fn stores_hard_links_once_and_never_writes_through_them() {
 
 #[test]
 fn omits_special_files_and_names_that_are_not_utf8() {
-    let mut fixture = Fixture::new();
+    let mut fixture = Fixture::outside_fuse();
     let (checkout, workspace) = fixture.checkout(vec![file(1, "pipe")]);
     let make = |name, kind| {
         rustix::fs::mknodat(rustix::fs::CWD, workspace.join(name), kind, Mode::RWXU, 0)
@@ -299,8 +313,31 @@ fn omits_special_files_and_names_that_are_not_utf8() {
 }
 
 #[test]
-fn sparse_files_cost_only_their_data() {
+fn a_failed_listing_is_not_an_empty_directory() {
+    let fixture = Fixture::outside_fuse();
+    let directory = Directory::open_trusted(&fixture.outside()).unwrap();
+    assert_eq!(directory.names(10).unwrap(), [c"secret".to_owned()]);
+    // `getdents` now fails with the same error as on fuse-overlayfs after a whiteout.
+    fs::remove_dir_all(fixture.outside()).unwrap();
+    let error = directory.names(10).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::NotFound);
+}
+
+#[test]
+fn rejects_and_deletes_a_deep_tree_on_any_file_system() {
     let mut fixture = Fixture::new();
+    let (checkout, workspace) = fixture.checkout(Vec::new());
+    fs::create_dir_all(workspace.join("1/".repeat(2 * tree::DEPTH_MAX))).unwrap();
+    assert!(matches!(
+        fixture.scan(checkout),
+        Err(CheckoutError::TooDeep)
+    ));
+    assert_eq!(fixture.checkout_count(), 0);
+}
+
+#[test]
+fn sparse_files_cost_only_their_data() {
+    let mut fixture = Fixture::outside_fuse();
     let (checkout, workspace) = fixture.checkout(Vec::new());
     let sparse = File::create(workspace.join("sparse")).unwrap();
     sparse.write_all_at(b"middle", 1 << 39).unwrap();
@@ -328,7 +365,7 @@ fn sparse_files_cost_only_their_data() {
 
 #[test]
 fn rejects_and_deletes_trees_that_are_too_deep_or_too_large() {
-    let mut fixture = Fixture::new();
+    let mut fixture = Fixture::outside_fuse();
     let (checkout, workspace) = fixture.checkout(Vec::new());
     // Far longer than any path, with modes that deny access.
     let mut level = rustix::fs::open(&workspace, OFlags::DIRECTORY, Mode::empty()).unwrap();

@@ -1,7 +1,7 @@
 //! The seccomp filters of commands.
 //!
 //! Commands are arbitrary programs, so the filters list what is denied: the kernel interfaces that development tools
-//! do not need, and those that would escape a limit. All listed system calls exist on x86_64 and aarch64.
+//! do not need, and those that would escape a limit.
 
 use std::collections::BTreeMap;
 
@@ -127,7 +127,24 @@ fn forbidden() -> Result<Rules, BackendError> {
     let sockets = vec![rule(&other_family)?, rule(&other_netlink)?];
     rules.insert(libc::SYS_socketpair, sockets.clone());
     rules.insert(libc::SYS_socket, sockets);
+    rules.extend(whiteouts()?);
     Ok(rules)
+}
+
+/// The character device 0:0 needs no privilege. Overlay file systems use it to mark deleted files, and on fuse-overlayfs
+/// it leaves a directory that can be neither listed nor deleted.
+fn whiteouts() -> Result<Rules, BackendError> {
+    let masked = |argument: u8, mask: u32, value: u32| {
+        rule(&[(argument, SeccompCmpOp::MaskedEq(mask.into()), value.into())])
+    };
+    let is_device = |argument| masked(argument, libc::S_IFMT, libc::S_IFCHR);
+    let leaves_whiteout = masked(4, libc::RENAME_WHITEOUT, libc::RENAME_WHITEOUT)?;
+    Ok(Rules::from([
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_mknod, vec![is_device(1)?]),
+        (libc::SYS_mknodat, vec![is_device(2)?]),
+        (libc::SYS_renameat2, vec![leaves_whiteout]),
+    ]))
 }
 
 /// Preallocation would fill the disk faster than the watchdog can react. libc falls back to writing.

@@ -219,3 +219,32 @@ async fn refuses_to_start_without_a_working_sandbox() {
         assert!(error.to_string().contains(remedy), "{error}");
     }
 }
+
+#[tokio::test]
+async fn commands_can_create_pipes_but_not_whiteouts() {
+    if !super::can_run_commands() {
+        return;
+    }
+    let fixture = Fixture::new(|_| {}).await;
+    fixture.stdout("mkfifo first && mv -n first pipe").await;
+    let cwd = libc::AT_FDCWD;
+    let device = libc::S_IFCHR | 0o600;
+    let whiteout = libc::RENAME_WHITEOUT;
+    let calls = [
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_mknod, format!("$new, {device}, 0")),
+        (libc::SYS_mknodat, format!("{cwd}, $new, {device}, 0")),
+        (
+            libc::SYS_renameat2,
+            format!("{cwd}, $old, {cwd}, $new, {whiteout}"),
+        ),
+    ];
+    for (number, arguments) in calls {
+        let script = format!(
+            "perl -e '($old, $new) = qw(pipe new); syscall({number}, {arguments}); print $! + 0'"
+        );
+        let errno = fixture.stdout(&script).await;
+        assert_eq!(errno, libc::EPERM.to_string(), "{script}");
+    }
+    assert_eq!(fixture.stdout("ls").await, "pipe\n");
+}

@@ -1,5 +1,5 @@
 # `make verify` never modifies source files; `make fix` does.
-.PHONY: help build dist serve test quick advisories lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions upgrades bench container agents applies api-judges
+.PHONY: help build dist serve test quick advisories lint verify fix docs release-check arm64 cpu-models soak standards tasks programs twins rules session-twins power-loss faults session-faults failover partitions maintenance upgrades bench container agents applies api-judges
 
 help: ## List the targets
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
@@ -64,13 +64,14 @@ arm64: ## Cross-build for aarch64 and test under emulation; needs root; PARTS='r
 cpu-models: ## Move twin programs between this CPU and an emulated Haswell; needs root
 	tests/emulated/run x86_64 $(PARTS)
 
-soak: ## Run the long versions of the CI tests overnight: mixed load, failovers, partitions, upgrades, power loss, faults, twin tests
+soak: ## Run the long versions of the CI tests overnight: mixed load, failovers, partitions, maintenance, upgrades, power loss, faults, twin tests
 	bench/soak --seconds 600
 	bench/ratios/endurance.py $${CARGO_TARGET_DIR:-target}/release/mcp-v8
 	SOAK=1 cargo test --locked --test it
 	sdk/tests/run target/debug/mcp-v8 --inspect
 	$(MAKE) failover
 	$(MAKE) partitions
+	$(MAKE) maintenance
 	$(MAKE) upgrades
 	$(MAKE) power-loss
 	$(MAKE) faults
@@ -98,11 +99,19 @@ partitions: ## Inject partitions, freezes and crashes (tests/nemesis) on 3 and 5
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	tests/partitions "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}"
 
-upgrades: ## Run a rolling upgrade under load from each release; PROGRAM=… tests an existing binary
+maintenance: ## Drain, replace, restore and damage nodes under load (tests/nemesis), 20 seeds of two minutes; needs root; SEEDS='4 9' sets the seeds, OPTIONS=… adds options, PROGRAM=… tests an existing binary
+	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
+	NODES=$${NODES:-3} SEEDS=$${SEEDS:-$$(seq 20)} \
+		tests/partitions "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --seconds 120 --time-scale 4 $(OPTIONS)
+
+upgrades: ## Run a rolling upgrade under load from each release, and from 0.4.0 with the operator; needs root and zstd; PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	for format in ../shared/formats/[0-9]*; do \
 		tests/upgrade/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" "$${format##*/}" || exit 1; \
 	done
+	old=$$(mktemp) && trap 'rm -f "$$old"' EXIT && ../shared/formats/released.py 4 mcp-v8 "$$old" && \
+		tests/nemesis/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --upgrade-from "$$old" \
+			--once --operations drain,crash,empty --time-scale 4
 
 session-twins: ## Run 10,000 random programs in sessions that move between three nodes; SESSION_TWINS_SEED=N sets the seed
 	SESSION_TWINS=$${SESSION_TWINS:-10000} cargo test --locked --test it -- sessions::twins --nocapture

@@ -52,8 +52,16 @@ class Endpoint:
     port: int
     timeout_secs: float
 
-    def request(self, method: str, path: str, body: object = None, key: str | None = None, timeout_secs: float | None = None) -> Reply:
-        headers = {"Idempotency-Key": key} if key else {}
+    def request(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        key: str | None = None,
+        timeout_secs: float | None = None,
+        repeat: str | None = None,
+    ) -> Reply:
+        headers = {name: value for name, value in (("Idempotency-Key", key), ("Idempotency-Repeat", repeat)) if value}
         if body is None or isinstance(body, bytes):
             payload = body
         else:

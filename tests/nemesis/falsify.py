@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from history import Json, Operation
+from maintenance.checks import STATELESS
 from report import category, find_anomalies
 from workloads.agents import INTERRUPTED, AgentState
 from workloads.projects import Snapshot, original_text
@@ -65,6 +66,47 @@ def valid_history() -> dict[str, Operation]:
     add("conflict", "apply", "j", "second", outcome="refused")
     add("undo", "undo", "j", "first", outcome="refused")
     add("project", "final-project", "j", result=snapshot())
+    return history | valid_maintenance_history()
+
+
+def valid_maintenance_history() -> dict[str, Operation]:
+    """It has every permitted repeat and failure. Run N starts at second 10 N."""
+    history: dict[str, Operation] = {}
+    lost: Json = {"outcome": "unknown", "code": "outcome_unknown"}
+    interrupted: Json = {"outcome": "refused", "code": "run_interrupted"}
+
+    def add(label: str, kind: str, start: float, **fields: Any) -> None:
+        number = int(start // 10)
+        operation = Operation(kind, "m", number, number, "n1", start=start, end=start + 1, outcome="ok", code="200")
+        history[label] = replace(operation, **fields)
+
+    def run_with_post(label: str, start: float, name: str = "m", **fields: Any) -> None:
+        add(label, "run", start, name=name, **fields)
+        add(f"POST of {label}", "post", start + 0.5, name=name, end=start + 0.5)
+
+    add("old members", "window", 0, name="old members", end=29)
+    run_with_post("old stateless run", 10, STATELESS)
+    run_with_post("old stateless retry", 12, STATELESS)
+    add("old drain", "window", 20, name="old drain")
+    run_with_post("discarded run", 20, **lost)
+    run_with_post("retry of the discarded run", 22)
+    add("refusal", "run", 30, outcome="refused", code="draining")
+    run_with_post("run", 32)
+    add("replay", "run", 34, replayed=True)
+    run_with_post("stateless run", 40, STATELESS)
+    add("stateless retry", "run", 42, name=STATELESS, **interrupted)
+    add("node crash", "window", 50, name="crash", end=61)
+    run_with_post("crashed run", 50, **lost)
+    add("interrupted retry", "run", 52, **interrupted)
+    run_with_post("repeatable run", 60, repeat="allow", **lost)
+    run_with_post("allowed repeat", 62, repeat="allow")
+    add("rollback", "window", 70, name="rollback", end=82)
+    run_with_post("rolled-back run", 70)
+    run_with_post("run after the backup", 80)
+    run_with_post("repeat after the restore", 84)
+    add("recovery", "recovered", 90, value=89, result=[2, 3, 6, 8])
+    add("expiry", "keep-alive", 100, value=99, outcome="refused", code="session_not_found")
+    add("scheduled backup", "expectation", 110, name="missing backup", value=True)
     return history
 
 
@@ -116,6 +158,31 @@ PLANTED_ERRORS: list[tuple[str, str, Json]] = [
     ("partial apply", "project", {"result": snapshot(a=edited("a"))}),
     ("lost save", "project", {"result": snapshot(b=edited("b", "first"))}),
     ("leftover files", "project", {"result": replace(snapshot(), leftovers=[".mcp-v8-apply-1"])}),
+    ("repeated POST", "replay", {"kind": "post"}),
+    ("repeated POST", "allowed repeat", {"repeat": None}),
+    ("repeated POST", "repeatable run", {"value": 99}),
+    ("repeated POST", "rollback", {"start": 81}),
+    ("repeated POST", "rollback", {"end": 88}),
+    ("repeated POST", "old members", {"end": 9}),
+    ("repeated POST", "old drain", {"node": "n2"}),
+    ("failed request", "old drain", {"node": "n2"}),
+    ("failed request", "refusal", {"outcome": "unknown", "code": "no_answer"}),
+    ("failed request", "refusal", {"code": "node_stopped"}),
+    ("failed request", "replay", {"outcome": "refused", "code": "run_interrupted"}),
+    ("failed request", "stateless run", {"outcome": "refused", "code": "run_interrupted"}),
+    ("failed request", "node crash", {"start": 55}),
+    ("failed request", "crashed run", {"outcome": "ok"}),
+    ("failed request", "interrupted retry", {"repeat": "allow"}),
+    ("wrong reply", "replay", {"result": 4}),
+    ("wrong reply", "POST of run", {"value": 99}),
+    ("lost session", "recovery", {"result": "heap_damaged"}),
+    ("lost run", "recovery", {"result": [2, 6, 8]}),
+    ("lost run", "recovery", {"result": [2, 3, 6]}),
+    ("lost run", "rollback", {"start": 75}),
+    ("committed twice", "recovery", {"result": [2, 3, 6, 6, 8]}),
+    ("refused but stored", "recovery", {"result": [2, 3, 6, 8, 99]}),
+    ("early expiry", "expiry", {"value": 105}),
+    ("missing backup", "scheduled backup", {"value": False}),
 ]
 
 

@@ -24,6 +24,8 @@ class Operation:
     node: str = ""
     if_version: int | None = None
     idempotency_key: str | None = None
+    # The value of the header Idempotency-Repeat.
+    repeat: str | None = None
     start: float = field(default_factory=now)
     end: float = math.inf
     outcome: Outcome = "unknown"

@@ -40,6 +40,8 @@ class Node(Endpoint):
         self.raft_address = f"{self.address}:{RAFT_PORT}"
         self.directory = cluster.directory / self.name
         self.log_path = self.directory.with_suffix(".log")
+        self.program = cluster.options.program
+        self.environment: dict[str, str] = {}
         self.joins = False
         self.may_exit = False
         self.is_frozen = False
@@ -52,14 +54,14 @@ class Node(Endpoint):
 
     def start(self) -> None:
         cluster = self.cluster
-        command = [*network.inside(self.name), str(cluster.options.program), "--config", str(cluster.config_path)]
+        command = [*network.inside(self.name), str(self.program), "--config", str(cluster.config_path)]
         command += ["--node-id", self.name, "--cluster-addr", self.raft_address, "--directory-path", str(self.directory)]
         command += ["--bind-host", self.address, "--http-port", str(self.port), "--allowed-hosts", self.address]
         if self.joins:
             command += ["--join", ",".join(node.raft_address for node in self.others())]
         else:
             command += ["--peers", ",".join(f"{node.name}={node.raft_address}" for node in cluster.nodes)]
-        self.process = cluster.launch([*command, *self.role_flags], self.name)
+        self.process = cluster.launch([*command, *self.role_flags], self.name, self.environment)
         self.may_exit = False
 
     def kill(self) -> None:
@@ -76,6 +78,10 @@ class Node(Endpoint):
         finally:
             self.process.send_signal(signal.SIGCONT)
             self.is_frozen = False
+
+    def is_suspended(self) -> bool:
+        """Whether all threads have stopped, which they do some time after SIGSTOP."""
+        return os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WNOHANG | os.WNOWAIT) is not None
 
     @contextlib.contextmanager
     def killed(self) -> Iterator[None]:
@@ -120,6 +126,8 @@ class Survey(NamedTuple):
 
 
 class Cluster(contextlib.ExitStack):
+    admin_timeout_secs = 5
+
     def __init__(self, options: Options, directory: Path) -> None:
         super().__init__()
         self.options = options
@@ -198,7 +206,7 @@ class Cluster(contextlib.ExitStack):
     def all_nodes(self) -> list[Node]:
         return [*self.nodes, *self.compute_nodes]
 
-    def launch(self, command: list[str], name: str) -> subprocess.Popen[bytes]:
+    def launch(self, command: list[str], name: str, environment: dict[str, str] | None = None) -> subprocess.Popen[bytes]:
         def start() -> subprocess.Popen[bytes]:
             with (self.directory / f"{name}.log").open("ab") as log:
                 return subprocess.Popen(
@@ -206,7 +214,7 @@ class Cluster(contextlib.ExitStack):
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,
-                    env={**self.environment, "NEMESIS_NODE": name},
+                    env={**self.environment, **(environment or {}), "NEMESIS_NODE": name},
                     start_new_session=True,
                 )
 
@@ -238,7 +246,7 @@ class Cluster(contextlib.ExitStack):
     def try_admin(self, *words: str, avoid: Node | None = None) -> subprocess.CompletedProcess[str]:
         """Runs an operator's command once."""
         endpoints = ",".join(node.raft_address for node in sorted(self.nodes, key=lambda node: node is avoid))
-        timeout_secs = round(5 * self.options.time_scale)
+        timeout_secs = round(self.admin_timeout_secs * self.options.time_scale)
         command = [str(self.options.program), "admin", "--endpoints", endpoints, "--timeout-secs", str(timeout_secs), *words]
         try:
             return subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=2 * timeout_secs)

@@ -22,6 +22,10 @@ class Options:
     rate_scale: float
     local_reads: bool
     keep: Path | None
+    operator: bool
+    operations: list[str]
+    once: bool
+    upgrade_from: Path | None
 
     @property
     def timeout_secs(self) -> float:

@@ -22,6 +22,7 @@ volumeMounts: []
 
 cluster:
   # A Secret with the key `cluster-secret`, and `login-key` for logins to MCP servers. By default, the chart generates one.
+  # During a rotation, it also has `cluster-secondary-secret`.
   existingSecret: ""
   # A Secret with `ca.crt`, `tls.crt` and `tls.key`, which enables mutual TLS between nodes.
   tlsSecret: ""
@@ -44,6 +45,9 @@ s3:
 voters:
   # 3, 5 or 7. Read the guide before you lower it.
   replicas: 3
+  # An upgrade fails while a voter is not ready, unless it creates this revision of the release. The error names the
+  # number. A boolean would stay in effect with --reuse-values.
+  allowUnreadyInRevision: 0
   storage:
     size: 20Gi
     className: ""
@@ -90,7 +94,7 @@ shutdown:
   drainSecs: 30
 
 commands:
-  # Shell commands do not run under the `restricted` level.
+  # Shell commands do not run under the `restricted` level. They need ID-mapped mounts on every volume, which NFS lacks.
   enabled: false
   # The path of deploy/seccomp-commands.json in each kubelet's seccomp directory.
   seccompProfile: mcp-v8-commands.json

@@ -5,6 +5,7 @@ config: |
   allow-net = ["api.example"]
 env: [{name: PROJECTS_PATH, value: /projects}]
 envFrom: [{secretRef: {name: models}}]
+# With commands, this volume must support ID-mapped mounts, so it cannot be NFS.
 volumes: [{name: projects, persistentVolumeClaim: {claimName: projects}}]
 volumeMounts: [{name: projects, mountPath: /projects}]
 cluster: {existingSecret: cluster, tlsSecret: tls}

@@ -6,6 +6,8 @@
 - {name: MCP_V8_NODE_ID, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
 - name: MCP_V8_CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ $values.cluster.existingSecret | default $name | quote }}, key: cluster-secret}}
+- name: MCP_V8_CLUSTER_SECONDARY_SECRET
+  valueFrom: {secretKeyRef: {name: {{ $values.cluster.existingSecret | default $name | quote }}, key: cluster-secondary-secret, optional: true}}
 - name: MCP_V8_LOGIN_KEY
   valueFrom: {secretKeyRef: {name: {{ $values.cluster.existingSecret | default $name | quote }}, key: login-key, optional: true}}
 - {name: MCP_V8_CONFIG, value: /etc/mcp-v8/config.toml}

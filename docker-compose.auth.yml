@@ -1,6 +1,6 @@
 # An overlay for either cluster compose file that requires an API key from every caller.
 #   export COMPOSE_FILE=docker-compose.cluster-stateful.yml:docker-compose.auth.yml
-#   docker compose up --detach --build
+#   docker compose up --build --wait
 #   export MCP_V8_TOKEN=$(docker compose logs key | grep -o 'mcpv8_.*')
 # The first start creates an admin key, which appears only in the log of the `key` service. See docs/access.md for its use.
 # Authentication is off without this file, so list both files in COMPOSE_FILE in .env. For a single node, use
@@ -17,6 +17,7 @@ services:
   # Creates the admin key if no key exists yet, then exits.
   key:
     image: mcp-v8:latest
+    pull_policy: never
     command: ["mcp-v8", "key", "create", "admin", "--role", "admin", "--if-none"]
     environment:
       MCP_V8_CLUSTER_SECRET: "${MCP_V8_CLUSTER_SECRET:?the cluster needs a shared secret: copy .env.example to .env and set it}"
@@ -38,3 +39,12 @@ services:
       driver: json-file
       options:
         max-size: 1m
+  # Never starts. `up --wait` reports the exit of `key` as a failure unless a service depends on its completion.
+  key-created:
+    image: mcp-v8:latest
+    pull_policy: never
+    deploy:
+      replicas: 0
+    depends_on:
+      key:
+        condition: service_completed_successfully

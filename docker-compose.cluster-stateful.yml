@@ -5,13 +5,13 @@
 #   docker compose -f docker-compose.cluster-stateful.yml exec n1 mcp-v8 admin status
 # Authentication is off, so the port is published on localhost only. Add docker-compose.auth.yml to require API keys.
 x-node: &node
-  build:
-    context: .
-    args:
-      - BUILD_COMMIT
   image: mcp-v8:latest
+  # n1 builds the image for all nodes, because parallel builds of one tag can fail with "image already exists".
+  pull_policy: never
   environment: &environment
     MCP_V8_CLUSTER_SECRET: "${MCP_V8_CLUSTER_SECRET:?the cluster needs a shared secret: copy .env.example to .env and set it}"
+    # Set only while the secret is rotated.
+    MCP_V8_CLUSTER_SECONDARY_SECRET:
     MCP_V8_DIRECTORY_PATH: /data
     # Backups are staged here before upload to a bucket. They may not fit in memory, and /tmp is a tmpfs.
     TMPDIR: /var/tmp
@@ -72,6 +72,11 @@ x-node: &node
 services:
   n1:
     <<: *node
+    build:
+      context: .
+      target: runtime
+      args:
+        - BUILD_COMMIT
     hostname: n1
     environment:
       <<: *environment
@@ -120,7 +125,8 @@ services:
   # A local S3 server, enabled by `--profile s3`. See .env.example for its variables.
   s3:
     profiles: ["s3"]
-    image: minio/minio:RELEASE.2025-04-22T22-12-26Z
+    # MinIO has left Docker Hub. This copy is frozen, so it gets no security fixes, and our tests do not pull it.
+    image: quay.io/minio/minio:RELEASE.2025-04-22T22-12-26Z
     # MinIO treats each directory as a bucket.
     entrypoint: ["sh", "-c", "mkdir -p /data/$$MCP_V8_S3_BUCKET && exec minio server /data"]
     environment:

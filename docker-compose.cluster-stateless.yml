@@ -5,13 +5,13 @@
 #   docker compose -f docker-compose.cluster-stateless.yml exec n1 mcp-v8 admin status
 # Authentication is off, so the port is published on localhost only. Add docker-compose.auth.yml to require API keys.
 x-node: &node
-  build:
-    context: .
-    args:
-      - BUILD_COMMIT
   image: mcp-v8:latest
+  # n1 builds the image for all nodes, because parallel builds of one tag can fail with "image already exists".
+  pull_policy: never
   environment: &environment
     MCP_V8_CLUSTER_SECRET: "${MCP_V8_CLUSTER_SECRET:?the cluster needs a shared secret: copy .env.example to .env and set it}"
+    # Set only while the secret is rotated.
+    MCP_V8_CLUSTER_SECONDARY_SECRET:
     MCP_V8_STATELESS: "true"
     MCP_V8_DIRECTORY_PATH: /data
     MCP_V8_CLUSTER_ADDR: 0.0.0.0:7000
@@ -62,6 +62,11 @@ x-node: &node
 services:
   n1:
     <<: *node
+    build:
+      context: .
+      target: runtime
+      args:
+        - BUILD_COMMIT
     hostname: n1
     environment:
       <<: *environment

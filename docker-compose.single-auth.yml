@@ -1,6 +1,6 @@
 # An overlay for either single-node compose file that requires an API key from every caller.
 #   export COMPOSE_FILE=docker-compose.single-stateful.yml:docker-compose.single-auth.yml
-#   docker compose up --detach --build
+#   docker compose up --build --wait
 #   export MCP_V8_TOKEN=$(docker compose logs key | grep -o 'mcpv8_.*')
 # The first start creates an admin key, which appears only in the log of the `key` service. See docs/access.md for its use.
 # Authentication is off without this file, so list both files in COMPOSE_FILE in .env.
@@ -15,6 +15,7 @@ services:
   # Creates the admin key through the socket in the node's data directory if no key exists yet, then exits.
   key:
     image: mcp-v8:latest
+    pull_policy: never
     command: ["mcp-v8", "key", "create", "admin", "--role", "admin", "--if-none"]
     environment:
       MCP_V8_DIRECTORY_PATH: /data
@@ -36,6 +37,15 @@ services:
       driver: json-file
       options:
         max-size: 1m
+  # Never starts. `up --wait` reports the exit of `key` as a failure unless a service depends on its completion.
+  key-created:
+    image: mcp-v8:latest
+    pull_policy: never
+    deploy:
+      replicas: 0
+    depends_on:
+      key:
+        condition: service_completed_successfully
 
 volumes:
   data:

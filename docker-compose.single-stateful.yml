@@ -6,6 +6,7 @@ services:
   mcp-v8:
     build:
       context: .
+      target: runtime
       args:
         - BUILD_COMMIT
     image: mcp-v8:latest
@@ -68,7 +69,8 @@ services:
   # A local S3 server, enabled by `--profile s3`. See .env.example for its variables.
   s3:
     profiles: ["s3"]
-    image: minio/minio:RELEASE.2025-04-22T22-12-26Z
+    # MinIO has left Docker Hub. This copy is frozen, so it gets no security fixes, and our tests do not pull it.
+    image: quay.io/minio/minio:RELEASE.2025-04-22T22-12-26Z
     # MinIO treats each directory as a bucket.
     entrypoint: ["sh", "-c", "mkdir -p /data/$$MCP_V8_S3_BUCKET && exec minio server /data"]
     environment:

@@ -6,6 +6,7 @@ services:
   mcp-v8:
     build:
       context: .
+      target: runtime
       args:
         - BUILD_COMMIT
     image: mcp-v8:latest

@@ -18,6 +18,7 @@ finish() {
     docker ps --all --quiet --filter "name=$run" | xargs -r docker rm --force --volumes >/dev/null
     docker volume ls --quiet --filter "name=$run" | xargs -r docker volume rm >/dev/null
     docker network ls --quiet --filter "name=$run" | xargs -r docker network rm >/dev/null
+    docker images --quiet --filter "label=test=$run" | xargs -r docker rmi --force >/dev/null || true
     rm -rf "$work"
     exit "$status"
 }

@@ -9,13 +9,14 @@
 //! * `files` has helpers for durable file system changes; `majority` decides whether enough voters agree.
 //! * `architecture` derives the CPU architecture of nodes and engines.
 //! * `names` determines the owner of a session or a tag.
-//! * `schedule` computes the times of recurring tasks.
+//! * `schedule` computes the times of recurring tasks; `clock` gives the time that the voters agree on.
 //! * `erased` spawns and boxes futures so that they are compiled once.
 //!
 //! The crate knows nothing of V8, HTTP, MCP or blob stores. DESIGN.md describes the write and read paths.
 
 pub mod architecture;
 pub mod archive;
+pub mod clock;
 pub mod command;
 pub mod erased;
 pub mod files;

@@ -7,12 +7,12 @@ use std::{fs, io};
 use bytes::Bytes;
 
 use super::{LogChunk, RestoreError};
+use crate::clock::now_ms;
 use crate::command::Command;
 use crate::erased::{boxed, spawn_blocking};
 use crate::ids::{ClusterId, NodeName};
 use crate::log::{LogOptions, LogStore};
 use crate::membership::{Directory, MembershipState};
-use crate::node::now_ms;
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{self, BlobRecord, PutBlob, RemoveNode};

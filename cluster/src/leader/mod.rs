@@ -3,6 +3,7 @@
 mod garbage;
 mod idle;
 mod liveness;
+pub(crate) mod schedules;
 mod tasks;
 
 pub(crate) use self::garbage::Retention;

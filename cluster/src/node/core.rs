@@ -14,6 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use super::disk::Disk;
 use super::error::{ProposeError, ReadError};
+use super::health::clocks::ClockMonitor;
 use super::health::connectivity::Connectivity;
 use super::health::locator::ProbeOrigins;
 use super::leadership::leader::{Leader, LeaderWatch};
@@ -52,6 +53,7 @@ pub(crate) struct Core {
     pub vacancy: Vacancy,
     pub connectivity: Connectivity,
     pub probe_origins: ProbeOrigins,
+    pub clocks: ClockMonitor,
     /// Has one permit, which serializes the membership changes of a leader.
     pub membership_changes: Arc<Semaphore>,
     /// Set once this node has asked to leave, after which its removal is not a failure.

@@ -16,8 +16,8 @@ use super::leadership::succession::succession_loop;
 use super::leadership::{hand_over_loop, log_leader_changes_loop};
 use super::phase::Failure;
 use super::registration::{is_engine_outdated, register_incarnation};
-use super::task_loop::task_loop;
-use super::writes::propose::{Writer, now_ms};
+use super::task_loop::{rewind_loop, task_loop};
+use super::writes::propose::Writer;
 use crate::erased::spawn_blocking;
 use crate::leader::{IdleSessions, Retention};
 use crate::membership::{absence_loop, finish_joint_consensus_loop};
@@ -55,6 +55,7 @@ pub(super) fn spawn_all(core: &Arc<Core>) {
     core.spawn("news", log_leader_changes_loop(Arc::clone(core)));
     core.spawn("hand over", hand_over_loop(Arc::clone(core)));
     core.spawn("tasks", task_loop(Arc::clone(core)));
+    core.spawn("schedules", rewind_loop(Arc::clone(core)));
     core.spawn("garbage", garbage_loop(Arc::clone(core)));
     core.spawn("expiry", expiry_loop(Arc::clone(core)));
     if let Some(idle) = core.options.session_idle {
@@ -262,7 +263,10 @@ async fn garbage_loop(core: Arc<Core>) {
                 .known()
                 .is_some_and(|leader| leader.node == member.node)
         {
-            let due = match retention.due(&core.state, now_ms()).await {
+            let due = match retention
+                .due(&core.state, core.clocks.expiry_time_ms())
+                .await
+            {
                 Ok(due) => due,
                 Err(error) => {
                     tracing::warn!(%error, "cannot scan for garbage");
@@ -312,12 +316,13 @@ async fn expire_sessions(
     member: &MemberParts,
     uptime: Duration,
 ) -> Result<(), StoreError> {
-    for name in core.state.expired_sessions(now_ms()).await? {
+    let now_ms = core.clocks.expiry_time_ms();
+    for name in core.state.expired_sessions(now_ms).await? {
         if !member.leader.is_local() {
             break;
         }
         if let Some(command) =
-            IdleSessions::expire(&core.state, &core.liveness, &name, uptime, now_ms()).await?
+            IdleSessions::expire(&core.state, &core.liveness, &name, uptime, now_ms).await?
         {
             delete_idle_session(core, command).await;
         }
@@ -342,7 +347,10 @@ async fn idle_loop(core: Arc<Core>, idle: Duration) {
         beat.tick().await;
         let mut sessions = IdleSessions::new(idle);
         while member.leader.is_local() {
-            let due = match sessions.due(&core.state, &core.liveness, now_ms()).await {
+            let due = match sessions
+                .due(&core.state, &core.liveness, core.clocks.expiry_time_ms())
+                .await
+            {
                 Ok(Some(due)) => due,
                 Ok(None) => break,
                 Err(error) => {

@@ -29,5 +29,5 @@ pub use self::phase::{Failure, Phase};
 pub use self::status::{MemberStatus, Role, Status};
 pub(crate) use self::writes::attempt::Attempt;
 pub(crate) use self::writes::policy::WritePolicy;
-pub(crate) use self::writes::propose::{COMMAND_BYTES_MAX, now_ms};
+pub(crate) use self::writes::propose::COMMAND_BYTES_MAX;
 pub use self::writes::propose::{Committed, Quotas, Writer};

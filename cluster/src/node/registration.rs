@@ -43,6 +43,9 @@ pub(super) async fn register_incarnation(core: Arc<Core>) {
     };
     wait_for_architecture_support(&core, member.node).await;
     for kind in [Kind::RegisterNode(register), Kind::NodeUp(up)] {
+        if matches!(kind, Kind::NodeUp(_)) {
+            core.wait_for_clock().await;
+        }
         loop {
             let written = core
                 .propose(

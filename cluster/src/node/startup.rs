@@ -15,6 +15,7 @@ use super::cluster::{Cluster, ClusterInner};
 use super::core::{Core, MemberParts};
 use super::disk::{Disk, full_below, release_reserve_if_full};
 use super::error::StartError;
+use super::health::clocks::ClockMonitor;
 use super::health::connectivity::Connectivity;
 use super::health::locator::ProbeOrigins;
 use super::health::old_copy::{extent, old_copy_loop};
@@ -25,7 +26,8 @@ use super::options::Options;
 use super::phase::{Failure, Phase};
 use super::read::ReadGate;
 use super::writes::policy::WritePolicy;
-use super::writes::propose::{Proposer, now_ms};
+use super::writes::propose::Proposer;
+use crate::clock::now_ms;
 use crate::erased::spawn_blocking;
 use crate::ids::NodeName;
 use crate::leader::{Liveness, Load};
@@ -145,6 +147,7 @@ impl Cluster {
             vacancy: Vacancy::default(),
             connectivity: Connectivity::new(options.timings),
             probe_origins: ProbeOrigins::default(),
+            clocks: ClockMonitor::default(),
             membership_changes: Arc::new(Semaphore::new(1)),
             is_leaving: AtomicBool::new(false),
             member: OnceLock::new(),

@@ -1,4 +1,4 @@
-//! The leader's loop that assigns tasks to nodes.
+//! The leader's loops that assign tasks to nodes and keep schedules on time.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,10 +7,13 @@ use futures::stream::{self, StreamExt as _};
 use tokio::time::MissedTickBehavior;
 
 use super::core::Core;
-use super::writes::propose::{Writer, now_ms};
-use crate::leader::Assignments;
+use super::writes::propose::Writer;
+use crate::clock::now_ms;
+use crate::leader::{Assignments, schedules};
+use crate::proto::TaskState;
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
+use crate::state::{PAGE_ROWS_MAX, StoreError};
 
 /// Timeout for one proposal, after which the loop reevaluates the assignments.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,6 +21,10 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 const PERIOD: Duration = Duration::from_millis(250);
 /// Maximum number of proposals in flight.
 const PROPOSALS_MAX: usize = 64;
+/// Interval between checks whether the time has gone back.
+const REWIND_PERIOD: Duration = Duration::from_secs(1);
+/// Maximum interval between two scans of all schedules.
+const REWIND_SCAN_PERIOD: Duration = Duration::from_secs(60);
 
 /// Assigns due tasks whenever a change may affect scheduling or a task reaches its scheduled time.
 pub(super) async fn task_loop(core: Arc<Core>) {
@@ -34,6 +41,9 @@ pub(super) async fn task_loop(core: Arc<Core>) {
             changed = changed.changed() => if changed.is_err() { return },
         }
         next = PERIOD;
+        if !core.clocks.is_set() {
+            continue;
+        }
         core.state.advance_tasks(now_ms());
         if !member.leader.is_local() {
             continue;
@@ -52,6 +62,53 @@ pub(super) async fn task_loop(core: Arc<Core>) {
         let proposals = due.commands.into_iter().map(|kind| propose(&core, kind));
         let mut proposals = stream::iter(proposals).buffer_unordered(PROPOSALS_MAX);
         while proposals.next().await.is_some() {}
+    }
+}
+
+/// On the leader, recomputes the schedules whose next time came from a clock that was ahead.
+pub(super) async fn rewind_loop(core: Arc<Core>) {
+    let member = core.member.get().expect("the node is a member");
+    let mut last_scan: Option<Instant> = None;
+    let mut previous_ms = 0;
+    loop {
+        tokio::time::sleep(REWIND_PERIOD).await;
+        let time_ms = now_ms();
+        if !member.leader.is_local() || !core.clocks.is_set() {
+            last_scan = None;
+        } else if time_ms < previous_ms
+            || last_scan.is_none_or(|scan| scan.elapsed() >= REWIND_SCAN_PERIOD)
+        {
+            last_scan = Some(Instant::now());
+            if let Err(error) = Box::pin(rewind_schedules(&core)).await {
+                tracing::warn!(%error, "cannot read the schedules");
+            }
+        }
+        previous_ms = time_ms;
+    }
+}
+
+async fn rewind_schedules(core: &Core) -> Result<(), StoreError> {
+    let mut after = None;
+    loop {
+        let page = core
+            .state
+            .live_tasks_after(TaskState::Scheduled, after, PAGE_ROWS_MAX)
+            .await?;
+        for entry in &page {
+            if let Some(schedule) = core.state.task(&entry.id).await?
+                && let Some(command) = schedules::rewind(&schedule, now_ms())
+            {
+                tracing::warn!(
+                    task_id = schedule.id,
+                    "the time has gone back: recomputing a schedule"
+                );
+                propose(core, command).await;
+            }
+        }
+        if page.len() < PAGE_ROWS_MAX {
+            return Ok(());
+        }
+        after = page.last().cloned();
     }
 }
 

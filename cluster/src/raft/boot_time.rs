@@ -20,6 +20,11 @@ impl BootTime {
         Self(Duration::new(seconds, nanos))
     }
 
+    /// The milliseconds since boot.
+    pub fn as_millis(self) -> i64 {
+        i64::try_from(self.0.as_millis()).unwrap_or(i64::MAX)
+    }
+
     /// The instant `time` earlier, or `None` if that is before boot.
     pub fn before(self, time: Duration) -> Option<Self> {
         self.0.checked_sub(time).map(Self)

@@ -105,6 +105,7 @@ impl CommandPolicy {
             // Background work, which the cluster repeats if it is lost.
             Kind::AssignTask(assign)          => (NoWait, Refuse, assign_level(assign)),
             Kind::FireTask(_)                 => (NoWait, Refuse, 0),
+            Kind::RewindSchedule(_)           => (NoWait, Allow,  SCHEDULE_REWINDS),
             Kind::PutImage(image)             => (NoWait, Refuse, used(!image.base_heap.is_empty(), TEMPLATES)),
             Kind::PackHistory(_)              => (NoWait, Refuse, HISTORY_PACKS),
             Kind::TrimHistory(_)              => (NoWait, Allow,  HISTORY_PACKS),

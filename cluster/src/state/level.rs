@@ -102,6 +102,9 @@ pub const HISTORY_PACKS: u32 = 10;
 /// First level at which a schedule can be paused and triggered.
 pub(crate) const SCHEDULE_CONTROL: u32 = 10;
 
+/// First level at which a schedule is recomputed when the time goes back.
+pub(super) const SCHEDULE_REWINDS: u32 = 11;
+
 /// First level at which a request can declare tools that its client runs.
 pub const CLIENT_TOOLS: u32 = 10;
 

@@ -110,6 +110,7 @@ pub fn frame(request: RunRequest) -> ToWorker {
             keep_garbage: request.ask != RunAction::Run,
             compile_eagerly: false,
             accepts_output_chunks: true,
+            corrected_time_ms: common::util::clock::corrected_ms(),
             secret_names: request.secret_names,
             features_json: request.features_json,
             files: request.files,

@@ -74,6 +74,9 @@ pub struct Run {
     /// The node joins output chunks into lines, so an unfinished line survives when it kills the worker.
     #[prost(bool, tag = "16")]
     pub accepts_output_chunks: bool,
+    /// The wall-clock time at the start of the run, in Unix milliseconds. Set only if the system clock is wrong.
+    #[prost(int64, optional, tag = "17")]
+    pub corrected_time_ms: Option<i64>,
 }
 
 impl Run {

@@ -15,6 +15,9 @@ use crate::arch::{coarse_ticks, syscall};
 /// Nanoseconds to add to the kernel's monotonic clocks.
 static MONOTONIC_OFFSET_NS: AtomicI64 = AtomicI64::new(0);
 
+/// Nanoseconds to add to the kernel's wall clock.
+static REALTIME_OFFSET_NS: AtomicI64 = AtomicI64::new(0);
+
 /// Monotonic time at which the process started waiting, in nanoseconds.
 static PAUSED_NS: AtomicI64 = AtomicI64::new(0);
 
@@ -60,7 +63,7 @@ pub fn coarse_monotonic_ns() -> i64 {
     RECENT_MONOTONIC.with(|recent| read_coarsely(recent, monotonic_ns))
 }
 
-/// Replaces libc's `clock_gettime`, applying the monotonic offset or the virtual clock.
+/// Replaces libc's `clock_gettime`, applying the offsets or the virtual clock.
 ///
 /// # Safety
 /// `time` must be valid for writes.
@@ -88,15 +91,17 @@ pub unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut libc::timespec) 
         unsafe { *libc::__errno_location() = (-result) as c_int };
         return -1;
     }
-    let offset = MONOTONIC_OFFSET_NS.load(Ordering::Relaxed);
-    let monotonic = matches!(
-        clock,
+    let offset = match clock {
         libc::CLOCK_MONOTONIC
-            | libc::CLOCK_MONOTONIC_RAW
-            | libc::CLOCK_MONOTONIC_COARSE
-            | libc::CLOCK_BOOTTIME
-    );
-    if monotonic && offset != 0 {
+        | libc::CLOCK_MONOTONIC_RAW
+        | libc::CLOCK_MONOTONIC_COARSE
+        | libc::CLOCK_BOOTTIME => MONOTONIC_OFFSET_NS.load(Ordering::Relaxed),
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => {
+            REALTIME_OFFSET_NS.load(Ordering::Relaxed)
+        }
+        _ => 0,
+    };
+    if offset != 0 {
         // SAFETY: the kernel has just initialized `time`.
         let time = unsafe { &mut *time };
         *time = timespec(time.tv_sec * SECOND_NS + time.tv_nsec + offset);
@@ -116,8 +121,16 @@ pub fn pause() {
     // The read is redundant with a virtual clock, but it makes both kinds of clock take the same path.
     PAUSED_NS.store(monotonic_ns(), Ordering::Relaxed);
     VIRTUAL_STEP_NS.store(0, Ordering::Relaxed);
+    REALTIME_OFFSET_NS.store(0, Ordering::Relaxed);
     // Ticks are not comparable between machines.
     RECENT_MONOTONIC.set(None);
+    RECENT_REALTIME.set(None);
+}
+
+/// Sets the wall clock until the next [`pause`].
+pub fn set_realtime_ms(time_ms: i64) {
+    let behind = time_ms.saturating_mul(1_000_000) - realtime_ns();
+    REALTIME_OFFSET_NS.fetch_add(behind, Ordering::Relaxed);
     RECENT_REALTIME.set(None);
 }
 

@@ -42,6 +42,9 @@ impl Isolate<'_, '_, '_> {
     /// the process exits after its reply.
     pub fn run(&mut self, run: &Run, is_stateless: bool) -> Done {
         let _handler = deadline::SignalHandler::install();
+        if let Some(time_ms) = run.corrected_time_ms {
+            clock::set_realtime_ms(time_ms);
+        }
         clock::resume(run.virtual_clock);
         if run.ask() == RunAction::RenderSvg {
             return crate::svg::render_run(run);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::Liveness;
+use super::{Liveness, schedules};
 use crate::architecture::Architecture;
 use crate::names::Name;
 use crate::node::DiskLevel;
@@ -274,7 +274,13 @@ impl Assignments {
                 break;
             }
             if let Some(task) = state.task(&waiting.id).await? {
-                self.commands.push(fire(&task, now_ms));
+                let mut command = fire(&task, now_ms);
+                if let Kind::FireTask(occurrence) = &mut command
+                    && schedules::has_passed(state, &task, &occurrence.task_id).await?
+                {
+                    occurrence.task_id.clear();
+                }
+                self.commands.push(command);
             }
         }
         Ok(())

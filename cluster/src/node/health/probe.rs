@@ -89,6 +89,7 @@ impl Core {
                 && is_majority(&voter_sets(member), reaches)
                 && self.blocked_majority(member).is_none(),
             unreachable: unreachable.into_iter().collect(),
+            clock: Some(self.clocks.reading()),
         }
     }
 
@@ -121,6 +122,7 @@ pub(in crate::node) async fn probe_loop(core: Arc<Core>) {
                 let voters: BTreeSet<u64> = voter_sets(member).into_iter().flatten().collect();
                 let is_member = |peer| core.peers.find(peer).is_some();
                 core.connectivity.retain(is_member, |peer| voters.contains(&peer));
+                core.update_clock();
                 monitor.round(&core, member).await;
                 let watched = core.connectivity.watched(Instant::now());
                 for peer in voters.into_iter().chain(watched) {
@@ -141,12 +143,18 @@ async fn probe(core: &Core, peer: u64) -> u64 {
         return peer;
     };
     let mut client = PeerClient::new(channel);
+    let sent_ms = crate::clock::uptime_ms();
     let call = client.probe(core.connectivity_report());
     let report = match tokio::time::timeout(connectivity.threshold * 2, call).await {
         Ok(Ok(reply)) => Some(reply.into_inner()),
         Ok(Err(status)) if status.code() == Code::Unimplemented => None,
         Ok(Err(_)) | Err(_) => return peer,
     };
+    // A peer that is still starting sends an empty report, which does not mean that its version has no reading.
+    if report.as_ref().is_none_or(|report| report.node == peer) {
+        let reading = report.as_ref().and_then(|report| report.clock);
+        core.clocks.record(peer, reading, sent_ms);
+    }
     connectivity.probe_answered(peer, report, Instant::now());
     peer
 }

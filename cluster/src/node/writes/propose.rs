@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -12,6 +12,7 @@ use super::attempt::Attempt;
 use super::policy::WritePolicy;
 use super::proposals::Proposals;
 use super::stream::WriteStream;
+use crate::clock::now_ms;
 use crate::command::Command;
 use crate::erased::TrackerExt as _;
 use crate::node::error::ProposeError;
@@ -255,15 +256,4 @@ pub(crate) fn level_for(kind: &Kind, writer: Writer<'_>) -> u32 {
         "" => level,
         _ => level.max(OWNERS),
     }
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "commands get their timestamp here, before replication"
-)]
-pub(crate) fn now_ms() -> u64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

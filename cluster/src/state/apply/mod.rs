@@ -284,6 +284,7 @@ fn dispatch<V: View>(
         Kind::DeleteTask(command) => tasks::delete(rows, context, &command),
         Kind::FireTask(command) => schedules::fire(rows, context, command),
         Kind::PauseSchedule(command) => schedules::pause(rows, context, &command),
+        Kind::RewindSchedule(command) => schedules::rewind(rows, context, &command),
         Kind::TriggerSchedule(command) => schedules::trigger(rows, context, &command),
         Kind::CreateAgent(command) => agents::create(rows, context, command),
         Kind::MessageAgent(command) => agents::message(rows, context, command),

@@ -11,6 +11,7 @@
 //! | TriggerSchedule | the idempotency key already created a task | returns that task |
 //! | | with `skips_overlap` and its last task unfinished / too many tasks | CONFLICT / FULL |
 //! | | otherwise, even if paused | queues a copy |
+//! | RewindSchedule | scheduled for `due_ms` / otherwise | moves the next time back / WRONG_STATE |
 //! | ExpireTasks | | deletes up to 256 finished tasks, oldest first, that are past the cutoff or exceed `keep_max` |
 
 use super::task_rows::{counts, insert, is_live, remove, update};
@@ -73,6 +74,25 @@ pub(super) fn pause<V: View>(
         ..before.clone()
     };
     add_recent_runs(&mut schedule, &command.recent_runs_ms);
+    update(rows, context, &before, &schedule)?;
+    Ok(done())
+}
+
+pub(super) fn rewind<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    command: &proto::RewindSchedule,
+) -> Result<Outcome, Abort> {
+    let before = require_task(rows, &command.id)?;
+    let waits = before.state() == TaskState::Scheduled && before.run_at_ms == command.due_ms;
+    require(waits, Reason::WrongState)?;
+    require(command.next_ms < command.due_ms, Reason::Invalid)?;
+    let mut schedule = TaskRecord {
+        run_at_ms: command.next_ms,
+        changed_ms: context.time_ms,
+        ..before.clone()
+    };
+    add_recent_runs(&mut schedule, &[command.passed_ms]);
     update(rows, context, &before, &schedule)?;
     Ok(done())
 }

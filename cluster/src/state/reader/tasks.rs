@@ -152,10 +152,21 @@ impl StateReader {
         state: TaskState,
         limit: usize,
     ) -> Result<Vec<LiveTask>, StoreError> {
+        self.live_tasks_after(state, None, limit).await
+    }
+
+    /// Continues [`Self::live_tasks`] after an entry.
+    pub(crate) async fn live_tasks_after(
+        &self,
+        state: TaskState,
+        after: Option<LiveTask>,
+        limit: usize,
+    ) -> Result<Vec<LiveTask>, StoreError> {
         let store = Arc::clone(&self.0.store);
         let prefix = Table::LiveTasks.key(&[&[state as u8]]);
+        let after = after.map(|task| table::live_task(state as u8, task.run_at_ms, &task.id));
         blocking(move || {
-            let page = rows(&store, prefix, None, limit)?;
+            let page = rows(&store, prefix, after, limit)?;
             let live = |(key, _): &(Bytes, Bytes)| {
                 // The time follows the table number and the state.
                 let time = key.get(2..10)?;

@@ -1,13 +1,13 @@
 //! The wall clock, and the text form of timestamps.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+pub use cluster::clock::{corrected_ms, now_ms};
 use jiff::Timestamp;
 
-/// Milliseconds since the Unix epoch.
-pub fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX))
+/// The cluster's time. Do not compare it with the times of files, which come from the system clock.
+pub fn now() -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(now_ms())
 }
 
 /// Formats milliseconds since the Unix epoch as an RFC 3339 timestamp in UTC, always with three fractional digits.

@@ -15,6 +15,7 @@ use cluster::state::CallerKeys;
 use common::caller::Identity;
 use common::config::AccessConfig;
 use common::erased::boxed;
+use common::util::clock;
 use tokio::sync::watch;
 
 pub use self::denied::Denied;
@@ -148,7 +149,7 @@ impl Access {
         let expires = async {
             match known.expires_at {
                 Some(time) => {
-                    let left = time.duration_since(SystemTime::now());
+                    let left = time.duration_since(clock::now());
                     tokio::time::sleep(left.unwrap_or(Duration::ZERO)).await;
                     on_expiry.closing().await;
                 }
@@ -176,7 +177,7 @@ fn authenticate_key(keys: &CallerKeys, hash: KeyHash) -> Result<AuthenticatedCal
     let record = keys.get(hash.bytes()).ok_or(Denied::UnknownKey)?;
     let info = KeyInfo::from(record.clone());
     match info.expires_at {
-        Some(time) if time <= SystemTime::now() => Err(Denied::ExpiredKey { name: info.name }),
+        Some(time) if time <= clock::now() => Err(Denied::ExpiredKey { name: info.name }),
         expires_at => Ok(AuthenticatedCaller {
             identity: info.identity(),
             proof: CredentialKind::Key(hash),

@@ -154,7 +154,9 @@ impl Tasks {
         let mut resume_at_ms = 0;
         if !is_paused {
             // This node's clock may be behind that of the leader, which has already fired an occurrence.
-            let after_ms = now_ms().max(recent_runs_ms.first().copied().unwrap_or(0));
+            let now_ms = now_ms();
+            let latest_ms = recent_runs_ms.first().copied().unwrap_or(0);
+            let after_ms = latest_ms.clamp(now_ms, now_ms + cluster::clock::OFFSET_MS_MAX);
             resume_at_ms = first_time(&schedule.cron, &schedule.time_zone, after_ms)?;
         }
         let kind = Kind::PauseSchedule(PauseSchedule {

@@ -2,12 +2,13 @@
 
 use std::num::NonZeroUsize;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use lru::LruCache;
 use sha2::{Digest as _, Sha256};
 
 use super::VerifiedToken;
+use common::util::clock;
 
 /// Maximum number of cached tokens. Each takes a few hundred bytes.
 const TOKENS_MAX: NonZeroUsize = NonZeroUsize::new(8192).expect("the value is not zero");
@@ -48,7 +49,7 @@ impl TokenCache {
     }
 
     pub fn insert(&self, key: Key, identified: &VerifiedToken) {
-        let left = identified.expires_at.duration_since(SystemTime::now());
+        let left = identified.expires_at.duration_since(clock::now());
         let entry = Entry {
             identified: identified.clone(),
             until: Instant::now() + left.unwrap_or_default().min(CACHE_TTL),

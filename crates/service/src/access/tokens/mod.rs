@@ -26,6 +26,7 @@ use common::caller::Identity;
 use common::config::TokensConfig;
 use common::net::http_client::HttpClient;
 use common::net::proxy::Proxies;
+use common::util::clock;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use serde_json::{Map, Value};
 
@@ -117,7 +118,7 @@ impl Tokens {
         // The claims are not verified yet. Checking them first avoids a key fetch and gives the log a more specific
         // reason.
         let claims: Claims = insecure_decode_claims(token).map_err(|_| TokenError::Malformed)?;
-        let expires_at = self.0.terms.check(&claims, SystemTime::now())?;
+        let expires_at = self.0.terms.check(&claims, clock::now())?;
         self.0.verify_signature(token, &header).await?;
         let identified = VerifiedToken {
             identity: self.0.person.identity(&claims)?,

@@ -50,7 +50,7 @@ impl Inner {
             .linearizable(Instant::now() + CLAIM_TIMEOUT)
             .await?;
         let templates = state.templates();
-        let survey = Box::pin(Survey::take(state, config)).await?;
+        let survey = Box::pin(Survey::take(state, config, self.cluster.expiry_time_ms())).await?;
         for candidate in &survey.candidates {
             let session = Name::from_stored(&candidate.session.name).display_with_owner();
             let mut command = match self.prepare_trim(&survey, candidate).await {

@@ -9,7 +9,6 @@ use cluster::names::Name;
 use cluster::proto::{CommitRecord, SessionRecord};
 use cluster::state::{PAGE_ROWS_MAX, StateReader};
 use common::config::HistoryConfig;
-use common::util::clock::now_ms;
 
 use super::ancestors::Ancestors;
 use crate::sessions::Error;
@@ -47,7 +46,11 @@ pub(super) struct Survey<'a> {
 
 impl<'a> Survey<'a> {
     /// Reads the sessions first. The keys and tasks behind the commits that they had then are therefore all found.
-    pub async fn take(state: &'a StateReader, config: HistoryConfig) -> Result<Self, Error> {
+    pub async fn take(
+        state: &'a StateReader,
+        config: HistoryConfig,
+        now_ms: u64,
+    ) -> Result<Self, Error> {
         let mut survey = Self {
             state,
             candidates: Vec::new(),
@@ -58,7 +61,7 @@ impl<'a> Survey<'a> {
             runs: config.runs_max().unwrap_or(u64::MAX),
             since_ms: config
                 .age_ms_max()
-                .map_or(0, |age| now_ms().saturating_sub(age)),
+                .map_or(0, |age| now_ms.saturating_sub(age)),
         };
         survey.add_sessions(limit).await?;
         if survey.candidates.is_empty() {

@@ -64,6 +64,8 @@ pub(super) async fn start(
         outside,
         task_ttl: config.tasks.ttl,
         tasks_kept_max: config.tasks.kept_max,
+        scrub_interval: config.scrub.interval(),
+        scrub_bytes_per_sec: config.scrub.read_bytes_per_sec(),
         facts: facts(of, http, engine),
     };
     let cluster = Cluster::start(options)

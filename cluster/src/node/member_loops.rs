@@ -8,6 +8,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::core::{Core, MemberParts};
 use super::disk::monitor::disk_loop;
+use super::disk::scrub::scrub_loop;
 use super::disk::snapshots::snapshot_loop;
 use super::health::locator::locator_loop;
 use super::health::membership_check::membership_check_loop;
@@ -68,6 +69,7 @@ pub(super) fn spawn_all(core: &Arc<Core>) {
     core.spawn("succession", succession_loop(Arc::clone(core)));
     core.spawn("promotion", promotion_loop(Arc::clone(core)));
     core.spawn("second step", finish_joint_consensus_loop(Arc::clone(core)));
+    core.spawn("scrub", scrub_loop(Arc::clone(core)));
     core.spawn("snapshots", snapshot_loop(Arc::clone(core)));
 }
 

@@ -61,6 +61,10 @@ pub struct Options {
     pub task_ttl: Duration,
     /// Maximum number of finished tasks to retain. The oldest are removed first.
     pub tasks_kept_max: u64,
+    /// Interval between two checks of the snapshot and the rows.
+    pub scrub_interval: Duration,
+    /// Maximum rate at which that check reads the snapshot. Must not be 0.
+    pub scrub_bytes_per_sec: u64,
     /// The details that the node registers with the cluster.
     pub facts: NodeDetails,
 }
@@ -134,6 +138,8 @@ impl Options {
             outside: None,
             task_ttl: Duration::from_secs(7 * 24 * 3600),
             tasks_kept_max: 1_000_000,
+            scrub_interval: Duration::from_secs(24 * 3600),
+            scrub_bytes_per_sec: 16 << 20,
             facts: NodeDetails::default(),
         }
     }

@@ -11,6 +11,7 @@ use openraft::type_config::alias::SnapshotOf;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Code;
 
 use super::network::Network;
 use crate::erased::spawn_blocking;
@@ -56,7 +57,7 @@ pub(super) async fn send(
     let call = client.install_snapshot(ReceiverStream::new(receiver));
     let mut call = std::pin::pin!(call);
     let fed = {
-        let feed = feed(begin, snapshot.snapshot, chunks, idle);
+        let feed = feed(begin, snapshot.snapshot.clone(), chunks, idle);
         tokio::select! {
             biased;
             reply = &mut call => Err(reply),
@@ -70,11 +71,18 @@ pub(super) async fn send(
         Ok(Err(FeedError::Idle)) => return Err(network.timeout(action, idle).into()),
         Ok(Err(FeedError::Read(error))) => {
             tracing::error!(%error, "cannot read the snapshot file");
+            snapshot.snapshot.mark_suspect();
             // Not reported as a storage error, which would shut down this leader's Raft over one unreadable file.
             return Err(Unreachable::new(&error).into());
         }
     };
     let reply = reply.map_err(|_| RPCError::from(network.timeout(action, waited)))?;
+    if reply
+        .as_ref()
+        .is_err_and(|status| matches!(status.code(), Code::DataLoss | Code::InvalidArgument))
+    {
+        snapshot.snapshot.mark_suspect();
+    }
     let reply = reply.map_err(|status| network.failed(action, &status))?;
     let response = SnapshotResponse::try_from(reply.into_inner());
     Ok(response.map_err(|error| network.malformed(&error))?)

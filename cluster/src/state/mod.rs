@@ -57,6 +57,7 @@ pub use self::reader::{LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, StateReader}
 pub use self::session_index::{SessionMatch, SessionSearch};
 pub(crate) use self::snapshot::read_snapshot;
 pub use self::snapshot_file::{SnapshotFile, SnapshotWriter};
+pub(crate) use self::store::RowVerdict;
 pub use self::store::{CompactionStats, OpenError, SnapshotFault, StoreError};
 pub use self::table::Table;
 pub(crate) use self::task_queue::NodeIncarnation;

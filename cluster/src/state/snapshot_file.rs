@@ -23,6 +23,7 @@ struct Inner {
     size: u64,
     digest: [u8; 32],
     kept: AtomicBool,
+    is_suspect: AtomicBool,
 }
 
 impl Drop for Inner {
@@ -47,12 +48,23 @@ impl SnapshotFile {
             size: fs::metadata(path).ok()?.len(),
             digest: parse_digest(digits)?,
             kept: AtomicBool::new(false),
+            is_suspect: AtomicBool::new(false),
         })))
     }
 
     /// Sets whether the file outlives its last handle, for use by the next process.
     pub(super) fn set_retained(&self, kept: bool) {
         self.0.kept.store(kept, Ordering::Relaxed);
+    }
+
+    /// Asks the scrub to verify the file now.
+    pub(crate) fn mark_suspect(&self) {
+        self.0.is_suspect.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the file was marked as suspect since the last call.
+    pub(crate) fn take_suspicion(&self) -> bool {
+        self.0.is_suspect.swap(false, Ordering::Relaxed)
     }
 
     /// Returns the file size in bytes.
@@ -152,6 +164,7 @@ impl SnapshotWriter {
             size: self.size,
             digest: digest.into(),
             kept: AtomicBool::new(false),
+            is_suspect: AtomicBool::new(false),
         })))
     }
 }

@@ -17,6 +17,7 @@ mod compaction;
 pub(super) mod maintenance;
 pub(super) mod monitor;
 pub(super) mod reserve;
+pub(super) mod scrub;
 pub(super) mod snapshots;
 
 use std::path::{Path, PathBuf};

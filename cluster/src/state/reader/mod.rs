@@ -25,7 +25,7 @@ use super::row_watchers::RowWatchers;
 use super::session_index::{SessionChanges, SessionIndex};
 use super::snapshot;
 use super::snapshot_file::SnapshotFile;
-use super::store::{CompactionStats, Store, StoreError};
+use super::store::{CompactionStats, RowVerdict, Store, StoreError};
 use super::table::{self, Table};
 use super::task_queue::TaskQueue;
 use super::templates::TemplateIndex;
@@ -185,6 +185,25 @@ impl StateReader {
     pub fn snapshot_bytes(&self) -> Option<u64> {
         let last = self.0.store.snapshots().current();
         last.map(|last| last.snapshot.size())
+    }
+
+    /// Returns the snapshot that is sent to followers.
+    pub(crate) fn snapshot_file(&self) -> Option<SnapshotFile> {
+        Some(self.0.store.snapshots().current()?.snapshot)
+    }
+
+    /// Checks the rows against the state hash, in a copy of the database if `may_copy` is set.
+    pub(crate) async fn verify_rows(&self, may_copy: bool) -> Result<RowVerdict, StoreError> {
+        let store = Arc::clone(&self.0.store);
+        blocking(move || store.verify(may_copy)).await
+    }
+
+    /// Describes the damage that the scrub has found in the database.
+    pub fn damage(&self) -> Option<&'static str> {
+        match self.0.store.verdict() {
+            RowVerdict::Intact => None,
+            RowVerdict::Damaged(finding) => Some(finding),
+        }
     }
 
     /// Makes all changes applied so far durable.

@@ -184,6 +184,11 @@ impl Base {
         Ok((base, header))
     }
 
+    /// Returns the database's directory.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     fn database(&self) -> &sled::Db {
         self.database
             .as_ref()

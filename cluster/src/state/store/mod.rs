@@ -13,6 +13,7 @@ mod key_filter;
 mod layers;
 mod merge;
 mod overlay;
+mod verify;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,6 +31,7 @@ pub(super) use self::control::Pause;
 use self::directory::Directory;
 pub use self::error::{OpenError, SnapshotFault, StoreError};
 use self::layers::Layers;
+pub(crate) use self::verify::RowVerdict;
 use super::apply::{self, Change, View};
 use super::hash::StateHash;
 use super::options::StateOptions;
@@ -54,6 +56,7 @@ pub(super) struct Store {
     /// Held while the database is being replaced by a snapshot install or a compaction.
     replacing: Mutex<()>,
     writes: WriteTracker,
+    verdict: Mutex<RowVerdict>,
 }
 
 fn read(layers: &RwLock<Layers>) -> RwLockReadGuard<'_, Layers> {
@@ -141,6 +144,7 @@ impl Store {
             level,
             replacing: Mutex::new(()),
             writes: WriteTracker::default(),
+            verdict: Mutex::new(RowVerdict::Intact),
         });
         let merging = merge::MergeThread {
             store: Arc::downgrade(&store),
@@ -344,6 +348,7 @@ impl Store {
     /// database, so both are kept and neither is written again.
     fn activate(&self, number: u64, base: &Base) -> Result<(), StoreError> {
         base.keep();
+        self.set_verdict(RowVerdict::Intact);
         let switched = self.directory.switch(number).map_err(StoreError::from);
         switched.inspect_err(|error| self.control.fail(error.clone()))
     }

@@ -154,6 +154,15 @@ impl Bootstrap<'_> {
                 ));
             }
         }
+        let has_member = found.iter().any(|peer| peer.member);
+        if self.is_founder() && has_member && !marker.removed {
+            self.home
+                .mark_cluster_found()
+                .await
+                .map_err(marker_failure)?;
+        } else if self.is_founder() && !has_member && marker.removed {
+            missing.push("a member of the earlier cluster (to form a new one instead, empty this node's directory)".to_owned());
+        }
         (self.tell)(Phase::Waiting {
             answered: found.iter().map(|peer| peer.name.clone()).collect(),
             missing,

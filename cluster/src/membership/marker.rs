@@ -31,7 +31,8 @@ pub struct Marker {
     /// Whether the node joined as a compute node. Omitted if false, because older versions reject unknown fields.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compute: bool,
-    /// Whether the node was removed from its cluster and has not joined again yet. Omitted if false.
+    /// Whether the node was removed from its cluster, or found one while it was empty, and has not joined it yet.
+    /// Such a node never forms a cluster. Omitted if false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
 }

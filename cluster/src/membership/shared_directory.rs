@@ -70,6 +70,15 @@ impl SharedDirectory {
         self.change(Directory::mark_removed).await
     }
 
+    /// Records that this empty node has found a cluster, so that it forms none after a restart.
+    pub async fn mark_cluster_found(&self) -> Result<(), MarkerError> {
+        self.change(|directory| match directory.marker().standing {
+            MembershipState::Empty => directory.mark_removed(),
+            _ => Ok(()),
+        })
+        .await
+    }
+
     async fn change<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Directory) -> Result<T, MarkerError> + Send + 'static,

@@ -1,4 +1,5 @@
 # Alerts with severity `page` are urgent; `ticket` can wait until morning. `rules_test.yml` has metrics that trigger each one.
+# The label `code` names the problem as `mcp-v8 admin status` reports it: see docs/problems.md.
 groups:
   - name: mcp-v8
     rules:
@@ -75,3 +76,64 @@ groups:
         annotations:
           summary: "The bucket is {{ $value }} entries behind and writes to it fail"
           description: "Entries that are not in the bucket would be lost if a majority of the nodes lost their disks now."
+      - alert: McpV8NoFailureTolerated
+        expr: max(mcp_v8_cluster_failures_tolerated) == 0 and max(mcp_v8_cluster_voters_target) >= 3
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "One more failed voter would stop all writes"
+          description: "Run `mcp-v8 admin status` to see which voter is missing, isolated or full. Stop no other node."
+      - alert: McpV8BlobsLost
+        expr: max(mcp_v8_blobs_lost) > 0
+        for: 1m
+        labels: {severity: page, code: blobs_lost}
+        annotations:
+          summary: "No member has an intact copy of {{ $value }} blobs"
+          description: "Run `mcp-v8 admin blobs` to list them and their sessions, then recover those from a backup or delete them."
+      - alert: McpV8BlobsScarce
+        expr: max(mcp_v8_blobs_scarce) > 0
+        for: 10m
+        labels: {severity: page, code: blobs_scarce}
+        annotations:
+          summary: "{{ $value }} blobs are on fewer than a majority of the voters"
+          description: "Start all voters and run `mcp-v8 admin blobs check`; stop or replace no node until then."
+      - alert: McpV8BackupOverdue
+        expr: min(mcp_v8_backup_age_seconds - 2 * (mcp_v8_backup_interval_seconds > 0)) > 10
+        for: 5m
+        labels: {severity: page, code: backup_overdue}
+        annotations:
+          summary: "The last complete backup is older than two intervals"
+          description: "Check the leader's log, and that every voter has a writable --backup-dir."
+      - alert: McpV8BackupFailed
+        expr: max(mcp_v8_cluster_problems{code="backup_failed"}) > 0
+        for: 5m
+        labels: {severity: ticket, code: backup_failed}
+        annotations:
+          summary: "The last scheduled backup failed or is partial"
+          description: "Remove the cause that `mcp-v8 admin status` names; the leader then tries again."
+      - alert: McpV8StateDamaged
+        expr: mcp_v8_cluster_state_damaged > 0
+        labels: {severity: page, code: state_damaged}
+        annotations:
+          summary: "The state database of {{ $labels.instance }} is damaged"
+          description: "Run `mcp-v8 admin compact NODE` before the node restarts; if that fails, replace the node or restore a backup."
+      - alert: McpV8ClockOffset
+        expr: abs(mcp_v8_cluster_clock_offset_seconds) > 2
+        for: 5m
+        labels: {severity: ticket, code: clock_offset}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value }} s from the cluster's time"
+          description: "Synchronize the clocks of all nodes, for example with NTP."
+      - alert: McpV8CertificateExpires
+        expr: mcp_v8_cluster_certificate_expiry_seconds < 14 * 86400
+        labels: {severity: ticket, code: certificate_expires}
+        annotations:
+          summary: "The cluster certificate or CA of {{ $labels.instance }} expires within 14 days"
+          description: "Replace the files of --cluster-tls-cert or --cluster-tls-ca; nodes reload them without a restart."
+      - alert: McpV8Problem
+        expr: max by (code) (mcp_v8_cluster_problems) > 0 unless on (code) ALERTS{alertname!="McpV8Problem", alertstate="firing"}
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The cluster has had the problem {{ $labels.code }} for 15 minutes"
+          description: "Run `mcp-v8 admin status` for the details and the remedy."

@@ -21,6 +21,17 @@ tests:
       - {series: 'mcp_v8_task_attempts_total{job="mcp-v8", instance="n1", end="lost"}', values: '3x80'}
       - {series: 'mcp_v8_archive_behind_entries{job="mcp-v8", instance="n1"}', values: '5x80'}
       - {series: 'mcp_v8_archive_failures_total{job="mcp-v8", instance="n1"}', values: '2x80'}
+      - {series: 'mcp_v8_cluster_failures_tolerated{job="mcp-v8", instance="n1"}', values: '1x80'}
+      - {series: 'mcp_v8_cluster_voters_target{job="mcp-v8", instance="n1"}', values: '3x80'}
+      - {series: 'mcp_v8_blobs_lost{job="mcp-v8", instance="n1"}', values: '0x80'}
+      - {series: 'mcp_v8_blobs_scarce{job="mcp-v8", instance="n1"}', values: '0x80'}
+      - {series: 'mcp_v8_backup_age_seconds{job="mcp-v8", instance="n1"}', values: '90000x80'}
+      - {series: 'mcp_v8_backup_interval_seconds{job="mcp-v8", instance="n1"}', values: '86400x80'}
+      - {series: 'mcp_v8_cluster_problems{job="mcp-v8", instance="n1", code="backup_failed"}', values: '0x80'}
+      - {series: 'mcp_v8_cluster_state_damaged{job="mcp-v8", instance="n1"}', values: '0x80'}
+      - {series: 'mcp_v8_cluster_clock_offset_seconds{job="mcp-v8", instance="n1"}', values: '0.2x80'}
+      - {series: 'mcp_v8_cluster_certificate_expiry_seconds{job="mcp-v8", instance="n1"}', values: '5000000x80'}
+      - {series: 'mcp_v8_cluster_problems{job="mcp-v8", instance="n1", code="drained"}', values: '0x80'}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 20m, exp_samples: []}
 
@@ -135,3 +146,86 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{alertname="McpV8BucketBehind", instance="n1"}', value: 1}]
+
+  - name: no further voter may fail
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_cluster_failures_tolerated{job="mcp-v8", instance="n1"}', values: '0x80'}
+      - {series: 'mcp_v8_cluster_voters_target{job="mcp-v8", instance="n1"}', values: '3x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8NoFailureTolerated"}', value: 1}]
+
+  - name: no member has an intact copy of some blobs
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_blobs_lost{job="mcp-v8", instance="n1"}', values: '2x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8BlobsLost"}', value: 1}]
+
+  - name: some blobs are on fewer than a majority of the voters
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_blobs_scarce{job="mcp-v8", instance="n1"}', values: '7x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8BlobsScarce"}', value: 1}]
+
+  - name: the last complete backup is older than two intervals
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_backup_age_seconds{job="mcp-v8", instance="n1"}', values: '180000x80'}
+      - {series: 'mcp_v8_backup_interval_seconds{job="mcp-v8", instance="n1"}', values: '86400x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8BackupOverdue"}', value: 1}]
+
+  - name: the last scheduled backup failed or is partial
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_cluster_problems{job="mcp-v8", instance="n1", code="backup_failed"}', values: '1x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8BackupFailed"}', value: 1}]
+
+  - name: a node's state database is damaged
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_cluster_state_damaged{job="mcp-v8", instance="n1"}', values: '1x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8StateDamaged", instance="n1"}', value: 1}]
+
+  - name: a node's clock is more than 2 s from the cluster's time
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_cluster_clock_offset_seconds{job="mcp-v8", instance="n1"}', values: '-120x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8ClockOffset", instance="n1"}', value: 1}]
+
+  - name: a cluster certificate or its CA expires within 14 days
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_cluster_certificate_expiry_seconds{job="mcp-v8", instance="n1"}', values: '86400x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8CertificateExpires", instance="n1"}', value: 1}]
+
+  - name: a problem has no rule of its own
+    interval: 15s
+    input_series:
+      - {series: 'mcp_v8_cluster_problems{job="mcp-v8", instance="n1", code="drained"}', values: '1x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="McpV8Problem"}', value: 1}]

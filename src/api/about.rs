@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
@@ -10,6 +11,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::{self, CommonProblems};
+use super::survey::Surveyor;
 
 /// The routes for the index, the OpenAPI document and the metrics.
 pub fn routes() -> OpenApiRouter<Services> {
@@ -89,7 +91,13 @@ pub async fn openapi_json() -> impl IntoResponse {
     responses((status = 200, description = "All metrics", body = String,
         content_type = "text/plain"), CommonProblems)
 )]
-pub async fn metrics_text(State(state): State<Services>) -> impl IntoResponse {
+pub async fn metrics_text(
+    State(state): State<Services>,
+    Extension(surveyor): Extension<Surveyor>,
+) -> impl IntoResponse {
+    if let Some(survey) = surveyor.survey().await {
+        survey.update_metrics();
+    }
     let runs = state.executions.runs().stats();
     metrics::set_retained_executions(runs.kept, runs.kept_bytes);
     state.tasks.update_metrics().await;

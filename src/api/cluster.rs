@@ -1,13 +1,11 @@
 //! The route that reports the status of the whole cluster.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::{Extension, Json};
 use cluster::proto::admin_server::Admin;
 use cluster::proto::{
     AdminEngine, AdminMember, ListEnginesRequest, ListMcpServersRequest, McpServerStatus,
-    NodeStatusReply, NodeStatusRequest, StateHashRequest, Target,
 };
 use common::caller::{Caller, Role};
 use common::error_code::ErrorCode;
@@ -20,20 +18,16 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::problems;
+use super::survey::{Surveyor, answer, target};
 use super::{Problem, input};
-use crate::wire::diagnosis::{ClusterReport, StateHash};
+use crate::wire::diagnosis::{ClusterProblem, ClusterReport};
 
-/// Maximum wait for one node's answer.
-const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum wait for the list of engines, which reads every session.
 const ENGINES_TIMEOUT: Duration = Duration::from_secs(20);
 
 problems! {
     StatusProblems: InvalidRequest Unavailable;
 }
-
-/// This node's admin service, which relays requests to the other members. The server adds it to every request.
-pub type AdminHandle = Arc<dyn Admin>;
 
 /// The route for the cluster's status.
 pub fn routes() -> OpenApiRouter<Services> {
@@ -47,9 +41,15 @@ pub fn routes() -> OpenApiRouter<Services> {
     "answered_by": "n1",
     "failures_tolerated": 0,
     "nodes": [{
-        "name": "n2", "address": "10.0.0.2:7000", "voter": true, "compute": false, "draining": false, "version": "0.4.0"
+        "name": "n2", "address": "10.0.0.2:7000", "voter": true, "compute": false, "draining": false, "version": "0.5.0"
     }],
-    "problems": ["no answer from n2 (10.0.0.2:7000)"]
+    "problems": ["no answer from n2 (10.0.0.2:7000): start the node, or check its log and its network"],
+    "problem_details": [{
+        "code": "voter_down",
+        "message": "no answer from n2 (10.0.0.2:7000)",
+        "remedy": "start the node, or check its log and its network"
+    }],
+    "copies_complete": false
 }))]
 pub struct ClusterBody {
     /// The cluster's id.
@@ -65,6 +65,10 @@ pub struct ClusterBody {
     nodes: Vec<MemberBody>,
     /// Descriptions of the cluster's problems, as `mcp-v8 admin status` prints them. Empty if it is healthy.
     problems: Vec<String>,
+    /// The same problems, each with a code.
+    problem_details: Vec<ClusterProblem>,
+    /// Whether every voter has all the blobs that it should hold.
+    copies_complete: bool,
     /// With `details`: the engines. Absent if they cannot be read, for example without a quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     engines: Option<Vec<EngineBody>>,
@@ -179,30 +183,23 @@ pub struct StatusQuery {
     responses((status = 200, description = "The cluster's status", body = ClusterBody), StatusProblems)
 )]
 pub async fn cluster_status(
-    Extension(admin): Extension<AdminHandle>,
+    Extension(surveyor): Extension<Surveyor>,
     caller: Caller,
     uri: axum::http::Uri,
 ) -> Result<Json<ClusterBody>, Problem> {
     caller.require(Role::Admin)?;
     let query: StatusQuery = input::query(&uri)?;
-    let admin = &*admin;
-    let own = node_status(admin, "")
+    let admin = surveyor.admin();
+    let survey = surveyor
+        .survey()
         .await
         .ok_or_else(|| Problem::new(ErrorCode::Unavailable, "this node cannot read its status"))?;
-    let others = own.members.iter().filter(|member| member.name != own.name);
-    let others: Vec<_> = others.map(|it| node_status(admin, &it.name)).collect();
-    let others = join_all(others).await;
-    let statuses = others.iter().flatten().chain([&own]).collect();
-    let mut report = ClusterReport {
-        overview: &own,
-        statuses,
-    };
-    report.overview = report.leader().unwrap_or(&own);
+    let own = &survey.own;
+    let report = survey.report();
     let members = report.overview.members.iter();
     let members: Vec<_> = members.map(|it| member_body(admin, it, &report)).collect();
-    let (nodes, hashes, engines) = tokio::join!(
+    let (nodes, engines) = tokio::join!(
         join_all(members),
-        state_hashes(admin, &report),
         Box::pin(engines(admin, query.details && report.leader().is_some()))
     );
     Ok(Json(ClusterBody {
@@ -211,55 +208,11 @@ pub async fn cluster_status(
         leader: report.leader().map(|leader| leader.name.clone()),
         nodes,
         failures_tolerated: report.failures_tolerated(),
-        problems: report.problems(&hashes),
+        problems: survey.problems.iter().map(ToString::to_string).collect(),
+        problem_details: survey.problems.clone(),
+        copies_complete: report.has_complete_copies(),
         engines,
     }))
-}
-
-fn target(node: &str) -> Option<Target> {
-    Some(Target {
-        node: node.to_owned(),
-        relayed: false,
-    })
-}
-
-/// Awaits an admin call. Returns `None` if it fails or is too slow, which the diagnosis reports as a missing answer.
-async fn answer<T>(
-    call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-) -> Option<T> {
-    let reply = tokio::time::timeout(NODE_TIMEOUT, call).await;
-    Some(reply.ok()?.ok()?.into_inner())
-}
-
-async fn node_status(admin: &dyn Admin, node: &str) -> Option<NodeStatusReply> {
-    let target = target(node);
-    answer(admin.node_status(tonic::Request::new(NodeStatusRequest { target }))).await
-}
-
-/// The members' state hashes at the last log index that all of them have applied.
-async fn state_hashes(admin: &dyn Admin, report: &ClusterReport<'_>) -> Vec<StateHash> {
-    let members = report.statuses.iter().filter(|it| it.phase == "member");
-    let members: Vec<_> = members.map(|it| (&it.name[..], it.applied_index)).collect();
-    let index = members.iter().map(|member| member.1).min().unwrap_or(0);
-    if index == 0 {
-        return Vec::new();
-    }
-    let hashes = members.iter().map(|it| state_hash(admin, it.0, index));
-    let hashes: Vec<_> = hashes.collect();
-    join_all(hashes).await.into_iter().flatten().collect()
-}
-
-async fn state_hash(admin: &dyn Admin, node: &str, index: u64) -> Option<StateHash> {
-    let request = StateHashRequest {
-        target: target(node),
-        index,
-        scan: false,
-    };
-    let reply = answer(admin.state_hash(tonic::Request::new(request))).await?;
-    Some(StateHash {
-        name: node.to_owned(),
-        hash: reply.hash,
-    })
 }
 
 async fn engines(admin: &dyn Admin, is_wanted: bool) -> Option<Vec<EngineBody>> {

@@ -1,9 +1,10 @@
 //! The health, liveness and readiness routes.
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use common::caller::{Caller, Role};
 use common::config::{Bound, Hazard, PerLimit, hazards};
 use serde::{Deserialize, Serialize};
 use service::{NodeState, Services};
@@ -12,7 +13,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::CommonProblems;
+use super::survey::Surveyor;
 use super::{Problem, input};
+use crate::wire::diagnosis::ClusterProblem;
 
 /// The health routes.
 pub fn routes() -> OpenApiRouter<Services> {
@@ -27,7 +30,7 @@ pub fn routes() -> OpenApiRouter<Services> {
 #[schema(example = json!({
     "status": "ok",
     "service": "mcp-v8",
-    "version": "0.4.0",
+    "version": "0.5.0",
     "transport": "http",
     "capabilities": {"mcp": true}
 }))]
@@ -54,6 +57,9 @@ pub struct HealthBody {
     /// With `verbose`: warnings about system settings that degrade the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     hazards: Option<Vec<HazardBody>>,
+    /// With `verbose`: the cluster's problems, which do not affect `status`. Only admins see names and numbers in them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problems: Option<Vec<ClusterProblem>>,
 }
 
 /// A warning about a system setting that degrades the node.
@@ -134,7 +140,7 @@ impl HazardBody {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct HealthQuery {
-    /// Include versions, sandbox layers, limits and current counts.
+    /// Include versions, sandbox layers, limits, current counts and the cluster's problems.
     #[param(allow_reserved, example = "")]
     verbose: Option<String>,
 }
@@ -155,11 +161,21 @@ pub struct HealthQuery {
         CommonProblems,
     )
 )]
-pub async fn health(State(state): State<Services>, uri: Uri) -> Result<Response, Problem> {
+pub async fn health(
+    State(state): State<Services>,
+    Extension(surveyor): Extension<Surveyor>,
+    caller: Caller,
+    uri: Uri,
+) -> Result<Response, Problem> {
     let query: HealthQuery = input::query(&uri)?;
     let verbose = query
         .verbose
         .is_some_and(|value| !matches!(value.as_str(), "false" | "0"));
+    let problems = if verbose {
+        problems(&surveyor, &caller).await
+    } else {
+        None
+    };
     let status = state.ready.get();
     let body = HealthBody {
         status,
@@ -174,6 +190,7 @@ pub async fn health(State(state): State<Services>, uri: Uri) -> Result<Response,
         limits: verbose.then(|| limits(&state)),
         executions: verbose.then(|| executions(&state)),
         hazards: verbose.then(|| hazards().iter().map(HazardBody::of).collect()),
+        problems,
     };
     Ok((http_status(status), Json(body)).into_response())
 }
@@ -210,6 +227,16 @@ pub async fn livez() -> &'static str {
 pub async fn readyz(State(state): State<Services>) -> (StatusCode, String) {
     let status = state.ready.get();
     (http_status(status), format!("{}\n", status.as_str()))
+}
+
+async fn problems(surveyor: &Surveyor, caller: &Caller) -> Option<Vec<ClusterProblem>> {
+    let survey = surveyor.survey().await?;
+    let render = if caller.role == Role::Admin {
+        ClusterProblem::clone
+    } else {
+        ClusterProblem::redacted
+    };
+    Some(survey.problems.iter().map(render).collect())
 }
 
 fn http_status(status: NodeState) -> StatusCode {

@@ -46,6 +46,7 @@ mod public_url;
 mod session_creation;
 mod session_id;
 mod sessions;
+mod survey;
 mod tags;
 mod task_controls;
 mod task_events;
@@ -100,11 +101,11 @@ fn routes() -> OpenApiRouter<Services> {
 }
 
 /// The API routes. Apply [`protect`] after merging them with any other routes.
-pub fn router(services: Services, admin: cluster::AdminHandle) -> Router {
+pub fn router(services: Services, admin: survey::AdminHandle) -> Router {
     Router::from(openapi::without_error_responses(routes))
         .layer(from_fn_with_state(services.clone(), live::stream_lists))
         .layer(from_fn(session_id::apply))
-        .layer(Extension(admin))
+        .layer(Extension(survey::Surveyor::new(admin)))
         .layer(DefaultBodyLimit::max(services.config.http.body_bytes_max))
         .method_not_allowed_fallback(no_method)
         .with_state(services)

@@ -73,6 +73,7 @@ mod tests {
                 input_json: Some("null".into()),
                 shell_script: None,
                 accepts_output_chunks: false,
+                corrected_time_ms: None,
                 limits: Some(Limits {
                     heap_bytes: 64 << 20,
                     ..Limits::default()

@@ -56,6 +56,12 @@ impl Credentials {
         self.tls.as_ref().map_or(Ok(false), Tls::reload)
     }
 
+    /// The seconds until the certificates in use expire, which is negative afterwards. `None` without TLS.
+    pub fn certificate_expires_in_secs(&self) -> Option<i64> {
+        let now_secs = (crate::clock::now_ms() / 1000) as i64;
+        Some(self.tls.as_ref()?.expiry_secs()? - now_secs)
+    }
+
     pub(super) fn secret(&self) -> Option<&ClusterSecret> {
         self.secret.as_ref()
     }

@@ -7,6 +7,7 @@ mod channel;
 mod connection;
 mod credentials;
 mod delivery;
+mod expiry;
 mod gate;
 mod handshake;
 mod identity;

@@ -75,6 +75,7 @@ struct Inner {
 
 struct LoadedTls {
     texts: PemContents,
+    expiry_secs: Option<i64>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
 }
@@ -112,6 +113,10 @@ impl Tls {
         Ok(true)
     }
 
+    pub(super) fn expiry_secs(&self) -> Option<i64> {
+        self.0.loaded.borrow().expiry_secs
+    }
+
     pub(super) fn server(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.0.loaded.borrow().server)
     }
@@ -138,6 +143,7 @@ impl PemContents {
     fn load(self, files: &TlsFiles) -> Result<LoadedTls, TlsError> {
         match self.configs() {
             Ok((server, client)) => Ok(LoadedTls {
+                expiry_secs: super::expiry::expiry_secs(&self.cert, &self.ca),
                 texts: self,
                 server: Arc::new(server),
                 client: Arc::new(client),

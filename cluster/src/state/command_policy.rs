@@ -1,6 +1,7 @@
 //! The table of replicated commands: whether each waits for the bucket and works on a low disk, and its feature level.
 
 use super::level::*;
+use super::task_pause;
 use crate::architecture::Architecture;
 use crate::proto;
 use crate::proto::command::Kind;
@@ -54,7 +55,7 @@ impl CommandPolicy {
             Kind::SetNodeDraining(_)          => (NoWait, Allow,  0),
             Kind::RemoveNode(_)               => (NoWait, Allow,  0),
             // Administration. These rows are small and bounded, and an operator needs them during an incident.
-            Kind::SetSetting(_)               => (Wait,   Allow,  0),
+            Kind::SetSetting(setting)         => (Wait,   Allow,  used(setting.name == task_pause::SETTING, TASK_PAUSE)),
             Kind::PutKey(_)                   => (Wait,   Allow,  OWNERS),
             Kind::DeleteKey(_)                => (Wait,   Allow,  OWNERS),
             Kind::PutServerLogin(_)           => (Wait,   Allow,  SERVER_LOGINS),

@@ -105,6 +105,9 @@ pub(crate) const SCHEDULE_CONTROL: u32 = 10;
 /// First level at which a schedule is recomputed when the time goes back.
 pub(super) const SCHEDULE_REWINDS: u32 = 11;
 
+/// First level at which a leader obeys the cluster-wide pause of tasks.
+pub(super) const TASK_PAUSE: u32 = 11;
+
 /// First level at which a request can declare tools that its client runs.
 pub const CLIENT_TOOLS: u32 = 10;
 

@@ -24,6 +24,7 @@ mod snapshot_file;
 mod snapshots;
 mod store;
 mod table;
+mod task_pause;
 mod task_queue;
 mod templates;
 
@@ -60,5 +61,6 @@ pub use self::snapshot_file::{SnapshotFile, SnapshotWriter};
 pub(crate) use self::store::RowVerdict;
 pub use self::store::{CompactionStats, OpenError, SnapshotFault, StoreError};
 pub use self::table::Table;
+pub use self::task_pause::task_pause_command;
 pub(crate) use self::task_queue::NodeIncarnation;
 pub use self::templates::TemplateIndex;

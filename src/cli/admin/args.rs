@@ -147,6 +147,15 @@ impl From<&CredentialArgs> for CredentialSource {
     }
 }
 
+/// The subcommands of `admin tasks`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Subcommand)]
+pub enum TasksCommand {
+    /// Start and wake no tasks, and fire no schedules; running tasks continue until they end or wait
+    Pause,
+    /// End the pause
+    Resume,
+}
+
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
@@ -208,6 +217,17 @@ pub enum AdminCommand {
     Reclaim,
     /// Count the cluster's sessions, heaps, tasks, agents, templates, tags and blobs
     Contents,
+    /// Show what uses the disks: bytes by kind, the largest sessions, and what `reclaim` would delete
+    Usage {
+        /// List this many sessions
+        #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u32).range(..=1000))]
+        top: u32,
+    },
+    /// Pause or resume all tasks, schedules and agents
+    Tasks {
+        #[command(subcommand)]
+        command: TasksCommand,
+    },
     /// Show the MCP servers that code may call: their state, login, tool count and last lines of standard error
     Servers {
         /// Start each server first, and exit with code 1 if any fails

@@ -20,6 +20,8 @@ mod recover;
 mod servers;
 mod status;
 mod survey;
+mod tasks;
+mod usage;
 
 pub use self::args::{AdminArgs, ConnectionArgs, OutputFormat};
 use self::args::{
@@ -125,6 +127,8 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
         }
         AdminCommand::Reclaim => reclaim::reclaim(&connection, form).await,
         AdminCommand::Contents => contents::contents(&connection, form).await,
+        AdminCommand::Usage { top } => usage::usage(&connection, form, *top).await,
+        AdminCommand::Tasks { command } => tasks::set_paused(&connection, form, *command).await,
         AdminCommand::Servers { start } => servers::servers(&connection, form, *start).await,
         AdminCommand::Login {
             server,

@@ -11,7 +11,7 @@ use super::members::{MemberRow, rows};
 use super::print::{columns, print};
 use super::survey::Survey;
 use crate::cli::Exit;
-use crate::wire::diagnosis::{StateHash, voters};
+use crate::wire::diagnosis::{ClusterProblem, StateHash, voters};
 
 /// The status of the cluster, based on the nodes that responded.
 #[derive(Serialize)]
@@ -26,6 +26,12 @@ struct ClusterStatus {
     members: Vec<MemberRow>,
     /// Human-readable problem descriptions; empty if the cluster is healthy.
     problems: Vec<String>,
+    problem_details: Vec<ClusterProblem>,
+    /// Every voter has all the blobs that it should hold.
+    copies_complete: bool,
+    /// The time since the last complete scheduled backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup_age_secs: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -70,6 +76,15 @@ struct NodeRow {
     #[serde(skip_serializing_if = "String::is_empty")]
     net_policy: String,
     version: String,
+    /// The number of blobs that the node has yet to fetch. Absent if it does not know.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blobs_missing: Option<u64>,
+    /// The node is to hold every blob, rather than rely on the bucket or on a majority.
+    holds_all_blobs: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    clock_offset_ms: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    certificate_expires_in_secs: Option<i64>,
     /// Unlike problems, these do not change the exit code, which a rolling upgrade waits for.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
@@ -94,8 +109,9 @@ fn summary(survey: &Survey, hashes: &[StateHash]) -> ClusterStatus {
     let voters: Vec<_> = voters(overview).collect();
     let answering = voters
         .iter()
-        .filter(|voter| survey.status(&voter.name).is_some())
+        .filter(|voter| survey.report().member_status(voter).is_some())
         .count();
+    let problems = survey.report().problems(hashes);
     ClusterStatus {
         cluster_id: hex::encode(&overview.cluster_id),
         leader: leader.map(|leader| Leader {
@@ -107,11 +123,15 @@ fn summary(survey: &Survey, hashes: &[StateHash]) -> ClusterStatus {
         failures_tolerated: survey.report().failures_tolerated(),
         nodes: survey.statuses().map(row).collect(),
         members: rows(survey),
-        problems: survey.report().problems(hashes),
+        problems: problems.iter().map(ToString::to_string).collect(),
+        problem_details: problems,
+        copies_complete: survey.report().has_complete_copies(),
+        backup_age_secs: overview.backups.as_ref().map(|backups| backups.age_secs),
     }
 }
 
 fn row(answer: &NodeStatusReply) -> NodeRow {
+    let blobs = answer.blobs.as_ref().filter(|blobs| blobs.known);
     NodeRow {
         node: answer.node,
         name: answer.name.clone(),
@@ -140,7 +160,36 @@ fn row(answer: &NodeStatusReply) -> NodeRow {
         bucket_behind_entries: answer.bucket_behind_entries,
         net_policy: answer.net_policy.clone(),
         version: answer.version.clone(),
+        blobs_missing: blobs.map(|blobs| blobs.missing),
+        holds_all_blobs: blobs.is_some_and(|blobs| blobs.holds_all),
+        clock_offset_ms: answer.clock_offset_ms,
+        certificate_expires_in_secs: answer.certificate_expires_in_secs,
         warnings: answer.warnings.clone(),
+    }
+}
+
+fn copies(status: &ClusterStatus) -> String {
+    let behind: Vec<_> = status
+        .nodes
+        .iter()
+        .filter_map(|node| {
+            let missing = node.blobs_missing.filter(|missing| *missing > 0)?;
+            Some(format!("{} lacks {missing}", node.name))
+        })
+        .collect();
+    let holders = status
+        .nodes
+        .iter()
+        .filter(|node| node.holds_all_blobs)
+        .count();
+    if status.copies_complete && holders >= status.voters {
+        "complete on every voter".to_owned()
+    } else if status.copies_complete {
+        "complete in the bucket or on a majority".to_owned()
+    } else if behind.is_empty() {
+        "not confirmed by every voter".to_owned()
+    } else {
+        format!("incomplete ({})", behind.join(", "))
     }
 }
 
@@ -199,10 +248,12 @@ fn table(status: &ClusterStatus) -> String {
         id => id,
     };
     let mut text = format!(
-        "cluster {cluster_id}, leader {leader}, {} of {} voters answer\nvoter failures tolerated now: {}\n\n{}",
+        "cluster {cluster_id}, leader {leader}, {} of {} voters answer\nvoter failures tolerated now: {}\n\
+         copies of blobs: {}\n\n{}",
         status.voters_answering,
         status.voters,
         status.failures_tolerated,
+        copies(status),
         columns(&head, &rows)
     );
     for node in &status.nodes {
@@ -232,6 +283,7 @@ mod tests {
         };
         NodeStatusReply {
             name: name.to_owned(),
+            node: name[1..].parse().unwrap(),
             phase: "member".to_owned(),
             role: role.to_owned(),
             members: (1..=3).map(member).collect(),
@@ -252,7 +304,10 @@ mod tests {
                 .is_empty()
         );
         let one_down = problems_for_roles(&[("n1", "leader"), ("n2", "follower")]);
-        assert_eq!(one_down, ["no answer from n3 (h:3)"]);
+        assert_eq!(
+            one_down,
+            ["no answer from n3 (h:3): start the node, or check its log and its network"]
+        );
         let alone = problems_for_roles(&[("n1", "follower")]);
         assert!(
             alone[0].contains("1 of 3 voters answer and 2 are needed"),

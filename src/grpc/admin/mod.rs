@@ -21,6 +21,10 @@ use cluster::proto::{
     SetDrainingReply, SetDrainingRequest, SetEngineReply, SetEngineRequest, SetNodeDraining,
     StateHashReply, StateHashRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
 };
+use cluster::proto::{
+    DiskUsageReply, DiskUsageRequest, SetTasksPausedReply, SetTasksPausedRequest,
+};
+use cluster::state::task_pause_command;
 use service::access::{KeyError, Keys};
 use service::blobs::GRACE;
 use service::{Services, blobs, engines};
@@ -88,6 +92,13 @@ impl Admin for AdminService {
         let tasks = self.services.cluster.state().task_counts().await;
         reply.programs_hindered = tasks.map_or(0, |it| it.hindered);
         reply.proposals_open = self.services.cluster.proposals_open() as u64;
+        let cluster = &self.services.cluster;
+        reply.clock_offset_ms = Some(cluster::clock::offset_ms());
+        reply.certificate_expires_in_secs =
+            cluster.peers().credentials().certificate_expires_in_secs();
+        reply.state_damage = cluster.state().damage().unwrap_or_default().to_owned();
+        reply.voters_target = self.services.config.cluster.voters.unwrap_or(0) as u64;
+        reply.tasks_paused = cluster.state().are_tasks_paused().await.unwrap_or(false);
         if let Some(bucket) = self.services.blobs.bucket_health()
             && let Some(failing) = bucket.failing
         {
@@ -283,6 +294,35 @@ impl Admin for AdminService {
         }))
     }
 
+    async fn disk_usage(&self, request: Request<DiskUsageRequest>) -> Reply<DiskUsageReply> {
+        here_or_relay!(self, request, Destination::Named, disk_usage);
+        let usage = self
+            .services
+            .cluster
+            .disk_usage(request.largest_sessions)
+            .await;
+        usage
+            .map(Response::new)
+            .map_err(|error| Status::internal(error.to_string()))
+    }
+
+    async fn set_tasks_paused(
+        &self,
+        request: Request<SetTasksPausedRequest>,
+    ) -> Reply<SetTasksPausedReply> {
+        let command = task_pause_command(request.get_ref().paused);
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        let written = self
+            .services
+            .cluster
+            .propose(command, Writer::default(), deadline)
+            .await;
+        match written.map_err(propose_failed)?.reply.outcome {
+            Some(Outcome::Done(_)) => Ok(Response::new(SetTasksPausedReply {})),
+            _ => Err(propose_failed(ProposeError::NotMember)),
+        }
+    }
+
     async fn list_engines(&self, _: Request<ListEnginesRequest>) -> Reply<ListEnginesReply> {
         let listed = self.services.engines.list().await;
         let listed = listed.map_err(|error| engine_failed(&error))?;
@@ -427,6 +467,8 @@ fn engine_failed(error: &engines::Error) -> Status {
 fn propose_failed(error: ProposeError) -> Status {
     match error {
         ProposeError::Unknown => Status::deadline_exceeded(error.to_string()),
+        // Retrying would only hide the cause until the timeout.
+        ProposeError::OlderMember { .. } => Status::failed_precondition(error.to_string()),
         _ => Status::unavailable(error.to_string()),
     }
 }

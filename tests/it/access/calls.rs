@@ -59,6 +59,8 @@ const TABLE: [(&str, RequiredCredentials); 49] = [
     ("Admin/BlobStanding", RequiredCredentials::Secret),
     ("Admin/Reclaim", RequiredCredentials::Secret),
     ("Admin/Compact", RequiredCredentials::Secret),
+    ("Admin/DiskUsage", RequiredCredentials::Secret),
+    ("Admin/SetTasksPaused", RequiredCredentials::Secret),
     ("Admin/ListEngines", RequiredCredentials::Secret),
     ("Admin/AddEngine", RequiredCredentials::Secret),
     ("Admin/SetEngine", RequiredCredentials::Secret),

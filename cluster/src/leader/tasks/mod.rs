@@ -187,6 +187,9 @@ impl Assignments {
             }
             due.assign(&task, architecture, placement, &mut takers);
         }
+        if !due.commands.is_empty() && state.are_tasks_paused().await? {
+            return Ok(Self::default());
+        }
         Ok(due)
     }
 

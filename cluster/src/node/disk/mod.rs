@@ -19,6 +19,7 @@ pub(super) mod monitor;
 pub(super) mod reserve;
 pub(super) mod scrub;
 pub(super) mod snapshots;
+mod usage;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -195,6 +195,7 @@ mod tests {
             unreachable: unreachable.to_vec(),
             connected: unreachable.is_empty(),
             address: String::new(),
+            clock: None,
         }
     }
 

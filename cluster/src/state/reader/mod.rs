@@ -6,6 +6,7 @@ mod history;
 mod session_search;
 mod sessions;
 mod tasks;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -26,7 +26,7 @@ pub(in crate::state) struct HistorySizes {
 }
 
 impl HistorySizes {
-    fn measure(&mut self, store: &Store, head: Vec<u8>) -> Result<u64, StoreError> {
+    pub(super) fn measure(&mut self, store: &Store, head: Vec<u8>) -> Result<u64, StoreError> {
         let has_expired = self
             .cleared
             .is_none_or(|time| time.elapsed() > SIZES_LIFETIME);

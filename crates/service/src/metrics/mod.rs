@@ -2,6 +2,8 @@
 //!
 //! Names follow `mcp_v8_<module>_<what>_<unit>`. Label values come from fixed sets, never from API input.
 
+pub mod risks;
+
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 

@@ -1,0 +1,79 @@
+//! The metrics that warn of a risk before it costs data. They are computed for each scrape.
+
+use std::sync::LazyLock;
+
+use cluster::proto::NodeStatusReply;
+use prometheus::{Gauge, IntGauge, IntGaugeVec, Opts};
+
+use super::{METRICS, add, gauge};
+
+struct RiskMetrics {
+    problems: IntGaugeVec,
+    voters_target: IntGauge,
+    failures_tolerated: IntGauge,
+    state_damaged: IntGauge,
+    clock_offset: Gauge,
+    certificate_expiry: Gauge,
+}
+
+static RISKS: LazyLock<RiskMetrics> = LazyLock::new(|| {
+    let registry = &METRICS.registry;
+    let seconds = |name: &str, help: &str| {
+        let gauge = Gauge::new(name, help).expect("the name is valid");
+        add(registry, gauge.clone());
+        gauge
+    };
+    let options = Opts::new(
+        "mcp_v8_cluster_problems",
+        "The cluster's problems as this node sees them, by code.",
+    );
+    let problems = IntGaugeVec::new(options, &["code"]).expect("the name and the label are valid");
+    add(registry, problems.clone());
+    RiskMetrics {
+        problems,
+        voters_target: gauge(
+            registry,
+            "mcp_v8_cluster_voters_target",
+            "The number of voters, or --voters if that is more.",
+        ),
+        failures_tolerated: gauge(
+            registry,
+            "mcp_v8_cluster_failures_tolerated",
+            "How many more voters can fail before writes stop.",
+        ),
+        state_damaged: gauge(
+            registry,
+            "mcp_v8_cluster_state_damaged",
+            "1 if the scrub has found damage in this node's state database, otherwise 0.",
+        ),
+        clock_offset: seconds(
+            "mcp_v8_cluster_clock_offset_seconds",
+            "How far this machine's clock is ahead of the cluster's time.",
+        ),
+        certificate_expiry: seconds(
+            "mcp_v8_cluster_certificate_expiry_seconds",
+            "Time until the cluster certificate or its CA expires; infinite without TLS.",
+        ),
+    }
+});
+
+/// Sets the metrics of this node's status and of the quorum.
+pub fn update(own: &NodeStatusReply, voters_target: usize, failures_tolerated: usize) {
+    RISKS.voters_target.set(voters_target as i64);
+    RISKS.failures_tolerated.set(failures_tolerated as i64);
+    RISKS
+        .state_damaged
+        .set(i64::from(!own.state_damage.is_empty()));
+    RISKS
+        .clock_offset
+        .set(own.clock_offset_ms() as f64 / 1000.0);
+    let expiry_secs = own.certificate_expires_in_secs;
+    RISKS
+        .certificate_expiry
+        .set(expiry_secs.map_or(f64::INFINITY, |secs| secs as f64));
+}
+
+/// Sets the number of problems of one kind.
+pub fn set_problems(code: &'static str, count: usize) {
+    RISKS.problems.with_label_values(&[code]).set(count as i64);
+}

@@ -1,0 +1,178 @@
+//! Problems of the quorum, of the network and of single nodes.
+
+use cluster::clock::OFFSET_MS_MAX;
+use cluster::proto::{AdminMember, NodeStatusReply};
+
+use super::catalog::*;
+use super::{ClusterReport, rough_duration, voters};
+
+/// A certificate that expires sooner is a problem.
+const CERTIFICATE_SECS_MIN: i64 = 14 * 86_400;
+
+pub(super) fn problems(report: &ClusterReport<'_>) -> Vec<ClusterProblem> {
+    let mut problems = quorum_problems(report);
+    for status in &report.statuses {
+        let found = [
+            phase_problem(report, status),
+            isolation(status),
+            failing_connections(report, status),
+            low_disk(status),
+            failing_bucket(status),
+            clock_offset(status),
+            expiring_certificate(status),
+        ];
+        problems.extend(found.into_iter().flatten());
+    }
+    for member in report
+        .overview
+        .members
+        .iter()
+        .filter(|member| member.draining)
+    {
+        let name = &member.name;
+        problems.push(DRAINED.on_node(
+            name,
+            format!("{name} is drained, and accepts no work even after a restart"),
+        ));
+    }
+    problems
+}
+
+fn list<'a>(members: impl Iterator<Item = &'a AdminMember>) -> String {
+    let entries: Vec<_> = members
+        .map(|member| format!("{} ({})", member.name, member.address))
+        .collect();
+    entries.join(", ")
+}
+
+fn quorum_problems(report: &ClusterReport<'_>) -> Vec<ClusterProblem> {
+    let all = || voters(report.overview);
+    let missing = || all().filter(|voter| report.member_status(voter).is_none());
+    let count = all().count();
+    if count == 0 {
+        return Vec::new();
+    }
+    let answering = count - missing().count();
+    let majority = count / 2 + 1;
+    let mut problems = Vec::new();
+    if answering < majority {
+        problems.push(NO_QUORUM.in_cluster(format!(
+            "no quorum: {answering} of {count} voters answer and {majority} are needed, so no writes can be \
+             committed until you start {} of {}",
+            majority - answering,
+            list(missing())
+        )));
+    } else {
+        let silent = list(all().filter(|voter| report.status(&voter.name).is_none()));
+        if !silent.is_empty() {
+            problems.push(VOTER_DOWN.in_cluster(format!("no answer from {silent}")));
+        }
+        if report.leader().is_none() {
+            problems.push(NO_LEADER.in_general());
+        }
+    }
+    let target = report.voters_target();
+    if count < target {
+        problems.push(TOO_FEW_VOTERS.in_cluster(format!(
+            "the cluster has {count} of the {target} voters that --voters asks for"
+        )));
+    }
+    if report.overview.joint {
+        problems.push(MEMBERSHIP_CHANGE.in_general());
+    }
+    problems
+}
+
+fn phase_problem(report: &ClusterReport<'_>, status: &NodeStatusReply) -> Option<ClusterProblem> {
+    let NodeStatusReply {
+        name,
+        phase,
+        reason,
+        ..
+    } = status;
+    let is_emptied = matches!(phase.as_str(), "waiting" | "member")
+        && voters(report.overview)
+            .any(|voter| voter.name == *name && voter.incarnation > 0 && voter.node != status.node);
+    if is_emptied {
+        return Some(VOTER_EMPTIED.on_node(
+            name,
+            format!("{name} is running without the data directory that it had as a voter"),
+        ));
+    }
+    let separator = if reason.is_empty() { "" } else { ": " };
+    (phase != "member")
+        .then(|| NOT_MEMBER.on_node(name, format!("{name} is {phase}{separator}{reason}")))
+}
+
+fn isolation(status: &NodeStatusReply) -> Option<ClusterProblem> {
+    let name = &status.name;
+    status.isolated.then(|| {
+        ISOLATED.on_node(
+            name,
+            format!("{name} is isolated from the leader or from a majority, and runs no sessions"),
+        )
+    })
+}
+
+/// The connections from one node that fail although their targets are running.
+fn failing_connections(
+    report: &ClusterReport<'_>,
+    from: &NodeStatusReply,
+) -> Option<ClusterProblem> {
+    let targets =
+        list(from.members.iter().filter(|to| {
+            from.unreachable.contains(&to.node) && report.member_status(to).is_some()
+        }));
+    (!targets.is_empty())
+        .then(|| CONNECTION_FAILS.in_cluster(format!("{} cannot connect to {targets}", from.name)))
+}
+
+fn low_disk(status: &NodeStatusReply) -> Option<ClusterProblem> {
+    let NodeStatusReply { name, disk, .. } = status;
+    let effect = match disk.as_str() {
+        "low" => "writes are refused while it is the leader",
+        "full" => "it accepts no data",
+        _ => return None,
+    };
+    let free_mb = status.disk_free_bytes >> 20;
+    Some(DISK_LOW.in_cluster(format!(
+        "the disk of {name} is {disk}, with {free_mb} MiB free, so {effect}"
+    )))
+}
+
+fn failing_bucket(status: &NodeStatusReply) -> Option<ClusterProblem> {
+    status.bucket_fails.then(|| {
+        BUCKET_FAILS.in_cluster(format!(
+            "{} cannot write to the bucket, which is {} entries behind the log ({})",
+            status.name, status.bucket_behind_entries, status.bucket_failure
+        ))
+    })
+}
+
+fn clock_offset(status: &NodeStatusReply) -> Option<ClusterProblem> {
+    let offset_ms = status
+        .clock_offset_ms
+        .filter(|offset_ms| offset_ms.unsigned_abs() > OFFSET_MS_MAX)?;
+    let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
+    let offset = rough_duration((offset_ms.unsigned_abs() + 500) / 1000);
+    Some(CLOCK_OFFSET.in_cluster(format!(
+        "the clock of {} is {offset} {direction} the cluster's time",
+        status.name
+    )))
+}
+
+fn expiring_certificate(status: &NodeStatusReply) -> Option<ClusterProblem> {
+    let left_secs = status
+        .certificate_expires_in_secs
+        .filter(|left_secs| *left_secs < CERTIFICATE_SECS_MIN)?;
+    let time = rough_duration(left_secs.unsigned_abs());
+    let when = if left_secs > 0 {
+        format!("expires in {time}")
+    } else {
+        format!("expired {time} ago")
+    };
+    Some(CERTIFICATE_EXPIRES.in_cluster(format!(
+        "the cluster certificate or CA of {} {when}",
+        status.name
+    )))
+}

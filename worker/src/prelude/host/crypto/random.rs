@@ -5,6 +5,8 @@ use core::convert::Infallible;
 
 use rsa::rand_core::{TryCryptoRng, TryRng};
 
+use crate::arch::syscall;
+
 const BUFFER_BYTES: usize = 512;
 /// Larger requests bypass the buffer.
 const BUFFERED_REQUEST_BYTES_MAX: usize = 32;
@@ -54,12 +56,15 @@ pub fn fill(bytes: &mut [u8]) {
 }
 
 /// Fills `bytes` using `getrandom`. A worker cannot open files, and an image must not contain generator state.
+///
+/// The call bypasses libc: since glibc 2.41, its wrapper can use the vDSO, with state in memory that libc maps itself.
 fn fill_from_kernel(bytes: &mut [u8]) {
     let mut filled = 0;
     while filled < bytes.len() {
         let rest = &mut bytes[filled..];
+        let arguments = [rest.as_mut_ptr() as usize, rest.len(), 0, 0, 0, 0];
         // SAFETY: the kernel writes at most `rest.len()` bytes to `rest`.
-        let got = unsafe { libc::getrandom(rest.as_mut_ptr().cast(), rest.len(), 0) };
+        let got = unsafe { syscall(libc::SYS_getrandom, arguments) };
         // The call fails only when interrupted, and there is no fallback, so retry.
         if got > 0 {
             filled += got as usize;

@@ -228,4 +228,4 @@ interface Member {
     executions_duration_us: number;
   };
 }
-interface Cluster { failures_tolerated?: number; answered_by: string; leader?: string; nodes: Member[]; problems: string[]; engines?: Engine[] }
+interface Cluster { copies_complete?: boolean; failures_tolerated?: number; answered_by: string; leader?: string; nodes: Member[]; problems: string[]; engines?: Engine[] }

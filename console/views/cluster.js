@@ -92,13 +92,14 @@ const SERVER_COLUMNS = [
  * The figures that need only one poll.
  * @param {Cluster} cluster
  */
-function totalsOf({ nodes, failures_tolerated }) {
+function totalsOf({ nodes, failures_tolerated, copies_complete }) {
   const statuses = nodes.flatMap(({ status }) => status ?? []);
   const runs = statuses.reduce((sum, status) => sum + status.executions_finished, 0);
   const durationMs = statuses.reduce((sum, status) => sum + status.executions_duration_us / 1000, 0);
   return [
     ["Nodes responding", `${statuses.length} of ${nodes.length}`],
     ["Voters that can fail", String(failures_tolerated ?? "–")],
+    ["Copies of blobs", copies_complete ? "Complete" : "Incomplete"],
     ["Runs since startup", formatCount(runs)],
     ["Mean run time since startup", runs ? formatDuration(durationMs / runs) : "–"],
   ];
@@ -137,7 +138,7 @@ export async function clusterView({ root, signal }) {
   const servers = liveTable("MCP servers", SERVER_COLUMNS);
   const noServers = h("p", "muted", withCode("None is configured. `--mcp-servers FILE` lets code call the tools of other MCP servers."));
   const showFailures = liveRegion(failures, serverFailures);
-  const showProblems = liveRegion(problems, (/** @type {string[]} */ texts) => texts.map((text) => notice("warn", withCode(/^(no|the|a) /.test(text) ? capitalize(text) : text))));
+  const showProblems = liveRegion(problems, (/** @type {string[]} */ texts) => texts.map((text) => notice("warn", withCode(/^(no|the|a|all) /.test(text) ? capitalize(text) : text))));
   const showSummary = liveRegion(summary, (/** @type {string[]} */ [health, ...rest]) => [badge(health), metaItems(...rest)]);
   const totals = h("div", "stats");
   const showTotals = liveRegion(totals, (/** @type {string[][]} */ figures) => figures.map(([title, value]) => h("div", "card", h("h2", "label", title), h("p", "figure", value))));

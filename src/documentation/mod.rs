@@ -1,9 +1,10 @@
-//! Generates the reference sections of `docs/`: settings, configuration tables, errors and routes.
+//! Generates the reference sections of `docs/`: settings, configuration tables, errors, problems and routes.
 //!
 //! For each section, a test compares the page with the generated text. `make docs` regenerates the pages.
 
 mod api;
 mod errors;
+mod problems;
 mod settings;
 mod tables;
 

@@ -84,6 +84,7 @@ impl BucketParts {
             directory: home.path(),
             name: config.name.as_ref(),
             address: address.map_or("", |address| address),
+            pauses_tasks: config.restore.pauses_tasks(),
         };
         let restored = archive::restore(&self.bucket, &self.claim, target).await;
         restored.context("can't restore from --s3-bucket")?;

@@ -22,6 +22,7 @@ mod json_values;
 mod language;
 mod language_errors;
 mod limits;
+mod maintenance;
 mod mcp;
 mod mcp_js;
 mod mcp_servers;

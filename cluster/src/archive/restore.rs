@@ -17,7 +17,8 @@ use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{self, BlobRecord, PutBlob, RemoveNode};
 use crate::state::{
-    SnapshotFile, SnapshotWriter, StateHash, StateMachine, StateOptions, StateReader,
+    CommandPolicy, SnapshotFile, SnapshotWriter, StateHash, StateMachine, StateOptions,
+    StateReader, task_pause_command,
 };
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership, Vote};
 
@@ -28,6 +29,7 @@ pub struct Restore {
     machine: StateMachine,
     state: StateReader,
     cluster_id: ClusterId,
+    pauses_tasks: bool,
 }
 
 /// A blob that is stored on the new node.
@@ -90,7 +92,17 @@ impl Restore {
             machine,
             state,
             cluster_id: ClusterId::random(),
+            pauses_tasks: false,
         })
+    }
+
+    /// Sets whether the new cluster starts with its tasks and schedules paused.
+    #[must_use]
+    pub fn pausing_tasks(self, pauses_tasks: bool) -> Self {
+        Self {
+            pauses_tasks,
+            ..self
+        }
     }
 
     /// Returns the id that the new cluster will have.
@@ -189,9 +201,11 @@ impl Restore {
                 only: true,
             })
         });
-        let commands = removed.chain(held).map(|kind| {
+        let pause = self.pauses_tasks.then(|| task_pause_command(true));
+        let commands = removed.chain(held).chain(pause).map(|kind| {
             let command = proto::Command {
                 time_ms: now_ms(),
+                level: CommandPolicy::of(&kind).level,
                 kind: Some(kind),
                 ..proto::Command::default()
             };

@@ -1,12 +1,14 @@
 //! Mutual TLS between nodes, and between operators and nodes.
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use rustix::process::Signal;
 use serde_json::json;
 
 use super::fleet::{Fleet, Member, PATIENCE};
+use crate::maintenance::wait_for_metric;
 use crate::server::wait_until;
 use crate::support::{ProcessOutput, program, run};
 
@@ -36,9 +38,14 @@ impl Authority {
 
     /// Issues a certificate for `name` and returns the TLS flags that use it.
     fn flags(&self, name: &str) -> Vec<String> {
+        self.flags_for_days(name, 36_500)
+    }
+
+    fn flags_for_days(&self, name: &str, days: u64) -> Vec<String> {
         let key = KeyPair::generate().expect("a key");
         let mut params =
             CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("a valid address");
+        params.not_after = (SystemTime::now() + Duration::from_secs(days * 86_400)).into();
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
@@ -183,4 +190,30 @@ async fn reloads_certificates_without_restart() {
     })
     .await;
     assert_eq!(fleet.put(other, "z", json!(1)).await.status(), 200);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_expiring_certificate_is_a_problem_until_it_is_renewed() {
+    const EXPIRY: &str = "cluster_certificate_expiry_seconds";
+    let directory = tempfile::tempdir().expect("a directory for temporary files");
+    let authority = Authority::new(directory.path(), "ours");
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &[]);
+    fleet.members[0].flags = authority.flags_for_days("n1", 1);
+    fleet.start_all().await;
+    wait_for_metric(&fleet, 0, EXPIRY, |secs| {
+        (86_000.0..=86_400.0).contains(&secs)
+    })
+    .await;
+    let (status, health) = fleet.get(0, "/health?verbose").await;
+    assert_eq!(status, 200);
+    assert_eq!(health["problems"][0]["code"], "certificate_expires");
+
+    authority.flags("n1");
+    fleet.members[0].signal(Signal::HUP);
+    wait_for_metric(&fleet, 0, EXPIRY, |secs| (3e9..4e9).contains(&secs)).await;
+    assert_eq!(
+        fleet.get(0, "/health?verbose").await.1["problems"],
+        json!([])
+    );
 }

@@ -55,35 +55,6 @@ async fn task(fleet: &Fleet, at: usize, id: &str) -> Option<Value> {
     reply.json().await.ok().filter(|_| whole)
 }
 
-/// Builds an `LD_PRELOAD` library that sets a node's clock ahead, and returns its path.
-fn skewed_clock() -> String {
-    let library = concat!(env!("CARGO_TARGET_TMPDIR"), "/skewed_clock.so");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/tasks/skewed_clock.c");
-    let built = std::process::Command::new("cc")
-        .args([
-            "-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o", library, source,
-        ])
-        .status();
-    assert!(built.expect("a C compiler").success());
-    library.to_owned()
-}
-
-/// Asserts that the third node's clock is ahead. A write is timestamped by the node that receives it.
-async fn assert_skewed(fleet: &Fleet) {
-    let mut made = Vec::new();
-    for index in [0, 2] {
-        let reply = fleet.put(index, "clock", json!(index)).await;
-        assert_eq!(reply.status(), StatusCode::OK);
-        let (_, tag) = fleet.get(0, "/api/tags/clock").await;
-        let time = tag["changed_at"].as_str().expect("a time");
-        made.push(cluster::schedule::time_ms(time).expect("RFC 3339"));
-    }
-    assert!(
-        made[1] - made[0] > 9_000,
-        "the clock is not skewed: {made:?}"
-    );
-}
-
 /// A fault injected into a node during a round.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
@@ -195,11 +166,10 @@ async fn every_task_finishes_and_commits_once_despite_node_faults() {
     let mut dice = Random(seed);
     let mut fleet = Fleet::three_proxied_nodes_unstarted().await;
     // The third node's clock is ahead, whichever node leads.
-    let library = skewed_clock();
-    let skew = [("LD_PRELOAD", library.clone()), ("SKEW_S", "10".to_owned())];
-    fleet.members[2].environment.extend(skew);
+    crate::maintenance::clocks::set_skew(&mut fleet, 2, 10);
     fleet.start_all().await;
-    assert_skewed(&fleet).await;
+    let problem = crate::maintenance::wait_for_problem(&fleet, "clock_offset").await;
+    assert!(problem.contains("n3"), "{problem}");
     for number in 0..rounds {
         round(&mut fleet, &mut dice, number).await;
     }

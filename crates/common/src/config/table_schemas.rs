@@ -27,6 +27,7 @@ pub fn table_schemas() -> Value {
         "net": generator.subschema_for::<BTreeMap<String, NetTable>>(),
         "placement": generator.subschema_for::<super::PlacementConfig>(),
         "quotas": generator.subschema_for::<BTreeMap<String, OwnerQuota>>(),
+        "restore": generator.subschema_for::<super::RestoreConfig>(),
         "scrub": generator.subschema_for::<super::ScrubConfig>(),
         "secrets": generator.subschema_for::<BTreeMap<String, SecretTable>>(),
         "templates": generator.subschema_for::<TemplatesTable>(),

@@ -19,6 +19,8 @@ pub struct Target<'a> {
     pub name: Option<&'a NodeName>,
     /// The `host:port` at which other nodes reach it. May be empty.
     pub address: &'a str,
+    /// Whether the cluster starts with its tasks and schedules paused.
+    pub pauses_tasks: bool,
 }
 
 /// Restores the cluster archived in the bucket. Returns `None` if no cluster has claimed the bucket.
@@ -119,5 +121,5 @@ async fn restore_listing(
         let chunk = chunk.ok_or(cluster::archive::RestoreError::Nothing)?;
         restore.apply_chunk(&chunk).await?;
     }
-    Ok(restore)
+    Ok(restore.pausing_tasks(target.pauses_tasks))
 }

@@ -52,6 +52,8 @@ pub struct ClusterConfig {
     pub snapshot_log_bytes: u64,
     /// Minimum free disk space, in bytes.
     pub disk_free_min: u64,
+    /// How the node restores a cluster from the bucket.
+    pub restore: super::RestoreConfig,
 }
 
 impl ClusterConfig {
@@ -141,6 +143,7 @@ impl ClusterConfig {
             },
             timings,
             lease,
+            restore: settings.restore.unwrap_or_default(),
             disk_free_min: Range("disk-free-min-mb", 0, 1 << 30, "MiB")
                 .check(settings.disk_free_min_mb.unwrap_or(256))?
                 << 20,

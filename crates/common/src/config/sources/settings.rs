@@ -557,6 +557,9 @@ settings! {
     /// Runs then start with the packages already evaluated. The packages are also allowed.
     #[arg(long, value_name = "PACKAGES", value_delimiter = ',', help_heading = "Packages")]
     preload: Vec<String>,
+    /// The `[restore]` table of the configuration file.
+    #[arg(skip)]
+    restore: crate::config::RestoreConfig,
     /// The `[placement]` table of the configuration file.
     #[arg(skip)]
     placement: crate::config::PlacementConfig,

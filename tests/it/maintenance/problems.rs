@@ -1,0 +1,104 @@
+//! The list of problems, as each interface reports it.
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_interfaces_report_the_same_problem_while_health_checks_pass() {
+    let mut fleet = Fleet::three_nodes_unstarted();
+    add_flags(&mut fleet, &["--voters", "3"]);
+    fleet.start_all().await;
+    wait_for_metric(&fleet, 0, "cluster_failures_tolerated", |count| {
+        count == 1.0
+    })
+    .await;
+    fleet.kill(2);
+    let message = Some(wait_for_problem(&fleet, "voter_down").await);
+    fleet.leader().await;
+    fleet.ready(0).await;
+    let (status, health) = fleet.get(0, "/health?verbose").await;
+    assert_eq!(status, 200);
+    assert_eq!(message_of(&health["problems"], "voter_down"), message);
+    let (_, cluster) = fleet.get(0, "/api/cluster").await;
+    assert_eq!(
+        message_of(&cluster["problem_details"], "voter_down"),
+        message
+    );
+    assert_eq!(cluster["copies_complete"], false);
+    wait_for_metric(
+        &fleet,
+        0,
+        r#"cluster_problems{code="voter_down"}"#,
+        |count| count == 1.0,
+    )
+    .await;
+    wait_for_metric(&fleet, 0, "cluster_failures_tolerated", |count| {
+        count == 0.0
+    })
+    .await;
+
+    fleet.admin_ok(&["members", "remove", "n3"]).await;
+    assert!(
+        wait_for_problem(&fleet, "too_few_voters")
+            .await
+            .contains("2 of the 3")
+    );
+    wait_for_metric(&fleet, 0, "cluster_voters_target", |count| count == 3.0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_emptied_majority_is_reported_and_forms_no_second_cluster() {
+    let mut fleet = Fleet::three_nodes_unstarted();
+    add_flags(&mut fleet, &["--voters", "3"]);
+    fleet.start_all().await;
+    wait_until_healthy(&fleet).await;
+    for index in [0, 1] {
+        fleet.kill(index);
+    }
+    for index in [0, 1] {
+        std::fs::remove_dir_all(&fleet.members[index].directory).expect("empty the disk");
+        fleet.launch(index);
+    }
+    wait_until("the true causes only", PATIENCE, async || {
+        let status = fleet.status().await;
+        let problems = status["problem_details"].as_array().into_iter().flatten();
+        problems
+            .map(|problem| &problem["code"])
+            .eq(["no_quorum", "voter_emptied", "voter_emptied"]
+                .map(Value::from)
+                .iter())
+    })
+    .await;
+    fleet.kill(2);
+    fleet.kill(0);
+    fleet.launch(0);
+    wait_until(
+        "the first peer to wait for the earlier cluster",
+        PATIENCE,
+        async || {
+            fleet.status().await["problems"]
+                .to_string()
+                .contains("a member of the earlier cluster")
+        },
+    )
+    .await;
+    assert!(!fleet.is_ready(0).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_admins_see_the_details() {
+    let mut fleet = single_node();
+    add_flags(&mut fleet, &["--auth", "keys"]);
+    fleet.start_all().await;
+    fleet.admin_ok(&["drain", "--no-wait", "n1"]).await;
+    for role in ["admin", "user"] {
+        let key = key_command(&fleet, &["create", role, "--role", role, "--owner", "team"]).await;
+        let request = fleet.client.get(fleet.members[0].url("/health?verbose"));
+        let reply = request
+            .bearer_auth(key["key"].as_str().expect("a key"))
+            .send()
+            .await;
+        let health: Value = reply.expect("a response").json().await.expect("JSON");
+        let message = message_of(&health["problems"], "drained").expect("the problem");
+        assert_eq!(message.contains("n1"), role == "admin", "{health}");
+    }
+}

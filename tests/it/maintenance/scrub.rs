@@ -1,0 +1,77 @@
+//! Damage to a running node's snapshot and state database.
+
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use super::*;
+
+const MARK: &str = "a value that is easy to find";
+
+/// Overwrites one byte of each copy of [`MARK`] in a file.
+fn damage(path: &Path) {
+    let bytes = fs::read(path).expect("read the file");
+    let file = fs::File::options()
+        .write(true)
+        .open(path)
+        .expect("open the file");
+    let positions: Vec<_> = memchr::memmem::find_iter(&bytes, MARK).collect();
+    assert!(!positions.is_empty(), "{path:?} lacks the value");
+    for position in positions {
+        file.write_all_at(b"A", position as u64)
+            .expect("write a byte");
+    }
+}
+
+async fn take_snapshot(fleet: &Fleet, index: usize) -> PathBuf {
+    let member = &fleet.members[index];
+    assert_eq!(fleet.put(index, "mark", json!(MARK)).await.status(), 200);
+    fleet.get(index, "/api/tags/mark").await;
+    fleet.admin_ok(&["snapshot", &member.name]).await;
+    let mut files = fs::read_dir(member.directory.join("snapshots")).expect("the snapshots");
+    files.next().expect("a snapshot").expect("an entry").path()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_that_a_joiner_rejects_is_rebuilt() {
+    let faults: [fn(&Path); 3] = [
+        damage,
+        |path| fs::write(path, "short").expect("truncate the snapshot"),
+        |path| fs::remove_file(path).expect("delete the snapshot"),
+    ];
+    for fault in faults {
+        let mut fleet = single_node();
+        fleet.start_all().await;
+        let snapshot = take_snapshot(&fleet, 0).await;
+        fleet.admin_ok(&["purge", "n1"]).await;
+        fault(&snapshot);
+        let joiner = fleet.add("n2", &["--join", &fleet.members[0].endpoint()]);
+        fleet.start(joiner).await;
+        assert_eq!(fleet.get(joiner, "/api/tags/mark").await.1["value"], MARK);
+        assert!(fleet.members[0].log().contains("the snapshot is damaged"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_scrub_replaces_a_snapshot_and_reports_rows_that_the_cache_hides() {
+    let mut fleet = single_node();
+    configure(&mut fleet, "[scrub]\ninterval-secs = 1");
+    fleet.start_all().await;
+    let snapshot = take_snapshot(&fleet, 0).await;
+    damage(&snapshot);
+    wait_until("a new snapshot", PATIENCE, async || !snapshot.exists()).await;
+    fleet.admin_ok(&["status"]).await;
+
+    let state = fleet.members[0].directory.join("state");
+    let current = fs::read_to_string(state.join("CURRENT")).expect("the active database");
+    damage(&state.join(current.trim()).join("db"));
+    wait_for_problem(&fleet, "state_damaged").await;
+    wait_for_metric(&fleet, 0, "cluster_state_damaged", |damaged| damaged == 1.0).await;
+    assert!(fleet.is_ready(0).await);
+
+    fleet.admin_ok(&["compact", "n1"]).await;
+    fleet.admin_ok(&["status"]).await;
+    fleet.kill(0);
+    fleet.start(0).await;
+    assert_eq!(fleet.get(0, "/api/tags/mark").await.1["value"], MARK);
+}

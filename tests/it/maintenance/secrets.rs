@@ -1,0 +1,54 @@
+//! The rotation of the cluster secret.
+
+use super::*;
+use crate::support::{program, run};
+
+const OLD: &str = "the old secret, with separators";
+const NEW: &str = "the-new-secret-of-the-cluster";
+
+fn secrets(primary: &str, secondary: &str) -> Vec<(&'static str, String)> {
+    vec![
+        ("MCP_V8_CLUSTER_SECRET", primary.to_owned()),
+        ("MCP_V8_CLUSTER_SECONDARY_SECRET", secondary.to_owned()),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_secret_rotates_while_every_node_accepts_writes() {
+    let mut fleet = Fleet::three_nodes_unstarted();
+    fleet.environment = secrets(OLD, "");
+    fleet.start_all().await;
+    for (primary, secondary) in [(OLD, NEW), (NEW, OLD), (NEW, "")] {
+        fleet.environment = secrets(primary, secondary);
+        for index in 0..3 {
+            assert!(fleet.stop(index).await.success());
+            for other in [(index + 1) % 3, (index + 2) % 3] {
+                assert_eq!(fleet.put(other, "tag", json!(index)).await.status(), 200);
+            }
+            fleet.start(index).await;
+        }
+    }
+    fleet.admin_ok(&["--cluster-secret", NEW, "members"]).await;
+    assert_eq!(
+        fleet
+            .admin(&["--cluster-secret", OLD, "members"])
+            .await
+            .code,
+        Some(1)
+    );
+}
+
+#[tokio::test]
+async fn a_bad_secondary_secret_is_named() {
+    for (primary, secondary) in [("", NEW), (OLD, "short")] {
+        let ended = run(program()
+            .args(["--http-port", "0"])
+            .envs(secrets(primary, secondary)))
+        .await;
+        assert_ne!(ended.code, Some(0));
+        assert!(
+            ended.err.contains("--cluster-secondary-secret"),
+            "{ended:?}"
+        );
+    }
+}

@@ -34,7 +34,7 @@ pub struct TagBody {
     pub heap: Option<String>,
     /// Increases with every write, even if the tag was deleted in between.
     pub version: u64,
-    /// When it was written (RFC 3339, UTC), by the receiving node's clock.
+    /// When it was written (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub changed_at: String,
     /// The same as `changed_at`, under the name that agents use.

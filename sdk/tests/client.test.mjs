@@ -127,6 +127,18 @@ test("a claim is renewed while its function runs", async () => {
   equal(await task.result({ lease_ms: 1000 }), 200);
 });
 
+test("only a safe run allows a repeat", async () => {
+  const sent = [];
+  function observe(url, options) {
+    if (url.pathname === "/api/exec") sent.push(new Headers(options.headers).get("Idempotency-Repeat"));
+    return fetch(url, options);
+  }
+  const client = connect(env.NODE_URL, { key: env.KEY, fetch: observe });
+  equal((await client.run("1")).phases.commit_ms, 0);
+  await client.run("1", { safe: true });
+  equal(sent, ["deny", "allow"]);
+});
+
 test("agents", async () => {
   const agent = await js.startAgent("Write a note", { project: "notes", model: "openai/any" });
   equal((await agent.wait()).answer, "Written.");

@@ -124,3 +124,26 @@ def test_killed_node_does_not_repeat_a_side_effect(cluster, call, safe):
         with pytest.raises(mcp_v8.OutcomeUnknownError):
             session.run(f"n = 100; await {call}", input=f"http://127.0.0.1:{receiver.server_port}", safe=safe)
         assert (session.run("++n", safe=True).result, len(kills)) == (2, 1)
+
+
+def test_lost_run_is_repeated_only_if_it_is_safe(cluster):
+    posts = []
+    (first, first_url), (_, second_url), _ = cluster.values()
+
+    class Receiver(BaseHTTPRequestHandler):
+        def do_POST(self):
+            posts.append(self.path)
+            self.send_response(204)
+            self.end_headers()
+
+    with serving(HTTPServer(("127.0.0.1", 0), Receiver)) as receiver:
+        code = f"(await fetch('http://127.0.0.1:{receiver.server_port}', {{method: 'POST'}})).status"
+        with mcp_v8.connect(first_url) as js:
+            assert js.run(code, idempotency_key="k").phases.marker_ms > 0
+        first.kill()
+        first.wait()
+        with mcp_v8.connect(second_url, retry_secs=WAIT_SECS) as js:
+            with pytest.raises(mcp_v8.ConflictError, match="run_interrupted"):
+                js.run(code, idempotency_key="k")
+            assert len(posts) == 1
+            assert (js.run(code, idempotency_key="k", safe=True).result, len(posts)) == (204, 2)

@@ -23,7 +23,7 @@ problems! {
     Problems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge CodeTooLarge UnsupportedMediaType
         IdempotencyConflict QueueFull QuotaExceeded OlderMember Draining Unavailable NotMember SessionsOff SessionNotFound HeapNotFound
         HeapMismatch SessionMoved EngineUnavailable HeapDamaged HeapTooLarge NotDurable NodeUnreachable NoLeader
-        Lagging Overloaded DiskFull OutcomeUnknown FileConflict WorkspaceFull CommandsOff TemplateNotFound;
+        Lagging Overloaded DiskFull OutcomeUnknown FileConflict WorkspaceFull CommandsOff TemplateNotFound RunInterrupted;
 }
 
 /// The route for running code.
@@ -85,6 +85,10 @@ const NOT_DURABLE: &str =
         ("Idempotency-Key" = Option<String>, Header, description =
             "Makes retries safe. Repeating a request with the same key returns the original response, even if \
              the first request is still running. Reusing the key for a different request is rejected"),
+        ("Idempotency-Repeat" = Option<String>, Header, description =
+            "What a retry does if the earlier run with its key may have had side effects and its result is lost: \
+             `deny` fails with `run_interrupted`, and `allow` runs the code again. The default is `allow` for a \
+             streamed request, and otherwise `deny`"),
         body::SourceOptions,
     ),
     request_body(
@@ -129,7 +133,10 @@ pub async fn exec(
     let mut request = body.into_request(&caller)?;
     merge_idempotency_key(&headers, &mut request.idempotency_key)?;
     let prefer = Prefer::of(&headers);
-    if events::wants_stream(&headers) && !prefer.respond_async {
+    let is_streamed = events::wants_stream(&headers) && !prefer.respond_async;
+    // The 0.4.0 libraries send no header. They stream every run, and resend one only if it is declared safe.
+    request.allows_repeat = caller.repeat.is_allowed_or(is_streamed)?;
+    if is_streamed {
         return Ok(events::run_response(
             state.executions.stream(&caller, request).await?,
         ));

@@ -177,9 +177,12 @@ pub struct ExecArgs {
     /// Set the global `input` to this JSON, or to the JSON in @FILE
     #[arg(long, value_name = "JSON|@FILE")]
     pub input: Option<String>,
-    /// Make the command safe to retry: the server runs the code only once for this key
+    /// Make the command safe to retry: a retry with this key never repeats side effects
     #[arg(long, value_name = "KEY", requires = "server")]
     pub idempotency_key: Option<String>,
+    /// Run the code again if the result for the key is lost, even if that repeats side effects
+    #[arg(long, requires = "idempotency_key")]
+    pub allow_repeat: bool,
     #[command(flatten)]
     pub options: RunOptionArgs,
     #[command(flatten)]

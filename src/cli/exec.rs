@@ -26,7 +26,7 @@ use super::args::{ExecArgs, LanguageArg};
 use super::excerpt::RunSource;
 use super::project::Project;
 use super::report::Report;
-use super::run_stream::{ACCEPT_EVENTS, RunPrinter, print_gap};
+use super::run_stream::{ACCEPT_EVENTS, RunPrinter, print_gap, repeat_header};
 use super::source::{self, Source};
 use super::{Exit, http_client};
 use crate::wire::{ExecutionBody, ExecutionRequestBody};
@@ -216,10 +216,10 @@ async fn remote(
     // A stream is not truncated, and a script may rely on --output-bytes to bound what it reads.
     let is_bounded =
         args.options.to_options().limits.output_bytes.is_some() && !io::stdout().is_terminal();
-    let accept = (prints_output && !is_bounded).then_some(ACCEPT_EVENTS);
+    let mut headers = vec![repeat_header(args.allow_repeat)];
+    headers.extend((prints_output && !is_bounded).then_some(ACCEPT_EVENTS));
     let response =
-        http_client::open_with_headers(url, Method::POST, "/api/exec", body, accept.as_slice())
-            .await?;
+        http_client::open_with_headers(url, Method::POST, "/api/exec", body, &headers).await?;
     RunPrinter::new(prints_output)
         .read(response.map(Body::new))
         .await

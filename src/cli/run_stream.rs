@@ -7,6 +7,7 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, Response, StatusCode};
 use bytes::Bytes;
+use common::caller::RepeatHeader;
 use serde::Deserialize;
 use service::run::{ConsoleLevel, level_prefix};
 use tokio::sync::watch;
@@ -18,6 +19,14 @@ use crate::wire::{GapBody, LineBody, LineLevel, StartBody};
 
 /// The request header that asks `/api/exec` for events. An older node ignores it and responds with JSON.
 pub const ACCEPT_EVENTS: (&str, &str) = ("accept", "text/event-stream");
+
+/// The request header that says whether a retry may repeat the side effects of a lost run.
+pub fn repeat_header(is_allowed: bool) -> (&'static str, &'static str) {
+    (
+        RepeatHeader::NAME,
+        if is_allowed { "allow" } else { "deny" },
+    )
+}
 
 #[derive(Deserialize)]
 struct ErrorEvent {

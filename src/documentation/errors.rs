@@ -130,7 +130,10 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::Lagging => "Retry shortly, or use another node.",
         ErrorCode::Overloaded => "Retry shortly.",
         ErrorCode::OutcomeUnknown => {
-            "Check the current state, or retry with the same `idempotency_key`."
+            "Check the current state, or retry with the same `idempotency_key`. If a lost run may have had side effects, the retry gets `run_interrupted`."
+        }
+        ErrorCode::RunInterrupted => {
+            "Check those effects. To run the code again, use a new key or send `Idempotency-Repeat: allow`."
         }
         ErrorCode::SessionsOff => {
             "Omit `session` and `heap`, or start the node without `--stateless`."

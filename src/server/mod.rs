@@ -156,7 +156,7 @@ async fn drain(services: &Services, timeout: Duration) -> usize {
             "waiting up to {secs} s for {left} run{s}; send the signal again to exit immediately"
         );
     }
-    runs.drained(timeout).await
+    services.executions.drained(timeout).await
 }
 
 /// The open client connections.

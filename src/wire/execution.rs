@@ -10,6 +10,7 @@ use egress::CallRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use service::phases::Phases;
 use service::run::{ConsoleLevel, Execution, ExecutionError, Status};
 use service::workspace::{FileContents, Picture};
 use utoipa::ToSchema;
@@ -102,6 +103,10 @@ pub struct ExecutionBody {
     /// Time spent in the worker, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_ms: Option<f64>,
+    /// Milliseconds spent in each phase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "serde_json::Value")]
+    pub phases: Option<Phases>,
     /// The owner. Absent for `admin`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub belongs_to: Option<String>,
@@ -235,6 +240,7 @@ impl From<Execution> for ExecutionBody {
             started_at: execution.started_at_ms.map(rfc3339),
             finished_at: execution.finished_at_ms.map(rfc3339),
             duration_ms: execution.duration_ms.map(round_to_microseconds),
+            phases: execution.phases.map(|phases| *phases),
         }
     }
 }

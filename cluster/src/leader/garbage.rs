@@ -7,10 +7,8 @@ use std::time::Duration;
 
 use crate::proto::command::Kind;
 use crate::proto::{CollectGarbage, ExpireIdempotencyKeys, ExpireTasks};
-use crate::state::{StateReader, StoreError, Table};
+use crate::state::{KEY_TTL_MS, StateReader, StoreError, Table};
 
-/// How long an idempotency key returns the stored reply.
-const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
 /// How long an unreferenced blob is retained, because a command that references it may be in flight.
 const BLOB_GRACE: Duration = Duration::from_secs(3600);
 /// Maximum number of items of each kind that one command removes.
@@ -48,7 +46,7 @@ impl Retention {
                 limit: LIMIT,
             }));
         }
-        let keys = before(KEY_TTL);
+        let keys = now_ms.saturating_sub(KEY_TTL_MS);
         if is_due(state.oldest_ms(Table::IdempotencyAges).await?, keys) {
             due.push(Kind::ExpireIdempotencyKeys(ExpireIdempotencyKeys {
                 before_ms: keys,

@@ -73,6 +73,8 @@ impl CommandPolicy {
             Kind::RenameSession(rename)       => (Wait,   Refuse, used(rename.keeps_left, PREVIOUS_HEAPS_LEVEL)),
             Kind::DeleteSession(delete)       => (Wait,   Allow,  used(delete.keeps_left, PREVIOUS_HEAPS_LEVEL)),
             Kind::AddContributors(_)          => (Wait,   Refuse, CONTRIBUTORS),
+            // A stateless run needs its marker, and keeps working on a low disk.
+            Kind::MarkRun(_)                  => (Wait,   Allow,  RUN_MARKERS),
             // Tasks.
             Kind::CreateTask(create)          => (Wait,   Refuse, create_task_level(create)),
             Kind::TaskCallsOut(_)             => (Wait,   Refuse, EGRESS_LEVEL),

@@ -105,6 +105,9 @@ pub(crate) const SCHEDULE_CONTROL: u32 = 10;
 /// First level at which a request can declare tools that its client runs.
 pub const CLIENT_TOOLS: u32 = 10;
 
+/// First level at which a run with an idempotency key commits a marker before its first side effect.
+pub const RUN_MARKERS: u32 = 11;
+
 /// Returns the level at which a command records more than it does at its required level, or 0. The command carries
 /// this level once all members support it.
 pub(crate) fn preferred_level(kind: &Kind, principal: &str) -> u32 {

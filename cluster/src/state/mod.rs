@@ -27,7 +27,6 @@ mod table;
 mod task_queue;
 mod templates;
 
-pub use self::apply::PACKED_COMMITS_MAX;
 pub use self::apply::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX, NOTIFICATIONS_MAX};
 pub use self::apply::{
     APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, CAPABILITIES_MAX, CODE_BYTES_MAX,
@@ -35,6 +34,7 @@ pub use self::apply::{
     REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX, TASK_INPUT_BYTES_MAX,
     TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, are_labels, is_name, open_approvals,
 };
+pub use self::apply::{KEY_TTL_MS, PACKED_COMMITS_MAX};
 pub use self::apply::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
 pub use self::callers::CallerKeys;
 pub use self::command_policy::{Archiving, CommandPolicy, LowDisk};
@@ -50,7 +50,7 @@ pub use self::level::{
     TRANSFERRED_TASKS,
 };
 pub(crate) use self::level::{ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, preferred_level};
-pub use self::level::{HISTORY_PACKS, SESSION_IDENTITY};
+pub use self::level::{HISTORY_PACKS, RUN_MARKERS, SESSION_IDENTITY};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
 pub use self::reader::{LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, StateReader};

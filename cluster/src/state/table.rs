@@ -412,6 +412,11 @@ pub(super) fn idempotency_key(principal: &str, owner: &str, scope: &[u8], key: &
     ])
 }
 
+/// The row key of a run's marker. The prefix separates it from the key's result.
+pub(super) fn run_marker(principal: &str, owner: &str, scope: &[u8], key: &str) -> Bytes {
+    idempotency_key(principal, owner, &[b"\0marker", scope].concat(), key)
+}
+
 /// The expiry-index key of an idempotency key.
 pub(super) fn idempotency_age(created_ms: u64, key: &[u8]) -> Bytes {
     Table::IdempotencyAges.key(&[&created_ms.to_be_bytes(), &key[1..]])

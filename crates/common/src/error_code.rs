@@ -87,7 +87,7 @@ codes! {
     IdempotencyConflict: "idempotency_conflict", 422, -32602, "The idempotency key belongs to another request";
     /// The node is stopping or drained; nothing ran.
     Draining: "draining", 503, -32603, "The node is draining";
-    /// No worker process could be started, or stored data is on unreachable nodes; nothing was changed.
+    /// No worker process could be started, stored data is on unreachable nodes, or a run could not record its idempotency key; nothing was changed.
     Unavailable: "unavailable", 503, -32603, "A worker process or stored data is unavailable";
     /// The `Host` header is not an allowed host.
     HostNotAllowed: "host_not_allowed", 403, -32603, "Host not allowed";
@@ -235,6 +235,8 @@ codes! {
     TemplateLimit: "template_limit", 409, -32602, "A template limit was exceeded", before: InvalidRequest;
     /// The template does not have the expected version; nothing was written.
     TemplateChanged: "template_changed", 409, -32602, "The template has changed", before: VersionMismatch;
+    /// An earlier run with this idempotency key may have had side effects, and its result is lost; nothing ran again.
+    RunInterrupted: "run_interrupted", 409, -32603, "An earlier run with this key has no result", before: OutcomeUnknown;
 }
 
 impl ErrorCode {

@@ -40,7 +40,7 @@ use common::caller::Principal;
 pub use egress::{Egress, EgressError};
 pub use exchange::{BODY_CHUNK_BYTES_MAX, CallEnd, CallInput, CallOutput, Exchange};
 pub use failure::{Failure, FailureCode};
-use futures::future::{BoxFuture, Shared};
+use futures::future::BoxFuture;
 pub use host_call::{
     ApprovalSubject, CallShape, Effect, FETCH_TOOL, HostCall, Operations, ReplyHead, StartedCall,
     Verdict, is_fetch_outcome,
@@ -50,8 +50,9 @@ pub use lease::{LeasedStream, TaskLease};
 pub use metrics::EgressMetrics;
 pub use single::{CallFactory, SingleCall};
 
-/// Work that must complete once, before a run sends its first call that is unsafe to repeat.
-pub type BeforeCalls = Shared<BoxFuture<'static, Result<(), Failure>>>;
+/// Work that must complete before a run sends a call that is unsafe to repeat. It receives each such call.
+pub type BeforeCalls =
+    Arc<dyn Fn(CallRecord) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
 
 /// Checks whether a run may make another call.
 pub type MayCall = Arc<dyn Fn() -> Result<(), Failure> + Send + Sync>;
@@ -96,7 +97,7 @@ impl CallContext {
     /// `before_calls` failed, so the call must not be sent.
     pub async fn before_side_effect(&self, step: &CallLogEntry) -> Result<(), Failure> {
         if let Some(before) = &self.before_calls {
-            before.clone().await?;
+            before(step.record()).await?;
         }
         self.lease.held().await;
         step.mark_side_effect();

@@ -21,6 +21,7 @@ pub mod id_prefix;
 pub mod metrics;
 mod names;
 pub mod packages;
+pub mod phases;
 pub mod projects;
 mod proposal;
 pub mod quotas;

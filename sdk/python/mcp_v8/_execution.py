@@ -44,15 +44,15 @@ class Execution:
     async def _attempt(self, spawn: Spawn, safe: bool) -> Any:
         """Returns the outcome, or None if it is unknown and the run must not be sent again."""
         try:
-            return await self._follow(spawn)
+            return await self._follow(spawn, safe)
         except (UnavailableError, OutcomeUnknownError):
-            # An idempotency key does not protect the side effects of a run that was not committed.
+            # On a 0.4.0 node, an idempotency key does not protect the side effects of a run that was not committed.
             if self.has_called or (self.path and not safe):
                 return None
             raise
 
-    async def _follow(self, spawn: Spawn) -> Any:
-        headers = {"Accept": "text/event-stream"}
+    async def _follow(self, spawn: Spawn, safe: bool) -> Any:
+        headers = {"Accept": "text/event-stream", "Idempotency-Repeat": "allow" if safe else "deny"}
         outcome = None
         async with self.transport.open("POST", "/api/exec", self.body, headers=headers, timeout=POLL_TIMEOUT) as response:
             # Reading past the last event lets the connection be reused.

@@ -30,6 +30,18 @@ class Failure(Model):
         return f"{self.name}: {self.message}{line}{hint}"
 
 
+class Phases(Model):
+    """The time that a run spent in each phase."""
+
+    routing_ms: float = 0
+    session_lock_ms: float = 0
+    queue_ms: float = 0
+    restore_ms: float = 0
+    run_ms: float = 0
+    marker_ms: float = 0
+    commit_ms: float = 0
+
+
 class Run(Model):
     """The outcome of code or a command."""
 
@@ -45,6 +57,7 @@ class Run(Model):
     stdout: Contents = b""
     stderr: Contents = b""
     streams_truncated: bool = False
+    phases: Phases | None = None
     heap: str | None = None
 
     @property

@@ -34,7 +34,7 @@ export async function execute(transport: Transport, fields: Record<string, unkno
   let hasCalled = false;
 
   async function follow(): Promise<Run> {
-    const headers = { Accept: "text/event-stream" };
+    const headers = { Accept: "text/event-stream", "Idempotency-Repeat": repeatable ? "allow" : "deny" };
     const reply = await transport.open("POST", "/api/exec", { json, headers, signal, timeoutMs: POLL_TIMEOUT_MS });
     let outcome: Run | undefined;
     // Reading past the last event lets the connection be reused.
@@ -59,7 +59,7 @@ export async function execute(transport: Transport, fields: Record<string, unkno
     try {
       return await follow();
     } catch (error) {
-      // An idempotency key does not protect the side effects of a run that was not committed.
+      // On a 0.4.0 node, an idempotency key does not protect the side effects of a run that was not committed.
       if (isTransient(error) && (hasCalled || (path && !repeatable))) return undefined;
       throw error;
     }

@@ -127,6 +127,18 @@ export interface Run extends Outcome {
   stdout?: Contents;
   stderr?: Contents;
   streams_truncated?: boolean;
+  phases?: Phases;
+}
+
+/** The time that a run spent in each phase. */
+export interface Phases {
+  routing_ms?: number;
+  session_lock_ms?: number;
+  queue_ms?: number;
+  restore_ms?: number;
+  run_ms?: number;
+  marker_ms?: number;
+  commit_ms?: number;
 }
 
 export interface Commit extends Outcome {

@@ -304,7 +304,7 @@ pub enum MembersCommand {
     Remove {
         #[arg(value_name = "MEMBER")]
         member: String,
-        /// Wait for the member's current work to finish first
+        /// Wait for the member's current work even with --force, and keep it drained if the removal fails
         #[arg(long)]
         drain: bool,
         /// Remove the member even if too few other members respond or have copies of its blobs

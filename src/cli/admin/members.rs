@@ -289,8 +289,41 @@ pub async fn remove(
         set_draining(connection, name, true).await?;
         wait_idle(connection, name).await?;
     }
-    leave(connection, name, force).await?;
+    if drained || force || !is_in_service(connection, name).await? {
+        leave(connection, name, force).await?;
+    } else {
+        drain_and_leave(connection, name).await?;
+    }
     report_change(form, name, "removed")
+}
+
+/// Whether a member responds and takes work, and another voter could take that work over.
+async fn is_in_service(connection: &Connection, name: &str) -> Result<bool, AdminError> {
+    let status = connection.overview().await?;
+    let Some(leaving) = member(&status, name).filter(|member| member.alive && !member.draining)
+    else {
+        return Ok(false);
+    };
+    Ok(connection.first_status_of(name).await.is_some()
+        && successor(connection, &status, leaving.node).await.is_some())
+}
+
+/// Removes a member after its accepted runs. If that fails, the member goes back into service.
+async fn drain_and_leave(connection: &Connection, name: &str) -> Result<(), AdminError> {
+    set_draining(connection, name, true).await?;
+    let removal = async {
+        wait_idle(connection, name).await?;
+        leave(connection, name, false).await
+    };
+    let removed = removal.await;
+    if removed.is_err()
+        && let Err(error) = set_draining(connection, name, false).await
+    {
+        eprintln!(
+            "mcp-v8: {name} may still be drained ({error}); run `mcp-v8 admin undrain {name}`"
+        );
+    }
+    removed
 }
 
 async fn leave(connection: &Connection, name: &str, force: bool) -> Result<(), AdminError> {

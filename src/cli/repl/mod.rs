@@ -1,8 +1,8 @@
 //! `mcp-v8 repl`: an interactive prompt for a session.
 //!
 //! The REPL is a client of the HTTP API, also when its node runs in the same process. It tries another node only
-//! if a run cannot have started: an idempotency key does not protect the external calls of a run that was lost before
-//! its commit. The key only lets a node forward the run again where the node knows that to be safe.
+//! if a run cannot have started: on older nodes, an idempotency key does not protect the external calls of a lost
+//! run. The key only lets a node forward the run again where the node knows that to be safe.
 
 mod client;
 mod commands;
@@ -32,7 +32,7 @@ use super::exec::{print_end, report_if_refused, usage_error};
 use super::exit::is_stdout_closed;
 use super::local_args::LocalArgs;
 use super::run_options::RunOptionArgs;
-use super::run_stream::{ACCEPT_EVENTS, RunPrinter};
+use super::run_stream::{ACCEPT_EVENTS, RunPrinter, repeat_header};
 use super::server::DEFAULT_URL;
 use crate::server::with_temporary_node;
 use crate::wire::{ExecutionRequestBody, SessionBody};
@@ -237,7 +237,11 @@ impl Repl {
         while !cancelled.is_cancelled() {
             let response = self
                 .client
-                .open("/api/exec", Some(request.clone()), &[ACCEPT_EVENTS])
+                .open(
+                    "/api/exec",
+                    Some(request.clone()),
+                    &[ACCEPT_EVENTS, repeat_header(false)],
+                )
                 .await;
             let outcome = match response {
                 Ok(response) => printer.read(response).await,

@@ -25,7 +25,7 @@ struct Params {
 }
 
 /// Whether a request with an unknown outcome can be sent again. Code is retried only once, because it may be what
-/// crashes the nodes. An idempotency key does not protect the external calls of a run that was not committed.
+/// crashes the nodes. A node of an older release commits no marker, so a key may not protect external calls.
 pub(super) fn is_safe(line: &[u8], is_repeated: bool, may_have_called_out: bool) -> bool {
     let Ok(request) = json_text::parse::<Request>(&String::from_utf8_lossy(line)) else {
         return false;
@@ -52,8 +52,8 @@ pub(super) fn is_safe(line: &[u8], is_repeated: bool, may_have_called_out: bool)
 pub(super) fn outcome_unknown_reply(id: &RequestId, is_modern: bool) -> Vec<u8> {
     let text = format!(
         "{}: the server process exited before it responded, so this call may or may not have taken effect. Check \
-         before you retry, for example with session_log. A call with an `idempotency_key` is not committed \
-         twice, but requests that its code sent to other hosts may be sent again.",
+         before you retry, for example with session_log. A retry with the same `idempotency_key` returns a \
+         committed result, or run_interrupted if the lost run may have had side effects.",
         ErrorCode::OutcomeUnknown
     );
     let mut result = CallToolResult::error(vec![ContentBlock::text(text)]);

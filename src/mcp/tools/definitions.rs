@@ -183,7 +183,7 @@ fn run_properties(config: &RunConfig, has_sessions: bool) -> Value {
         },
         "idempotency_key": {
             "type": "string",
-            "description": "Calls with the same key run the code only once",
+            "description": "A retry with this key never repeats side effects",
         },
         "wait_ms": {
             "type": "integer",

@@ -297,6 +297,8 @@ mod tests {
             started_at_ms: Some(2),
             finished_at_ms: Some(3),
             duration_ms: Some(1.0),
+            phases: None,
+            superseded_by: None,
             position: None,
             is_replayed: false,
             reply: StoredReply {

@@ -49,10 +49,12 @@ pub(super) async fn run_js(
 pub(super) async fn run_and_follow(
     executions: &Executions,
     caller: &Caller,
-    request: ExecutionRequest,
+    mut request: ExecutionRequest,
     (wait_ms, timeout_ms_max): (Option<u64>, u64),
     mut listener: CallNotifier,
 ) -> Result<CallToolResult, ToolError> {
+    request.allows_repeat = caller.repeat.is_allowed_or(false)?;
+    let _relay = executions.relay_guard();
     if wait_ms.is_none() && !listener.wants_lines() {
         // The client wants no notifications, so there is no need to follow the output.
         return Ok(reply::of_run(executions.run(request, None).await?));
@@ -100,6 +102,7 @@ pub(super) async fn start(
     mut arguments: Arguments,
 ) -> Result<CallToolResult, ToolError> {
     let mut request = request_with_files(&mut arguments)?;
+    request.allows_repeat = arguments.caller.repeat.is_allowed_or(false)?;
     let timeout_ms = &mut request.options.limits.timeout_ms;
     timeout_ms.get_or_insert(config.limits.timeout_ms.max);
     let taken = executions.run(request, Some(Duration::ZERO));
@@ -110,7 +113,7 @@ pub(super) async fn start(
 async fn follow(
     executions: &Executions,
     caller: &Caller,
-    id: ExecutionId,
+    mut id: ExecutionId,
     listener: &mut CallNotifier,
 ) -> Result<Execution, ToolError> {
     let mut events = executions.events_after(caller, &id, 0).await?;
@@ -125,7 +128,13 @@ async fn follow(
         match event {
             Some(Event::Line { level, text, .. }) => listener.line(level, &text).await,
             Some(Event::Gap { dropped, .. }) => listener.gap(dropped).await,
-            Some(Event::End(execution)) => return Ok(*execution),
+            Some(Event::End(execution)) => {
+                let Some(winner) = execution.superseded_by else {
+                    return Ok(*execution);
+                };
+                id = winner;
+                events = executions.events_after(caller, &id, 0).await?;
+            }
             None => return Ok(executions.get(caller, &id, Duration::ZERO).await?),
         }
     }

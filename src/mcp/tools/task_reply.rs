@@ -37,6 +37,8 @@ pub(in crate::mcp) fn of_run(task: &Task) -> CallToolResult {
         started_at_ms: task.started_ms,
         finished_at_ms: task.finished_ms,
         duration_ms: None,
+        phases: None,
+        superseded_by: None,
         position: heap.map(|heap| Position {
             session: task
                 .session

@@ -9,6 +9,7 @@ mod audit;
 mod calls;
 mod guards;
 mod https;
+mod idempotency;
 mod keys;
 mod names;
 mod oauth;

@@ -153,3 +153,29 @@ pub(super) async fn has_printed(shell: &ShellNode, line: &str) -> bool {
     }
     false
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_result_is_recomputed_unless_its_command_used_the_proxy() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
+    let web = WebServer::start().await;
+    let shell = ShellNode::start(&format!("[commands]\nallow-net = ['{}']", web.host())).await;
+    let through_proxy = format!(
+        "exec 3<>/dev/tcp/127.0.0.1/${{HTTP_PROXY##*:}}; printf 'GET {} HTTP/1.1\\r\\nHost: {}\\r\\n\\r\\n' >&3; read -r <&3",
+        web.url("/pay"),
+        web.host()
+    );
+    let local = json!({"language": "bash", "code": "true", "idempotency_key": "local"});
+    let payment = json!({"language": "bash", "code": through_proxy, "idempotency_key": "payment"});
+    shell.exec(local.clone()).await;
+    shell.exec(payment.clone()).await;
+    let ShellNode { node, directory } = shell;
+    node.signal(Signal::KILL);
+    node.wait_for_exit().await;
+
+    let node = start_in(directory.path()).await;
+    assert_eq!(node.exec(local).await.1["exit_code"], 0);
+    assert_eq!(node.exec(payment).await.1["code"], "run_interrupted");
+    assert_eq!(web.requests().len(), 1);
+}

@@ -1,6 +1,10 @@
 //! End-to-end tests of network access from scripts. They connect only to their own servers on loopback.
 
 mod calls;
+mod draining;
+mod markers;
+mod payments;
+mod phases;
 mod queue;
 mod secrets;
 mod sessions;

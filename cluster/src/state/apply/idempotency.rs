@@ -4,12 +4,19 @@
 //! |---|---|
 //! | any with a new key | stores the key with the id of the created object |
 //! | any with a known key | returns the stored id, or KEY_REUSED if the request differs |
+//! | MarkRun in a session of another node | FENCED |
+//! | MarkRun with a marker that it does not replace | EXISTS, or KEY_REUSED if the request differs |
+//! | MarkRun otherwise | stores the marker |
 //! | ExpireIdempotencyKeys | deletes keys older than the cutoff, at most 1,000 per command |
 
-use super::{Abort, Context, Outcome, StoreError, Transaction, View, refuse};
-use crate::proto::{self, IdempotencyRecord, Reason};
+use super::{
+    Abort, Context, Outcome, StoreError, Transaction, View, done, limits, refuse, require,
+};
+use crate::proto::{self, IdempotencyRecord, Reason, SessionRecord};
 use crate::state::table::{self, Table};
 
+/// How long an idempotency key returns the stored reply. The expiry index of markers depends on this value.
+pub const KEY_TTL_MS: u64 = 24 * 3600 * 1000;
 /// Maximum number of keys that one command deletes.
 const EXPIRED_MAX: u32 = 1000;
 
@@ -62,8 +69,73 @@ pub(super) fn remember<V: View>(
         made: made.to_vec(),
         created_ms: context.time_ms,
         principal: context.principal.to_owned(),
+        marker: None,
     };
     rows.put(key, &record)
+}
+
+pub(super) fn mark_run<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    command: proto::MarkRun,
+) -> Result<Outcome, Abort> {
+    let mut marker = command.marker.unwrap_or_default();
+    let is_valid = command.scope.len() <= limits::ID_BYTES_MAX
+        && !command.idempotency_key.is_empty()
+        && limits::text(&command.idempotency_key)
+        && limits::digest(&command.request_digest)
+        && limits::text_id(&marker.execution_id)
+        && limits::text(&marker.call);
+    require(is_valid, Reason::Invalid)?;
+    if command.session_node != 0 {
+        let Some(session) = rows.record::<SessionRecord>(&table::session(&command.scope))? else {
+            return refuse(Reason::NotFound);
+        };
+        let is_owner = session.owner_node == command.session_node
+            && session.owner_incarnation == command.session_incarnation;
+        require(is_owner, Reason::Fenced)?;
+    }
+    let key = table::run_marker(
+        context.principal,
+        context.owner,
+        &command.scope,
+        &command.idempotency_key,
+    );
+    let previous: Option<IdempotencyRecord> = rows.record(&key)?;
+    marker.is_repeat = previous.is_some();
+    if let Some(record) = previous {
+        let previous = record.marker.unwrap_or_default();
+        if previous.execution_id != command.replaces {
+            require(
+                record.request_digest == command.request_digest,
+                Reason::KeyReused,
+            )?;
+            return refuse(Reason::Exists);
+        }
+        rows.delete(&marker_age(record.created_ms, &previous, &key))?;
+    }
+    rows.put_bytes(
+        marker_age(context.time_ms, &marker, &key),
+        bytes::Bytes::new(),
+    )?;
+    let record = IdempotencyRecord {
+        request_digest: command.request_digest,
+        made: Vec::new(),
+        created_ms: context.time_ms,
+        principal: context.principal.to_owned(),
+        marker: Some(marker),
+    };
+    rows.put(key, &record)?;
+    Ok(done())
+}
+
+/// A marker's key in the expiry index. Rows expire [`KEY_TTL_MS`] after their indexed time, so that time is shifted to
+/// give the marker its own lifetime.
+fn marker_age(created_ms: u64, marker: &proto::RunMarker, key: &[u8]) -> bytes::Bytes {
+    let expires_ms = created_ms
+        .saturating_add(marker.timeout_ms)
+        .saturating_add(marker.key_ttl_ms);
+    table::idempotency_age(expires_ms.saturating_sub(KEY_TTL_MS), key)
 }
 
 pub(super) fn expire<V: View>(

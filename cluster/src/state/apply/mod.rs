@@ -49,6 +49,7 @@ use prost::Message as _;
 pub use self::agent_rows::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX};
 pub use self::approvals::{APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, open_approvals};
 pub use self::history::PACKED_COMMITS_MAX;
+pub use self::idempotency::KEY_TTL_MS;
 pub use self::limits::{
     CAPABILITIES_MAX, CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX,
     PACKS_MAX, REPLY_BYTES_MAX, REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX,
@@ -307,6 +308,7 @@ fn dispatch<V: View>(
         Kind::DeleteKey(command) => keys::delete(rows, &command),
         Kind::HandOver(command) => owners::hand_over(rows, context, command),
         Kind::ExpireTasks(command) => schedules::expire(rows, context, &command),
+        Kind::MarkRun(command) => idempotency::mark_run(rows, context, command),
         Kind::ExpireIdempotencyKeys(command) => idempotency::expire(rows, &command),
         Kind::CollectGarbage(command) => garbage::collect(rows, context, &command),
     }?;

@@ -147,6 +147,22 @@ impl StateReader {
         self.record(key).await
     }
 
+    /// Looks up the marker of a run's idempotency key.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
+    pub async fn run_marker(
+        &self,
+        principal: &str,
+        owner: &str,
+        scope: &[u8],
+        key: &str,
+    ) -> Result<Option<IdempotencyRecord>, StoreError> {
+        self.record(table::run_marker(principal, owner, scope, key))
+            .await
+    }
+
     /// Looks up the commit that created a heap.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ mod golden;
 pub mod harness;
 pub mod history;
 mod levels;
+mod markers;
 mod owners;
 mod packages;
 mod references;

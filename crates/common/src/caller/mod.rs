@@ -3,6 +3,7 @@
 mod expected_session;
 mod forbidden;
 mod identity;
+mod repeat;
 mod request_id;
 
 use std::convert::Infallible;
@@ -21,6 +22,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
 pub use self::forbidden::Forbidden;
 pub use self::identity::{Identity, MalformedOwner, Owner, Principal, Role};
+pub use self::repeat::{InvalidRepeatHeader, RepeatHeader};
 pub use self::request_id::RequestId;
 
 /// How long a request waits for the cluster, unless its caller sets another timeout.
@@ -54,6 +56,8 @@ pub struct Caller {
     has_explicit_owner: bool,
     /// The request's id.
     pub id: RequestId,
+    /// What the request's `Idempotency-Repeat` header says.
+    pub repeat: RepeatHeader,
     trace: opentelemetry::Context,
     cluster_timeout: Duration,
     expected_session: Option<Arc<expected_session::ExpectedSession>>,
@@ -74,6 +78,7 @@ impl Caller {
             proof: "anonymous",
             has_explicit_owner: false,
             id: id.unwrap_or_default(),
+            repeat: RepeatHeader::Absent,
             trace,
             cluster_timeout: DEFAULT_CLUSTER_TIMEOUT,
             expected_session: None,
@@ -165,7 +170,10 @@ impl Caller {
     pub fn of(headers: &HeaderMap) -> Self {
         let id = RequestId::of(headers);
         let trace = TraceContextPropagator::new().extract(&HeaderExtractor(headers));
-        Self::new(id, trace)
+        Self {
+            repeat: RepeatHeader::of(headers),
+            ..Self::new(id, trace)
+        }
     }
 
     /// Reads the caller sent by another node or by a client with the cluster secret. The default identity is `admin`.

@@ -119,8 +119,9 @@ impl Executions {
             .find_destination(reason, run, &request.owner, record.engine_id)
             .await;
         // A durable program may have started a server in the meantime.
-        let Some(Destination { node, incarnation }) =
-            destination.filter(|_| !self.runs.is_pinned(&id))
+        let Some(Destination {
+            node, incarnation, ..
+        }) = destination.filter(|_| !self.runs.is_pinned(&id))
         else {
             return Ok(lock);
         };
@@ -141,8 +142,11 @@ impl Executions {
         lock: Option<SessionLock>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
-        let key = Key::of(&request, lock.as_ref().map(SessionLock::scope))
-            .filter(|_| !request.is_handed_over);
+        let scope = lock.as_ref().map(SessionLock::scope);
+        if let Some(execution) = self.answer_retry(&mut request, scope, wait).await? {
+            return Ok(execution);
+        }
+        let key = Key::of(&request, scope).filter(|_| !request.is_handed_over);
         let key = key.as_ref();
         let mut expected = self.expect_here(&request);
         let mut destination = key.and_then(|key| self.runs.follow_redirect(key));
@@ -194,7 +198,7 @@ impl Executions {
             .is_some_and(|record| record.alive && record.incarnation == destination.incarnation)
         {
             let key = key?;
-            if !self.may_call_out(request) {
+            if destination.commits_markers || !self.may_call_out(request) {
                 self.runs.remove_redirect(key);
                 return None;
             }
@@ -206,6 +210,7 @@ impl Executions {
                 .then_some(Err(Error::BrokeOff { node }));
         }
         request.is_handed_over = true;
+        request.requires_marker |= destination.commits_markers;
         let answer = self.run_there(destination.node, request, wait, true).await;
         request.is_handed_over = false;
         let answer = answer.unwrap_or(Err(Error::Unreachable { node }));

@@ -4,17 +4,19 @@
 //! that has it. Remote calls are rare and their futures are large, so they are boxed.
 
 mod contributors;
+mod draining;
 mod handover;
 mod location;
 mod peer_activity;
 mod placement;
 mod remote;
+mod retries;
 mod routing;
 mod stream;
 mod templates;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::node::Cluster;
 use cluster::state::OWNERS;
@@ -22,6 +24,7 @@ use common::caller::{Caller, Owner, Scope};
 use common::erased::boxed;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
+use tokio_util::task::TaskTracker;
 
 use self::location::ExecutionLocation;
 use self::peer_activity::PeerActivity;
@@ -44,6 +47,8 @@ pub struct Executions {
     sessions: Option<Sessions>,
     client_calls: ClientCalls,
     answers: PeerActivity,
+    /// The requests whose responses this node still has to pass on.
+    relays: TaskTracker,
     /// `None` if this node exchanges no runs with its peers.
     placement: Option<Arc<Placement>>,
 }
@@ -57,6 +62,7 @@ impl Executions {
             cluster,
             sessions,
             answers: PeerActivity::default(),
+            relays: TaskTracker::new(),
             placement: None,
         }
     }
@@ -124,12 +130,30 @@ impl Executions {
         node.is_some_and(|node| node.level >= OWNERS)
     }
 
-    /// Returns an execution when it ends or when `wait` elapses, whichever comes first.
+    /// Returns an execution when it ends or when `wait` elapses, whichever comes first. A superseded execution stands
+    /// for the one that has its idempotency key.
     ///
     /// # Errors
     /// Fails if the execution is no longer retained, was lost with its node, or its node does not answer.
     #[boxed]
     pub async fn get(
+        &self,
+        caller: &Caller,
+        id: &ExecutionId,
+        wait: Duration,
+    ) -> Result<Execution, Error> {
+        let started = Instant::now();
+        let execution = self.get_exact(caller, id, wait).await?;
+        match execution.superseded_by {
+            Some(winner) => {
+                self.get_exact(caller, &winner, wait.saturating_sub(started.elapsed()))
+                    .await
+            }
+            None => Ok(execution),
+        }
+    }
+
+    async fn get_exact(
         &self,
         caller: &Caller,
         id: &ExecutionId,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::architecture::Architecture;
 use cluster::node::{DiskLevel, ProposeError};
-use cluster::state::APPROVALS;
+use cluster::state::{APPROVALS, RUN_MARKERS};
 use common::erased::boxed;
 use common::error_code::{CallerError as _, ErrorCode};
 use egress::StoredJournal;
@@ -15,10 +15,12 @@ use super::remote::Remote;
 use crate::client_tools::ClientTools;
 use crate::run::{Error, Execution, ExecutionRequest, RunInputs, StoredReply};
 use crate::sessions;
-use crate::sessions::{HeapId, SessionOwner, Target};
+use crate::sessions::{HeapId, SessionLock, SessionOwner, Sessions, Target};
 
 /// Time limit for finding a session's node. If the session keeps moving for this long, the request fails unexecuted.
 const ROUTING_MAX: Duration = Duration::from_secs(15);
+/// Maximum number of times that a superseded run starts again.
+const RESTARTS_MAX: u32 = 3;
 /// Delay between routing attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -49,17 +51,41 @@ impl Executions {
         if let Some(heap) = replayed {
             Box::pin(self.prepare_replay(&mut request, heap)).await?;
         }
-        match request.target.clone() {
-            None => self.run_without_target(request, wait).await,
-            Some(target) => {
-                let principal = request.principal.clone();
-                let execution = Box::pin(self.route(request, target, wait, Origin::Client)).await?;
-                if let Some(original) = replayed {
-                    Box::pin(self.copy_template_mark(original, &execution)).await;
-                    Box::pin(self.copy_contributors(&principal, original, &execution)).await?;
-                }
-                Ok(execution)
+        let _relay = self.relay_guard();
+        let replayed = replayed.filter(|_| request.target.is_some());
+        let principal = request.principal.clone();
+        let execution = self.dispatch(request, wait, Origin::Client).await?;
+        if let Some(original) = replayed {
+            Box::pin(self.copy_template_mark(original, &execution)).await;
+            Box::pin(self.copy_contributors(&principal, original, &execution)).await?;
+        }
+        Ok(execution)
+    }
+
+    /// Runs a request. If a concurrent run takes its key, the next attempt finds that run's marker and result.
+    async fn dispatch(
+        &self,
+        mut request: ExecutionRequest,
+        wait: Option<Duration>,
+        origin: Origin,
+    ) -> Result<Execution, Error> {
+        let may_be_superseded = request.idempotency_key.is_some()
+            && !matches!(request.target, Some(Target::Session(_)))
+            && self.may_call_out(&request);
+        let mut restarts = 0;
+        loop {
+            let spare =
+                (may_be_superseded && restarts < RESTARTS_MAX).then(|| Box::new(request.clone()));
+            let answer = match request.target.clone() {
+                None => self.run_without_target(request, wait).await,
+                Some(target) => Box::pin(self.route(request, target, wait, origin)).await,
+            };
+            match (answer, spare) {
+                (Err(Error::Superseded { .. }), Some(spare)) => request = *spare,
+                (answer, _) => return answer,
             }
+            restarts += 1;
+            tokio::time::sleep(PAUSE).await;
         }
     }
 
@@ -108,12 +134,13 @@ impl Executions {
         {
             sessions.escape_reserved_key(target, key).await?;
         }
-        let key = request.idempotency_key.as_deref().unwrap_or_default();
-        let task = request.task.as_ref().map(|task| &task.id[..]);
-        let session_id = request.session_id.as_deref();
-        let lock = sessions.enter(target, session_id, key, task).await?;
+        let lock = enter(sessions, &request).await?;
         if !lock.is_of_session() {
             return Box::pin(self.run_or_forward(None, request, Some(lock), wait)).await;
+        }
+        let scope = Some(lock.scope());
+        if let Some(execution) = self.answer_retry(&mut request, scope, wait).await? {
+            return Ok(execution);
         }
         if wait.is_some() || !lock.is_waiting() || self.placement_for(&request).is_none() {
             return self.run_or_move(request, lock, wait).await;
@@ -123,7 +150,7 @@ impl Executions {
             Err(Error::QueueFull { .. }) => {}
             answer => return answer,
         }
-        let lock = sessions.enter(target, session_id, key, task).await?;
+        let lock = enter(sessions, &request).await?;
         self.run_or_move(request, lock, None).await
     }
 
@@ -142,10 +169,8 @@ impl Executions {
         {
             sessions.refresh().await?;
         }
-        match request.target.clone() {
-            Some(target) => Box::pin(self.route(request, target, wait, Origin::Peer)).await,
-            None => Box::pin(self.run_without_target(request, wait)).await,
-        }
+        let _relay = self.relay_guard();
+        Box::pin(self.dispatch(request, wait, Origin::Peer)).await
     }
 
     /// Whether the request's code can have external effects, so that a lost run must not be repeated.
@@ -181,11 +206,9 @@ impl Executions {
             let error = sessions::Error::from(ProposeError::OlderMember { node });
             return Some(Err(error.into()));
         }
-        let mut remote = Remote::to(&self.cluster, node).ok()?;
-        if !self.answers.is_answering(node, Instant::now()) {
-            self.cluster.watch_peer(node);
-            let has_replied_since = |time| self.cluster.has_replied_since(node, time);
-            remote.ping(has_replied_since).await?;
+        let remote = Remote::to(&self.cluster, node).ok()?;
+        if !self.answers.is_answering(node, Instant::now()) && !self.answers_ping(node).await {
+            return None;
         }
         let awaited = self.answers.await_one(node);
         let answer = remote.run(request, wait, route).await;
@@ -193,6 +216,15 @@ impl Executions {
             awaited.record_answer(Instant::now());
         }
         Some(answer)
+    }
+
+    pub(super) async fn answers_ping(&self, node: u64) -> bool {
+        let Ok(mut remote) = Remote::to(&self.cluster, node) else {
+            return false;
+        };
+        self.cluster.watch_peer(node);
+        let has_replied_since = |time| self.cluster.has_replied_since(node, time);
+        remote.ping(has_replied_since).await.is_some()
     }
 
     /// Delegates a run to the first node of an architecture that answers a ping.
@@ -265,6 +297,9 @@ impl Executions {
         if let Target::Heap(heap) = &target {
             sessions.require_heap_access(&request.owner, *heap).await?;
         }
+        request.requires_marker |= request.idempotency_key.is_some()
+            && !request.is_agent_call
+            && self.cluster.state().all_members_support(RUN_MARKERS);
         let give_up = Instant::now() + ROUTING_MAX;
         let first = Box::pin(self.deliver(&mut request, &target, wait, origin, give_up)).await;
         let broke_off = match first {
@@ -272,7 +307,11 @@ impl Executions {
             answer => return answer,
         };
         // The key finds a committed run. An uncommitted run that may have made external calls must not run again.
-        request.only_found |= self.may_call_out(&request);
+        // Its marker shows whether it did, but a new run could not reach the client's tools.
+        let may_run = request.requires_marker && request.client_tools.is_none();
+        request.only_found |= !may_run && self.may_call_out(&request);
+        request.allows_repeat = false;
+        let give_up = Instant::now() + ROUTING_MAX;
         // The retries wait for the end of the run: an execution that was only queued could still report that nothing ran.
         let retries = async {
             loop {
@@ -302,12 +341,17 @@ impl Executions {
         target: &Target,
         wait: Option<Duration>,
         origin: Origin,
-        give_up: Instant,
+        mut give_up: Instant,
     ) -> Result<Execution, Error> {
         let sessions = self.sessions.as_ref().ok_or(sessions::Error::Off)?;
         let cluster = &self.cluster;
         // A task's runner has to follow the execution, which an isolated node may be unable to do.
         let may_delegate = origin == Origin::Client && request.task.is_none();
+        // A stopping node waits for the runs that it has forwarded, so it must not forward new ones.
+        let may_forward = !self.runs.is_stopping();
+        let started = Instant::now();
+        let earlier_routing = request.routing_time;
+        let mut draining_owner = None;
         let mut take_over = false;
         let mut relieved = false;
         let mut is_first = true;
@@ -324,10 +368,23 @@ impl Executions {
                     .create_if_from_template(request.template_request())
                     .await?;
             }
-            let owner = sessions.owner(target, &request.principal, take_over, may_create);
+            let owner = if let Some(node) = draining_owner.take() {
+                let waiting_since = Instant::now();
+                let owner =
+                    Box::pin(self.claim_when_released(node, request, target, may_create)).await;
+                give_up += waiting_since.elapsed();
+                owner
+            } else {
+                sessions
+                    .owner(target, &request.principal, take_over, may_create)
+                    .await
+            };
             take_over = false;
-            let answer = match owner.await {
+            request.routing_time = earlier_routing + started.elapsed();
+            let recipient = owner.as_ref().ok().copied();
+            let answer = match owner {
                 Ok(SessionOwner::Here) => self.run_here(request.clone(), wait).await,
+                Ok(_) if !may_forward => Err(Error::Draining),
                 Ok(SessionOwner::There(node)) => {
                     let answer = self.run_there(node, request, wait, false).await;
                     answer.unwrap_or_else(|| {
@@ -377,18 +434,35 @@ impl Executions {
                     relieved = true;
                     take_over = true;
                 }
-                // The owner is shutting down, so take the session over.
+                // Take the session over after the owner's accepted runs, unless this node could not run it either.
                 Error::Remote {
                     code: ErrorCode::Draining,
                     ..
-                } => take_over = true,
+                } if !self.runs.stats().draining => {
+                    if let Some(SessionOwner::There(node)) = recipient {
+                        draining_owner = Some(node);
+                    }
+                }
                 _ => return Err(error),
             }
             tracing::debug!(%error, "retrying the routing of a session run");
             // The first takeover needs no delay.
-            if !(std::mem::take(&mut is_first) && take_over) {
+            if !(std::mem::take(&mut is_first) && (take_over || draining_owner.is_some())) {
                 tokio::time::sleep(PAUSE).await;
             }
         }
     }
+}
+
+/// Joins the queue of the request's session or heap.
+async fn enter(
+    sessions: &Sessions,
+    request: &ExecutionRequest,
+) -> Result<SessionLock, sessions::Error> {
+    let target = request.target.as_ref().ok_or(sessions::Error::Record)?;
+    let key = request.idempotency_key.as_deref().unwrap_or_default();
+    let task = request.task.as_ref().map(|task| &task.id[..]);
+    sessions
+        .enter(target, request.session_id.as_deref(), key, task)
+        .await
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 use common::caller::Caller;
 use common::erased::boxed;
 use common::error_code::{CallerError as _, ErrorCode};
-use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::{Executions, StopOnDrop};
 use crate::client_tools::{CallResult, Receipt};
@@ -14,6 +15,8 @@ use crate::run::{ClientEvent, Error, Event, Execution, ExecutionId, ExecutionReq
 
 /// Maximum number of times that a queued run follows its session to another node.
 const RESTARTS_MAX: u32 = 8;
+/// After this time, the stream opens without an execution, so that a run that waits for a draining node gets keep-alives.
+const SILENT_START_MAX: Duration = Duration::from_secs(20);
 
 /// The events of a run. The last item is its end or an error.
 pub type RunEvents = BoxStream<'static, Result<ClientEvent, Error>>;
@@ -32,6 +35,8 @@ struct Attempt {
     is_replayed: bool,
     events: BoxStream<'static, ClientEvent>,
     stop: Option<StopOnDrop>,
+    /// Set if the execution is on another node.
+    _relay: Option<TaskTrackerToken>,
 }
 
 impl Executions {
@@ -46,10 +51,22 @@ impl Executions {
         caller: &Caller,
         request: ExecutionRequest,
     ) -> Result<RunEvents, Error> {
-        let attempt = self.start_attempt(caller, &request).await?;
+        let mut opening = Box::pin(self.clone().open_stream(caller.clone(), request));
+        match tokio::time::timeout(SILENT_START_MAX, &mut opening).await {
+            Ok(events) => events,
+            Err(_) => Ok(stream::once(opening).try_flatten().boxed()),
+        }
+    }
+
+    async fn open_stream(
+        self,
+        caller: Caller,
+        request: ExecutionRequest,
+    ) -> Result<RunEvents, Error> {
+        let attempt = self.start_attempt(&caller, &request).await?;
         let run = Box::new(StreamedRun {
-            executions: self.clone(),
-            caller: caller.clone(),
+            executions: self,
+            caller,
             request,
             attempt,
             restarts: 0,
@@ -92,6 +109,7 @@ impl Executions {
         caller: &Caller,
         request: &ExecutionRequest,
     ) -> Result<Attempt, Error> {
+        let relay = self.relay_guard();
         let execution = self.run(request.clone(), Some(Duration::ZERO)).await?;
         let id = execution.id;
         let ends_with_client = request.idempotency_key.is_none() && request.client_tools.is_none();
@@ -106,6 +124,7 @@ impl Executions {
                 .chain(events)
                 .boxed(),
             stop,
+            _relay: (self.cluster.node() != Some(id.node)).then_some(relay),
         })
     }
 
@@ -141,7 +160,7 @@ impl StreamedRun {
             let may_restart = match error.code() {
                 ErrorCode::SessionMoved => self.restarts < RESTARTS_MAX,
                 ErrorCode::QueueFull => self.restarts == 0,
-                _ => false,
+                _ => execution.superseded_by.is_some() && self.restarts < RESTARTS_MAX,
             };
             if !may_restart {
                 return Err(error);

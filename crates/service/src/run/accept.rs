@@ -14,6 +14,7 @@ use super::admission::{Admitted, ExpectedRun, RequestBytes};
 use super::context::RunContext;
 use super::drive::{ExecutionFuture, FinishGuard, drive_inline, run_stateless};
 use super::key::Digest;
+use super::marker::MarkerWriter;
 use super::record::{ExecutionRecord, Retention};
 use super::registry::Inserted;
 use super::stateful::run_stateful;
@@ -91,7 +92,10 @@ impl Runs {
                 .wait_finished(wait.map(|wait| Instant::now() + wait))
                 .await;
         }
-        if let Some(error) = record.not_run().filter(|_| wait.is_none()) {
+        if let Some(error) = record
+            .not_run()
+            .filter(|error| wait.is_none() || matches!(error, Error::Superseded { .. }))
+        {
             return Err(error);
         }
         let mut execution = record.view();
@@ -115,7 +119,7 @@ impl Runs {
             .workspace
             .project_access(&request.owner, request.role());
         let workspace = Workspace::new(inner.workspaces.clone(), request.files.clone(), projects);
-        let context = RunContext::new(inner, &request, lock.as_ref(), limits, &workspace)?;
+        let mut context = RunContext::new(inner, &request, lock.as_ref(), limits, &workspace)?;
         let key = match &request.idempotency_key {
             Some(key) => Some(key::of(
                 key,
@@ -138,6 +142,9 @@ impl Runs {
         {
             return Ok((record, None));
         }
+        context.marker = key
+            .as_ref()
+            .and_then(|key| MarkerWriter::new(inner, id, key, &request, &context));
         let follows_redirects = !request.is_handed_over && !request.only_found;
         let redirectable = key
             .as_ref()
@@ -243,6 +250,7 @@ impl Runs {
                     key: keyed,
                     task: request.task,
                     only_found: request.only_found,
+                    phases: Arc::clone(&guard.record.context.phases),
                 };
                 Box::pin(
                     run_stateful(guard, lock, expected, run, given, limits, request.program)

@@ -7,9 +7,11 @@ use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, Stored
 
 use super::commands::RunCommands;
 use super::limits::Limits;
+use super::marker::MarkerWriter;
 use super::runs::Inner;
 use super::{Error, ExecutionRequest, RunScope};
 use crate::client_tools::RunClient;
+use crate::phases::{Phase, PhaseTimer};
 use crate::quotas::MeteredRun;
 use crate::sessions::SessionLock;
 use crate::workspace::Workspace;
@@ -25,6 +27,9 @@ pub(super) struct RunContext {
     pub commands: RunCommands,
     /// The log of the code's host calls.
     pub call_log: Arc<CallLog>,
+    /// Set if the run must commit a marker before its first side effect.
+    pub marker: Option<Arc<MarkerWriter>>,
+    pub phases: Arc<PhaseTimer>,
     /// The optional features that are announced to the worker.
     pub features_json: String,
     /// The execution's files. They live only as long as the future that drives it, while the context is retained.
@@ -73,7 +78,14 @@ impl RunContext {
                 },
             ),
         };
+        let first_phase = if lock.is_some() {
+            Phase::SessionLock
+        } else {
+            Phase::Queue
+        };
         Ok(Self {
+            marker: None,
+            phases: Arc::new(PhaseTimer::start(first_phase, request.routing_time)),
             limits,
             commands: RunCommands::new(node, &scope, &calls, limits.output_bytes_max),
             calls,

@@ -14,6 +14,7 @@ use super::limits::Limits;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::runs::Inner;
 use super::{Error, StoredReply, TemplateStart, outcome, script_hints, svg};
+use crate::phases::Phase;
 use crate::workspace::Workspace;
 use supervisor::{Outcome, RunRequest};
 
@@ -65,6 +66,10 @@ impl Drop for FinishGuard {
         // Normally the record is already finished and there is nothing to do.
         if !self.record.status().is_final() {
             self.inner.finish(&self.record, outcome::internal_error());
+        }
+        // No commit is pending any more, so the marker and the history now decide what a retry gets.
+        if self.record.is_interrupted() {
+            self.inner.registry.release_key(&self.record);
         }
     }
 }
@@ -149,6 +154,7 @@ pub(super) async fn run_stateless(
         return;
     }
     record.slot_holder.take(run_slot);
+    record.context.phases.enter(Phase::Run);
     request.files = Some(guard.workspace.terms(false).await);
     let run = async {
         match template {

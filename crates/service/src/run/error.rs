@@ -161,6 +161,36 @@ pub enum Error {
         /// Why the run was not committed.
         lost: sessions::Error,
     },
+    /// A retry found the marker of an earlier run, but no result.
+    #[error(
+        "an earlier run with this idempotency key ({id}) was interrupted, or its result is no longer retained. Its \
+         call `{call}` and any later ones may have taken effect, so the code was not run again"
+    )]
+    Interrupted {
+        /// The earlier execution.
+        id: ExecutionId,
+        /// Its first call with side effects.
+        call: std::sync::Arc<str>,
+    },
+    /// The run was stopped before its first side effect, because its marker could not be committed.
+    #[error(
+        "the call `{call}` was not sent and the run was discarded, because the cluster could not record its \
+         idempotency key: {cause}"
+    )]
+    MarkerNotCommitted {
+        /// The call that needed the marker.
+        call: std::sync::Arc<str>,
+        /// A human-readable cause.
+        cause: std::sync::Arc<str>,
+    },
+    /// The run was stopped before its first side effect, because a concurrent run committed the key's marker.
+    #[error(
+        "the run was stopped before its first side effect, because execution {by} has the same idempotency key"
+    )]
+    Superseded {
+        /// The execution that has the marker.
+        by: ExecutionId,
+    },
     /// The connection to the node that owns the session failed, so the run may or may not be committed.
     #[error(
         "lost contact with {node}, which runs the session: the run may or may not have been committed"
@@ -208,7 +238,10 @@ impl CallerError for Error {
             Self::LimitTooLarge { .. } => ErrorCode::LimitTooLarge,
             Self::NotClient => ErrorCode::Forbidden,
             Self::Draining => ErrorCode::Draining,
-            Self::Unavailable { .. } => ErrorCode::Unavailable,
+            Self::Unavailable { .. }
+            | Self::MarkerNotCommitted { .. }
+            | Self::Superseded { .. } => ErrorCode::Unavailable,
+            Self::Interrupted { .. } => ErrorCode::RunInterrupted,
             Self::OverQuota(error) => error.code(),
             Self::Session(error) => error.code(),
             Self::Commands(error) => error.code(),
@@ -307,6 +340,10 @@ impl CallerError for Error {
             Self::Remote { code, .. } => return sessions::hint(*code),
             Self::CalledOut { .. } => {
                 "check the effects of its external calls and the state of the session before running it again"
+            }
+            Self::Interrupted { .. } => return sessions::hint(ErrorCode::RunInterrupted),
+            Self::MarkerNotCommitted { .. } | Self::Superseded { .. } => {
+                "nothing was sent: retry with the same key"
             }
             Self::BrokeOff { .. } => return sessions::hint(ErrorCode::OutcomeUnknown),
         })

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{ExecutionError, ExecutionId, ExecutionRequest, Status, StoredReply};
+use crate::phases::Phases;
 use crate::sessions::{Position, Target};
 use crate::workspace::RunAttachments;
 
@@ -29,6 +30,10 @@ pub struct Execution {
     pub finished_at_ms: Option<u64>,
     /// Time spent in the worker, in milliseconds.
     pub duration_ms: Option<f64>,
+    /// The time spent in each phase. Older nodes do not report it.
+    pub phases: Option<Box<Phases>>,
+    /// The concurrent execution that took this one's idempotency key, and has the result.
+    pub superseded_by: Option<ExecutionId>,
     /// The position of the session or heap after the run.
     pub position: Option<Position>,
     /// The reply for the caller. It is partial until the execution finishes.
@@ -88,6 +93,10 @@ struct ExecutionWire {
     started_at_ms: Option<u64>,
     finished_at_ms: Option<u64>,
     duration_ms: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    phases: Option<Box<Phases>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    superseded_by: Option<ExecutionId>,
     #[serde(default)]
     place: Option<Position>,
     #[serde(default, skip_serializing_if = "RequestSummary::is_unknown")]
@@ -122,6 +131,8 @@ impl From<Execution> for ExecutionWire {
             started_at_ms: execution.started_at_ms,
             finished_at_ms: execution.finished_at_ms,
             duration_ms: execution.duration_ms,
+            phases: execution.phases,
+            superseded_by: execution.superseded_by,
             place: execution.position,
             asked: execution.asked,
             called_out: reply.called_out,
@@ -142,6 +153,8 @@ impl From<ExecutionWire> for Execution {
             started_at_ms: wire.started_at_ms,
             finished_at_ms: wire.finished_at_ms,
             duration_ms: wire.duration_ms,
+            phases: wire.phases,
+            superseded_by: wire.superseded_by,
             position: wire.place,
             is_replayed: false,
             reply: StoredReply {

@@ -1,7 +1,7 @@
 //! What a node must know before it hands a run over, and what it must remember afterwards.
 //!
-//! The idempotency key of a run without a session is known only to the node that runs it. The node that hands such a
-//! run over therefore stores a *redirect*, which sends retries to the same destination.
+//! The idempotency key of a run without a session is known only to the node that runs it, until it has a marker. The
+//! node that hands such a run over therefore stores a *redirect*, which sends retries the same way.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{MutexGuard, PoisonError};
@@ -18,6 +18,8 @@ use crate::sessions::{Scope, SessionId};
 pub(crate) struct Destination {
     pub node: u64,
     pub incarnation: u64,
+    /// Whether all members supported markers at the time of the handover.
+    pub commits_markers: bool,
 }
 
 /// The redirects, bounded by count and age like the executions in the registry.
@@ -176,6 +178,7 @@ mod tests {
         Destination {
             node,
             incarnation: 1,
+            commits_markers: true,
         }
     }
 

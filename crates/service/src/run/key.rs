@@ -30,6 +30,11 @@ impl Key {
         is_idempotency_key(key).then(|| Self::new(key, scope, request))
     }
 
+    /// The scope as the replicated state stores it. It is empty for a stateless run.
+    pub fn scope_bytes(&self) -> &[u8] {
+        self.scope.as_ref().map_or(&[], Scope::as_bytes)
+    }
+
     fn new(key: &str, scope: Option<Scope>, request: &ExecutionRequest) -> Self {
         Self {
             principal: request.principal.clone(),
@@ -48,7 +53,7 @@ pub(crate) fn is_idempotency_key(key: &str) -> bool {
     (1..=KEY_BYTES_MAX).contains(&key.len()) && !key.contains(char::is_control)
 }
 
-/// Validates and scopes a key, and computes the digest of everything that the run depends on.
+/// Validates and scopes a key, and computes the digest of its request.
 pub(super) fn of(
     key: &str,
     scope: Option<Scope>,
@@ -60,6 +65,11 @@ pub(super) fn of(
             bytes_max: KEY_BYTES_MAX,
         });
     }
+    Ok((Key::new(key, scope, request), request_digest(request)))
+}
+
+/// Hashes everything that the run depends on.
+pub(crate) fn request_digest(request: &ExecutionRequest) -> Digest {
     let mut hash = Sha256::new();
     // Prefix each text with its length, so that different requests never have the same encoding.
     hash.update((request.code.len() as u64).to_le_bytes());
@@ -110,7 +120,7 @@ pub(super) fn of(
         hash.update(b"script");
         hash.update(serde_json::to_vec(script).expect("plain data serializes to JSON"));
     }
-    Ok((Key::new(key, scope, request), hash.finalize().into()))
+    hash.finalize().into()
 }
 
 #[cfg(test)]

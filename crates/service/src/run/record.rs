@@ -23,7 +23,7 @@ use super::{
     outcome,
 };
 use crate::quotas::{MeteredRun, QuotaError};
-use crate::sessions::Position;
+use crate::sessions::{self, Position};
 
 /// A queue wait of at least this long adds a warning to the reply.
 const QUEUE_WAIT_WARNING_MS: u64 = 1000;
@@ -189,6 +189,10 @@ impl ExecutionRecord {
         key: Option<Key>,
     ) -> Self {
         context.charge_calls_to(&meter);
+        let cancel = CancellationToken::new();
+        if let (Some(marker), CallMode::Open(_, calls)) = (&context.marker, &mut context.calls) {
+            calls.before_calls = Some(Arc::clone(marker).before_calls(cancel.clone()));
+        }
         let output = Output::new(context.limits.output_bytes_max);
         Self {
             id,
@@ -196,7 +200,7 @@ impl ExecutionRecord {
             order,
             retention,
             key,
-            cancel: CancellationToken::new(),
+            cancel,
             slot_holder: SlotHolder::default(),
             context,
             meter,
@@ -211,6 +215,8 @@ impl ExecutionRecord {
                     started_at_ms: None,
                     finished_at_ms: None,
                     duration_ms: None,
+                    phases: None,
+                    superseded_by: None,
                     position: None,
                     reply: StoredReply::new(Status::Queued),
                     is_replayed: false,
@@ -303,6 +309,10 @@ impl ExecutionRecord {
             }
             state.output.shrink();
             let output_bytes = state.output.kept_bytes() as u64;
+            if let Some(Error::Superseded { by }) = end.not_run {
+                state.execution.superseded_by = Some(by);
+            }
+            self.context.phases.stop();
             state.not_run = end.not_run;
             let execution = &mut state.execution;
             let waited_ms = execution
@@ -386,10 +396,32 @@ impl ExecutionRecord {
         self.state().not_run.is_some() && !self.called_out()
     }
 
+    /// Why the run must be discarded, if it could not commit its marker.
+    pub fn marker_error(&self) -> Option<Error> {
+        let error = self.context.marker.as_ref()?.outcome()?.err()?;
+        // A run that began during an upgrade may have made earlier calls without a marker.
+        Some(if self.called_out() {
+            sessions::Error::MayHaveCalled.into()
+        } else {
+            error
+        })
+    }
+
+    /// Whether the run committed its marker, and then ended without a result.
+    pub fn is_interrupted(&self) -> bool {
+        let outcome = self
+            .context
+            .marker
+            .as_ref()
+            .and_then(|marker| marker.outcome());
+        outcome == Some(Ok(())) && self.state().execution.reply.is_lost()
+    }
+
     /// A full snapshot of the execution, including its output and calls.
     pub fn view(&self) -> Execution {
         let state = self.state();
         let mut view = state.snapshot();
+        view.phases = Some(Box::new(self.context.phases.read()));
         view.reply.output = state.output.render();
         if self.context.call_log.count() > 0 {
             view.reply.called_out |= self.called_out();

@@ -153,6 +153,15 @@ impl StoredReply {
         })
     }
 
+    /// Whether a fault of the node or the cluster ended the run, so that this reply is not a result of its code.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.refusal().is_some()
+            || self
+                .error
+                .as_ref()
+                .is_some_and(|error| error.code == ErrorCode::NodeStopped)
+    }
+
     /// Creates an empty reply with the given status.
     pub fn new(status: Status) -> Self {
         Self {

@@ -322,6 +322,11 @@ impl Runs {
         self.inner.draining.store(true, Ordering::SeqCst);
     }
 
+    /// Whether [`Self::begin_drain`] was called.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.inner.draining.load(Ordering::SeqCst)
+    }
+
     /// Waits for all executions to finish and cancels those still unfinished at the deadline. Returns how many were
     /// cancelled.
     pub async fn drained(&self, deadline: Duration) -> usize {
@@ -388,6 +393,19 @@ impl Inner {
                 duration,
                 ..outcome::over_quota(error).into()
             };
+        }
+        if !record.is_committed.load(Ordering::Relaxed)
+            && let Some(error) = record.marker_error()
+        {
+            end = error.into();
+        } else if record
+            .context
+            .marker
+            .as_ref()
+            .is_some_and(|marker| marker.is_pending())
+        {
+            let warning = "a call was not sent, because the run ended before the cluster had recorded its idempotency key";
+            end.reply.warnings.push(warning.to_owned());
         }
         let status = end.reply.status;
         let Some(kept_bytes) = record.finish(end) else {

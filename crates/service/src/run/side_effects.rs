@@ -1,6 +1,8 @@
 //! Records in the cluster that a task is about to make a call with side effects. If this node is then lost, the task
 //! is not restarted, so the call is never made twice.
 
+use std::sync::Arc;
+
 use cluster::proto::TaskCallsOut;
 use cluster::proto::command::Kind;
 use cluster::state::EGRESS_LEVEL;
@@ -51,6 +53,7 @@ impl Inner {
             );
             Err(Failure::new(FailureCode::ClusterUnavailable, message))
         };
-        Some(recorded.boxed().shared())
+        let recorded = recorded.boxed().shared();
+        Some(Arc::new(move |_| recorded.clone().boxed()))
     }
 }

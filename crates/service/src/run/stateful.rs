@@ -10,6 +10,7 @@ use super::limits::Limits;
 use super::program::{self, ProgramStart};
 use super::record::ExecutionEnd;
 use super::{Error, ExpectedRun, RunInputs, StoredReply, outcome};
+use crate::phases::Phase;
 use crate::sessions;
 use crate::sessions::{AttemptOutcome, EarlierRun, Reply, RunOutcome, SessionLock, StatefulRun};
 use supervisor::{RunHost as _, SchedulingClass};
@@ -40,6 +41,7 @@ pub(super) async fn run_stateful(
         },
     }
     drop(in_line);
+    record.context.phases.enter(Phase::Queue);
     let admitted = match inner.admission.admit(&record.owner, run.task.is_some()) {
         Ok(admitted) => admitted,
         Err(error) => return inner.finish(record, error),
@@ -130,13 +132,15 @@ async fn commit_run(
     let cpu = attempt.ended().cpu;
     record.record_cpu(cpu);
     let (ended, duration) = (attempt.ended().outcome.clone(), attempt.ended().duration);
-    let reply = match guard.reply(ended, cpu, limits).await {
+    let reply = guard.reply(ended, cpu, limits).await;
+    let reply = match record.marker_error().map_or(reply, Err) {
         Ok(reply) => reply,
         Err(error) => {
             attempt.discard();
             return Ok(error.into());
         }
     };
+    record.context.phases.enter(Phase::Commit);
     let (packs, _references) = workspace.store_packs().await?;
     let printed = record.view().reply;
     let kept = StoredReply {

@@ -8,6 +8,7 @@ use worker_protocol::RunFileSettings;
 
 use super::record::ExecutionRecord;
 use super::{Error, default_limits};
+use crate::phases::Phase;
 use crate::sessions::{Sessions, TemplateHeap};
 
 /// The template of a stateless run, and the service that has its processes.
@@ -46,7 +47,10 @@ impl TemplateStart {
         let workers = self
             .sessions
             .template_workers(self.template, typical, config.runs_ready);
-        match record.cancel.run_until_cancelled(workers).await {
+        record.context.phases.enter(Phase::Restore);
+        let workers = record.cancel.run_until_cancelled(workers).await;
+        record.context.phases.enter(Phase::Run);
+        match workers {
             Some(workers) => Ok(workers?.run(request, record, record.cancel.clone()).await?),
             None => Ok(FinishedRun {
                 outcome: Outcome::Cancelled,

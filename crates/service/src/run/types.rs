@@ -1,6 +1,7 @@
 //! Requests, statuses, events and list pages of the execution service.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::caller::{Caller, Owner, Principal, Role};
 pub use common::config::{LimitOverrides, RunOptions};
@@ -60,6 +61,18 @@ pub struct ExecutionRequest {
     /// external calls.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_found: bool,
+    /// The caller lets the code run again if an earlier run with its key left a marker and no result.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_repeat: bool,
+    /// The sender relies on a marker, even if the receiver has not yet seen that all members support them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requires_marker: bool,
+    /// The execution whose marker this run may replace. The node that runs the code decides this.
+    #[serde(skip)]
+    pub replaces_marker: Option<ExecutionId>,
+    /// The time that it took to find the run's node.
+    #[serde(default, skip_serializing_if = "Duration::is_zero")]
+    pub routing_time: Duration,
     /// Marks an agent's tool call, which may change the locked workspace but never creates it. No front end sets this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_agent_call: bool,
@@ -100,6 +113,10 @@ impl ExecutionRequest {
             client_tools: None,
             idempotency_key: None,
             only_found: false,
+            allows_repeat: false,
+            requires_marker: false,
+            replaces_marker: None,
+            routing_time: Duration::ZERO,
             is_agent_call: false,
             is_handed_over: false,
             principal: caller.principal.clone(),

@@ -276,7 +276,7 @@ impl From<StoreError> for Error {
 
 impl Error {
     /// Converts a command refusal to an error, for call sites that have no more specific mapping.
-    pub(super) fn refused(refusal: &Refusal, name: &str) -> Self {
+    pub(crate) fn refused(refusal: &Refusal, name: &str) -> Self {
         let name = || name.to_owned();
         match refusal.reason() {
             Reason::NotFound => Self::NotFound { name: name() },
@@ -451,8 +451,11 @@ pub fn hint(code: ErrorCode) -> Option<&'static str> {
             "nothing was written: upgrade all nodes to the same version; `mcp-v8 admin status` shows their versions"
         }
         ErrorCode::OutcomeUnknown => {
-            "check the session: the run was either fully committed or not at all; with an idempotency_key \
-             you can retry the request without running it twice"
+            "check the session: the run was either fully committed or not at all; a retry with the same \
+             idempotency_key returns a committed result, or run_interrupted if a lost run may have had side effects"
+        }
+        ErrorCode::RunInterrupted => {
+            "check the effects of the earlier run; to run the code again, use a new idempotency key"
         }
         ErrorCode::QuotaExceeded => QUOTA_HINT,
         ErrorCode::Internal => "see the node's log for details",

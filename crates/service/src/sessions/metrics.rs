@@ -100,7 +100,7 @@ impl SessionMetrics {
             ),
             claims: counter(
                 "mcp_v8_session_claims_total",
-                "Sessions that this node created or took over.",
+                "Sessions that this node claimed for itself, new or taken over. Sessions handed over by a loaded node are not counted.",
             ),
             from_file: counter(
                 "mcp_v8_session_restores_from_file_total",

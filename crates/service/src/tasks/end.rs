@@ -234,6 +234,8 @@ mod tests {
             started_at_ms: Some(2),
             finished_at_ms: Some(3),
             duration_ms: None,
+            phases: None,
+            superseded_by: None,
             position: None,
             is_replayed: false,
             reply: StoredReply {

@@ -136,8 +136,7 @@ impl Inner {
             if may_create {
                 Box::pin(sessions.create_if_from_template(request.template_request())).await?;
             }
-            let owner =
-                Box::pin(sessions.owner(target, &request.principal, true, may_create)).await?;
+            let owner = Box::pin(self.executions.take_over(request, target, may_create)).await?;
             if owner != crate::sessions::SessionOwner::Here {
                 let reason = "another node has just claimed the task's session".into();
                 return Err(crate::sessions::Error::Unavailable { reason }.into());

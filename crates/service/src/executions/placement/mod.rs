@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use cluster::node::{Cluster, DiskLevel};
 use cluster::proto::{RunCapacity, RunOffer};
-use cluster::state::HANDOVERS;
+use cluster::state::{HANDOVERS, RUN_MARKERS};
 use common::caller::Owner;
 use common::config::Config;
 use common::erased;
@@ -170,7 +170,11 @@ impl Placement {
                 && let Some(is_accepted) = remote.offer(offer.clone()).await
             {
                 if is_accepted {
-                    return Some(Destination { node, incarnation });
+                    return Some(Destination {
+                        node,
+                        incarnation,
+                        commits_markers: self.cluster.state().all_members_support(RUN_MARKERS),
+                    });
                 }
                 pause = DECLINED_PAUSE;
             }

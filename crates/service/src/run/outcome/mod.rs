@@ -87,7 +87,7 @@ pub(super) fn node_stopped() -> StoredReply {
         ErrorCode::NodeStopped,
         "NodeStopped",
         "the node was stopped while the code was running".to_owned(),
-        Some("run the code again; if it ran in a session, the session is unchanged".into()),
+        Some("run the code again, unless its external calls must not be repeated; if it ran in a session, the session is unchanged".into()),
     )
 }
 

@@ -1,10 +1,12 @@
 //! The executions that callers can look up, bounded by count, age and size.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use common::caller::Owner;
 use common::config::RunConfig;
 
 use super::key::{Digest, Key};
@@ -33,9 +35,16 @@ struct Table {
     /// Finished executions whose caller has received the result, in order of completion.
     answered: VecDeque<RetainedExecution>,
     /// Finished executions that a caller will fetch later, or that have an idempotency key.
-    awaited: VecDeque<RetainedExecution>,
+    awaited: HashMap<Owner, OwnerExecutions>,
     kept_bytes: u64,
     unfinished: usize,
+}
+
+/// One owner's retained executions, in order of completion. Never empty.
+#[derive(Default)]
+struct OwnerExecutions {
+    queue: VecDeque<RetainedExecution>,
+    bytes: u64,
 }
 
 struct RetainedExecution {
@@ -102,7 +111,7 @@ impl Registry {
         table.by_id.insert(record.id, Arc::clone(&record));
         table.by_order.insert(order, Arc::clone(&record));
         table.unfinished += 1;
-        while table.by_id.len() > self.executions_max && table.evict_oldest(&mut evicted) {}
+        self.evict_excess(&mut table, &mut evicted);
         drop(table);
         Ok(Inserted::New(record, admitted))
     }
@@ -146,14 +155,26 @@ impl Registry {
         };
         table.kept_bytes += kept_bytes;
         if keyed || record.retention == Retention::Awaited {
-            table.awaited.push_back(kept);
+            table.push_awaited(kept);
         } else {
             table.answered.push_back(kept);
         }
-        while (table.kept_bytes > self.kept_bytes_max || table.by_id.len() > self.executions_max)
-            && table.evict_oldest(&mut evicted)
-        {}
+        self.evict_excess(&mut table, &mut evicted);
         drop(table);
+    }
+
+    fn evict_excess(&self, table: &mut Table, evicted: &mut Vec<RetainedExecution>) {
+        while table.kept_bytes > self.kept_bytes_max
+            && table.evict_oldest(|owner| owner.bytes, evicted)
+        {}
+        while table.by_id.len() > self.executions_max
+            && table.evict_oldest(|owner| owner.queue.len() as u64, evicted)
+        {}
+    }
+
+    /// Stops answering retries with this execution. It can still be looked up by its id.
+    pub fn release_key(&self, record: &ExecutionRecord) {
+        self.table().release_key(record);
     }
 
     /// Removes the executions whose retention period has passed.
@@ -168,14 +189,14 @@ impl Registry {
             let kept = table.answered.pop_front();
             table.forget(kept, &mut evicted);
         }
-        // This queue mixes two retention periods, so every entry must be checked. Only the periodic sweep does this,
-        // and the queue is bounded.
+        // These queues mix two retention periods, so every entry must be checked. Only the periodic sweep does this,
+        // and they are bounded.
         let awaited = std::mem::take(&mut table.awaited);
-        for kept in awaited {
+        for kept in awaited.into_values().flat_map(|owner| owner.queue) {
             if kept.expires <= now {
                 table.forget(Some(kept), &mut evicted);
             } else {
-                table.awaited.push_back(kept);
+                table.push_awaited(kept);
             }
         }
         drop(table);
@@ -243,13 +264,39 @@ impl Registry {
 }
 
 impl Table {
+    fn push_awaited(&mut self, kept: RetainedExecution) {
+        let executions = self.awaited.entry(kept.record.owner.clone()).or_default();
+        executions.bytes += kept.bytes;
+        executions.queue.push_back(kept);
+    }
+
+    /// Takes the oldest execution of the owner with the highest `usage`, so that no owner can evict everyone's results.
+    fn pop_awaited(&mut self, usage: fn(&OwnerExecutions) -> u64) -> Option<RetainedExecution> {
+        let executions = self.awaited.values_mut().max_by_key(|owner| {
+            (
+                usage(owner),
+                owner.queue.front().map(|kept| Reverse(kept.record.order)),
+            )
+        })?;
+        let kept = executions.queue.pop_front()?;
+        executions.bytes -= kept.bytes;
+        if executions.queue.is_empty() {
+            self.awaited.remove(&kept.record.owner);
+        }
+        Some(kept)
+    }
+
     /// Evicts the execution that finished first, preferring those whose caller has the result. It is moved to
     /// `evicted`, so that it is freed after the lock is released. Returns false if there is nothing to evict.
-    fn evict_oldest(&mut self, evicted: &mut Vec<RetainedExecution>) -> bool {
+    fn evict_oldest(
+        &mut self,
+        usage: fn(&OwnerExecutions) -> u64,
+        evicted: &mut Vec<RetainedExecution>,
+    ) -> bool {
         let kept = self
             .answered
             .pop_front()
-            .or_else(|| self.awaited.pop_front());
+            .or_else(|| self.pop_awaited(usage));
         let some = kept.is_some();
         self.forget(kept, evicted);
         some
@@ -262,9 +309,14 @@ impl Table {
         self.kept_bytes -= kept.bytes;
         self.by_id.remove(&kept.record.id);
         self.by_order.remove(&kept.record.order);
-        if let Some(key) = &kept.record.key {
+        self.release_key(&kept.record);
+        evicted.push(kept);
+    }
+
+    fn release_key(&mut self, record: &ExecutionRecord) {
+        if let Some(key) = &record.key {
             if let Some(scope) = key.scope
-                && self.uncommitted.get(&scope) == Some(&kept.record.id)
+                && self.uncommitted.get(&scope) == Some(&record.id)
             {
                 self.uncommitted.remove(&scope);
             }
@@ -272,12 +324,11 @@ impl Table {
             if self
                 .keys
                 .get(key)
-                .is_some_and(|(_, holder)| holder.id == kept.record.id)
+                .is_some_and(|(_, holder)| holder.id == record.id)
             {
                 self.keys.remove(key);
             }
         }
-        evicted.push(kept);
     }
 }
 

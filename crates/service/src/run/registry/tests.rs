@@ -11,6 +11,7 @@ use super::super::context::{CallMode, RunContext};
 use super::super::limits::Limits;
 use super::super::outcome;
 use super::*;
+use crate::phases::{Phase, PhaseTimer};
 use crate::quotas::Quotas;
 use crate::run::{RequestSummary, Status};
 
@@ -55,6 +56,8 @@ impl Fixture {
                 let (id, summary) = (ExecutionId::new(1, 1), RequestSummary::default());
                 let context = RunContext {
                     client: None,
+                    marker: None,
+                    phases: Arc::new(PhaseTimer::start(Phase::Queue, Duration::ZERO)),
                     limits: Limits::largest(&RunConfig::default()),
                     calls: CallMode::Repeated(StoredJournal::default()),
                     commands: Default::default(),

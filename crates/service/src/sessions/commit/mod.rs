@@ -237,12 +237,8 @@ impl Inner {
         let Some((key, digest)) = &run.key else {
             return Ok(None);
         };
-        let scope = match scope {
-            Scope::Session(id) => &id[..],
-            Scope::Heap(heap) => &heap.0,
-        };
         let state = self.cluster.state();
-        let made = state.idempotency(&run.principal, run.owner.record(), scope, key);
+        let made = state.idempotency(&run.principal, run.owner.record(), scope.as_bytes(), key);
         let record = made.await?;
         match record {
             None => Ok(None),

@@ -19,6 +19,7 @@ use super::ownership::head_check::Start;
 use super::warm::{SessionId, SlotLock, SlotState, WarmProcess};
 use super::{Attempt, Error, HeapId, Inner, Position, Sessions, TaskFence};
 use crate::allowlists::Allowlists;
+use crate::phases::{Phase, PhaseTimer};
 
 /// A request to run code in a session or heap.
 #[derive(Clone)]
@@ -35,6 +36,8 @@ pub struct StatefulRun {
     pub task: Option<TaskFence>,
     /// Only look up the idempotency key and do not run, because an earlier attempt may have made external calls.
     pub only_found: bool,
+    /// The timer of the run's execution.
+    pub phases: Arc<PhaseTimer>,
 }
 
 /// A run's exclusive access to its state. In a session it starts as a position in the queue, and is held once
@@ -63,6 +66,16 @@ pub enum Scope {
     Session([u8; 16]),
     /// A heap.
     Heap(HeapId),
+}
+
+impl Scope {
+    /// The form that the replicated state uses.
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        match self {
+            Self::Session(id) => id,
+            Self::Heap(heap) => &heap.0,
+        }
+    }
 }
 
 /// The outcome of [`SessionLock::run`].
@@ -152,6 +165,7 @@ impl SessionLock {
         let under_way = Arc::clone(&inner.under_way).acquire_owned();
         let under_way = inner.unless_stalled(under_way).await?;
         let under_way = under_way.expect("the semaphore is never closed");
+        run.phases.enter(Phase::Restore);
         let mut state = self.take_state().await?;
         if let Some(heap) = inner.find_by_idempotency_key(&self.scope(), &run).await? {
             let before = self.earlier_run(heap).await?;
@@ -184,6 +198,7 @@ impl SessionLock {
                 .is_some_and(|heap| inner.warm.reuse.record_start(heap));
         let mut is_new = false;
         let (ran, stood) = loop {
+            run.phases.enter(Phase::Run);
             live.session.set_pinned(is_pinned);
             let ran = live
                 .session
@@ -194,6 +209,7 @@ impl SessionLock {
                 Ok(ran) => break (ran.detach(), stood),
                 // A warm process may have died while idle. Retry once with a new process.
                 Err(SessionError::Gone) if !is_new => {
+                    run.phases.enter(Phase::Restore);
                     live = inner.open(Some(&engine.0), state.heap).await?;
                     is_new = true;
                 }

@@ -142,10 +142,8 @@ impl Inner {
 
     fn is_owner_available(&self, record: &SessionRecord) -> bool {
         let node = self.cluster.state().known_node(record.owner_node);
-        // A draining node accepts no runs.
-        node.is_some_and(|node| {
-            node.alive && !node.draining && node.incarnation == record.owner_incarnation
-        })
+        // A draining node keeps the session until its accepted runs have ended.
+        node.is_some_and(|node| node.alive && node.incarnation == record.owner_incarnation)
     }
 
     /// Returns the fence of the claim that blocked a takeover at log `index`, if the claiming node is dead.

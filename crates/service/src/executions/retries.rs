@@ -1,0 +1,185 @@
+//! Decides what a request gets if an earlier run has committed a marker for its idempotency key. See `DESIGN.md`.
+
+use std::time::{Duration, Instant};
+
+use cluster::state::RUN_MARKERS;
+use common::caller::Caller;
+
+use super::Executions;
+use crate::run::{Error, Execution, ExecutionRequest, Key, Marker, request_digest};
+use crate::sessions::{self, Scope};
+
+/// How long a retry waits for a silent node to answer or to be declared dead.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// Delay between attempts to reach that node.
+const SILENCE_PAUSE: Duration = Duration::from_millis(100);
+/// Time limit for a host to refuse a connection.
+const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
+/// Duration of one long poll for the earlier run.
+const POLL_WAIT: Duration = Duration::from_secs(2);
+
+/// What became of the run that committed a marker.
+enum MarkedRun {
+    /// It has a result, or may still get one.
+    Available(Box<Execution>),
+    /// It ended without a result before it sent its call.
+    NothingSent,
+    /// It has no result, and ended by this time.
+    Lost { ended_ms: u64 },
+}
+
+impl Executions {
+    /// Returns the execution that has the marker of the request's key, or `None` if the request takes the normal path.
+    pub(super) async fn answer_retry(
+        &self,
+        request: &mut ExecutionRequest,
+        scope: Option<Scope>,
+        wait: Option<Duration>,
+    ) -> Result<Option<Execution>, Error> {
+        if self.cluster.state().applied_level() < RUN_MARKERS {
+            return Ok(None);
+        }
+        let Some(key) = Key::of(request, scope).filter(|key| !self.runs.has_key(key)) else {
+            return Ok(None);
+        };
+        match Marker::find(&self.cluster, key).await? {
+            Some(marker) => Box::pin(self.answer_from_marker(marker, request, wait)).await,
+            None => Ok(None),
+        }
+    }
+
+    async fn answer_from_marker(
+        &self,
+        marker: Marker,
+        request: &mut ExecutionRequest,
+        wait: Option<Duration>,
+    ) -> Result<Option<Execution>, Error> {
+        if self.is_committed(&marker.key).await? {
+            return Ok(None);
+        }
+        let id = marker.execution;
+        let is_same_request = marker.request_digest == request_digest(request);
+        let wait = if is_same_request {
+            wait
+        } else {
+            Some(Duration::ZERO)
+        };
+        let run = self.await_marked_run(&marker, wait).await?;
+        // The run may have been committed in the meantime.
+        if marker.key.scope.is_some() {
+            self.sessions()?.refresh().await?;
+            if self.is_committed(&marker.key).await? {
+                return Ok(None);
+            }
+        }
+        match run {
+            MarkedRun::NothingSent => {}
+            MarkedRun::Lost { ended_ms } if marker.has_expired(ended_ms) => {}
+            _ if !is_same_request => return Err(Error::IdempotencyConflict { id }),
+            MarkedRun::Available(execution) => {
+                return Ok(Some(Execution {
+                    is_replayed: true,
+                    ..*execution
+                }));
+            }
+            MarkedRun::Lost { .. } if request.allows_repeat => {}
+            MarkedRun::Lost { .. } => {
+                return Err(Error::Interrupted {
+                    id,
+                    call: marker.details.call.into(),
+                });
+            }
+        }
+        request.replaces_marker = Some(id);
+        Ok(None)
+    }
+
+    /// Whether the local state has a commit for the key.
+    async fn is_committed(&self, key: &Key) -> Result<bool, sessions::Error> {
+        let Some(scope) = &key.scope else {
+            return Ok(false);
+        };
+        let found = self.cluster.state().idempotency(
+            &key.principal,
+            key.owner.record(),
+            scope.as_bytes(),
+            &key.key,
+        );
+        Ok(found.await?.is_some())
+    }
+
+    /// Follows the marker's execution until it ends or `wait` elapses.
+    async fn await_marked_run(
+        &self,
+        marker: &Marker,
+        wait: Option<Duration>,
+    ) -> Result<MarkedRun, Error> {
+        let id = marker.execution;
+        let caller = Caller::on_behalf_of(
+            marker.key.principal.clone(),
+            marker.key.owner.clone(),
+            &id.to_string(),
+        );
+        // This node owns the session, so a run on another node can no longer be committed.
+        let is_fenced = matches!(marker.key.scope, Some(Scope::Session(_)))
+            && self.cluster.node() != Some(id.node);
+        let wait = if is_fenced {
+            Duration::ZERO
+        } else {
+            wait.unwrap_or(Duration::MAX)
+        };
+        let started = Instant::now();
+        let mut last_answer = started;
+        let ended_ms = loop {
+            let poll_wait = wait.saturating_sub(started.elapsed()).min(POLL_WAIT);
+            let answer = match self.remote_for(&caller, &id).await {
+                Ok(Some(_)) if !self.answers_ping(id.node).await => Err(Error::Unreachable {
+                    node: self.cluster.peers().name_of(id.node),
+                }),
+                Ok(_) => self.get(&caller, &id, poll_wait).await,
+                Err(error) => Err(error),
+            };
+            match answer {
+                Ok(execution) if execution.reply.is_lost() => {
+                    if !execution.reply.called_out && !marker.details.is_repeat {
+                        return Ok(MarkedRun::NothingSent);
+                    }
+                    break execution.finished_at_ms;
+                }
+                Ok(execution) if execution.reply.status.is_final() => {
+                    return Ok(MarkedRun::Available(Box::new(execution)));
+                }
+                Ok(_) if is_fenced => break None,
+                Ok(execution) if started.elapsed() >= wait => {
+                    return Ok(MarkedRun::Available(Box::new(execution)));
+                }
+                Ok(_) => last_answer = Instant::now(),
+                // The result has expired or was evicted, and its end time with it.
+                Err(Error::NotFound { .. }) => break Some(marker.created_ms),
+                Err(Error::Lost { .. }) => {
+                    break self
+                        .cluster
+                        .state()
+                        .known_node(id.node)
+                        .map(|node| node.changed_ms);
+                }
+                Err(Error::Unreachable { .. }) if last_answer.elapsed() < SILENCE_MAX => {
+                    if is_fenced
+                        || self
+                            .cluster
+                            .peers()
+                            .is_port_closed(id.node, PORT_PROBE_TIMEOUT)
+                            .await
+                    {
+                        break None;
+                    }
+                    tokio::time::sleep(SILENCE_PAUSE).await;
+                }
+                Err(error) => return Err(error),
+            }
+        };
+        Ok(MarkedRun::Lost {
+            ended_ms: ended_ms.unwrap_or(u64::MAX),
+        })
+    }
+}

@@ -147,7 +147,7 @@ fn commit_level(commit: &proto::CommitHeap) -> u32 {
     used(commit.trimmed_runs > 0, HISTORY_PACKS)
         .max(used(commit.contributors.is_some(), CONTRIBUTORS))
         .max(used(!commit.packs.is_empty(), PACKS))
-        .max(commit.step.as_ref().map_or(0, step_level))
+        .max(commit.step.as_deref().map_or(0, step_level))
         .max(commit.finish_task.as_ref().map_or(0, finish_level))
 }
 

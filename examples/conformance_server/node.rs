@@ -34,7 +34,7 @@ pub async fn start(config: Arc<Config>, directory: &Path) -> anyhow::Result<(Ser
         .await;
     let node = node.context("timed out waiting for the node to form a cluster")?;
     let blobs = LocalBlobs::open(&directory.join("blobs"))?;
-    let blobs = Blobs::on_nodes(blobs, cluster.clone(), config.blobs.check_period);
+    let blobs = Blobs::on_nodes(blobs, cluster.clone(), config.as_ref().into());
     let egress = Egress::new(&config.net)?;
     let mut services = Services::new(config, (directory, false), workers, egress, cluster, blobs)?;
     services.executions.runs().set_node(node);

@@ -93,6 +93,8 @@ pub async fn metrics_text(State(state): State<Services>) -> impl IntoResponse {
     let runs = state.executions.runs().stats();
     metrics::set_retained_executions(runs.kept, runs.kept_bytes);
     state.tasks.update_metrics().await;
+    state.blobs.update_metrics();
+    state.backups.update_metrics().await;
     metrics::update_cluster_metrics(&state.cluster.status(), state.cluster.proposals_open());
     let workers = state.workers.stats();
     metrics::update_worker_metrics(

@@ -28,26 +28,36 @@ impl Backup for BackupService {
         &self,
         request: Request<SaveBackupRequest>,
     ) -> Result<Response<BoxStream<'static, Result<SaveBackupReply, Status>>>, Status> {
-        let have = request.into_inner().have;
+        let SaveBackupRequest {
+            have,
+            allow_partial,
+        } = request.into_inner();
         let (hashes, rest) = have.as_chunks::<32>();
         if !rest.is_empty() {
             return Err(Status::invalid_argument("each blob hash must be 32 bytes"));
         }
         let have = hashes.iter().map(|hash| BlobId(*hash)).collect();
-        let chunks = self.backups.save(have).map(|chunk| match chunk {
-            Ok(data) => Ok(SaveBackupReply { data }),
-            Err(error) => {
-                tracing::warn!(%error, "backup failed before completion");
-                Err(failed(&error))
-            }
-        });
+        let chunks = self
+            .backups
+            .save(have, allow_partial)
+            .map(|chunk| match chunk {
+                Ok(data) => Ok(SaveBackupReply { data }),
+                Err(error) => {
+                    tracing::warn!(%error, "backup failed before completion");
+                    Err(failed(&error))
+                }
+            });
         Ok(Response::new(chunks.boxed()))
     }
 }
 
 fn failed(error: &Error) -> Status {
     match error {
-        Error::NotMember | Error::Blobs(_) => Status::unavailable(error.to_string()),
+        Error::Unreachable { .. } => Status::failed_precondition(error.to_string()),
+        Error::Blobs(cause) if cause.is_loss() => Status::data_loss(error.to_string()),
+        Error::NotMember | Error::Collected { .. } | Error::Blobs(_) => {
+            Status::unavailable(error.to_string())
+        }
         _ => Status::internal(error.to_string()),
     }
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cluster::proto::{
-    BeginReclaimReply, BeginReclaimRequest, BlobChunk, GetBlobRequest, PutBlobReply, SettleReply,
-    SettleRequest, SweepReply, SweepRequest, blobs_server,
+    BeginReclaimReply, BeginReclaimRequest, BlobChunk, GetBlobRequest, HoldsReply, HoldsRequest,
+    PutBlobReply, SettleReply, SettleRequest, SweepReply, SweepRequest, blobs_server,
 };
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use service::blobs::{BLOB_BYTES_MAX, Blobs, chunks};
+use service::blobs::{BLOB_BYTES_MAX, Blobs, CENSUS_BLOBS_MAX, chunks};
 use storage::{BlobError, BlobId};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -72,6 +72,21 @@ impl blobs_server::Blobs for BlobsService {
         };
         let chunks = futures::stream::iter(chunks(id, bytes).map(Ok));
         Ok(Response::new(chunks.boxed()))
+    }
+
+    async fn holds(&self, request: Request<HoldsRequest>) -> Result<Response<HoldsReply>, Status> {
+        let hashes = request.into_inner().hashes;
+        if hashes.len() > CENSUS_BLOBS_MAX {
+            return Err(Status::out_of_range(format!(
+                "ask for at most {CENSUS_BLOBS_MAX} blobs at once"
+            )));
+        }
+        let ids = hashes
+            .iter()
+            .map(|hash| id(hash))
+            .collect::<Result<_, _>>()?;
+        let held = self.blobs.holds(ids).await;
+        Ok(Response::new(HoldsReply { held }))
     }
 
     async fn begin_reclaim(

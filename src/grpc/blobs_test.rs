@@ -6,7 +6,8 @@ use cluster::files::free_bytes;
 use cluster::membership::ChangeError;
 use cluster::node::{Cluster, DiskLevel, Options};
 use cluster::proto::blobs_server::BlobsServer;
-use service::blobs::{Blobs, GRACE};
+use common::config::{BlobCopies, ScrubConfig};
+use service::blobs::{BlobOptions, Blobs, GRACE};
 use storage::LocalBlobs;
 use tonic::service::Routes;
 
@@ -43,7 +44,13 @@ impl Node {
     fn blobs(&self) -> Blobs {
         let local = LocalBlobs::open(&self.directory.path().join("blobs"))
             .expect("open the blob directory");
-        Blobs::on_nodes(local, self.cluster.clone(), CHECK_PERIOD)
+        let options = BlobOptions {
+            check_period: CHECK_PERIOD,
+            copies: BlobCopies::Majority,
+            scrub: ScrubConfig::default(),
+            extra_copy_free_bytes_min: 0,
+        };
+        Blobs::on_nodes(local, self.cluster.clone(), options)
     }
 
     fn serve(&self, blobs: &Blobs) {

@@ -2,14 +2,13 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ::cluster::archive::{Restore, majority_is_empty};
 use ::cluster::node::Cluster;
 use anyhow::Context as _;
 use common::config::{BlobsConfig, BucketConfig, ClusterConfig, Config, S3Durability};
 use service::archive::{Archive, Target, UploadSchedule};
-use service::blobs::{Blobs, BucketStorage};
+use service::blobs::{BlobOptions, Blobs, BucketStorage};
 use service::{archive, metrics};
 use storage::{Bucket, Claim, LocalBlobs, S3Blobs};
 use tokio::sync::watch;
@@ -106,7 +105,7 @@ impl BucketParts {
         &self,
         cluster: &Cluster,
         directory: &Path,
-        period: Duration,
+        options: BlobOptions,
     ) -> anyhow::Result<Blobs> {
         let bucket = BucketStorage {
             blobs: S3Blobs::new(Arc::clone(&self.bucket)),
@@ -120,7 +119,7 @@ impl BucketParts {
             // Use the same directory as a node without a bucket, so that existing blobs stay available.
             None => local(&directory.join("blobs"))?,
         };
-        Ok(Blobs::in_bucket(bucket, local, cluster.clone(), period))
+        Ok(Blobs::in_bucket(bucket, local, cluster.clone(), options))
     }
 }
 
@@ -131,12 +130,12 @@ pub(super) fn open(
     cluster: &Cluster,
     directory: &Path,
 ) -> anyhow::Result<Blobs> {
-    let period = config.blobs.check_period;
+    let options = BlobOptions::from(config);
     match bucket {
-        Some(bucket) => bucket.blobs(cluster, directory, period),
+        Some(bucket) => bucket.blobs(cluster, directory, options),
         None => {
             let local = local(&directory.join("blobs"))?;
-            Ok(Blobs::on_nodes(local, cluster.clone(), period))
+            Ok(Blobs::on_nodes(local, cluster.clone(), options))
         }
     }
 }

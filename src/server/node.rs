@@ -86,6 +86,8 @@ impl Node {
         let history = services.config.sessions.history;
         let packer = Packer::start(services.cluster.clone(), services.blobs.clone(), history);
         metrics::register(|registry| packer.register_metrics(registry))?;
+        metrics::register(|registry| services.blobs.register_metrics(registry))?;
+        metrics::register(|registry| services.backups.register_metrics(registry))?;
         let keep = services.config.backup.clone();
         let node = Self {
             archive,

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::change::Members;
 use super::change_error::ChangeError;
+use super::copies::CopyCheck;
 use super::discover::{PeerInfo, identify, identify_request};
 use crate::node::{Core, Peer};
 use crate::proto::NodeRecord;
@@ -55,7 +56,9 @@ impl Members {
         self.require_current_leader(deadline).await?;
         match self.0.state.known_node(node) {
             None => Ok(()),
-            Some(record) if record.compute => self.remove_learner(node, false, deadline).await,
+            Some(record) if record.compute => {
+                self.remove_learner(node, CopyCheck::Full, deadline).await
+            }
             Some(record) => Err(ChangeError::NotCompute { name: record.name }),
         }
     }
@@ -91,9 +94,10 @@ impl Members {
             return Err(ChangeError::NameInUse { name });
         }
         if replaces_voter {
-            self.remove(node, false, deadline).await?;
+            self.remove_emptied(node, deadline).await?;
         } else {
-            self.remove_learner(node, false, deadline).await?;
+            self.remove_learner(node, CopyCheck::DiskLost, deadline)
+                .await?;
         }
         tracing::warn!("{name} returned with an empty data directory: it joins as a new member");
         Ok(())
@@ -223,7 +227,10 @@ pub(crate) async fn absence_loop(core: Arc<Core>) {
                 limit.as_secs()
             );
             let deadline = Instant::now() + REMOVAL_TIMEOUT;
-            if let Err(error) = members.remove_learner(node, false, deadline).await {
+            if let Err(error) = members
+                .remove_learner(node, CopyCheck::Full, deadline)
+                .await
+            {
                 tracing::warn!(%error, "cannot remove {name}; will retry");
             }
         }

@@ -10,6 +10,7 @@ use openraft::{ChangeMembers, ServerState};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::change_error::ChangeError;
+use super::copies::CopyCheck;
 use super::discover::{PeerInfo, identify, identify_request};
 use super::{copies, joiner_level};
 use crate::erased::TrackerExt as _;
@@ -282,14 +283,31 @@ impl Members {
         if self.0.voters().contains(&node) {
             self.demote(node, force, deadline).await?;
         }
-        self.remove_learner(node, force, deadline).await
+        let check = if force {
+            CopyCheck::Skip
+        } else {
+            CopyCheck::Full
+        };
+        self.remove_learner(node, check, deadline).await
+    }
+
+    /// Removes a member whose data is gone, without waiting for the blobs that no other member has.
+    ///
+    /// # Errors
+    /// As for [`Self::remove`].
+    pub async fn remove_emptied(&self, node: u64, deadline: Instant) -> Result<(), ChangeError> {
+        if self.0.voters().contains(&node) {
+            self.demote(node, false, deadline).await?;
+        }
+        self.remove_learner(node, CopyCheck::DiskLost, deadline)
+            .await
     }
 
     /// Removes a member that has no vote. Raft rejects the change if the member has been promoted meanwhile.
     pub(super) async fn remove_learner(
         &self,
         node: u64,
-        force: bool,
+        check: CopyCheck,
         deadline: Instant,
     ) -> Result<(), ChangeError> {
         let member = self.require_leader()?.parts;
@@ -301,9 +319,9 @@ impl Members {
                 .state
                 .known_node(node)
                 .is_some_and(|record| record.compute);
-            if !force && !is_compute {
+            if check != CopyCheck::Skip && !is_compute {
                 // Check after the demotion, because from then on new blobs go to a majority of the remaining voters.
-                copies::require_replicated(&self.0, node, deadline).await?;
+                copies::require_replicated(&self.0, node, check, deadline).await?;
             }
             let change = ChangeMembers::RemoveNodes(BTreeSet::from([node]));
             let permit = self.begin_change().await?;

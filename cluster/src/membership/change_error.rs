@@ -147,7 +147,8 @@ pub enum ChangeError {
     },
     /// The member was demoted, but cannot be removed while its blob copies are needed.
     #[error(
-        "too few voters have the blobs that {name} holds: it remains a learner until they are copied"
+        "too few voters have the blobs that {name} holds: it remains a learner until they are copied; \
+         `admin blobs` lists any that cannot be"
     )]
     CopiesNeeded {
         /// The member to remove.

@@ -20,6 +20,7 @@ pub(crate) use self::automatic::absence_loop;
 pub(crate) use self::bootstrap::{Bootstrap, BootstrapOutcome, marker_failure};
 pub use self::change::{AddedMember, Members};
 pub use self::change_error::ChangeError;
+pub use self::copies::{BlobCensus, BlobsAtRisk};
 pub use self::directory::{Directory, DirectoryError};
 pub(crate) use self::discover::{PeerInfo, discover, identify, identify_all, identify_request};
 pub(crate) use self::joint_consensus::finish_joint_consensus_loop;

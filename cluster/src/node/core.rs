@@ -54,6 +54,8 @@ pub(crate) struct Core {
     pub probe_origins: ProbeOrigins,
     /// Has one permit, which serializes the membership changes of a leader.
     pub membership_changes: Arc<Semaphore>,
+    /// The findings of the blob service, for the removal of members.
+    pub blobs_at_risk: watch::Sender<crate::membership::BlobsAtRisk>,
     /// Set once this node has asked to leave, after which its removal is not a failure.
     pub is_leaving: AtomicBool,
     pub member: OnceLock<MemberParts>,

@@ -146,6 +146,7 @@ impl Cluster {
             connectivity: Connectivity::new(options.timings),
             probe_origins: ProbeOrigins::default(),
             membership_changes: Arc::new(Semaphore::new(1)),
+            blobs_at_risk: watch::Sender::default(),
             is_leaving: AtomicBool::new(false),
             member: OnceLock::new(),
             load: watch::Sender::new(Load::default()),

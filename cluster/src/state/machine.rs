@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use super::blob_changes::BlobChanges;
 use super::callers::CallerKeys;
 use super::history_events::HistoryEvents;
 use super::options::StateOptions;
@@ -60,6 +61,7 @@ impl StateMachine {
             history: HistoryEvents::new(),
             session_index: Arc::default(),
             session_changes: SessionChanges::default(),
+            blob_changes: BlobChanges::default(),
             history_sizes: Arc::default(),
             waiting,
             store,
@@ -131,6 +133,7 @@ impl StateMachine {
             shared.refresh_templates()?;
             shared.waiting.replace(TaskQueue::load(&shared.store)?);
             shared.session_changes.invalidate();
+            shared.blob_changes.invalidate();
             shared.applied.send_replace(shared.store.applied());
             shared.scheduling.send_replace(());
             shared.watchers.notify_all();
@@ -159,6 +162,7 @@ impl Shared {
         }
         let affects_scheduling = self.waiting.change(&touched.tasks)?;
         self.session_changes.record(&touched.sessions);
+        self.blob_changes.record(&touched.blobs);
         self.applied.send_replace(self.store.applied());
         let tasks = touched.tasks.iter().map(|(key, _)| key);
         for key in tasks.chain(&touched.agents) {

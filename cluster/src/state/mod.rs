@@ -7,6 +7,7 @@
 //! every command.
 
 mod apply;
+mod blob_changes;
 mod callers;
 mod command_policy;
 mod contributors;

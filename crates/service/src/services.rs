@@ -198,7 +198,11 @@ impl Services {
             kept_in: is_kept.then(|| directory.to_owned()),
             tags: Tags::new(cluster.clone(), sessions.clone()),
             templates: Templates::new(cluster.clone(), executions.clone(), engines.clone()),
-            backups: Backups::new(cluster.clone(), blobs.clone()),
+            backups: Backups::new(
+                cluster.clone(),
+                blobs.clone(),
+                config.backup.as_ref().map(|backup| backup.period),
+            ),
             holdings: Holdings::new(cluster.clone(), quotas),
             files,
             agents,

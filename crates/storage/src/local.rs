@@ -2,7 +2,7 @@
 //! is synced. A file under its final name was therefore written completely and durably.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,8 +22,7 @@ pub struct LocalBlobs {
     temporary: PathBuf,
     damaged: PathBuf,
     next: AtomicU64,
-    /// Held while refreshing an existing blob's age and while removing an expired blob, so that the two cannot
-    /// interleave.
+    /// Held while a file is refreshed, replaced, quarantined or removed for its age, so that these cannot interleave.
     ages: Mutex<()>,
 }
 
@@ -52,13 +51,13 @@ impl LocalBlobs {
         Ok(blobs)
     }
 
-    /// Stores `bytes` under `id`. The blob is on disk when this returns.
+    /// Stores `bytes` under `id`, and replaces a damaged copy. The blob is on disk when this returns.
     ///
     /// # Errors
     /// Fails if the file cannot be written, synced or renamed.
     pub fn put_blocking(&self, id: &BlobId, bytes: &[u8]) -> Result<(), BlobError> {
         let path = self.path(id);
-        {
+        if has_contents(&path, bytes).unwrap_or(false) {
             let _ages = self.ages.lock().unwrap_or_else(PoisonError::into_inner);
             if let Ok(known) = File::options().append(true).open(&path) {
                 // The blob already exists and is needed again, so reset its age.
@@ -81,7 +80,10 @@ impl LocalBlobs {
         if !directory.exists() {
             create_directory(directory).map_err(at(directory))?;
         }
-        fs::rename(&temporary, &path).map_err(at(&path))?;
+        {
+            let _ages = self.ages.lock().unwrap_or_else(PoisonError::into_inner);
+            fs::rename(&temporary, &path).map_err(at(&path))?;
+        }
         sync_directory(directory).map_err(at(directory))
     }
 
@@ -99,7 +101,11 @@ impl LocalBlobs {
             return Ok(Some(bytes));
         }
         let moved_to = self.damaged.join(id.to_string());
-        fs::rename(&path, &moved_to).map_err(at(&path))?;
+        let _ages = self.ages.lock().unwrap_or_else(PoisonError::into_inner);
+        // Another thread may have quarantined or replaced the file while this one read it.
+        if has_contents(&path, &bytes).unwrap_or(false) {
+            fs::rename(&path, &moved_to).map_err(at(&path))?;
+        }
         Err(BlobError::Damaged {
             id: *id,
             bytes: bytes.len(),
@@ -255,6 +261,22 @@ impl BlobStore for Arc<LocalBlobs> {
     }
 }
 
+fn has_contents(path: &Path, bytes: &[u8]) -> io::Result<bool> {
+    let mut file = File::open(path)?;
+    if file.metadata()?.len() != bytes.len() as u64 {
+        return Ok(false);
+    }
+    let mut buffer = vec![0; 64 << 10];
+    for expected in bytes.chunks(buffer.len()) {
+        let found = &mut buffer[..expected.len()];
+        file.read_exact(found)?;
+        if found != expected {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 fn at(path: &Path) -> impl FnOnce(io::Error) -> BlobError {
     let path = path.to_owned();
     move |source| BlobError::Io { path, source }
@@ -291,6 +313,16 @@ mod tests {
         // A valid copy can replace the damaged one.
         blobs.put_blocking(&id, b"bytes").expect("stored");
         assert!(blobs.get_blocking(&id).expect("read").is_some());
+    }
+
+    #[test]
+    fn put_replaces_a_damaged_copy_that_was_never_read() {
+        let (_directory, blobs) = blobs();
+        let id = BlobId::of(b"bytes");
+        blobs.put_blocking(&id, b"bytes").unwrap();
+        fs::write(blobs.path(&id), b"bytez").unwrap();
+        blobs.put_blocking(&id, b"bytes").unwrap();
+        assert_eq!(blobs.get_blocking(&id).unwrap().unwrap(), b"bytes");
     }
 
     #[test]

@@ -325,7 +325,7 @@ pub enum MembersCommand {
 /// The `admin backup` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Back up a running cluster
+    /// Back up a running cluster; the exit code is 1 if the backup is partial because blobs are lost
     Save {
         #[arg(value_name = "FILE", required_unless_present = "into")]
         file: Option<PathBuf>,
@@ -333,11 +333,11 @@ pub enum BackupCommand {
         /// so only new blobs are copied
         #[arg(long, value_name = "PLACE", conflicts_with = "file")]
         into: Option<BackupLocation>,
-        /// Keep only the newest N backups in the directory after saving
+        /// Keep only this cluster's newest N backups in the directory, and its last complete one
         #[arg(long, value_name = "N", requires = "into", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
         keep: Option<usize>,
     },
-    /// Read a whole backup and summarize its contents; the exit code is 1 if it is damaged
+    /// Read a whole backup and summarize its contents; the exit code is 1 if it is damaged or partial
     Verify {
         /// The backup: a file, or s3://BUCKET/KEY
         #[arg(value_name = "FILE")]
@@ -354,6 +354,9 @@ pub enum BackupCommand {
         /// Set the node's name [default: a random one]
         #[arg(long, value_name = "NAME")]
         node_id: Option<String>,
+        /// Restore the backup even if it lacks lost blobs; the sessions that need them stay damaged
+        #[arg(long)]
+        allow_partial: bool,
     },
 }
 
@@ -369,6 +372,9 @@ pub struct RecoverArgs {
     /// Set the new node's name [default: the old node's name]
     #[arg(long, value_name = "NAME")]
     pub node_id: Option<String>,
+    /// Take the blobs that OLD lacks from this data directory, backup or directory of backups; can be repeated
+    #[arg(long, value_name = "PATH")]
+    pub blobs_from: Vec<PathBuf>,
     /// Confirm that the other nodes are permanently lost, which this command cannot verify
     #[arg(long)]
     pub i_know_that_the_majority_is_lost: bool,
@@ -379,6 +385,16 @@ pub struct RecoverArgs {
 pub enum BlobsCommand {
     /// Make each node verify its copies, fetch missing blobs and delete unneeded ones before it reports
     Check,
+    /// Stop waiting for blobs that only unresponsive members may have, so that backups and membership changes proceed.
+    /// Nothing is deleted, and a copy that turns up later is used
+    DeclareLost {
+        /// The blobs' ids, as `admin blobs` lists them
+        #[arg(value_name = "BLOB", required_unless_present = "unreachable")]
+        blobs: Vec<storage::BlobId>,
+        /// Declare all blobs that `admin blobs` lists as unreachable
+        #[arg(long, conflicts_with = "blobs")]
+        unreachable: bool,
+    },
 }
 
 /// Arguments of `admin log`.

@@ -42,6 +42,9 @@ struct BackupReport {
     version: String,
     blobs: u64,
     blob_bytes: u64,
+    partial: bool,
+    missing_blobs: Vec<String>,
+    affected_sessions: Vec<String>,
 }
 
 impl BackupReport {
@@ -60,6 +63,9 @@ impl BackupReport {
             version: summary.version,
             blobs: summary.blobs,
             blob_bytes: summary.blob_bytes,
+            partial: summary.losses.is_some(),
+            missing_blobs: summary.omitted.iter().map(ToString::to_string).collect(),
+            affected_sessions: summary.losses.unwrap_or_default().sessions,
         }
     }
 
@@ -78,12 +84,15 @@ struct RestoreReport<'a> {
     node: u64,
     index: u64,
     state_hash: String,
+    partial: bool,
+    affected_sessions: Vec<String>,
 }
 
 /// Why a backup could not be saved: the node failed, or storing it failed on this side.
 enum SaveError {
     Node(Status),
     Here(backup::Error),
+    File(AdminError),
 }
 
 /// The chunks of a backup, as they arrive from a node.
@@ -150,23 +159,40 @@ async fn save_into_directory(
     let taken = stream_backup(connection, &have, async |chunks| {
         repository.store(chunks).await
     });
-    let path = taken.await?;
-    let read = path.clone();
+    let stored = taken.await?;
+    let location = BackupLocation::Path(stored.path.clone());
     let kept = spawn_blocking(move || {
-        let summary = repository.verify(&read)?;
+        let summary = repository.verify(&stored)?;
         if let Some(count) = keep {
-            repository.prune(count)?;
+            repository.prune(&stored, count)?;
         }
         Ok(summary)
     });
     let summary = kept.await.expect("verifying does not panic");
     let summary = summary.map_err(|error| to_admin_error(&error))?;
+    report(form, &location, summary)
+}
+
+/// Prints a backup's summary. A partial backup is a failure.
+fn report(
+    form: OutputFormat,
+    location: &BackupLocation,
+    summary: Summary,
+) -> Result<Exit, AdminError> {
+    let losses = summary.losses.as_ref().map(backup::describe_losses);
     print(
         form,
-        &BackupReport::new(&BackupLocation::Path(path), summary),
+        &BackupReport::new(location, summary),
         BackupReport::text,
     )?;
-    Ok(Exit::Completed)
+    match losses {
+        None => Ok(Exit::Completed),
+        Some(losses) => Err(AdminError::Refused {
+            message: format!(
+                "{losses}; it holds everything else, and restoring it needs --allow-partial"
+            ),
+        }),
+    }
 }
 
 /// Streams a backup to `into` from the first endpoint that can provide one. Blobs in `have` are left out.
@@ -177,14 +203,25 @@ async fn stream_backup<T>(
 ) -> Result<T, AdminError> {
     let have: Vec<u8> = have.iter().flat_map(|blob| blob.0).collect();
     let mut last = String::new();
+    let mut failure = None;
     for channel in connection.channels() {
-        let request = SaveBackupRequest { have: have.clone() };
+        let request = SaveBackupRequest {
+            have: have.clone(),
+            allow_partial: true,
+        };
         let taken = match BackupClient::new(channel).save(request).await {
-            Ok(chunks) => into(chunk_stream(chunks.into_inner())).await,
+            Ok(chunks) => into(chunk_stream(chunks.into_inner()))
+                .await
+                .inspect_err(|error| {
+                    if let SaveError::Node(status) = error {
+                        failure = Some(format!("the backup failed: {}", status.message()));
+                    }
+                }),
             Err(status) => Err(SaveError::Node(status)),
         };
         match taken {
             Ok(taken) => return Ok(taken),
+            Err(SaveError::File(error)) => return Err(error),
             Err(SaveError::Here(error)) => return Err(to_admin_error(&error)),
             Err(SaveError::Node(status)) => match retry_decision(&status) {
                 RetryDecision::Final(error) => return Err(error),
@@ -192,7 +229,10 @@ async fn stream_backup<T>(
             },
         }
     }
-    Err(connection.no_answer(last))
+    Err(failure.map_or_else(
+        || connection.no_answer(last),
+        |message| AdminError::Refused { message },
+    ))
 }
 
 fn chunk_stream(chunks: tonic::Streaming<SaveBackupReply>) -> BackupChunks {
@@ -221,46 +261,32 @@ pub async fn save(
     form: OutputFormat,
     file: &Path,
 ) -> Result<Exit, AdminError> {
-    let unwritable = |source| AdminError::File {
-        path: file.to_owned(),
-        source,
+    let unwritable = |source| {
+        SaveError::File(AdminError::File {
+            path: file.to_owned(),
+            source,
+        })
     };
-    let mut last = String::new();
-    for channel in connection.channels() {
-        let made = File::options()
+    stream_backup(connection, &BTreeSet::new(), async |mut chunks| {
+        let created = File::options()
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(file);
-        let mut made = made.map_err(unwritable)?;
-        let mut client = BackupClient::new(channel);
-        let taken = async {
-            let mut chunks = client
-                .save(SaveBackupRequest::default())
-                .await?
-                .into_inner();
-            loop {
-                let next = tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()).await;
-                match next.map_err(|_| stalled_status())?? {
-                    Some(chunk) => made.write_all(&chunk.data)?,
-                    None => return Ok::<_, Status>(()),
-                }
+        let mut output = created.map_err(unwritable)?;
+        let written = async {
+            while let Some(chunk) = chunks.next().await {
+                output.write_all(&chunk?).map_err(unwritable)?;
             }
+            output.sync_all().map_err(unwritable)
         };
-        let taken = taken.await;
-        if let Err(status) = taken {
-            // Do not leave a partial backup behind.
+        written.await.inspect_err(|_| {
+            // Do not leave an unfinished backup behind.
             let _ = std::fs::remove_file(file);
-            match retry_decision(&status) {
-                RetryDecision::Final(error) => return Err(error),
-                RetryDecision::Again => status.message().clone_into(&mut last),
-            }
-            continue;
-        }
-        made.sync_all().map_err(unwritable)?;
-        return verify(form, &BackupLocation::Path(file.to_owned())).await;
-    }
-    Err(connection.no_answer(last))
+        })
+    })
+    .await?;
+    verify(form, &BackupLocation::Path(file.to_owned())).await
 }
 
 /// Reads and verifies a whole backup, and prints its summary.
@@ -272,12 +298,7 @@ pub async fn verify(form: OutputFormat, location: &BackupLocation) -> Result<Exi
     let verified = spawn_blocking(move || backup::verify(&source)).await;
     let summary = verified.expect("verifying does not panic");
     let summary = summary.map_err(|error| to_admin_error(&error))?;
-    print(
-        form,
-        &BackupReport::new(location, summary),
-        BackupReport::text,
-    )?;
-    Ok(Exit::Completed)
+    report(form, location, summary)
 }
 
 /// Restores a backup into `directory`, as the data directory of a new cluster's first node.
@@ -286,6 +307,7 @@ pub async fn restore(
     location: &BackupLocation,
     directory: &Path,
     node_id: Option<&str>,
+    allow_partial: bool,
 ) -> Result<Exit, AdminError> {
     let name = node_id.map(str::parse).transpose();
     let name = name.map_err(|error: cluster::ids::MalformedName| AdminError::Refused {
@@ -300,14 +322,19 @@ pub async fn restore(
         .source()
         .await
         .map_err(|error| to_admin_error(&error))?;
-    let restored = backup::restore(source, target).await;
+    let restored = backup::restore(source, target, allow_partial).await;
     let (summary, restored) = restored.map_err(|error| to_admin_error(&error))?;
+    if let Some(losses) = &summary.losses {
+        eprintln!("mcp-v8: warning: {}", backup::describe_losses(losses));
+    }
     let restored = RestoreReport {
         directory,
         cluster_id: restored.cluster_id.to_string(),
         node: restored.node,
         index: restored.index,
         state_hash: summary.state_hash,
+        partial: summary.losses.is_some(),
+        affected_sessions: summary.losses.unwrap_or_default().sessions,
     };
     print(form, &restored, |it| {
         format!(

@@ -1,7 +1,11 @@
 //! `mcp-v8 admin blobs`: the status of each node's blob copies.
 
-use cluster::proto::{BlobRound, BlobStandingReply, BlobStandingRequest};
+use std::collections::BTreeSet;
+
+use cluster::proto::{BlobRound, BlobStandingReply, BlobStandingRequest, DeclareBlobsLostRequest};
 use serde::Serialize;
+use service::blobs::CENSUS_BLOBS_MAX;
+use storage::BlobId;
 
 use super::args::OutputFormat;
 use super::connection::Connection;
@@ -10,12 +14,17 @@ use super::print::{columns, print};
 use crate::cli::Exit;
 use crate::wire::rfc3339;
 
-#[derive(Serialize)]
+const NAMES_SHOWN_MAX: usize = 20;
+
+#[derive(Default, Serialize)]
 struct Blobs {
     blobs: u64,
     bytes: u64,
     in_bucket: u64,
     too_few: u64,
+    lost_blobs: BTreeSet<String>,
+    unreachable_blobs: BTreeSet<String>,
+    affected_sessions: BTreeSet<String>,
     nodes: Vec<Node>,
 }
 
@@ -59,14 +68,60 @@ pub async fn blobs(
     form: OutputFormat,
     looks_after: bool,
 ) -> Result<Exit, AdminError> {
-    let overview = connection.overview().await?;
-    let mut report = Blobs {
-        blobs: 0,
-        bytes: 0,
-        in_bucket: 0,
-        too_few: 0,
-        nodes: Vec::new(),
+    let report = survey(connection, looks_after).await?;
+    let is_complete = |node: &Node| {
+        node.standing
+            .as_ref()
+            .is_some_and(|status| status.missing == 0)
     };
+    let is_healthy = report.too_few == 0 && report.nodes.iter().all(is_complete);
+    print(form, &report, text)?;
+    Ok(if is_healthy {
+        Exit::Completed
+    } else {
+        Exit::Failed
+    })
+}
+
+/// Declares the given blobs lost or, with `unreachable`, all that only unresponsive members may have.
+pub async fn declare_lost(
+    connection: &Connection,
+    form: OutputFormat,
+    ids: &[BlobId],
+    unreachable: bool,
+) -> Result<Exit, AdminError> {
+    #[derive(Serialize)]
+    struct Declaration {
+        declared: Vec<String>,
+    }
+    let declared: Vec<_> = if unreachable {
+        survey(connection, false)
+            .await?
+            .unreachable_blobs
+            .into_iter()
+            .collect()
+    } else {
+        ids.iter().map(ToString::to_string).collect()
+    };
+    for batch in declared.chunks(CENSUS_BLOBS_MAX) {
+        let request = DeclareBlobsLostRequest {
+            blobs: batch.to_vec(),
+        };
+        connection
+            .call(request, async |mut client, request| {
+                client.declare_blobs_lost(request).await
+            })
+            .await?;
+    }
+    print(form, &Declaration { declared }, |report| {
+        format!("blobs declared lost: {}", report.declared.len())
+    })?;
+    Ok(Exit::Completed)
+}
+
+async fn survey(connection: &Connection, looks_after: bool) -> Result<Blobs, AdminError> {
+    let overview = connection.overview().await?;
+    let mut report = Blobs::default();
     let standing = async |connection: &Connection, target| {
         let request = BlobStandingRequest {
             target: Some(target),
@@ -88,7 +143,17 @@ pub async fn blobs(
         {
             newest = standing.blobs;
             (report.blobs, report.bytes) = (standing.blobs, standing.bytes);
-            (report.in_bucket, report.too_few) = (standing.in_bucket, standing.too_few);
+            report.in_bucket = standing.in_bucket;
+        }
+        if let Ok(status) = &standing {
+            report.too_few = report.too_few.max(status.too_few);
+            report.lost_blobs.extend(status.lost_blobs.iter().cloned());
+            report
+                .unreachable_blobs
+                .extend(status.unreachable_blobs.iter().cloned());
+            report
+                .affected_sessions
+                .extend(status.affected_sessions.iter().cloned());
         }
         let (standing, error) = match standing {
             Ok(standing) => (Some(NodeBlobStatus::from(standing)), None),
@@ -100,15 +165,10 @@ pub async fn blobs(
             error,
         });
     }
-    let mut standings = report
-        .nodes
-        .iter()
-        .filter_map(|node| node.standing.as_ref());
-    let whole = report.too_few == 0
-        && standings.all(|standing| standing.missing == 0)
-        && report.nodes.iter().all(|node| node.error.is_none());
-    print(form, &report, text)?;
-    Ok(if whole { Exit::Completed } else { Exit::Failed })
+    report
+        .unreachable_blobs
+        .retain(|id| !report.lost_blobs.contains(id));
+    Ok(report)
 }
 
 impl From<BlobStandingReply> for NodeBlobStatus {
@@ -149,24 +209,45 @@ fn text(report: &Blobs) -> String {
         "DAMAGED",
         "LAST CHECK",
     ];
-    // A blob that one node lacks may still exist on another. It counts as lost only once a check has failed to fetch
-    // it from any node.
-    let lost = report.nodes.iter().filter_map(|node| {
-        let check = node.standing.as_ref()?.last_check.as_ref()?;
-        Some(check.missing)
-    });
-    let lost = match lost.max().unwrap_or_default() {
-        0 => String::new(),
-        lost => format!("; {lost} missing from every node (the nodes' logs list them)"),
-    };
-    format!(
-        "{} blobs, {} MiB; {} in the bucket; {} on too few nodes{lost}\n\n{}",
+    let mut text = format!(
+        "{} blobs, {} MiB; {} in the bucket; {} on too few nodes\n\n{}",
         report.blobs,
         report.bytes >> 20,
         report.in_bucket,
         report.too_few,
         columns(&head, &rows)
-    )
+    );
+    for (title, names) in [
+        (
+            "Lost blobs, which are missing from every node",
+            &report.lost_blobs,
+        ),
+        (
+            "Sessions that need them; reset or delete these, then run `admin reclaim`",
+            &report.affected_sessions,
+        ),
+        (
+            "Unreachable blobs; start the members that are down, or run `admin blobs declare-lost`",
+            &report.unreachable_blobs,
+        ),
+    ] {
+        if !names.is_empty() {
+            text += &format!("\n\n! {title}:");
+            text.extend(
+                names
+                    .iter()
+                    .take(NAMES_SHOWN_MAX)
+                    .map(|name| format!("\n  {name}")),
+            );
+        }
+        if names.len() > NAMES_SHOWN_MAX {
+            text += &format!(
+                "\n  and {} more, which --json lists",
+                names.len() - NAMES_SHOWN_MAX
+            );
+        }
+    }
+    text
 }
 
 fn row(node: &Node) -> Vec<String> {

@@ -218,18 +218,16 @@ async fn require(connection: &Connection, name: &str) -> Result<AdminMember, Adm
         })
 }
 
-async fn change(
-    connection: &Connection,
-    name: &str,
-    change: MemberChange,
-    force: bool,
-) -> Result<(), AdminError> {
-    let request = ChangeMemberRequest {
-        target: None,
+fn change_request(name: &str, change: MemberChange, force: bool) -> ChangeMemberRequest {
+    ChangeMemberRequest {
         member: name.to_owned(),
         change: change.into(),
         force,
-    };
+        ..ChangeMemberRequest::default()
+    }
+}
+
+async fn change(connection: &Connection, request: ChangeMemberRequest) -> Result<(), AdminError> {
     let changed = connection.call(request, async |mut client, request| {
         client.change_member(request).await
     });
@@ -257,7 +255,11 @@ pub async fn promote(
             },
         )
         .await?;
-    change(connection, name, MemberChange::Promote, false).await?;
+    change(
+        connection,
+        change_request(name, MemberChange::Promote, false),
+    )
+    .await?;
     wait(connection, form, name, false).await
 }
 
@@ -268,7 +270,11 @@ pub async fn demote(
     name: &str,
     force: bool,
 ) -> Result<Exit, AdminError> {
-    change(connection, name, MemberChange::Demote, force).await?;
+    change(
+        connection,
+        change_request(name, MemberChange::Demote, force),
+    )
+    .await?;
     connection
         .wait("the member is still a voter", async |status| {
             (!status.joint && member(status, name).is_none_or(|member| !member.voter)).then_some(())
@@ -289,15 +295,20 @@ pub async fn remove(
         set_draining(connection, name, true).await?;
         wait_idle(connection, name).await?;
     }
-    leave(connection, name, force).await?;
+    leave(
+        connection,
+        change_request(name, MemberChange::Remove, force),
+    )
+    .await?;
     report_change(form, name, "removed")
 }
 
-async fn leave(connection: &Connection, name: &str, force: bool) -> Result<(), AdminError> {
+async fn leave(connection: &Connection, request: ChangeMemberRequest) -> Result<(), AdminError> {
+    let name = &request.member;
     let waiting = "the member's blobs are still being copied to other nodes (see `mcp-v8 admin blobs`); \
                    use --force to skip this wait";
     let removed = connection.wait(waiting, async |_| {
-        match change(connection, name, MemberChange::Remove, force).await {
+        match change(connection, request.clone()).await {
             Err(AdminError::NotYet { .. }) => None,
             // The wait below determines whether the member was removed.
             Err(AdminError::OutcomeUnknown { .. }) => Some(Ok(())),
@@ -329,7 +340,11 @@ pub async fn replace(
         );
         return Err(AdminError::Refused { message });
     }
-    leave(connection, name, force).await?;
+    let request = ChangeMemberRequest {
+        disk_lost: true,
+        ..change_request(name, MemberChange::Remove, force)
+    };
+    leave(connection, request).await?;
     report_change(
         form,
         name,

@@ -60,6 +60,7 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
                     file,
                     directory,
                     node_id,
+                    allow_partial,
                 },
         } => {
             return backup::restore(
@@ -67,6 +68,7 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
                 file,
                 directory,
                 node_id.as_deref(),
+                *allow_partial,
             )
             .await;
         }
@@ -140,6 +142,9 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
             .await
         }
         AdminCommand::Logout { server } => login::logout(&connection, form, server).await,
+        AdminCommand::Blobs {
+            command: Some(BlobsCommand::DeclareLost { blobs, unreachable }),
+        } => blobs::declare_lost(&connection, form, blobs, *unreachable).await,
         AdminCommand::Blobs { command } => {
             let looks_after = matches!(command, Some(BlobsCommand::Check));
             blobs::blobs(&connection, form, looks_after).await

@@ -23,6 +23,7 @@ struct RecoveryReport<'a> {
     blobs: u64,
     missing_blobs: Vec<String>,
     lost_sessions: &'a [String],
+    damaged_sessions: &'a [String],
 }
 
 impl RecoveryReport<'_> {
@@ -44,10 +45,16 @@ impl RecoveryReport<'_> {
         }
         if !self.lost_sessions.is_empty() {
             text.push_str(&format!(
-                "\n\n! {} sessions cannot be opened without those blobs: {}\n! Before you use this directory, try \
-                 recovering from another node, which may have the blobs.",
+                "\n\n! {} sessions cannot be opened without those blobs: {}\n! Before you use this directory, \
+                 recover again with --blobs-from and other nodes' directories or a backup.",
                 self.lost_sessions.len(),
                 self.lost_sessions.join(", ")
+            ));
+        }
+        if !self.damaged_sessions.is_empty() {
+            text.push_str(&format!(
+                "\n\n! These sessions open, but lack files or earlier runs, which --blobs-from may supply: {}",
+                self.damaged_sessions.join(", ")
             ));
         }
         text
@@ -72,7 +79,7 @@ pub async fn recover(form: OutputFormat, args: &RecoverArgs) -> Result<Exit, Adm
         name,
         address: String::new(),
     };
-    let recovered = backup::recover(&args.old, target).await;
+    let recovered = backup::recover(&args.old, args.blobs_from.clone(), target).await;
     let recovered = recovered.map_err(|error| refused(error.to_string()))?;
     let report = RecoveryReport {
         directory: &args.new,
@@ -84,11 +91,12 @@ pub async fn recover(form: OutputFormat, args: &RecoverArgs) -> Result<Exit, Adm
         state_hash: recovered.restored.hash.to_string(),
         blobs: recovered.blobs,
         missing_blobs: recovered.missing.iter().map(ToString::to_string).collect(),
-        lost_sessions: &recovered.lost_sessions,
+        lost_sessions: &recovered.sessions.lost,
+        damaged_sessions: &recovered.sessions.damaged,
     };
     print(form, &report, RecoveryReport::text)?;
-    Ok(match report.lost_sessions {
-        [] => Exit::Completed,
+    Ok(match (report.lost_sessions, report.damaged_sessions) {
+        ([], []) => Exit::Completed,
         _ => Exit::Failed,
     })
 }

@@ -209,6 +209,9 @@ pub fn blobs(status: BlobsStatus) -> BlobStandingReply {
         unknown_here: status.unknown_here,
         damaged_here: status.damaged_here,
         last_round: status.last_round.map(round),
+        lost_blobs: status.lost.iter().map(ToString::to_string).collect(),
+        unreachable_blobs: status.unreachable.iter().map(ToString::to_string).collect(),
+        affected_sessions: status.affected_sessions,
     }
 }
 

@@ -14,15 +14,16 @@ use cluster::proto::{
     AddEngineReply, AddEngineRequest, AddMemberReply, AddMemberRequest, BeginMcpLoginReply,
     BeginMcpLoginRequest, BlobStandingReply, BlobStandingRequest, ChangeMemberReply,
     ChangeMemberRequest, CompactReply, CompactRequest, ContentsReply, ContentsRequest,
-    CreateKeyReply, CreateKeyRequest, FinishMcpLoginReply, FinishMcpLoginRequest, ListEnginesReply,
-    ListEnginesRequest, ListKeysReply, ListKeysRequest, McpLogoutReply, McpLogoutRequest,
-    MemberChange, MoveLeadReply, MoveLeadRequest, NodeStatusReply, NodeStatusRequest,
-    PurgeLogReply, PurgeLogRequest, ReclaimReply, ReclaimRequest, RevokeKeyReply, RevokeKeyRequest,
-    SetDrainingReply, SetDrainingRequest, SetEngineReply, SetEngineRequest, SetNodeDraining,
-    StateHashReply, StateHashRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
+    CreateKeyReply, CreateKeyRequest, DeclareBlobsLostReply, DeclareBlobsLostRequest,
+    FinishMcpLoginReply, FinishMcpLoginRequest, ListEnginesReply, ListEnginesRequest,
+    ListKeysReply, ListKeysRequest, McpLogoutReply, McpLogoutRequest, MemberChange, MoveLeadReply,
+    MoveLeadRequest, NodeStatusReply, NodeStatusRequest, PurgeLogReply, PurgeLogRequest,
+    ReclaimReply, ReclaimRequest, RevokeKeyReply, RevokeKeyRequest, SetDrainingReply,
+    SetDrainingRequest, SetEngineReply, SetEngineRequest, SetNodeDraining, StateHashReply,
+    StateHashRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
 };
 use service::access::{KeyError, Keys};
-use service::blobs::GRACE;
+use service::blobs::CENSUS_BLOBS_MAX;
 use service::{Services, blobs, engines};
 use supervisor::{EngineId, EngineMetadata};
 use tonic::{Request, Response, Status};
@@ -84,6 +85,8 @@ impl Admin for AdminService {
         reply
             .warnings
             .extend(self.services.agents.older_member_warning());
+        reply.blobs = Some(self.services.blobs.health().await);
+        reply.backups = self.services.backups.health().await;
         reply.net_policy = self.services.egress.fingerprint();
         let tasks = self.services.cluster.state().task_counts().await;
         reply.programs_hindered = tasks.map_or(0, |it| it.hindered);
@@ -120,6 +123,9 @@ impl Admin for AdminService {
         let changed = match request.change() {
             MemberChange::Promote => members.promote(node, deadline).await,
             MemberChange::Demote => members.demote(node, request.force, deadline).await,
+            MemberChange::Remove if request.disk_lost && !request.force => {
+                members.remove_emptied(node, deadline).await
+            }
             MemberChange::Remove => members.remove(node, request.force, deadline).await,
             MemberChange::Unspecified => {
                 return Err(Status::invalid_argument(
@@ -250,7 +256,7 @@ impl Admin for AdminService {
     ) -> Reply<BlobStandingReply> {
         here_or_relay!(self, request, Destination::Named, blob_standing);
         if request.look_after {
-            let looked = self.services.blobs.run_maintenance(GRACE).await;
+            let looked = self.services.blobs.check().await;
             looked.map_err(|error| match error {
                 blobs::Error::ForeignBucket => Status::failed_precondition(error.to_string()),
                 error => Status::unavailable(error.to_string()),
@@ -259,6 +265,27 @@ impl Admin for AdminService {
         let status = self.services.blobs.status().await;
         let status = status.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(convert::blobs(status)))
+    }
+
+    async fn declare_blobs_lost(
+        &self,
+        request: Request<DeclareBlobsLostRequest>,
+    ) -> Reply<DeclareBlobsLostReply> {
+        let ids = request.into_inner().blobs;
+        if ids.len() > CENSUS_BLOBS_MAX {
+            return Err(Status::out_of_range(format!(
+                "declare at most {CENSUS_BLOBS_MAX} blobs at once"
+            )));
+        }
+        let ids: Result<Vec<storage::BlobId>, _> = ids.iter().map(|id| id.parse()).collect();
+        let ids = ids.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let declared = self.services.blobs.declare_lost(ids).await;
+        declared.map_err(|error| match error {
+            blobs::Error::Unrecorded { .. } => Status::not_found(error.to_string()),
+            blobs::Error::Available { .. } => Status::failed_precondition(error.to_string()),
+            error => Status::unavailable(error.to_string()),
+        })?;
+        Ok(Response::new(DeclareBlobsLostReply {}))
     }
 
     async fn reclaim(&self, request: Request<ReclaimRequest>) -> Reply<ReclaimReply> {

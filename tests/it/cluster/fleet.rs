@@ -208,6 +208,54 @@ impl Fleet {
         self.members.len() - 1
     }
 
+    /// Adds flags to all nodes.
+    pub fn add_flags(&mut self, flags: &[&str]) {
+        for member in &mut self.members {
+            member
+                .flags
+                .extend(flags.iter().map(|flag| (*flag).to_owned()));
+        }
+    }
+
+    /// Gives all nodes a configuration file with this text.
+    pub fn configure(&mut self, toml: &str) {
+        let path = self.path("config.toml");
+        std::fs::write(&path, toml).expect("the file can be written");
+        self.add_flags(&["--config", &path]);
+    }
+
+    /// Returns a path that is deleted with the fleet.
+    pub fn path(&self, name: &str) -> String {
+        self.root.path().join(name).display().to_string()
+    }
+
+    /// Waits until a node's metric without labels is in `range`.
+    pub async fn wait_for_metric(
+        &self,
+        index: usize,
+        name: &str,
+        range: impl std::ops::RangeBounds<u64>,
+    ) {
+        let member = &self.members[index];
+        wait_until(
+            &format!("{name} on {}", member.name),
+            PATIENCE,
+            async || {
+                let reply = self.client.get(member.url("/metrics")).send().await;
+                let text = reply
+                    .expect("the node responds")
+                    .text()
+                    .await
+                    .expect("text");
+                let value = text
+                    .lines()
+                    .find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+                range.contains(&value.expect("the metric exists"))
+            },
+        )
+        .await;
+    }
+
     fn command(&self, index: usize) -> Command {
         let member = &self.members[index];
         let mut command = Command::new(&member.program);

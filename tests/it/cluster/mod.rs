@@ -1,6 +1,9 @@
 //! Multi-node tests with real processes on the loopback interface and real faults.
 
 mod backup;
+mod backup_schedule;
+mod blob_copies;
+mod blob_fixtures;
 mod bootstrap;
 mod certificates;
 mod disk;
@@ -11,6 +14,7 @@ mod history;
 mod inspection;
 mod linear;
 mod load;
+mod lost_blobs;
 mod old_copy;
 mod operations;
 mod partitions;

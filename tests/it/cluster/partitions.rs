@@ -19,6 +19,8 @@ async fn fleet_with(flags: &str) -> Fleet {
     for member in &mut fleet.members {
         member.flags.extend(flags.split(' ').map(str::to_owned));
     }
+    // The tests decide which nodes have a blob.
+    fleet.configure("blobs.copies = 'majority'");
     fleet.start_all().await;
     fleet
 }

@@ -1,5 +1,6 @@
 //! Shared test helpers: a running node, mock servers, and polling for a condition.
 
+pub mod clock;
 mod confinement;
 mod node;
 pub mod s3_server;

@@ -10,6 +10,7 @@ use crate::cluster::fleet::{Fleet, PATIENCE};
 use crate::cluster::wire::Link;
 use crate::server::wait_until;
 use crate::sessions::Random;
+use crate::support::clock::skewed_clock;
 
 /// Number of tasks per round. Half of them run in sessions.
 const TASKS: u64 = 24;
@@ -53,19 +54,6 @@ async fn task(fleet: &Fleet, at: usize, id: &str) -> Option<Value> {
     let reply = request.send().await.ok()?;
     let whole = reply.status() == StatusCode::OK;
     reply.json().await.ok().filter(|_| whole)
-}
-
-/// Builds an `LD_PRELOAD` library that sets a node's clock ahead, and returns its path.
-fn skewed_clock() -> String {
-    let library = concat!(env!("CARGO_TARGET_TMPDIR"), "/skewed_clock.so");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/tasks/skewed_clock.c");
-    let built = std::process::Command::new("cc")
-        .args([
-            "-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o", library, source,
-        ])
-        .status();
-    assert!(built.expect("a C compiler").success());
-    library.to_owned()
 }
 
 /// Asserts that the third node's clock is ahead. A write is timestamped by the node that receives it.

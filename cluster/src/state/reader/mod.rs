@@ -7,7 +7,7 @@ mod session_search;
 mod sessions;
 mod tasks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
@@ -17,6 +17,7 @@ use prost::Message;
 use tokio::sync::watch;
 
 pub use self::tasks::{LiveTask, OpenApproval};
+use super::blob_changes::BlobChanges;
 use super::callers::CallerKeys;
 use super::hash::StateHash;
 use super::history_events::HistoryEvents;
@@ -62,6 +63,8 @@ pub(super) struct Shared {
     pub session_index: Arc<tokio::sync::Mutex<SessionIndex>>,
     /// The sessions that are out of date in that index.
     pub session_changes: SessionChanges,
+    /// The blob records that the blob service has not seen yet.
+    pub blob_changes: BlobChanges,
     /// A cache of the sizes of histories.
     pub history_sizes: Arc<tokio::sync::Mutex<session_search::HistorySizes>>,
     /// The scheduling index of queued and running tasks.
@@ -393,6 +396,12 @@ impl StateReader {
     #[boxed]
     pub async fn blob(&self, hash: &[u8]) -> Result<Option<BlobRecord>, StoreError> {
         self.record(table::blob(hash)).await
+    }
+
+    /// Returns the hashes of the blob records that were written or deleted since the previous call, or `None` if any
+    /// record may have changed. A node may have only one caller.
+    pub fn take_changed_blobs(&self) -> Option<HashSet<Bytes>> {
+        self.0.blob_changes.take()
     }
 
     /// Lists blob records in hash order, starting after `after`.

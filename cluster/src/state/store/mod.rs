@@ -108,6 +108,8 @@ pub struct ChangeSummary {
     pub deleted_sessions: Vec<Bytes>,
     /// The keys of the changed session rows.
     pub sessions: Vec<Bytes>,
+    /// The keys of the changed blob rows.
+    pub blobs: Vec<Bytes>,
     /// The keys of the changed agent rows.
     pub agents: Vec<Bytes>,
     /// The changed task rows with their new values.
@@ -200,6 +202,7 @@ impl Store {
                 touched.sessions.push(change.key.clone());
             }
             match (Table::of(&change.key), &change.old, &change.new) {
+                (Some(Table::Blobs), ..) => touched.blobs.push(change.key.clone()),
                 (Some(Table::Commits), None, Some(row)) => touched.new_commits.push(row.clone()),
                 (Some(Table::Sessions), Some(row), None) => {
                     touched.deleted_sessions.push(row.clone())

@@ -42,7 +42,7 @@ pub use auth::tokens::TokensConfig;
 pub use auth::tokens_error::TokensError;
 pub use cluster::ClusterConfig;
 pub use cluster::backup::BackupConfig;
-pub use cluster::blobs::{BlobsConfig, BucketConfig, S3Durability};
+pub use cluster::blobs::{BlobCopies, BlobsConfig, BlobsTable, BucketConfig, S3Durability};
 pub use cluster::data_directory::{default_directory, is_own_directory, temporary_directory};
 pub use cluster::error::ClusterError;
 pub use commands::{CommandLimits, CommandsConfig, CommandsError};

@@ -20,6 +20,7 @@ pub fn table_schemas() -> Value {
     let mut generator = settings.into_generator();
     json!({
         "agents": generator.subschema_for::<AgentsConfig>(),
+        "blobs": generator.subschema_for::<super::BlobsTable>(),
         "commands": generator.subschema_for::<CommandsTable>(),
         "history": generator.subschema_for::<super::HistoryConfig>(),
         "mcp_servers": generator.subschema_for::<BTreeMap<String, ServerTable>>(),

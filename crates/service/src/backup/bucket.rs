@@ -12,8 +12,9 @@ use storage::{BlobError, BlobId, BlobStore as _, Bucket, ObjectUrl, ObjectWriter
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::Error;
+use super::names::BackupName;
 use super::splitter::{BackupSplitter, SplitOutput};
-use super::{Error, backup_name};
 
 /// Maximum number of concurrent blob uploads.
 const BLOBS_SENT_AT_ONCE: usize = 8;
@@ -76,8 +77,17 @@ impl BucketRepository {
         let first = taking.next().await?;
         let header = taking.sorter.header().ok_or(FileError::Damaged);
         let header = header.map_err(Error::from)?;
-        let (name, bytes) = (backup_name(header.index), header.state_bytes);
-        let mut writer = self.bucket.writer(&name, bytes);
+        let objects = self
+            .bucket
+            .list(BackupName::PREFIX)
+            .await
+            .map_err(Error::from)?;
+        let existing = objects
+            .iter()
+            .filter_map(|object| BackupName::parse(&object.key));
+        // The upload needs its name before it is known whether the backup is partial.
+        let name = BackupName::next(existing, header.index, false).to_string();
+        let mut writer = self.bucket.writer(&name, header.state_bytes);
         let written = taking.write(first, &mut writer).await;
         if written.is_err() {
             writer.abort().await;

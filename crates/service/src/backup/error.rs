@@ -1,8 +1,9 @@
 //! Errors from taking, verifying and restoring backups.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cluster::archive::RestoreError;
+use cluster::proto::BackupLosses;
 use cluster::state::StoreError;
 use common::util::record_file::FileError;
 use storage::{BlobError, BlobId, BucketError, ObjectUrl};
@@ -36,6 +37,40 @@ pub enum Error {
         /// The blob.
         id: BlobId,
     },
+    /// Members that may have a blob do not answer.
+    #[error(
+        "blob {id} can only be on members that do not answer: {}; start them, or run `mcp-v8 admin blobs declare-lost \
+         --unreachable` to back up everything else", members.join(", ")
+    )]
+    Unreachable {
+        /// The blob.
+        id: BlobId,
+        /// The members' names.
+        members: Vec<String>,
+    },
+    /// A blob was garbage collected before the backup had read it.
+    #[error("blob {id} was garbage collected during the backup; retry")]
+    Collected {
+        /// The blob.
+        id: BlobId,
+    },
+    /// The backup is partial, and the caller did not allow that.
+    #[error("{}; restore a complete backup, or pass --allow-partial to restore the rest", describe_losses(.0))]
+    Partial(BackupLosses),
+    /// One of several files is not a readable backup.
+    #[error("cannot read {} as a backup: {source}", path.display())]
+    InFile {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        source: FileError,
+    },
+    /// A directory has neither blobs nor backups.
+    #[error("{} has neither blobs nor backups; pass a data directory, a backup or a directory of backups", path.display())]
+    NoBlobs {
+        /// The directory.
+        path: PathBuf,
+    },
     /// A shared blob next to the backup file is missing or damaged.
     #[error("the backup needs {}, which is missing or damaged", path.display())]
     Beside {
@@ -61,4 +96,39 @@ pub enum Error {
         /// The underlying error.
         source: std::io::Error,
     },
+}
+
+impl Error {
+    /// Adds the path to an error about a file's contents.
+    pub(super) fn in_file(self, path: &Path) -> Self {
+        match self {
+            Self::File(source) => Self::InFile {
+                path: path.to_owned(),
+                source,
+            },
+            error => error,
+        }
+    }
+}
+
+pub(super) fn at(path: &Path) -> impl FnOnce(std::io::Error) -> Error {
+    move |source| Error::Io {
+        path: path.to_owned(),
+        source,
+    }
+}
+
+/// Says in one line what a partial backup lacks.
+pub fn describe_losses(losses: &BackupLosses) -> String {
+    const NAMES_MAX: usize = 10;
+    let names = &losses.sessions[..losses.sessions.len().min(NAMES_MAX)];
+    let sessions = match losses.session_count.saturating_sub(names.len() as u64) {
+        0 if names.is_empty() => "none".to_owned(),
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names.join(", ")),
+    };
+    format!(
+        "the backup is partial (lost blobs: {}; affected sessions: {sessions})",
+        losses.blobs
+    )
 }

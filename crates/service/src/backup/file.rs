@@ -7,12 +7,13 @@ use std::path::Path;
 
 use cluster::archive::SnapshotSummary;
 use cluster::proto::backup_record::Record;
-use cluster::proto::{BackupHeader, BackupRecord};
+use cluster::proto::{BackupHeader, BackupLosses, BackupRecord};
 use cluster::state::{SnapshotFile, SnapshotWriter};
 use common::util::record_file::{Decoder, FileError};
-use storage::BlobId;
+use storage::{BlobId, LocalBlobs};
 
 use super::{Error, Source, scratch};
+use crate::blobs::BLOB_BYTES_MAX;
 
 pub(super) const MAGIC: [u8; 8] = *b"mcpv8bak";
 /// Size of the chunks into which the state and blobs are split.
@@ -38,6 +39,10 @@ pub struct Summary {
     pub blobs: u64,
     /// Total size of the blobs, in bytes.
     pub blob_bytes: u64,
+    /// The blobs of which the cluster had no copy, whether or not anything needs them.
+    pub omitted: Vec<BlobId>,
+    /// What the backup lacks, if it is partial.
+    pub losses: Option<BackupLosses>,
 }
 
 /// A part of a backup. Parts are read in file order.
@@ -77,6 +82,13 @@ pub(super) fn read(
     while let Some(Record::Blob(blob)) = record {
         let size = usize::try_from(blob.size).map_err(|_| FileError::Damaged)?;
         record = records.next()?;
+        if blob.omitted {
+            missing.remove(&blob.hash);
+            summary
+                .omitted
+                .push(BlobId::try_from(&blob.hash[..]).map_err(|_| FileError::Damaged)?);
+            continue;
+        }
         let mut bytes = match blob.beside {
             true => {
                 let id = BlobId::try_from(&blob.hash[..]).map_err(|_| FileError::Damaged)?;
@@ -100,6 +112,10 @@ pub(super) fn read(
         summary.blob_bytes += blob.size;
         take(Part::Blob(id, bytes))?;
     }
+    if let Some(Record::Losses(losses)) = record {
+        summary.losses = Some(losses);
+        record = records.next()?;
+    }
     match record {
         Some(Record::End(end)) => records.end(&end.sha256)?,
         _ => return Err(FileError::Damaged.into()),
@@ -111,6 +127,68 @@ pub(super) fn read(
             Err(Error::Incomplete { id })
         }
     }
+}
+
+/// Reads a backup's header without verifying it.
+pub(super) fn header(path: &Path) -> Result<BackupHeader, Error> {
+    match Records::open(path)?.next()? {
+        Some(Record::Header(header)) => Ok(header),
+        _ => Err(FileError::Damaged.into()),
+    }
+}
+
+/// Returns what a backup lacks, or `None` if it claims to be complete.
+pub(super) fn losses(path: &Path) -> Result<Option<BackupLosses>, Error> {
+    let mut records = Records::open(path)?;
+    loop {
+        match records.next()? {
+            Some(Record::Losses(losses)) => return Ok(Some(losses)),
+            Some(Record::End(_)) => return Ok(None),
+            _ => {}
+        }
+    }
+}
+
+/// Copies the `wanted` blobs that are intact in the file itself to `into`, and removes them from the set. A damaged
+/// file is read as far as possible.
+pub(super) fn extract_blobs(
+    path: &Path,
+    wanted: &mut BTreeSet<BlobId>,
+    into: &LocalBlobs,
+) -> Result<(), Error> {
+    let mut records = Records::open(path)?;
+    let mut current = None::<(BlobId, Vec<u8>)>;
+    while !wanted.is_empty() {
+        let record = records.next();
+        if let Ok(Some(Record::Data(data))) = &record {
+            if let Some((_, bytes)) = current
+                .as_mut()
+                .filter(|(_, bytes)| bytes.len() < BLOB_BYTES_MAX)
+            {
+                bytes.extend_from_slice(data);
+            }
+            continue;
+        }
+        if let Some((id, bytes)) = current
+            .take()
+            .filter(|(id, bytes)| BlobId::of(bytes) == *id)
+        {
+            into.put_blocking(&id, &bytes)?;
+            wanted.remove(&id);
+        }
+        match record {
+            Ok(Some(Record::Blob(blob))) => {
+                let id = BlobId::try_from(&blob.hash[..]).ok();
+                current = id
+                    .filter(|id| wanted.contains(id))
+                    .map(|id| (id, Vec::new()));
+            }
+            Ok(Some(Record::End(_))) | Err(Error::File(_)) => break,
+            Ok(_) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }
 
 /// Lists the ids of a backup's blobs without verifying them.
@@ -145,6 +223,8 @@ fn summary(header: &BackupHeader, contents: &SnapshotSummary) -> Summary {
         version: header.version.clone(),
         blobs: 0,
         blob_bytes: 0,
+        omitted: Vec::new(),
+        losses: None,
     }
 }
 

@@ -5,21 +5,23 @@
 //! running, because the snapshot is taken at one log index and blobs never change.
 
 mod bucket;
+mod directory;
 mod error;
 mod file;
-mod lost;
+mod names;
+mod progress;
 mod recover;
 mod repository;
 mod restore;
+mod salvage;
 mod save;
 mod schedule;
 mod source;
 mod splitter;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fs, io};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::node::Cluster;
@@ -30,8 +32,10 @@ use tokio::sync::{Mutex, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 pub use self::bucket::BucketRepository;
-pub use self::error::Error;
+pub use self::directory::StoredBackup;
+pub use self::error::{Error, describe_losses};
 pub use self::file::{Summary, verify};
+use self::progress::ScheduleProgress;
 pub use self::recover::{RecoveryReport, recover};
 pub use self::repository::Repository;
 pub use self::restore::{Target, restore};
@@ -51,27 +55,33 @@ pub struct Backups {
     blobs: Blobs,
     /// Allows one backup at a time, because each makes a copy of the state on this node's disk.
     taking: Arc<Mutex<()>>,
+    progress: Arc<ScheduleProgress>,
 }
 
 impl Backups {
-    /// Creates the backup service for a node's cluster.
-    pub fn new(cluster: Cluster, blobs: Blobs) -> Self {
+    /// Creates the backup service for a node's cluster. `period` is the interval of its scheduled backups.
+    pub fn new(cluster: Cluster, blobs: Blobs, period: Option<Duration>) -> Self {
         Self {
             cluster,
             blobs,
             taking: Arc::default(),
+            progress: Arc::new(ScheduleProgress::new(period)),
         }
     }
 
-    /// Streams a backup of the current state, omitting the data of the blobs in `have`. If the backup is incomplete,
-    /// the last item is an error.
-    pub fn save(&self, have: BTreeSet<BlobId>) -> ReceiverStream<Result<Bytes, Error>> {
+    /// Streams a backup of the current state, omitting the data of the blobs in `have`. If the backup fails, the
+    /// last item is an error. With `allow_partial`, a lost blob is omitted instead.
+    pub fn save(
+        &self,
+        have: BTreeSet<BlobId>,
+        allow_partial: bool,
+    ) -> ReceiverStream<Result<Bytes, Error>> {
         let (out, chunks) = mpsc::channel(CHUNKS_BUFFERED);
         let backups = self.clone();
         // The task ends when the stream is dropped.
         erased::spawn(async move {
             let _place = backups.taking.lock().await;
-            if let Err(error) = save::save(&backups, &have, &out).await {
+            if let Err(error) = save::save(&backups, &have, allow_partial, &out).await {
                 // The receiver may be gone.
                 let _ = out.send(Err(error)).await;
             }
@@ -92,24 +102,4 @@ fn scratch() -> Result<TempDir, Error> {
         path: std::env::temp_dir(),
         source,
     })
-}
-
-/// The file name of the backup at log index `index`. Names sort by age, whichever node takes the backup.
-fn backup_name(index: u64) -> String {
-    format!("backup-{index:020}.mcpv8")
-}
-
-/// Lists the backups in a directory, split into the older ones and the newest `count`. Blocks.
-fn backups_in(directory: &Path, count: usize) -> io::Result<(Vec<PathBuf>, Vec<PathBuf>)> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        let name = path.file_name().and_then(|name| name.to_str());
-        if name.is_some_and(|name| name.starts_with("backup-") && name.ends_with(".mcpv8")) {
-            found.push(path);
-        }
-    }
-    found.sort();
-    let newest = found.split_off(found.len().saturating_sub(count));
-    Ok((found, newest))
 }

@@ -1,15 +1,18 @@
 //! Recovers a cluster that has permanently lost its majority, from the data directory of one surviving node.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cluster::archive::{LocalBlob, Restore, RestoredCluster, SurvivorDirectory};
 use cluster::ids::NodeName;
+use cluster::proto::BlobRecord;
 use common::erased::{boxed, spawn_blocking};
 use storage::{BlobId, LocalBlobs};
 use tokio::runtime::Handle;
 
-use super::{Error, Target, lost};
+use super::salvage::BlobSource;
+use super::{Error, Target};
+use crate::blobs::AffectedSessions;
 
 /// The result of a recovery.
 #[derive(Clone, Debug)]
@@ -20,24 +23,33 @@ pub struct RecoveryReport {
     pub name: NodeName,
     /// The id of the lost cluster.
     pub old_cluster_id: String,
-    /// Number of blobs copied from the surviving node.
+    /// Number of blobs copied from the surviving node and the other sources.
     pub blobs: u64,
-    /// Blobs that are neither on that node nor in a bucket. The data that depends on them is lost.
+    /// Blobs that are in none of those, nor in a bucket. The data that depends on them is lost.
     pub missing: Vec<BlobId>,
-    /// Names of the sessions that cannot be restored without the missing blobs.
-    pub lost_sessions: Vec<String>,
+    /// The sessions that need the missing blobs.
+    pub sessions: AffectedSessions,
 }
 
 /// Creates the first node of a new cluster in an empty directory, from a surviving node's directory. The old directory
 /// is not modified and must not be in use. The new node keeps the old node's name unless `target` gives one.
+/// Blobs that the node lacks are taken from `blobs_from`: data directories, backups or directories of backups.
 ///
 /// # Errors
 /// A node is using the old directory, the new directory is not empty, or a disk operation fails.
 #[boxed]
-pub async fn recover(from: &Path, target: Target) -> Result<RecoveryReport, Error> {
+pub async fn recover(
+    from: &Path,
+    blobs_from: Vec<PathBuf>,
+    target: Target,
+) -> Result<RecoveryReport, Error> {
     let from = from.to_owned();
     let runtime = Handle::current();
     let recovered = spawn_blocking(move || {
+        let mut sources = vec![BlobSource::data_directory(&from)];
+        for path in &blobs_from {
+            sources.push(BlobSource::open(path)?);
+        }
         let left = SurvivorDirectory::open(&from)?;
         let name = target.name.unwrap_or_else(|| left.name().clone());
         let restore = Restore::begin(&target.directory, Some(&name))?;
@@ -46,30 +58,28 @@ pub async fn recover(from: &Path, target: Target) -> Result<RecoveryReport, Erro
             left.log(async |chunk| Ok::<_, Error>(restore.apply_chunk(&chunk.bytes.into()).await?))
                 .await
         })?;
-        let (old, new) = (
-            LocalBlobs::open(&left.path().join("blobs"))?,
-            LocalBlobs::open(&target.directory.join("blobs"))?,
-        );
-        let (mut held, mut missing) = (Vec::new(), Vec::new());
-        for record in runtime.block_on(restore.blobs())? {
-            let Ok(id) = BlobId::try_from(&record.hash[..]) else {
+        let new = LocalBlobs::open(&target.directory.join("blobs"))?;
+        let records = runtime.block_on(restore.blobs())?;
+        let id_of = |record: &BlobRecord| BlobId::try_from(&record.hash[..]).ok();
+        let mut missing: BTreeSet<BlobId> = records.iter().filter_map(id_of).collect();
+        for source in sources {
+            source.copy(&mut missing, &new)?;
+        }
+        let mut held = Vec::new();
+        for record in records {
+            let Some(id) = id_of(&record) else {
                 continue;
             };
-            // Treat a damaged blob as missing.
-            match old.get_blocking(&id).ok().flatten() {
-                Some(bytes) => {
-                    new.put_blocking(&id, &bytes)?;
-                    held.push(LocalBlob {
-                        hash: record.hash,
-                        size: record.size,
-                    });
-                }
-                None if record.in_bucket => {}
-                None => missing.push(id),
+            if !missing.contains(&id) {
+                held.push(LocalBlob {
+                    hash: record.hash,
+                    size: record.size,
+                });
+            } else if record.in_bucket {
+                missing.remove(&id);
             }
         }
-        let lacking: BTreeSet<BlobId> = missing.iter().copied().collect();
-        let lost_sessions = runtime.block_on(lost::sessions(restore.state(), &lacking))?;
+        let sessions = runtime.block_on(AffectedSessions::find(restore.state(), &missing))?;
         let blobs = held.len() as u64;
         let old_cluster_id = left.cluster_id().to_string();
         let restored = runtime.block_on(async {
@@ -81,8 +91,8 @@ pub async fn recover(from: &Path, target: Target) -> Result<RecoveryReport, Erro
             name,
             old_cluster_id,
             blobs,
-            missing,
-            lost_sessions,
+            missing: missing.into_iter().collect(),
+            sessions,
         })
     });
     recovered.await.expect("recovering should not panic")

@@ -1,32 +1,25 @@
 //! A directory of incremental backups. Each file holds a state snapshot and references blobs that are stored only once.
 //!
 //! ```text
-//! backup-INDEX.mcpv8   the state snapshot at a log index, and the ids of its blobs
+//! backup-NUMBER.mcpv8  the state snapshot at a log index, and the ids of its blobs
 //! blobs/AB/ABCD…       the blobs
 //! LOCK                 locked by the writer
 //! ```
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster::files::{create_directory, sync_directory};
-use common::erased::spawn_blocking;
-use common::util::record_file::FileError;
-use futures::{Stream, StreamExt as _};
+use cluster::files::create_directory;
+use futures::Stream;
 use storage::{BlobId, BlobStore as _, LocalBlobs};
-use tokio::sync::mpsc;
 
+use super::error::at;
 use super::file::{blob_ids, verify};
-use super::splitter::{BackupSplitter, SplitOutput};
-use super::{BLOBS, Error, Source, Summary, backup_name, backups_in};
-
-/// Maximum number of chunks buffered for the disk writer.
-const CHUNKS_BUFFERED: usize = 4;
+use super::{BLOBS, Error, Source, StoredBackup, Summary, directory};
 
 /// A directory of backups, locked for exclusive writing.
 pub struct Repository {
@@ -68,69 +61,64 @@ impl Repository {
         Ok(listed.into_iter().map(|blob| blob.id).collect())
     }
 
-    /// Stores a backup stream and returns the path of its file.
+    /// Like [`Self::stored_blobs`], but reads the blobs and deletes the damaged ones.
+    pub(super) async fn intact_blobs(&self) -> Result<BTreeSet<BlobId>, Error> {
+        let mut intact = BTreeSet::new();
+        for id in self.stored_blobs().await? {
+            match self.blobs.get(id).await {
+                Ok(found) => intact.extend(found.map(|_| id)),
+                Err(error) => {
+                    tracing::warn!(%error, "a blob of the backups is damaged; copying it again")
+                }
+            }
+        }
+        self.blobs.remove_damaged().await?;
+        Ok(intact)
+    }
+
+    /// Stores a backup stream.
     ///
     /// # Errors
     /// The stream fails or is damaged, or a write fails. No backup file is created.
     pub async fn store<E: From<Error>>(
         &self,
         chunks: impl Stream<Item = Result<Bytes, E>>,
-    ) -> Result<PathBuf, E> {
-        let (sender, receiver) = mpsc::channel(CHUNKS_BUFFERED);
-        let (directory, blobs) = (self.directory.clone(), Arc::clone(&self.blobs));
-        let written = spawn_blocking(move || write(&directory, &blobs, receiver));
-        let mut chunks = std::pin::pin!(chunks);
-        let mut failed = None;
-        while let Some(chunk) = chunks.next().await {
-            match chunk {
-                Ok(chunk) => {
-                    if sender.send(chunk).await.is_err() {
-                        // The writer has failed. Its error is returned below.
-                        break;
-                    }
-                }
-                Err(error) => {
-                    failed = Some(error);
-                    break;
-                }
-            }
-        }
-        drop(sender);
-        let written = written.await.expect("writing should not panic");
-        match failed {
-            Some(error) => Err(error),
-            None => Ok(written?),
-        }
+    ) -> Result<StoredBackup, E> {
+        directory::store(
+            self.directory.clone(),
+            Some(Arc::clone(&self.blobs)),
+            chunks,
+        )
+        .await
     }
 
-    /// Verifies a whole backup. A damaged blob is deleted, so that the next backup includes it again. Blocks.
+    /// Verifies a new backup. If one of its blobs is damaged, deletes the backup, which must not count as complete, and
+    /// the blob, so that the next backup includes it again. Blocks.
     ///
     /// # Errors
     /// The backup is unreadable, damaged or truncated, or one of its blobs is missing or damaged.
-    pub fn verify(&self, path: &Path) -> Result<Summary, Error> {
-        let verified = verify(&Source::file(path));
+    pub fn verify(&self, backup: &StoredBackup) -> Result<Summary, Error> {
+        let verified = verify(&Source::file(&backup.path));
         if let Err(Error::Beside { path, .. }) = &verified {
             // The blob may be missing rather than damaged.
             let _ = fs::remove_file(path);
+            fs::remove_file(&backup.path).map_err(at(&backup.path))?;
         }
         verified
     }
 
-    /// Deletes all but the newest `count` backups, and the blobs that only the deleted ones referenced. Blocks.
+    /// Deletes the backups of the cluster that wrote `latest`, except the newest `count` and the last complete one, and
+    /// then the blobs that no remaining backup references. Blocks.
     ///
     /// # Errors
     /// A file cannot be listed or deleted, or a retained backup cannot be read.
-    pub fn prune(&self, count: usize) -> Result<(), Error> {
-        let (old, kept) = backups_in(&self.directory, count).map_err(at(&self.directory))?;
-        if old.is_empty() {
+    pub fn prune(&self, latest: &StoredBackup, count: usize) -> Result<(), Error> {
+        if !directory::prune(&self.directory, latest, count)? {
             return Ok(());
         }
         let mut needed = BTreeSet::new();
-        for path in &kept {
-            needed.extend(blob_ids(path)?);
-        }
-        for path in &old {
-            fs::remove_file(path).map_err(at(path))?;
+        for path in directory::backup_files(&self.directory)? {
+            needed.extend(blob_ids(&path).map_err(|error| error.in_file(&path))?);
         }
         for blob in self.blobs.list_blocking()? {
             if !needed.contains(&blob.id) {
@@ -139,35 +127,4 @@ impl Repository {
         }
         Ok(())
     }
-}
-
-fn write(
-    directory: &Path,
-    blobs: &LocalBlobs,
-    mut chunks: mpsc::Receiver<Bytes>,
-) -> Result<PathBuf, Error> {
-    let unfinished = directory.join("unfinished");
-    let mut file = File::create(&unfinished).map_err(at(&unfinished))?;
-    let mut sorter = BackupSplitter::new();
-    while !sorter.has_ended() {
-        match sorter.next()? {
-            Some(SplitOutput::File(bytes)) => file.write_all(&bytes).map_err(at(&unfinished))?,
-            Some(SplitOutput::Blob(id, bytes)) => blobs.put_blocking(&id, &bytes)?,
-            None => match chunks.blocking_recv() {
-                Some(chunk) => sorter.push(&chunk),
-                None => return Err(FileError::Unread.into()),
-            },
-        }
-    }
-    let index = sorter.header().ok_or(FileError::Damaged)?.index;
-    file.sync_all().map_err(at(&unfinished))?;
-    let path = directory.join(backup_name(index));
-    fs::rename(&unfinished, &path).map_err(at(&path))?;
-    sync_directory(directory).map_err(at(directory))?;
-    Ok(path)
-}
-
-fn at(path: &Path) -> impl FnOnce(io::Error) -> Error {
-    let path = path.to_owned();
-    move |source| Error::Io { path, source }
 }

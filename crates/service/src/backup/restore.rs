@@ -8,7 +8,7 @@ use common::erased::{boxed, spawn_blocking};
 use storage::LocalBlobs;
 use tokio::runtime::Handle;
 
-use super::file::{Part, read};
+use super::file::{Part, losses, read};
 use super::{Error, Source, Summary};
 
 /// The first node of the restored cluster.
@@ -25,11 +25,19 @@ pub struct Target {
 /// Restores a backup. If the restore is interrupted, the directory is unusable until the restore is repeated.
 ///
 /// # Errors
-/// The backup is damaged, or the directory is not empty or cannot be written.
+/// The backup is damaged, or partial without `allow_partial`, or the directory is not empty or cannot be written.
 #[boxed]
-pub async fn restore(source: Source, target: Target) -> Result<(Summary, RestoredCluster), Error> {
+pub async fn restore(
+    source: Source,
+    target: Target,
+    allow_partial: bool,
+) -> Result<(Summary, RestoredCluster), Error> {
     let runtime = Handle::current();
     let restored = spawn_blocking(move || {
+        // Checked first, so that a refusal leaves the directory untouched.
+        if !allow_partial && let Some(losses) = losses(source.path())? {
+            return Err(Error::Partial(losses));
+        }
         let restore = Restore::begin(&target.directory, target.name.as_ref())?;
         let blobs = LocalBlobs::open(&target.directory.join("blobs"))?;
         let snapshots = target.directory.join("snapshots");

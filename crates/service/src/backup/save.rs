@@ -1,14 +1,15 @@
 //! Produces the byte stream of a backup.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::archive::SnapshotSummary;
 use cluster::proto::backup_record::Record;
-use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupRecord};
+use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupLosses, BackupRecord};
 use cluster::state::HISTORY_PACKS;
 use common::erased::spawn_blocking;
+use common::util::clock::now_ms;
 use common::util::record_file::Encoder;
 use storage::BlobId;
 use tokio::io::AsyncReadExt as _;
@@ -16,10 +17,14 @@ use tokio::sync::mpsc;
 
 use super::file::{CHUNK_BYTES, MAGIC};
 use super::{Backups, Error};
-use crate::blobs::CollectionPin;
+use crate::blobs::{self, AffectedSessions, CollectionPin};
 
 /// Maximum wait for the pin that protects the blobs of a backup.
 const PIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum wait for the latest writes. A backup must also work without a quorum.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of affected sessions that a partial backup names, so that they fit in one record.
+const SESSIONS_NAMED_MAX: usize = 1000;
 
 type ChunkSender = mpsc::Sender<Result<Bytes, Error>>;
 
@@ -27,11 +32,13 @@ type ChunkSender = mpsc::Sender<Result<Bytes, Error>>;
 pub(super) async fn save(
     backups: &Backups,
     have: &BTreeSet<BlobId>,
+    allow_partial: bool,
     out: &ChunkSender,
 ) -> Result<(), Error> {
     let cluster_id = backups.cluster.cluster_id().ok_or(Error::NotMember)?;
     let mut pin = CollectionPin::for_backup(backups.cluster.clone());
     renew(backups, &mut pin).await;
+    backups.blobs.catch_up(CATCH_UP_TIMEOUT).await;
     let (index, file) = backups.cluster.state().export().await?;
     let read = file.clone();
     let contents = spawn_blocking(move || SnapshotSummary::of(&read)).await;
@@ -40,11 +47,10 @@ pub(super) async fn save(
         encoder: Encoder::new(MAGIC),
         out,
     };
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let header = BackupHeader {
         cluster_id: cluster_id.to_vec(),
         index,
-        created_ms: now.map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX)),
+        created_ms: now_ms(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         state_bytes: file.size(),
         blobs: contents.blobs.len() as u64,
@@ -69,25 +75,39 @@ pub(super) async fn save(
             return Ok(());
         }
     }
+    let mut lost = BTreeSet::new();
     for record in contents.blobs {
         renew(backups, &mut pin).await;
         let id = BlobId::try_from(&record.hash[..]).map_err(|_| {
             let fault = cluster::state::SnapshotFault::Row;
             Error::State(fault.into())
         })?;
-        let beside = have.contains(&id);
-        let blob = BackupBlob {
-            hash: record.hash,
+        let mut blob = BackupBlob {
+            hash: record.hash.clone(),
             size: record.size,
-            beside,
+            beside: have.contains(&id),
+            omitted: false,
+        };
+        let read = if blob.beside {
+            Ok(Bytes::new())
+        } else {
+            backups.blobs.get(id).await
+        };
+        let bytes = match read {
+            Ok(bytes) => bytes,
+            Err(error) if allow_partial => {
+                if backups.blobs.is_needed(&record).await? {
+                    require_lost(backups, id, error).await?;
+                    lost.insert(id);
+                }
+                blob.omitted = true;
+                Bytes::new()
+            }
+            Err(error) => return Err(error.into()),
         };
         if !writer.write(Record::Blob(blob)).await {
             return Ok(());
         }
-        if beside {
-            continue;
-        }
-        let bytes = backups.blobs.get(id).await?;
         for start in (0..bytes.len()).step_by(CHUNK_BYTES) {
             let data = bytes.slice(start..bytes.len().min(start + CHUNK_BYTES));
             if !writer.write(Record::Data(data)).await {
@@ -95,9 +115,43 @@ pub(super) async fn save(
             }
         }
     }
+    if !lost.is_empty() {
+        writer
+            .write(Record::Losses(losses(backups, &lost).await?))
+            .await;
+    }
     let sha256 = writer.encoder.sha256();
     writer.write(Record::End(BackupEnd { sha256 })).await;
     Ok(())
+}
+
+/// Fails unless a read `error` means that no later backup could include the blob either.
+async fn require_lost(backups: &Backups, id: BlobId, error: blobs::Error) -> Result<(), Error> {
+    match error {
+        blobs::Error::Unreachable { holders, .. } => Err(Error::Unreachable {
+            id,
+            members: holders,
+        }),
+        error if error.is_loss() => {
+            backups.blobs.catch_up(CATCH_UP_TIMEOUT).await;
+            let record = backups.cluster.state().blob(&id.0).await?;
+            record.map(drop).ok_or(Error::Collected { id })
+        }
+        error => Err(error.into()),
+    }
+}
+
+async fn losses(backups: &Backups, lost: &BTreeSet<BlobId>) -> Result<BackupLosses, Error> {
+    let mut sessions = AffectedSessions::find(backups.cluster.state(), lost)
+        .await?
+        .into_names();
+    let session_count = sessions.len() as u64;
+    sessions.truncate(SESSIONS_NAMED_MAX);
+    Ok(BackupLosses {
+        blobs: lost.len() as u64,
+        session_count,
+        sessions,
+    })
 }
 
 /// Keeps garbage collection from deleting replaced history packs that the backup has not read yet. A backup must work

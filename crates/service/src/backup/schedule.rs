@@ -1,18 +1,26 @@
 //! Scheduled backups.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use cluster::files::sync_directory;
 use common::config::BackupConfig;
 use common::erased::{self, spawn_blocking};
-use futures::StreamExt as _;
-use tokio::io::AsyncWriteExt as _;
+use common::util::clock::now_ms;
 use tokio::task::JoinHandle;
-use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::{Backups, Error, Repository, backup_name, backups_in};
+use super::progress::ScheduleRecord;
+use super::{Backups, Error, Repository, StoredBackup, describe_losses, directory};
+
+const CHECK_PERIOD: Duration = Duration::from_millis(250);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay after an unsuccessful backup doubles between these bounds, and never exceeds the period.
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(900);
+/// A backup that is dated further ahead than this was recorded with a wrong clock, so its age is unknown.
+const CLOCK_TOLERANCE_MS: u64 = 5000;
+/// Keeps the record within the size of a setting, even if JSON escapes every character.
+const FAILURE_CHARS_MAX: usize = 600;
 
 /// Takes periodic backups while this node is the leader.
 pub struct Schedule {
@@ -21,14 +29,14 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Starts the schedule. The first backup is taken after one period.
+    /// Starts the schedule. A cluster that has no backup, or an overdue one, takes one at once.
     pub fn start(backups: Backups, keep: BackupConfig) -> Self {
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         let taking = erased::spawn(async move {
             tokio::select! {
                 () = stopped.cancelled() => {}
-                () = take_loop(&backups, &keep) => {}
+                () = Box::pin(take_loop(&backups, &keep)) => {}
             }
         });
         Self { stop, taking }
@@ -43,83 +51,146 @@ impl Schedule {
     }
 }
 
-async fn take_loop(backups: &Backups, keep: &BackupConfig) {
-    let mut beat = tokio::time::interval(keep.period);
-    beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    beat.tick().await;
+async fn take_loop(backups: &Backups, config: &BackupConfig) {
+    let mut retry_delay = RETRY_DELAY_MIN;
+    let mut retry_at = Instant::now();
     loop {
-        beat.tick().await;
+        tokio::time::sleep(CHECK_PERIOD).await;
         if !backups.cluster.leads() {
             continue;
         }
-        match take(backups, keep).await {
-            Ok(path) => tracing::info!(path = %path.display(), "scheduled backup completed"),
-            Err(error) => tracing::error!(%error, "scheduled backup failed"),
+        let record = backups.schedule_record().await;
+        if let Some(record) = &record {
+            backups.replicate_record(record).await;
+            let has_lost_blobs = !backups.blobs.watch_lost().borrow().is_empty();
+            if Instant::now() < retry_at || !is_due(record, config.period, now_ms(), has_lost_blobs)
+            {
+                continue;
+            }
+        }
+        // A new leader may not have applied the latest record yet.
+        if !backups.blobs.catch_up(CATCH_UP_TIMEOUT).await
+            || backups.schedule_record().await != record
+        {
+            continue;
+        }
+        if attempt(backups, config, record).await {
+            retry_delay = RETRY_DELAY_MIN;
+        } else {
+            retry_at = Instant::now() + retry_delay.min(config.period);
+            retry_delay = (retry_delay * 2).min(RETRY_DELAY_MAX);
         }
     }
 }
 
-async fn take(backups: &Backups, keep: &BackupConfig) -> Result<PathBuf, Error> {
-    let at = |path: &Path| {
-        let path = path.to_owned();
-        move |source| Error::Io { path, source }
-    };
-    let directory = &keep.directory;
-    if keep.incremental {
-        return take_incremental(backups, directory, keep.count).await;
-    }
-    tokio::fs::create_dir_all(directory)
-        .await
-        .map_err(at(directory))?;
-    // Name the file by log index, so that names sort by age whichever node takes the backup.
-    let index = backups.cluster.state().applied().map_or(0, |it| it.index);
-    let path = directory.join(backup_name(index));
-    let unfinished = path.with_extension("unfinished");
-    let mut file = tokio::fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&unfinished)
-        .await
-        .map_err(at(&unfinished))?;
-    let mut chunks = backups.save(BTreeSet::new());
-    while let Some(chunk) = chunks.next().await {
-        file.write_all(&chunk?).await.map_err(at(&unfinished))?;
-    }
-    file.sync_all().await.map_err(at(&unfinished))?;
-    tokio::fs::rename(&unfinished, &path)
-        .await
-        .map_err(at(&path))?;
-    remove_oldest(directory, keep.count)
-        .await
-        .map_err(at(directory))?;
-    Ok(path)
+fn is_due(record: &ScheduleRecord, period: Duration, now_ms: u64, has_lost_blobs: bool) -> bool {
+    let age = Duration::from_millis(now_ms.saturating_sub(record.written_ms));
+    age >= period
+        || record.written_ms > now_ms + CLOCK_TOLERANCE_MS
+        || record.is_partial && !has_lost_blobs
 }
 
-/// Takes an incremental backup, which omits the blobs that earlier backups stored.
-async fn take_incremental(
+/// Takes a backup and records the outcome. Returns whether it is complete.
+async fn attempt(
     backups: &Backups,
-    directory: &Path,
-    count: usize,
-) -> Result<PathBuf, Error> {
-    let directory = directory.to_owned();
-    let opened = spawn_blocking(move || Repository::open(&directory)).await;
-    let repository = opened.expect("opening a directory should not panic")?;
-    let have = repository.stored_blobs().await?;
-    let path = repository.store(backups.save(have)).await?;
-    let pruned = spawn_blocking(move || repository.prune(count)).await;
-    pruned.expect("removing files should not panic")?;
-    Ok(path)
+    config: &BackupConfig,
+    previous: Option<ScheduleRecord>,
+) -> bool {
+    let started_ms = now_ms();
+    let mut record = match previous {
+        Some(record) => record,
+        None => {
+            let cluster_id = backups
+                .cluster
+                .cluster_id()
+                .map(|id| id.to_string())
+                .unwrap_or_default();
+            let mut record = ScheduleRecord {
+                cluster_id,
+                complete_ms: started_ms,
+                ..ScheduleRecord::default()
+            };
+            // The age must grow even if restarts interrupt every attempt.
+            backups.set_schedule_record(&mut record).await;
+            record
+        }
+    };
+    record.complete_ms = record.complete_ms.min(started_ms);
+    let failure = match take(backups, config).await {
+        Ok(backup) => {
+            record.written_ms = started_ms;
+            record.is_partial = backup.losses.is_some();
+            if !record.is_partial {
+                record.complete_ms = started_ms;
+                tracing::info!(path = %backup.path.display(), "scheduled backup completed");
+            }
+            backup.losses.as_ref().map(describe_losses)
+        }
+        Err(error) => Some(error.to_string()),
+    };
+    if let Some(error) = &failure {
+        tracing::error!(%error, "scheduled backup failed");
+        backups.progress.failures.inc();
+    }
+    record.failure = failure
+        .iter()
+        .flat_map(|text| text.chars())
+        .take(FAILURE_CHARS_MAX)
+        .collect();
+    backups.set_schedule_record(&mut record).await;
+    failure.is_none()
 }
 
-async fn remove_oldest(directory: &Path, count: usize) -> std::io::Result<()> {
-    let directory = directory.to_owned();
-    let removed = spawn_blocking(move || {
-        // Make the new backup durable before deleting old ones.
-        sync_directory(&directory)?;
-        let (old, _) = backups_in(&directory, count)?;
-        old.iter().try_for_each(std::fs::remove_file)
+async fn take(backups: &Backups, config: &BackupConfig) -> Result<StoredBackup, Error> {
+    let path = config.directory.clone();
+    let (backup, repository) = if config.incremental {
+        let opened = spawn_blocking(move || Repository::open(&path)).await;
+        let repository = opened.expect("opening a directory should not panic")?;
+        let have = repository.intact_blobs().await?;
+        (
+            repository.store(backups.save(have, true)).await?,
+            Some(repository),
+        )
+    } else {
+        (
+            directory::store(path, None, backups.save(BTreeSet::new(), true)).await?,
+            None,
+        )
+    };
+    let config = config.clone();
+    let latest = backup.clone();
+    let pruned = spawn_blocking(move || match repository {
+        Some(repository) => repository.prune(&latest, config.count),
+        None => directory::prune(&config.directory, &latest, config.count).map(drop),
     });
-    removed.await.expect("removing files should not panic")
+    // The new backup is valid regardless, and repeating it would only fill the disk.
+    if let Err(error) = pruned.await.expect("removing files should not panic") {
+        tracing::error!(%error, "cannot delete old backups");
+    }
+    Ok(backup)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_is_due_when_old_misdated_or_needlessly_partial() {
+        let period = Duration::from_secs(100);
+        let mut record = ScheduleRecord {
+            written_ms: 1_000_000,
+            ..ScheduleRecord::default()
+        };
+        for (now_ms, expected) in [
+            (1_099_999, false),
+            (1_100_000, true),
+            (999_000, false),
+            (900_000, true),
+        ] {
+            assert_eq!(is_due(&record, period, now_ms, false), expected, "{now_ms}");
+        }
+        record.is_partial = true;
+        assert!(!is_due(&record, period, 1_000_001, true));
+        assert!(is_due(&record, period, 1_000_001, false));
+    }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use cluster::proto::backup_record::Record;
-use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupRecord};
+use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupLosses, BackupRecord};
 use common::util::record_file::{Decoder, Encoder, FileError};
 use storage::BlobId;
 
@@ -24,6 +24,7 @@ pub(super) struct BackupSplitter {
     decoder: Decoder,
     encoder: Encoder,
     header: Option<BackupHeader>,
+    losses: Option<BackupLosses>,
     /// The blob being received, and its data so far.
     coming: Option<(BackupBlob, Vec<u8>)>,
     sorted: VecDeque<SplitOutput>,
@@ -36,6 +37,7 @@ impl BackupSplitter {
             decoder: Decoder::new(MAGIC, RECORD_BYTES_MAX),
             encoder: Encoder::new(MAGIC),
             header: None,
+            losses: None,
             coming: None,
             sorted: VecDeque::new(),
             ended: false,
@@ -50,6 +52,11 @@ impl BackupSplitter {
     /// The backup's header, once it has been received.
     pub fn header(&self) -> Option<&BackupHeader> {
         self.header.as_ref()
+    }
+
+    /// What a partial backup lacks, once it has ended.
+    pub fn losses(&self) -> Option<&BackupLosses> {
+        self.losses.as_ref()
     }
 
     /// Whether the whole backup has been received and all output has been returned.
@@ -87,10 +94,16 @@ impl BackupSplitter {
             self.write(Record::Blob(BackupBlob { beside, ..blob }));
         }
         match record {
-            Record::Blob(blob) if !blob.beside => self.coming = Some((blob, Vec::new())),
+            Record::Blob(blob) if !blob.beside && !blob.omitted => {
+                self.coming = Some((blob, Vec::new()))
+            }
             Record::Header(header) => {
                 self.header = Some(header.clone());
                 self.write(Record::Header(header));
+            }
+            Record::Losses(losses) => {
+                self.losses = Some(losses.clone());
+                self.write(Record::Losses(losses));
             }
             Record::End(end) => {
                 self.decoder.check_end(&end.sha256)?;

@@ -46,13 +46,25 @@ pub enum Error {
         /// The names of the holders that did not reply.
         holders: Vec<String>,
     },
-    /// Every holder replied that it has no intact copy.
+    /// Every member replied that it has no intact copy, or an operator declared the blob lost.
     #[error("no node has an intact copy of blob {id}; it was stored on [{}]", holders.join(", "))]
     Missing {
         /// The blob's id.
         id: BlobId,
         /// The names of the nodes that should have the blob.
         holders: Vec<String>,
+    },
+    /// The cluster has no record of the blob.
+    #[error("the cluster has no blob {id}; `admin blobs` lists the unreachable ones")]
+    Unrecorded {
+        /// The blob's id.
+        id: BlobId,
+    },
+    /// A blob cannot be declared lost, because it can be read.
+    #[error("blob {id} is not lost: an intact copy is available")]
+    Available {
+        /// The blob's id.
+        id: BlobId,
     },
     /// The local disk or the bucket failed.
     #[error(transparent)]

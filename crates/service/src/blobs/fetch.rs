@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use storage::BlobId;
 
 use super::remote::{self, RemoteError};
-use super::{Error, Voters, is_alive};
+use super::{Error, Voters, is_alive, members};
 
 /// The next source is asked as well if the previous ones have not started to reply within this time.
 const HEDGE_DELAY: Duration = Duration::from_millis(500);
@@ -34,12 +34,18 @@ struct Source {
 /// Downloads a blob from the first node that offers it.
 ///
 /// # Errors
-/// [`Error::Missing`] if every holder replied that it has no intact copy, else [`Error::Unreachable`].
+/// [`Error::Missing`] if every member replied that it has no intact copy, else [`Error::Unreachable`].
 pub(super) async fn fetch(cluster: &Cluster, id: BlobId, relay: Relay) -> Result<Bytes, Error> {
     let mut voters = BTreeSet::new();
     Voters::of(cluster).add_to(&mut voters);
     let record = cluster.state().blob(&id.0).await?;
     let mut holders: BTreeSet<u64> = record.iter().flat_map(|it| &it.holders).copied().collect();
+    // Records do not list the copies that were fetched later.
+    let mut unlisted = if record.is_some() {
+        members(cluster)
+    } else {
+        BTreeSet::new()
+    };
     // Any node may have cached a blob of the bucket, or hold one that this node's state does not list yet.
     if record.is_none_or(|record| record.in_bucket) {
         holders.extend(&voters);
@@ -50,12 +56,14 @@ pub(super) async fn fetch(cluster: &Cluster, id: BlobId, relay: Relay) -> Result
     let is_peer =
         |node: &u64| cluster.node() != Some(*node) && cluster.peers().find(*node).is_some();
     holders.retain(is_peer);
+    unlisted.retain(|node| is_peer(node) && !holders.contains(node));
     voters.retain(|node| relay == Relay::Allowed && is_peer(node));
 
     let unreachable = cluster.unreachable_voters();
     let is_up = |node| is_alive(cluster, node) && !unreachable.contains(&node);
-    let mut sources = sources(&holders, &voters, is_up).into_iter();
-    let (mut undecided, mut requests) = (holders, FuturesUnordered::new());
+    let mut sources = sources(&holders, &unlisted, &voters, is_up).into_iter();
+    let mut undecided = &holders | &unlisted;
+    let mut requests = FuturesUnordered::new();
     loop {
         requests.extend(sources.next().map(|source| async move {
             let opened = remote::open(cluster, source.node, id, source.relay).await;
@@ -71,7 +79,7 @@ pub(super) async fn fetch(cluster: &Cluster, id: BlobId, relay: Relay) -> Result
             Ok(bytes) => return Ok(bytes),
             Err(error) => error,
         };
-        if !source.relay {
+        if !source.relay && holders.contains(&source.node) {
             let node = name_of(&source.node);
             tracing::warn!(node, %error, blob = %id, "a holder did not return a blob");
         }
@@ -88,13 +96,17 @@ pub(super) async fn fetch(cluster: &Cluster, id: BlobId, relay: Relay) -> Result
     })
 }
 
-/// The order in which nodes are asked: holders that are up, then relays, then holders that seem to be down.
+/// The order in which nodes are asked: holders and other members that are up, then relays, then nodes that seem to be down.
 fn sources(
     holders: &BTreeSet<u64>,
+    unlisted: &BTreeSet<u64>,
     relays: &BTreeSet<u64>,
     is_up: impl Fn(u64) -> bool,
 ) -> Vec<Source> {
-    let (up, down): (Vec<u64>, Vec<u64>) = holders.iter().partition(|node| is_up(**node));
+    let (up, down): (Vec<u64>, Vec<u64>) = holders
+        .iter()
+        .chain(unlisted)
+        .partition(|node| is_up(**node));
     let direct = |node| Source { node, relay: false };
     let relays = relays.iter().copied().filter(|node| is_up(*node));
     up.into_iter()
@@ -110,8 +122,13 @@ mod tests {
 
     #[test]
     fn holders_that_are_down_are_asked_after_the_relays() {
-        let found = sources(&[2, 3].into(), &[2, 3, 4].into(), |node| node != 2);
+        let found = sources(&[2, 3].into(), &[1].into(), &[2, 3, 4].into(), |node| {
+            node != 2
+        });
         let found: Vec<_> = found.iter().map(|it| (it.node, it.relay)).collect();
-        assert_eq!(found, [(3, false), (3, true), (4, true), (2, false)]);
+        assert_eq!(
+            found,
+            [(3, false), (1, false), (3, true), (4, true), (2, false)]
+        );
     }
 }

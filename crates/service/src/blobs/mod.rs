@@ -1,21 +1,29 @@
 //! The cluster's blob storage. A blob is stored in the bucket, or else on a majority of the voters, before any command
 //! references it. Reads fetch it from wherever a copy exists.
 
+mod affected;
 mod cache;
+mod census;
 mod error;
 mod fetch;
+mod health;
 mod in_bucket;
+mod inventory;
+mod loss;
 mod maintenance;
+mod options;
 mod pack;
 mod pin;
 mod reclaim;
 mod reference_guard;
 mod remote;
+mod repair;
+mod scrub;
 mod status;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use cluster::majority::is_majority;
@@ -26,13 +34,18 @@ use common::erased::{self, spawn_blocking};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use storage::{BlobError, BlobId, BlobStore as _, LocalBlobs};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
+pub use self::affected::AffectedSessions;
 use self::cache::Cache;
+pub use self::census::CENSUS_BLOBS_MAX;
 pub use self::error::Error;
 use self::fetch::{Relay, fetch};
+use self::health::BlobMetrics;
 pub use self::in_bucket::{BucketHealth, BucketStorage, VerifyCursor};
+use self::inventory::Inventory;
 pub use self::maintenance::{GRACE, MaintenanceStats};
+pub use self::options::BlobOptions;
 pub use self::pack::{PACK_BYTES_MAX, Pack};
 pub(crate) use self::pin::CollectionPin;
 pub use self::pin::PinError;
@@ -57,13 +70,19 @@ struct Inner {
     cluster: Cluster,
     last_round: watch::Sender<Option<MaintenanceRound>>,
     namings: PendingReferences,
+    options: BlobOptions,
+    inventory: Inventory,
+    /// Has one permit, which serializes repair passes.
+    repairing: Semaphore,
+    lost: watch::Sender<BTreeSet<BlobId>>,
+    metrics: BlobMetrics,
 }
 
 impl Blobs {
-    /// Creates a service that stores blobs on the nodes' disks. Maintenance runs every `check_period` until the last
+    /// Creates a service that stores blobs on the nodes' disks. Maintenance and repairs run until the last
     /// handle is dropped. Must be called inside a tokio runtime.
-    pub fn on_nodes(local: LocalBlobs, cluster: Cluster, check_period: Duration) -> Self {
-        Self::new(local, None, cluster, check_period)
+    pub fn on_nodes(local: LocalBlobs, cluster: Cluster, options: BlobOptions) -> Self {
+        Self::new(local, None, cluster, options)
     }
 
     /// Like [`Blobs::on_nodes`], but stores blobs in a bucket and uses the local directory as a cache.
@@ -71,16 +90,16 @@ impl Blobs {
         bucket: BucketStorage,
         local: LocalBlobs,
         cluster: Cluster,
-        check_period: Duration,
+        options: BlobOptions,
     ) -> Self {
-        Self::new(local, Some(bucket), cluster, check_period)
+        Self::new(local, Some(bucket), cluster, options)
     }
 
     fn new(
         local: LocalBlobs,
         bucket: Option<BucketStorage>,
         cluster: Cluster,
-        check_period: Duration,
+        options: BlobOptions,
     ) -> Self {
         let limit = bucket.as_ref().map(|bucket| bucket.cache_bytes_max);
         let blobs = Self(Arc::new(Inner {
@@ -90,11 +109,18 @@ impl Blobs {
             cluster,
             last_round: watch::Sender::new(None),
             namings: PendingReferences::default(),
+            options,
+            inventory: Inventory::new(),
+            repairing: Semaphore::new(1),
+            lost: watch::Sender::default(),
+            metrics: BlobMetrics::new(),
         }));
         erased::spawn(maintenance::maintenance_loop(
             Arc::downgrade(&blobs.0),
-            check_period,
+            options.check_period,
         ));
+        erased::spawn(repair::repair_loop(Arc::downgrade(&blobs.0)));
+        erased::spawn(scrub::scrub_loop(Arc::downgrade(&blobs.0), options));
         if limit.is_some() {
             let cache = Arc::clone(&blobs.0.cache);
             erased::spawn(cache::cache_loop(cache, Arc::downgrade(&blobs.0)));
@@ -231,7 +257,24 @@ impl Blobs {
     /// # Errors
     /// No intact copy could be read; [`Error::is_loss`] tells whether that is final.
     pub async fn get(&self, id: BlobId) -> Result<Bytes, Error> {
-        self.read(id, Relay::Allowed).await
+        match self.read(id, Relay::Allowed).await {
+            Ok(bytes) => Ok(bytes),
+            Err(error) => Err(Box::pin(self.note_failed_read(id, error)).await),
+        }
+    }
+
+    /// Schedules a repair, and makes the error final if the blob is known or declared to be lost.
+    async fn note_failed_read(&self, id: BlobId, error: Error) -> Error {
+        let holders = match &error {
+            Error::Store(BlobError::Bucket(_)) => return error,
+            Error::Unreachable { holders, .. } => holders.clone(),
+            _ => vec![self.0.cluster.name().to_string()],
+        };
+        self.0.inventory.suspect(id);
+        if !error.is_loss() && self.is_presumed_lost(id).await.unwrap_or(false) {
+            return Error::Missing { id, holders };
+        }
+        error
     }
 
     /// Like [`Self::get`], on behalf of a node that cannot reach the holders itself.
@@ -295,6 +338,7 @@ impl Blobs {
         }
         let length = bytes.len() as u64;
         self.0.local.put(id, bytes).await?;
+        self.0.inventory.found(id);
         self.0.cache.added(length);
         Ok(())
     }
@@ -304,13 +348,36 @@ impl Blobs {
     /// # Errors
     /// Fails on a disk error, or if the copy is damaged, in which case it is quarantined.
     pub async fn get_here(&self, id: BlobId) -> Result<Option<Bytes>, BlobError> {
-        let found = self.0.local.get(id).await?;
+        let found = self.read_local(id).await?;
         if found.is_some() && self.0.bucket.is_some() {
             let local = Arc::clone(&self.0.local);
             spawn_blocking(move || local.touch(&id));
         }
         Ok(found)
     }
+
+    /// Reads the local copy, and tells the inventory the result.
+    async fn read_local(&self, id: BlobId) -> Result<Option<Bytes>, BlobError> {
+        let inventory = &self.0.inventory;
+        let read = self.0.local.get(id).await;
+        match &read {
+            Ok(Some(_)) => inventory.found(id),
+            Ok(None) => {}
+            Err(error) => {
+                if matches!(error, BlobError::Io { .. }) {
+                    inventory.lock().unreadable.insert(id);
+                }
+                inventory.suspect(id);
+            }
+        }
+        read
+    }
+}
+
+/// Returns the ids of all members, including learners and compute nodes.
+fn members(cluster: &Cluster) -> BTreeSet<u64> {
+    let stored = cluster.state().membership();
+    stored.nodes().map(|(node, _)| *node).collect()
 }
 
 /// Returns whether a node is alive according to the cluster state.
@@ -337,6 +404,10 @@ impl Voters {
     fn others(&self, here: u64) -> impl Iterator<Item = u64> {
         let all: BTreeSet<u64> = self.0.iter().flatten().copied().collect();
         all.into_iter().filter(move |node| *node != here)
+    }
+
+    fn contains(&self, node: u64) -> bool {
+        self.0.iter().any(|set| set.contains(&node))
     }
 
     fn add_to(&self, nodes: &mut BTreeSet<u64>) {

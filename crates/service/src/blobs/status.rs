@@ -1,12 +1,18 @@
 //! Blob storage status, as seen by one node.
 
 use std::collections::HashSet;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use cluster::state::PAGE_ROWS_MAX;
 use storage::{BlobId, BlobStore as _};
 
-use super::{Blobs, Error, MaintenanceStats, Voters};
+use super::inventory::{Condition, PendingBlob};
+use super::{Blobs, Error, MaintenanceStats};
+
+/// Maximum wait for the latest records. The status is also available without a quorum.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum length of each list in a status.
+const LISTED_MAX: usize = 10_000;
 
 /// Blob counts and sizes for the cluster and for this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,8 +35,30 @@ pub struct BlobsStatus {
     pub unknown_here: u64,
     /// Number of local copies that were found damaged and quarantined.
     pub damaged_here: u64,
+    /// The lost blobs.
+    pub lost: Vec<BlobId>,
+    /// The blobs that only unresponsive members may have.
+    pub unreachable: Vec<BlobId>,
+    /// The sessions that need a lost blob.
+    pub affected_sessions: Vec<String>,
     /// The most recent maintenance round.
     pub last_round: Option<MaintenanceRound>,
+}
+
+impl BlobsStatus {
+    fn count(&mut self, id: BlobId, blob: &PendingBlob, node: u64) {
+        let condition = blob.condition();
+        match condition {
+            Condition::Unneeded => return,
+            Condition::Lost if self.lost.len() < LISTED_MAX => self.lost.push(id),
+            Condition::Unreachable if self.unreachable.len() < LISTED_MAX => {
+                self.unreachable.push(id)
+            }
+            _ => {}
+        }
+        self.too_few += u64::from(blob.has_few_holders || condition != Condition::Durable);
+        self.missing_here += u64::from(blob.is_missing && !blob.is_in_transit_to(node));
+    }
 }
 
 /// A completed round of blob maintenance.
@@ -49,8 +77,8 @@ impl Blobs {
     /// Fails if the blob directory or the cluster state cannot be read.
     pub async fn status(&self) -> Result<BlobsStatus, Error> {
         let inner = &*self.0;
-        let (cluster, state) = (&inner.cluster, inner.cluster.state());
-        let (voters, node) = (Voters::of(cluster), cluster.node());
+        let state = inner.cluster.state();
+        self.catch_up(CATCH_UP_TIMEOUT).await;
         let listed = inner.local.list().await?;
         let mut standing = BlobsStatus {
             here: listed.len() as u64,
@@ -64,14 +92,12 @@ impl Blobs {
         loop {
             let page = state.blobs(after.as_deref(), PAGE_ROWS_MAX).await?;
             for record in &page.rows {
-                let has = BlobId::try_from(&record.hash[..]).is_ok_and(|id| here.remove(&id));
-                let is_holder = node.is_some_and(|node| record.holders.contains(&node));
-                let few = !voters.is_majority(&record.holders.iter().copied().collect());
+                if let Ok(id) = BlobId::try_from(&record.hash[..]) {
+                    here.remove(&id);
+                }
                 standing.blobs += 1;
                 standing.bytes += record.size;
                 standing.in_bucket += u64::from(record.in_bucket);
-                standing.too_few += u64::from(!record.in_bucket && few);
-                standing.missing_here += u64::from(!record.in_bucket && is_holder && !has);
             }
             after = page.rows.last().map(|record| record.hash.clone());
             if !page.more {
@@ -79,6 +105,20 @@ impl Blobs {
             }
         }
         standing.unknown_here = here.len() as u64;
+        self.refresh_inventory(Duration::ZERO).await?;
+        let node = inner.cluster.node().unwrap_or_default();
+        let inventory = inner.inventory.lock();
+        for (id, blob) in &inventory.pending {
+            standing.count(*id, blob, node);
+        }
+        if !standing.lost.is_empty() {
+            standing.affected_sessions = inventory
+                .affected_sessions
+                .iter()
+                .take(LISTED_MAX)
+                .cloned()
+                .collect();
+        }
         Ok(standing)
     }
 }

@@ -23,12 +23,16 @@ pub struct EngineInfo {
     pub templates: u64,
     /// Names of the nodes that have this as their own engine.
     pub nodes: Vec<String>,
+    /// Whether the cluster has lost one of the engine's blobs.
+    pub is_lost: bool,
 }
 
 impl EngineInfo {
     /// Returns whether the engine's binary and base image are stored in the cluster.
     pub fn is_stored(&self) -> bool {
-        !self.record.worker_blob.is_empty() && !self.record.base_image_blob.is_empty()
+        !self.is_lost
+            && !self.record.worker_blob.is_empty()
+            && !self.record.base_image_blob.is_empty()
     }
 }
 
@@ -65,6 +69,7 @@ impl Engines {
                         .filter(|it| it.engine_id == record.id)
                         .count() as u64,
                     nodes: own.map(|node| node.name.clone()).collect(),
+                    is_lost: self.has_lost_blob(&record),
                     record,
                 }
             })

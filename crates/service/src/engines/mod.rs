@@ -7,6 +7,7 @@ mod error;
 mod list;
 mod others;
 mod parts;
+mod repair;
 mod store;
 
 use std::collections::HashMap;
@@ -95,6 +96,14 @@ impl Engines {
             {
                 ending.0.others.end_idle(IDLE_MAX).await;
             }
+        });
+        let repairer = engines.clone();
+        engines.0.tasks.spawn_boxed(async move {
+            repairer
+                .0
+                .stop
+                .run_until_cancelled(repairer.repair_loop())
+                .await;
         });
         engines
     }

@@ -12,7 +12,7 @@ use supervisor::{Engine, EngineError, EngineId, EngineMetadata, unpack};
 use super::{Engines, Error, WRITE_TIMEOUT};
 
 /// Time limit for storing an engine's blobs.
-const STORE_TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The components of an engine, with the binary and the base image compressed.
 #[derive(Clone)]
@@ -123,7 +123,7 @@ impl Engines {
         let state = self.0.cluster.linearizable(deadline).await?;
         let record = state.engine(&id.0).await?.ok_or(Error::Foreign)?;
         if !record.worker_blob.is_empty() {
-            return Ok(());
+            return Box::pin(self.replace_lost_blobs(&record, parts)).await;
         }
         // Use the metadata that the cluster already has, because the file is untrusted.
         let parts = Parts {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::config::range::Range;
@@ -18,8 +19,30 @@ const CLAIM_SECS_MAX: u64 = 5;
 pub struct BlobsConfig {
     /// How often a node verifies its blobs and fetches missing ones.
     pub check_period: Duration,
+    /// Which voters hold each blob if there is no bucket.
+    pub copies: BlobCopies,
     /// The bucket that stores the blobs. Without one, they are stored in the nodes' data directories.
     pub bucket: Option<BucketConfig>,
+}
+
+/// How blobs are stored without a bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct BlobsTable {
+    /// With `all`, this voter fetches every blob in the background. With `majority`, it maintains only the copies that
+    /// a majority needs. Default: `all`.
+    copies: Option<BlobCopies>,
+}
+
+/// Which voters hold each blob.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum BlobCopies {
+    /// Every voter.
+    #[default]
+    All,
+    /// At least a majority of the voters.
+    Majority,
 }
 
 /// An S3 bucket and this node's cache of it.
@@ -59,6 +82,10 @@ impl BlobsConfig {
         Range("blob-check-secs", 1, 30 * DAY_SECS, "seconds").check(check_secs)?;
         Ok(Self {
             check_period: Duration::from_secs(check_secs),
+            copies: settings
+                .blobs
+                .and_then(|table| table.copies)
+                .unwrap_or_default(),
             bucket: bucket(settings)?,
         })
     }

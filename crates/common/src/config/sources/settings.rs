@@ -343,6 +343,9 @@ settings! {
     /// [default: 3600]
     #[arg(long, value_name = "SECONDS", help_heading = "Storage")]
     blob_check_secs: u64,
+    /// The `[blobs]` table of the configuration file.
+    #[arg(skip)]
+    blobs: crate::config::BlobsTable,
 
     /// Write periodic backups to this directory while this node is the leader
     ///

@@ -1,0 +1,72 @@
+//! Asks all members which blobs they have.
+
+use std::time::Duration;
+
+use cluster::membership::BlobCensus;
+use cluster::proto::HoldsRequest;
+use futures::future::join_all;
+use storage::BlobId;
+use tonic::Code;
+
+use super::remote::{self, RemoteError};
+use super::{Blobs, is_alive, members};
+
+/// Maximum number of blobs in one census.
+pub const CENSUS_BLOBS_MAX: usize = 1000;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Blobs {
+    /// Returns the census of each blob, in the order of `ids`.
+    pub(super) async fn census(&self, ids: &[BlobId]) -> Vec<BlobCensus> {
+        let mut censuses = vec![BlobCensus::default(); ids.len()];
+        let members = members(&self.0.cluster);
+        let requests: Vec<_> = members.iter().map(|node| self.ask(*node, ids)).collect();
+        for (node, answer) in members.into_iter().zip(join_all(requests).await) {
+            let held = answer.unwrap_or_default();
+            for (index, census) in censuses.iter_mut().enumerate() {
+                match held.get(index) {
+                    Some(true) => census.holders.insert(node),
+                    Some(false) => continue,
+                    None => census.silent.insert(node),
+                };
+            }
+        }
+        censuses
+    }
+
+    async fn ask(&self, node: u64, ids: &[BlobId]) -> Result<Vec<bool>, RemoteError> {
+        let cluster = &self.0.cluster;
+        if cluster.node() == Some(node) {
+            return Ok(self.holds(ids.to_vec()).await);
+        }
+        if !is_alive(cluster, node) || cluster.unreachable_voters().contains(&node) {
+            return Err(RemoteError::Unreachable);
+        }
+        let mut client = remote::client(cluster, node)?;
+        let hashes = ids.iter().map(|id| id.0.to_vec()).collect();
+        let reply =
+            tokio::time::timeout(ANSWER_TIMEOUT, client.holds(HoldsRequest { hashes })).await;
+        match reply.map_err(|_| RemoteError::Silent)? {
+            Ok(reply) => Ok(reply.into_inner().held),
+            Err(status) if status.code() == Code::Unimplemented => {
+                self.ask_older_node(node, ids).await
+            }
+            Err(status) => Err(status.into()),
+        }
+    }
+
+    /// Starts a download of each blob and abandons it, which is all that releases before 0.5.0 offer.
+    async fn ask_older_node(&self, node: u64, ids: &[BlobId]) -> Result<Vec<bool>, RemoteError> {
+        let mut held = Vec::with_capacity(ids.len());
+        for id in ids {
+            held.push(
+                match remote::open(&self.0.cluster, node, *id, false).await {
+                    Ok(_) => true,
+                    Err(RemoteError::NoCopy) => false,
+                    Err(error) => return Err(error),
+                },
+            );
+        }
+        Ok(held)
+    }
+}

@@ -1,0 +1,72 @@
+//! Stores an engine's blobs again after the cluster has lost them.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cluster::proto::EngineRecord;
+use storage::BlobId;
+
+use super::parts::{Parts, STORE_TIMEOUT};
+use super::{Engines, Error};
+
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+impl Engines {
+    /// Replaces the lost blobs of this node's engine whenever a loss is found.
+    pub(super) async fn repair_loop(&self) {
+        let mut lost = self.0.blobs.watch_lost();
+        loop {
+            if let Err(error) = Box::pin(self.repair_own()).await {
+                tracing::warn!(%error, "failed to store the engine again; will retry");
+                tokio::time::sleep(RETRY_DELAY).await;
+            } else if lost.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn repair_own(&self) -> Result<(), Error> {
+        for workers in self.0.adopted.get().into_iter().chain([&self.0.own]) {
+            let engine = workers.engine();
+            let record = self.0.cluster.state().engine(&engine.id().0).await?;
+            if let Some(record) = record.filter(|record| self.has_lost_blob(record)) {
+                self.replace_lost_blobs(&record, Parts::of(Arc::clone(engine)).await?)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_lost_blob(&self, record: &EngineRecord) -> bool {
+        self.0.blobs.is_lost(&record.worker_blob) || self.0.blobs.is_lost(&record.base_image_blob)
+    }
+
+    /// Stores those of `parts` that match a lost blob. The hash is the only check that untrusted parts need.
+    pub(super) async fn replace_lost_blobs(
+        &self,
+        record: &EngineRecord,
+        parts: Parts,
+    ) -> Result<(), Error> {
+        for (hash, bytes) in [
+            (&record.worker_blob, parts.program),
+            (&record.base_image_blob, parts.base_image),
+        ] {
+            if !self.0.blobs.is_lost(hash) {
+                continue;
+            }
+            let (id, bytes) = BlobId::of_large(bytes).await;
+            if id.0[..] == hash[..] {
+                self.0
+                    .blobs
+                    .put_as(id, bytes, Instant::now() + STORE_TIMEOUT)
+                    .await?;
+                tracing::info!(blob = %id, "stored a lost blob of an engine again");
+            } else {
+                tracing::warn!(
+                    "cannot replace a lost blob of an engine, which was compressed differently"
+                );
+            }
+        }
+        Ok(())
+    }
+}

@@ -149,6 +149,7 @@ impl Cluster {
             probe_origins: ProbeOrigins::default(),
             clocks: ClockMonitor::default(),
             membership_changes: Arc::new(Semaphore::new(1)),
+            blobs_at_risk: watch::Sender::default(),
             is_leaving: AtomicBool::new(false),
             member: OnceLock::new(),
             load: watch::Sender::new(Load::default()),

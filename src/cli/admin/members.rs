@@ -218,18 +218,16 @@ async fn require(connection: &Connection, name: &str) -> Result<AdminMember, Adm
         })
 }
 
-async fn change(
-    connection: &Connection,
-    name: &str,
-    change: MemberChange,
-    force: bool,
-) -> Result<(), AdminError> {
-    let request = ChangeMemberRequest {
-        target: None,
+fn change_request(name: &str, change: MemberChange, force: bool) -> ChangeMemberRequest {
+    ChangeMemberRequest {
         member: name.to_owned(),
         change: change.into(),
         force,
-    };
+        ..ChangeMemberRequest::default()
+    }
+}
+
+async fn change(connection: &Connection, request: ChangeMemberRequest) -> Result<(), AdminError> {
     let changed = connection.call(request, async |mut client, request| {
         client.change_member(request).await
     });
@@ -257,7 +255,11 @@ pub async fn promote(
             },
         )
         .await?;
-    change(connection, name, MemberChange::Promote, false).await?;
+    change(
+        connection,
+        change_request(name, MemberChange::Promote, false),
+    )
+    .await?;
     wait(connection, form, name, false).await
 }
 
@@ -268,7 +270,11 @@ pub async fn demote(
     name: &str,
     force: bool,
 ) -> Result<Exit, AdminError> {
-    change(connection, name, MemberChange::Demote, force).await?;
+    change(
+        connection,
+        change_request(name, MemberChange::Demote, force),
+    )
+    .await?;
     connection
         .wait("the member is still a voter", async |status| {
             (!status.joint && member(status, name).is_none_or(|member| !member.voter)).then_some(())
@@ -290,7 +296,11 @@ pub async fn remove(
         wait_idle(connection, name).await?;
     }
     if drained || force || !is_in_service(connection, name).await? {
-        leave(connection, name, force).await?;
+        leave(
+            connection,
+            change_request(name, MemberChange::Remove, force),
+        )
+        .await?;
     } else {
         drain_and_leave(connection, name).await?;
     }
@@ -313,7 +323,11 @@ async fn drain_and_leave(connection: &Connection, name: &str) -> Result<(), Admi
     set_draining(connection, name, true).await?;
     let removal = async {
         wait_idle(connection, name).await?;
-        leave(connection, name, false).await
+        leave(
+            connection,
+            change_request(name, MemberChange::Remove, false),
+        )
+        .await
     };
     let removed = removal.await;
     if removed.is_err()
@@ -326,11 +340,12 @@ async fn drain_and_leave(connection: &Connection, name: &str) -> Result<(), Admi
     removed
 }
 
-async fn leave(connection: &Connection, name: &str, force: bool) -> Result<(), AdminError> {
+async fn leave(connection: &Connection, request: ChangeMemberRequest) -> Result<(), AdminError> {
+    let name = &request.member;
     let waiting = "the member's blobs are still being copied to other nodes (see `mcp-v8 admin blobs`); \
                    use --force to skip this wait";
     let removed = connection.wait(waiting, async |_| {
-        match change(connection, name, MemberChange::Remove, force).await {
+        match change(connection, request.clone()).await {
             Err(AdminError::NotYet { .. }) => None,
             // The wait below determines whether the member was removed.
             Err(AdminError::OutcomeUnknown { .. }) => Some(Ok(())),
@@ -362,7 +377,11 @@ pub async fn replace(
         );
         return Err(AdminError::Refused { message });
     }
-    leave(connection, name, force).await?;
+    let request = ChangeMemberRequest {
+        disk_lost: true,
+        ..change_request(name, MemberChange::Remove, force)
+    };
+    leave(connection, request).await?;
     report_change(
         form,
         name,

@@ -1,25 +1,12 @@
 //! Nodes whose system clocks are wrong.
 
-use std::sync::LazyLock;
-
 use common::util::clock::now_ms;
 
 use super::*;
+use crate::support::clock::skewed_clock;
 
 const DAY_SECS: i64 = 86_400;
 const MINUTE_MS: u64 = 60_000;
-
-static LIBRARY: LazyLock<&str> = LazyLock::new(|| {
-    let library = concat!(env!("CARGO_TARGET_TMPDIR"), "/skewed_clock.so");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/tasks/skewed_clock.c");
-    let flags = ["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"];
-    let built = std::process::Command::new("cc")
-        .args(flags)
-        .args([library, source])
-        .status();
-    assert!(built.expect("a C compiler").success());
-    library
-});
 
 /// Puts a node's clock ahead. After a call before the node's start, later calls take effect at once.
 pub fn set_skew(fleet: &mut Fleet, index: usize, secs: i64) {
@@ -29,7 +16,7 @@ pub fn set_skew(fleet: &mut Fleet, index: usize, secs: i64) {
     std::fs::write(&draft, secs.to_string()).expect("write the skew");
     std::fs::rename(&draft, &file).expect("replace the skew");
     member.environment = vec![
-        ("LD_PRELOAD", LIBRARY.to_string()),
+        ("LD_PRELOAD", skewed_clock()),
         ("SKEW_FILE", file.display().to_string()),
     ];
 }
@@ -185,7 +172,7 @@ async fn code_reads_the_clusters_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_jump_of_the_only_clock_deletes_nothing_and_schedules_recover() {
     let mut fleet = single_node();
-    add_flags(&mut fleet, &["--heap-ttl-secs", "1"]);
+    fleet.add_flags(&["--heap-ttl-secs", "1"]);
     let mut fleet = start(fleet).await;
     let schedule = create_schedule(&fleet).await;
     wait_for_schedule(&fleet, 0, &schedule).await;

@@ -26,18 +26,15 @@ async fn keys_and_schedule_controls_wait_for_the_bucket() {
     let server = S3Server::start(objects.path()).await;
     let mut fleet = single_node();
     fleet.environment.extend(server.environment());
-    add_flags(
-        &mut fleet,
-        &[
-            "--s3-bucket",
-            BUCKET,
-            "--s3-claim-secs",
-            "1",
-            "--s3-durability",
-            "commit",
-        ],
-    );
-    configure(&mut fleet, "[restore]\npause-tasks = true");
+    fleet.add_flags(&[
+        "--s3-bucket",
+        BUCKET,
+        "--s3-claim-secs",
+        "1",
+        "--s3-durability",
+        "commit",
+    ]);
+    fleet.configure("[restore]\npause-tasks = true");
     fleet.start_all().await;
     let schedule = post(
         &fleet,
@@ -89,10 +86,7 @@ async fn a_low_disk_allows_replacing_a_key_and_deleting_an_agent() {
     fleet.kill(0);
     let free_mb =
         cluster::files::free_bytes(&fleet.members[0].directory).expect("the free space") >> 20;
-    add_flags(
-        &mut fleet,
-        &["--disk-free-min-mb", &(2 * free_mb).to_string()],
-    );
+    fleet.add_flags(&["--disk-free-min-mb", &(2 * free_mb).to_string()]);
     fleet.start(0).await;
     wait_for_problem(&fleet, "disk_low").await;
     assert_eq!(fleet.put(0, "tag", json!(1)).await.status(), 507);

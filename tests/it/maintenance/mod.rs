@@ -73,12 +73,6 @@ async fn post(fleet: &Fleet, index: usize, path: &str, body: Value) -> Value {
     body
 }
 
-fn add_flags(fleet: &mut Fleet, flags: &[&str]) {
-    for member in &mut fleet.members {
-        member.flags.extend(flags.iter().map(ToString::to_string));
-    }
-}
-
 fn single_node() -> Fleet {
     let mut fleet = Fleet::new();
     fleet.add("n1", &[]);
@@ -105,10 +99,4 @@ async fn key_command(fleet: &Fleet, arguments: &[&str]) -> Value {
     let ended = crate::support::run(&mut command).await;
     assert_eq!(ended.code, Some(0), "{ended:?}");
     serde_json::from_str(&ended.out).expect("JSON")
-}
-
-fn configure(fleet: &mut Fleet, tables: &str) {
-    let file = fleet.members[0].directory.with_extension("toml");
-    std::fs::write(&file, tables).expect("write the configuration");
-    add_flags(fleet, &["--config", file.to_str().expect("UTF-8")]);
 }

@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_interfaces_report_the_same_problem_while_health_checks_pass() {
     let mut fleet = Fleet::three_nodes_unstarted();
-    add_flags(&mut fleet, &["--voters", "3"]);
+    fleet.add_flags(&["--voters", "3"]);
     fleet.start_all().await;
     wait_for_metric(&fleet, 0, "cluster_failures_tolerated", |count| {
         count == 1.0
@@ -48,7 +48,7 @@ async fn all_interfaces_report_the_same_problem_while_health_checks_pass() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_emptied_majority_is_reported_and_forms_no_second_cluster() {
     let mut fleet = Fleet::three_nodes_unstarted();
-    add_flags(&mut fleet, &["--voters", "3"]);
+    fleet.add_flags(&["--voters", "3"]);
     fleet.start_all().await;
     wait_until_healthy(&fleet).await;
     for index in [0, 1] {
@@ -87,7 +87,7 @@ async fn an_emptied_majority_is_reported_and_forms_no_second_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_admins_see_the_details() {
     let mut fleet = single_node();
-    add_flags(&mut fleet, &["--auth", "keys"]);
+    fleet.add_flags(&["--auth", "keys"]);
     fleet.start_all().await;
     fleet.admin_ok(&["drain", "--no-wait", "n1"]).await;
     for role in ["admin", "user"] {

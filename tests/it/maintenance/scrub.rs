@@ -55,7 +55,7 @@ async fn a_snapshot_that_a_joiner_rejects_is_rebuilt() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_scrub_replaces_a_snapshot_and_reports_rows_that_the_cache_hides() {
     let mut fleet = single_node();
-    configure(&mut fleet, "[scrub]\ninterval-secs = 1");
+    fleet.configure("[scrub]\ninterval-secs = 1");
     fleet.start_all().await;
     let snapshot = take_snapshot(&fleet, 0).await;
     damage(&snapshot);

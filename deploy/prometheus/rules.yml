@@ -89,7 +89,7 @@ groups:
         labels: {severity: page, code: blobs_lost}
         annotations:
           summary: "No member has an intact copy of {{ $value }} blobs"
-          description: "Run `mcp-v8 admin blobs` to list them and their sessions, then recover those from a backup or delete them."
+          description: "Run `mcp-v8 admin blobs` to list them, then copy them back from a backup or delete their sessions."
       - alert: McpV8BlobsScarce
         expr: max(mcp_v8_blobs_scarce) > 0
         for: 10m

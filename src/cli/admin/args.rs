@@ -377,6 +377,9 @@ pub enum BackupCommand {
         /// Restore the backup even if it lacks lost blobs; the sessions that need them stay damaged
         #[arg(long)]
         allow_partial: bool,
+        /// Start with all tasks and schedules paused, until `admin tasks resume`
+        #[arg(long)]
+        pause_tasks: bool,
     },
 }
 
@@ -395,6 +398,9 @@ pub struct RecoverArgs {
     /// Take the blobs that OLD lacks from this data directory, backup or directory of backups; can be repeated
     #[arg(long, value_name = "PATH")]
     pub blobs_from: Vec<PathBuf>,
+    /// Start with all tasks and schedules paused, until `admin tasks resume`
+    #[arg(long)]
+    pub pause_tasks: bool,
     /// Confirm that the other nodes are permanently lost, which this command cannot verify
     #[arg(long)]
     pub i_know_that_the_majority_is_lost: bool,

@@ -308,6 +308,7 @@ pub async fn restore(
     directory: &Path,
     node_id: Option<&str>,
     allow_partial: bool,
+    pauses_tasks: bool,
 ) -> Result<Exit, AdminError> {
     let name = node_id.map(str::parse).transpose();
     let name = name.map_err(|error: cluster::ids::MalformedName| AdminError::Refused {
@@ -317,6 +318,7 @@ pub async fn restore(
         directory: directory.to_owned(),
         name,
         address: String::new(),
+        pauses_tasks,
     };
     let source = location
         .source()

@@ -63,6 +63,7 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
                     directory,
                     node_id,
                     allow_partial,
+                    pause_tasks,
                 },
         } => {
             return backup::restore(
@@ -71,6 +72,7 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
                 directory,
                 node_id.as_deref(),
                 *allow_partial,
+                *pause_tasks,
             )
             .await;
         }

@@ -78,6 +78,7 @@ pub async fn recover(form: OutputFormat, args: &RecoverArgs) -> Result<Exit, Adm
         directory: args.new.clone(),
         name,
         address: String::new(),
+        pauses_tasks: args.pause_tasks,
     };
     let recovered = backup::recover(&args.old, args.blobs_from.clone(), target).await;
     let recovered = recovered.map_err(|error| refused(error.to_string()))?;

@@ -62,7 +62,11 @@ async fn a_restored_or_recovered_cluster_can_start_paused() {
     fleet.kill(0);
     for arguments in [
         &["backup", "restore", &backup][..],
-        &["unsafe-recover", &survivor],
+        &[
+            "unsafe-recover",
+            "--i-know-that-the-majority-is-lost",
+            &survivor,
+        ],
     ] {
         let index = fleet.add("new", &[]);
         let mut command = crate::support::program();

@@ -20,6 +20,8 @@ pub struct Target {
     pub name: Option<NodeName>,
     /// The `host:port` at which other nodes reach it. May be empty.
     pub address: String,
+    /// Whether the cluster starts with its tasks and schedules paused.
+    pub pauses_tasks: bool,
 }
 
 /// Restores a backup. If the restore is interrupted, the directory is unusable until the restore is repeated.
@@ -38,7 +40,8 @@ pub async fn restore(
         if !allow_partial && let Some(losses) = losses(source.path())? {
             return Err(Error::Partial(losses));
         }
-        let restore = Restore::begin(&target.directory, target.name.as_ref())?;
+        let restore = Restore::begin(&target.directory, target.name.as_ref())?
+            .pausing_tasks(target.pauses_tasks);
         let blobs = LocalBlobs::open(&target.directory.join("blobs"))?;
         let snapshots = target.directory.join("snapshots");
         let mut held = Vec::new();

@@ -508,3 +508,29 @@ async fn pause_fences_an_occurrence_and_triggers_get_distinct_ids() {
         [tasks.now_ms + 3, tasks.now_ms + 1]
     );
 }
+
+#[tokio::test]
+async fn rewind_needs_the_awaited_occurrence_and_records_the_passed_one() {
+    let mut tasks = TaskFixture::new().await;
+    let hourly = |task: &mut proto::CreateTask| {
+        task.cron = "0 * * * *".to_owned();
+        task.run_at_ms = 9;
+    };
+    tasks.create("t", hourly).await;
+    let rewind = |due_ms, next_ms| {
+        Kind::RewindSchedule(proto::RewindSchedule {
+            id: "t".to_owned(),
+            due_ms,
+            next_ms,
+            passed_ms: 8,
+        })
+    };
+    for (due_ms, next_ms, expected_ms) in [(7, 2, 9), (9, 10, 9), (9, 2, 2), (9, 1, 2)] {
+        tasks.apply(rewind(due_ms, next_ms)).await;
+        assert_eq!(tasks.get("t").await.unwrap().run_at_ms, expected_ms);
+    }
+    assert_eq!(tasks.get("t").await.unwrap().recent_runs_ms, [8]);
+    let mut bytes = Vec::new();
+    rewind(9, 2).encode(&mut bytes);
+    assert_eq!(super::golden::hex(&bytes), "c20e090a0174100918022008");
+}

@@ -53,8 +53,7 @@ catalog! {
     BUCKET_FAILS: "bucket_fails", "a node cannot write to the bucket",
         "check the bucket's endpoint, credentials and permissions";
     BLOBS_LOST: "blobs_lost", "no member has an intact copy of some blobs",
-        "run `mcp-v8 admin blobs` to list them and their sessions, then recover those from a backup or delete \
-         them";
+        "run `mcp-v8 admin blobs` to list them, then copy them back from a backup or delete their sessions";
     BLOBS_SCARCE: "blobs_scarce", "some blobs are on fewer than a majority of the voters",
         "start all voters and run `mcp-v8 admin blobs check`; stop or replace no node until then";
     COPIES_PAUSED: "copies_paused", "a voter has too little space to fetch its copies of blobs",

@@ -127,6 +127,13 @@ async fn a_new_leader_retries_a_failed_backup() {
     fleet
         .wait_for_metric((leader + 1) % 3, "mcp_v8_backup_age_seconds", 2..)
         .await;
+    fleet
+        .wait_for_metric(
+            leader,
+            r#"mcp_v8_cluster_problems{code="backup_failed"}"#,
+            1..,
+        )
+        .await;
     fleet.kill(leader);
     std::fs::remove_file(&directory).unwrap();
     wait_for_backups(&fleet, 1).await;

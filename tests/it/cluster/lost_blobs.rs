@@ -7,6 +7,7 @@ use super::blob_fixtures::{
     flip_bit, offline, single_node, three_voters, wait_for_intact_copy, wait_for_stored_engine,
 };
 use super::fleet::{Fleet, PATIENCE};
+use crate::maintenance::wait_for_problem;
 use crate::server::wait_until;
 
 async fn delete_and_reclaim(fleet: &Fleet, session: &str) {
@@ -99,6 +100,7 @@ async fn a_blob_on_a_silent_member_is_lost_only_while_declared() {
     let mut fleet = three_voters();
     let blob = strand_blob(&mut fleet).await;
     fleet.wait_for_metric(0, "mcp_v8_blobs_scarce", 1..).await;
+    wait_for_problem(&fleet, "blobs_scarce").await;
     let file = fleet.path("backup");
     let failure = fleet.admin(&["backup", "save", &file]).await;
     expect_exit(1, &failure);
@@ -119,6 +121,7 @@ async fn a_blob_on_a_silent_member_is_lost_only_while_declared() {
     );
     assert_eq!(report["declared"], json!([blob]));
     fleet.wait_for_metric(1, "mcp_v8_blobs_lost", 1..=1).await;
+    wait_for_problem(&fleet, "blobs_lost").await;
     let report = expect_exit(1, &fleet.admin(&["--json", "backup", "save", &file]).await);
     assert_eq!(report["affected_sessions"], json!(["victim"]));
 

@@ -102,3 +102,16 @@ async fn only_admins_see_the_details() {
         assert_eq!(message.contains("n1"), role == "admin", "{health}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_is_overdue_until_one_succeeds() {
+    let mut fleet = single_node();
+    let directory = fleet.path("backups");
+    std::fs::write(&directory, "not a directory").expect("write a file");
+    fleet.add_flags(&["--backup-dir", &directory, "--backup-secs", "1"]);
+    fleet.start_all().await;
+    wait_for_problem(&fleet, "backup_overdue").await;
+    assert!(fleet.is_ready(0).await);
+    std::fs::remove_file(&directory).expect("delete the file");
+    wait_until_healthy(&fleet).await;
+}

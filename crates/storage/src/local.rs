@@ -1,12 +1,13 @@
 //! A blob store in a local directory. A blob is written to a temporary file, synced and renamed, and then the directory
 //! is synced. A file under its final name was therefore written completely and durably.
 
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use cluster::files::{create_directory, sync_directory};
@@ -14,6 +15,24 @@ use common::erased::spawn_blocking;
 
 use super::hashed_read::read_hashed;
 use super::{BlobError, BlobId, BlobStore, StoredBlob};
+
+/// Longer than any write takes from storing a blob to recording it.
+const RECENT_WRITE_AGE_MAX: Duration = Duration::from_secs(600);
+
+/// When blobs were last stored. A step of the system clock makes a new file look old, but does not affect these times.
+#[derive(Debug, Default)]
+struct RecentWrites(HashMap<BlobId, Instant>);
+
+impl RecentWrites {
+    fn note(&mut self, id: BlobId) {
+        if self.0.len() == self.0.capacity() {
+            self.0
+                .retain(|_, stored| stored.elapsed() < RECENT_WRITE_AGE_MAX);
+            self.0.reserve(self.0.len());
+        }
+        self.0.insert(id, Instant::now());
+    }
+}
 
 /// A blob store in a directory on this node. The `*_blocking` methods block, while those of [`BlobStore`] do not.
 #[derive(Debug)]
@@ -23,7 +42,7 @@ pub struct LocalBlobs {
     damaged: PathBuf,
     next: AtomicU64,
     /// Held while a file is refreshed, replaced, quarantined or removed for its age, so that these cannot interleave.
-    ages: Mutex<()>,
+    ages: Mutex<RecentWrites>,
 }
 
 impl LocalBlobs {
@@ -57,6 +76,10 @@ impl LocalBlobs {
     /// Fails if the file cannot be written, synced or renamed.
     pub fn put_blocking(&self, id: &BlobId, bytes: &[u8]) -> Result<(), BlobError> {
         let path = self.path(id);
+        self.ages
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .note(*id);
         if has_contents(&path, bytes).unwrap_or(false) {
             let _ages = self.ages.lock().unwrap_or_else(PoisonError::into_inner);
             if let Ok(known) = File::options().append(true).open(&path) {
@@ -204,7 +227,14 @@ impl LocalBlobs {
     /// # Errors
     /// Fails if the file cannot be deleted.
     pub fn remove_aged_blocking(&self, id: &BlobId, age_min: Duration) -> Result<bool, BlobError> {
-        let _ages = self.ages.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = self.ages.lock().unwrap_or_else(PoisonError::into_inner);
+        if recent
+            .0
+            .get(id)
+            .is_some_and(|stored| stored.elapsed() < age_min)
+        {
+            return Ok(false);
+        }
         let path = self.path(id);
         let modified = fs::metadata(&path).and_then(|file| file.modified());
         // A modification time in the future counts as age zero. A missing file counts as expired.
@@ -323,6 +353,23 @@ mod tests {
         fs::write(blobs.path(&id), b"bytez").unwrap();
         blobs.put_blocking(&id, b"bytes").unwrap();
         assert_eq!(blobs.get_blocking(&id).unwrap().unwrap(), b"bytes");
+    }
+
+    #[test]
+    fn a_new_blob_that_looks_old_is_not_removed() {
+        let (_directory, blobs) = blobs();
+        let id = BlobId::of(b"bytes");
+        blobs.put_blocking(&id, b"bytes").unwrap();
+        File::open(blobs.path(&id))
+            .unwrap()
+            .set_modified(SystemTime::UNIX_EPOCH)
+            .unwrap();
+        assert!(
+            !blobs
+                .remove_aged_blocking(&id, Duration::from_secs(3600))
+                .unwrap()
+        );
+        assert!(blobs.contains(&id));
     }
 
     #[test]

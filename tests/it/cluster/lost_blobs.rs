@@ -12,7 +12,16 @@ use crate::server::wait_until;
 
 async fn delete_and_reclaim(fleet: &Fleet, session: &str) {
     let url = fleet.members[0].url(&format!("/api/sessions/{session}"));
-    assert_eq!(fleet.client.delete(url).send().await.unwrap().status(), 204);
+    assert_eq!(
+        fleet
+            .client
+            .delete(url)
+            .send()
+            .await
+            .expect("a response")
+            .status(),
+        204
+    );
     fleet.admin_ok(&["reclaim"]).await;
 }
 
@@ -25,7 +34,8 @@ async fn strand_blob(fleet: &mut Fleet) -> String {
     }
     fleet.kill(2);
     for index in 0..2 {
-        std::fs::remove_file(blob_path(data_directory(fleet, index), &blob)).unwrap();
+        std::fs::remove_file(blob_path(data_directory(fleet, index), &blob))
+            .expect("the blob exists");
     }
     wait_until("the voter to be down", PATIENCE, async || {
         fleet.admin(&["members"]).await.out.contains("down")

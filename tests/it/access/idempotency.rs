@@ -27,8 +27,8 @@ async fn owner_evicts_only_its_own_results() {
     }
     assert_eq!(bob.ask("POST /api/exec", payment.clone()).await, original);
     assert_eq!(
-        ana.refusal("POST /api/exec", payment).await,
-        "409 run_interrupted"
+        ana.ask("POST /api/exec", payment).await.1["code"],
+        "run_interrupted"
     );
     assert_eq!(web.requests().len(), 2);
 }

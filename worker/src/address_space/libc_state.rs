@@ -107,6 +107,17 @@ pub extern "C" fn getpid() -> c_int {
     1
 }
 
+/// Replaces libc's `getrandom`, with which the standard library seeds hash maps. Since glibc 2.41, the original can use
+/// the vDSO, with state in memory that libc maps itself.
+///
+/// # Safety
+/// `buffer` must be writable for `length` bytes.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: u32) -> isize {
+    // SAFETY: the caller provides the buffer. libc's `syscall` sets `errno`, as the original does.
+    unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags as usize) as isize }
+}
+
 /// Replaces libc's `dl_iterate_phdr` and reports only the main executable. libc's version would walk a list that
 /// refers to the vDSO of the original process.
 ///

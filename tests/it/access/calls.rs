@@ -30,7 +30,7 @@ enum RequiredCredentials {
     Key(Audience, ResourceKind),
 }
 
-const TABLE: [(&str, RequiredCredentials); 49] = [
+const TABLE: [(&str, RequiredCredentials); 53] = [
     (
         "Tags/Put",
         RequiredCredentials::Key(Audience::Users, ResourceKind::Nothing),
@@ -57,6 +57,7 @@ const TABLE: [(&str, RequiredCredentials); 49] = [
     ("Admin/StateHash", RequiredCredentials::Secret),
     ("Admin/Contents", RequiredCredentials::Secret),
     ("Admin/BlobStanding", RequiredCredentials::Secret),
+    ("Admin/DeclareBlobsLost", RequiredCredentials::Secret),
     ("Admin/Reclaim", RequiredCredentials::Secret),
     ("Admin/Compact", RequiredCredentials::Secret),
     ("Admin/DiskUsage", RequiredCredentials::Secret),
@@ -73,6 +74,7 @@ const TABLE: [(&str, RequiredCredentials); 49] = [
     ("Admin/RevokeKey", RequiredCredentials::Secret),
     ("Backup/Save", RequiredCredentials::Secret),
     ("Blobs/Put", RequiredCredentials::Secret),
+    ("Blobs/Holds", RequiredCredentials::Secret),
     ("Blobs/Get", RequiredCredentials::Secret),
     ("Blobs/BeginReclaim", RequiredCredentials::Secret),
     ("Blobs/Settle", RequiredCredentials::Secret),

@@ -69,7 +69,7 @@ impl StateReader {
 fn for_each_row(
     store: &Store,
     table: Table,
-    visit: &mut dyn FnMut(&[u8], Bytes) -> Result<(), StoreError>,
+    mut visit: impl FnMut(&[u8], Bytes) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let mut after = None;
     loop {
@@ -95,7 +95,7 @@ fn run_blobs(commit: &CommitRecord) -> [&Vec<u8>; 3] {
 impl<'a> UsageScanner<'a> {
     fn new(store: &'a Store) -> Result<Self, StoreError> {
         let mut blobs = HashMap::new();
-        for_each_row(store, Table::Blobs, &mut |key, value| {
+        for_each_row(store, Table::Blobs, |key, value| {
             let BlobRecord {
                 hash,
                 size,
@@ -120,7 +120,7 @@ impl<'a> UsageScanner<'a> {
     fn bytes_by_kind(&mut self) -> Result<Vec<NamedBytes>, StoreError> {
         let mut totals = BTreeMap::from(KINDS.map(|kind| (kind, 0)));
         for table in Table::ALL {
-            for_each_row(self.store, table, &mut |key, value| {
+            for_each_row(self.store, table, |key, value| {
                 let bytes = (key.len() + value.len()) as u64;
                 *totals.entry(self.classify(table, key, value)?).or_default() += bytes;
                 Ok(())
@@ -179,7 +179,7 @@ impl<'a> UsageScanner<'a> {
     fn reclaimable_bytes(mut self) -> Result<u64, StoreError> {
         let mut row_bytes = 0;
         let mut released: HashMap<Vec<u8>, u64> = HashMap::new();
-        for_each_row(self.store, Table::LooseHeaps, &mut |key, _| {
+        for_each_row(self.store, Table::LooseHeaps, |key, _| {
             let mut heap = table::time_of(key).unwrap_or_default().1.to_vec();
             while let Some(row) = self.store.get(&table::commit(&heap))? {
                 let bytes = row.len() as u64;
@@ -219,7 +219,7 @@ impl<'a> UsageScanner<'a> {
 fn largest_sessions(store: &Store, count: usize) -> Result<Vec<NamedBytes>, StoreError> {
     let mut sizes = HistorySizes::default();
     let mut largest = BTreeSet::new();
-    for_each_row(store, Table::Sessions, &mut |key, value| {
+    for_each_row(store, Table::Sessions, |key, value| {
         let session: SessionRecord = decode(key, value)?;
         let name = Name::from_stored(&session.name).display_with_owner();
         largest.insert((Reverse(sizes.measure(store, session.heap_id)?), name));

@@ -32,12 +32,10 @@ async fn an_emptied_voter_fetches_everything_and_recovers_alone() {
     wait_for_stored_engine(&fleet).await;
     empty_voter(&mut fleet, 2).await;
     wait_until("complete copies", PATIENCE, async || {
-        fleet.admin(&["blobs"]).await.code == Some(0)
+        let status = fleet.status().await;
+        status["problems"] == json!([]) && status["copies_complete"] == true
     })
     .await;
-    fleet
-        .wait_for_metric(2, "mcp_v8_blobs_missing", 0..=0)
-        .await;
     (0..3).for_each(|index| fleet.kill(index));
 
     let mut recovered = single_node();

@@ -8,7 +8,14 @@ use crate::support::web_server::WebServer;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn owner_evicts_only_its_own_results() {
     let web = WebServer::start().await;
-    let node = AuthNode::start(&["--executions-max=4", "--allow-net", &web.host()]).await;
+    let node = AuthNode::start(&[
+        "--executions-max=4",
+        "--queue-max=1",
+        "--runs-max=2",
+        "--allow-net",
+        &web.host(),
+    ])
+    .await;
     let ana = node.person("ana", &[]).await;
     let bob = node.person("bob", &[]).await;
     let code = format!(

@@ -171,7 +171,7 @@ async fn load_moves_to_a_compatible_peer() {
         send(exec(&fleet, BUSY, body), StatusCode::TOO_MANY_REQUESTS).await;
     }
 
-    // A key follows its run after the load has gone, and is not run again after its node has.
+    // A key follows its run after the load has gone, and runs again after its node has, since it left no marker.
     for blocker in &blockers {
         cancel(&fleet, blocker).await;
     }
@@ -184,14 +184,15 @@ async fn load_moves_to_a_compatible_peer() {
     )
     .await;
     fleet.kill(PEER);
-    wait_until("the key's outcome to be unknown", PATIENCE, async || {
+    wait_until("the key to run again", PATIENCE, async || {
         let status = exec(&fleet, BUSY, &keyed)
             .send()
             .await
             .expect("a response")
             .status();
-        assert!(status.is_server_error(), "{status}");
-        status == StatusCode::GATEWAY_TIMEOUT
+        assert!(!status.is_client_error(), "{status}");
+        status == StatusCode::OK
     })
     .await;
+    assert_ne!(node_of(&run(&fleet, BUSY, &keyed).await), peer);
 }

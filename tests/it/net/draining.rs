@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::payments::{ASYNC, Payments, STREAM, response, result};
-use crate::cluster::fleet::PATIENCE;
+use crate::access::released;
+use crate::cluster::fleet::{Fleet, PATIENCE};
 use crate::server::wait_until;
 
 /// Longer than the 2 s for which a claim protects a session, and for which a stopping node keeps connections open.
@@ -139,4 +140,29 @@ async fn waiting_run_continues_when_the_draining_node_dies() {
     assert!(!later.is_finished());
     shop.fleet.kill(0);
     assert_eq!(result(&response(later).await), "undefined");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drained_node_of_a_release_without_markers_finishes_its_runs() {
+    let Some(released) = released::binary(4) else {
+        return;
+    };
+    let mut fleet = Fleet::three_nodes_unstarted();
+    fleet.members[0].program = released;
+    let shop = Payments::start(fleet).await;
+    result(
+        &shop
+            .exec(0, &json!({"code": "1", "session": "s"}), &[])
+            .await,
+    );
+    wait_until("the older engine to be stored", PATIENCE, async || {
+        let listed = shop.fleet.admin_ok(&["engines", "-o", "json"]).await;
+        let listed: Value = serde_json::from_str(&listed).expect("JSON");
+        listed["engines"][0]["kept"] == true
+    })
+    .await;
+    assert_no_run_fails(&shop, 0, shop.fleet.admin_ok(&["drain", "n1"])).await;
+    let unmarked = shop.exec(1, &shop.request("mixed", json!({})), &[]).await;
+    result(&unmarked);
+    assert_eq!(unmarked["phases"]["marker_ms"], 0.0);
 }

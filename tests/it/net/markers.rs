@@ -211,6 +211,7 @@ async fn evicted_result_keeps_its_key_for_every_kind_of_call() {
     let shop = Payments::one_node(&[
         "--stateless",
         "--executions-max=4",
+        "--queue-max=1",
         &mount,
         &format!("--config={}", config.display()),
     ])
@@ -257,7 +258,7 @@ async fn evict(shop: &Payments) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn command_line_repeats_only_on_request() {
-    let shop = Payments::one_node(&["--executions-max=4"]).await;
+    let shop = Payments::one_node(&["--executions-max=4", "--queue-max=1"]).await;
     let arguments = [
         "exec",
         "--url",

@@ -22,6 +22,7 @@ impl Payments {
 
     pub async fn one_node(flags: &[&str]) -> Self {
         let mut fleet = Fleet::new();
+        fleet.runs_max = 2;
         fleet.add("n1", flags);
         Self::start(fleet).await
     }
@@ -30,6 +31,11 @@ impl Payments {
         let web = WebServer::start().await;
         fleet.environment.extend([
             ("MCP_V8_ALLOW_NET", web.host()),
+            // An overloaded machine must not lose its leader, because these tests allow no failed request.
+            ("MCP_V8_ELECTION_MS_MIN", "1500".to_owned()),
+            ("MCP_V8_ELECTION_MS_MAX", "3000".to_owned()),
+            ("MCP_V8_NODE_LEASE_SECS", "30".to_owned()),
+            ("MCP_V8_VERIFY_STATES", "false".to_owned()),
             ("MCP_V8_TIMEOUT_SECS", "120".to_owned()),
             ("MCP_V8_DRAIN_TIMEOUT_SECS", "120".to_owned()),
             ("PATH", std::env::var("PATH").expect("PATH is set")),

@@ -166,3 +166,22 @@ async fn drained_node_of_a_release_without_markers_finishes_its_runs() {
     result(&unmarked);
     assert_eq!(unmarked["phases"]["marker_ms"], 0.0);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drained_node_finishes_the_run_of_a_renamed_session() {
+    let shop = Payments::three_nodes().await;
+    let original = shop.send(0, &shop.request("k", json!({"session": "old"})), &[]);
+    shop.wait_until_held(1).await;
+    let url = shop.fleet.members[1].url("/api/sessions/old/rename");
+    let renamed = shop.fleet.client.post(url).json(&json!({"name": "new"}));
+    assert_eq!(renamed.send().await.expect("a response").status(), 200);
+    shop.fleet.admin_ok(&["drain", "--no-wait", "n1"]).await;
+    wait_until_leaving(&shop, 0).await;
+    let later = shop.send(1, &json!({"code": "paid", "session": "new"}), &[]);
+    tokio::time::sleep(OBSERVATION).await;
+    shop.web.release();
+    assert_eq!(
+        result(&response(original).await),
+        result(&response(later).await)
+    );
+}

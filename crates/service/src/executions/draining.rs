@@ -2,13 +2,15 @@
 
 use std::time::{Duration, Instant};
 
+use cluster::clock::OFFSET_MS_MAX;
+use cluster::names::Name;
 use common::caller::Caller;
 use common::erased::boxed;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::Executions;
 use super::remote::Remote;
-use crate::run::{Error, ExecutionId, ExecutionRequest, ListPage, Status};
+use crate::run::{Error, Execution, ExecutionId, ExecutionRequest, ListPage, Status};
 use crate::sessions::{self, SessionOwner, Target};
 
 /// Time limit for a draining node's accepted runs, as for a forwarded run that waits for the session lock.
@@ -139,24 +141,49 @@ impl Executions {
         request: &ExecutionRequest,
         status: Status,
     ) -> Result<Option<ExecutionId>, Error> {
-        let session = request.target.as_ref().and_then(Target::session);
         let mut after = None;
         loop {
             let page = ListPage {
                 after,
                 limit: PAGE_EXECUTIONS,
                 status: Some(status),
-                owner: Some(request.owner.clone()),
+                owner: None,
             };
             let list = Remote::to(&self.cluster, node)?.list(caller, page).await?;
-            let found = list
-                .executions
-                .iter()
-                .find(|execution| execution.asked.session.as_deref() == session);
-            if found.is_some() || list.next.is_none() {
-                return Ok(found.map(|execution| execution.id));
+            for execution in &list.executions {
+                if self.may_share_session(node, execution, request).await? {
+                    return Ok(Some(execution.id));
+                }
+            }
+            if list.next.is_none() {
+                return Ok(None);
             }
             after = list.next;
         }
+    }
+
+    /// An execution knows its session only by name. If `node` has no session of that name any more, it may have been
+    /// renamed or transferred to the one that the request names.
+    async fn may_share_session(
+        &self,
+        node: u64,
+        execution: &Execution,
+        request: &ExecutionRequest,
+    ) -> Result<bool, sessions::Error> {
+        let owner = &execution.asked.owner;
+        let Some(name) = execution.asked.session.as_deref() else {
+            return Ok(false);
+        };
+        if *owner == request.owner
+            && request.target.as_ref().and_then(Target::session) == Some(name)
+        {
+            return Ok(true);
+        }
+        let name = Name::new(owner.record(), name);
+        let current = self.cluster.state().session_by_name(&name).await?;
+        Ok(current.is_none_or(|session| {
+            session.owner_node != node
+                || session.created_ms > execution.created_at_ms + OFFSET_MS_MAX
+        }))
     }
 }

@@ -304,3 +304,49 @@ async fn marker_expires_with_its_key() {
         .await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn marker_outlasts_a_jump_of_the_clock() {
+    use crate::maintenance::clocks::set_skew;
+
+    let mut fleet = crate::cluster::fleet::Fleet::new();
+    fleet.add("n1", &[]);
+    set_skew(&mut fleet, 0, 0);
+    let mut shop = Payments::start(fleet).await;
+    let body = json!({"code": shop.pay("k"), "idempotency_key": "k"});
+    shop.exec(0, &body, &[]).await;
+    shop.fleet.kill(0);
+    shop.fleet.start(0).await;
+    set_skew(&mut shop.fleet, 0, 200_000);
+    crate::support::wait_until("the jump", async || {
+        shop.fleet.members[0].log().contains("has jumped")
+    })
+    .await;
+    assert_eq!(shop.exec(0, &body, &[]).await["code"], "run_interrupted");
+    assert_eq!(shop.count("k"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleting_a_session_during_its_run_invites_no_retry() {
+    let shop = Payments::one_node(&[]).await;
+    // A run that has only just started may be ordered after the deletion.
+    let code = format!(
+        "{} await new Promise(done => setTimeout(done, 1000)); {}",
+        shop.pay("k"),
+        shop.hold()
+    );
+    let original = shop.send(
+        0,
+        &json!({"code": code, "session": "s", "idempotency_key": "k"}),
+        &[],
+    );
+    shop.wait_until_held(1).await;
+    let deleted = shop
+        .fleet
+        .client
+        .delete(shop.fleet.members[0].url("/api/sessions/s"));
+    assert_eq!(deleted.send().await.expect("a response").status(), 204);
+    shop.web.release();
+    assert_eq!(response(original).await["code"], "session_not_found");
+    assert_eq!(shop.count("k"), 1);
+}

@@ -74,7 +74,8 @@ impl Executions {
         }
         match run {
             MarkedRun::NothingSent => {}
-            MarkedRun::Lost { ended_ms } if marker.has_expired(ended_ms) => {}
+            MarkedRun::Lost { ended_ms }
+                if marker.has_expired(ended_ms, self.cluster.expiry_time_ms()) => {}
             _ if !is_same_request => return Err(Error::IdempotencyConflict { id }),
             MarkedRun::Available(execution) => {
                 return Ok(Some(Execution {

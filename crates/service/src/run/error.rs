@@ -248,6 +248,10 @@ impl CallerError for Error {
             Self::Files(error) => error.code(),
             Self::Told(_) => ErrorCode::Internal,
             Self::Remote { code, .. } => *code,
+            // The key was deleted with its session, so the retry that `outcome_unknown` invites would repeat the calls.
+            Self::CalledOut {
+                lost: sessions::Error::Deleted,
+            } => ErrorCode::SessionNotFound,
             Self::CalledOut { .. } | Self::BrokeOff { .. } => ErrorCode::OutcomeUnknown,
         }
     }

@@ -10,7 +10,6 @@ use cluster::proto::command::Kind;
 use cluster::proto::{MarkRun, Reason, RunMarker};
 use cluster::state::{KEY_TTL_MS, RUN_MARKERS};
 use common::erased;
-use common::util::clock::now_ms;
 use egress::{BeforeCalls, CallRecord, Failure, FailureCode};
 use futures::FutureExt as _;
 use tokio::sync::watch;
@@ -65,9 +64,9 @@ impl Marker {
     }
 
     /// Whether the key has expired, given that its run ended by `ended_ms`.
-    pub fn has_expired(&self, ended_ms: u64) -> bool {
+    pub fn has_expired(&self, ended_ms: u64, now_ms: u64) -> bool {
         let latest_end_ms = self.created_ms.saturating_add(self.details.timeout_ms);
-        now_ms().saturating_sub(ended_ms.clamp(self.created_ms, latest_end_ms))
+        now_ms.saturating_sub(ended_ms.clamp(self.created_ms, latest_end_ms))
             > self.details.key_ttl_ms
     }
 }

@@ -75,3 +75,52 @@ async fn the_scrub_replaces_a_snapshot_and_reports_rows_that_the_cache_hides() {
     fleet.start(0).await;
     assert_eq!(fleet.get(0, "/api/tags/mark").await.1["value"], MARK);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_warm_session_accepts_no_run_that_a_restart_would_lose() {
+    let mut fleet = single_node();
+    fleet.start_all().await;
+    let run = |session: &str, code: &str| json!({"session": session, "code": code});
+    post(
+        &fleet,
+        0,
+        "/api/exec",
+        run(
+            "lost",
+            "var large = new Float64Array(60000).map(Math.random)",
+        ),
+    )
+    .await;
+    let directories = fs::read_dir(fleet.members[0].directory.join("blobs")).expect("the blobs");
+    for directory in directories
+        .flatten()
+        .filter(|entry| entry.file_name().len() == 2)
+    {
+        for blob in fs::read_dir(directory.path())
+            .expect("a directory")
+            .flatten()
+        {
+            fs::remove_file(blob.path()).expect("delete a blob");
+        }
+    }
+    wait_until("the session to be named", PATIENCE, async || {
+        wait_for_problem(&fleet, "blobs_lost")
+            .await
+            .contains("sessions: lost")
+    })
+    .await;
+    let request = fleet.client.post(fleet.members[0].url("/api/exec"));
+    let reply = request.json(&run("lost", "var precious = 1")).send().await;
+    let refusal: Value = reply.expect("a response").json().await.expect("JSON");
+    assert_eq!(refusal["code"], "heap_damaged");
+    for count in 1..=3 {
+        let reply = post(
+            &fleet,
+            0,
+            "/api/exec",
+            run("other", "globalThis.n = (globalThis.n ?? 0) + 1"),
+        )
+        .await;
+        assert_eq!(reply["result"], count);
+    }
+}

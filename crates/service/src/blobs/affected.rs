@@ -7,6 +7,11 @@ use cluster::proto::CommitRecord;
 use cluster::state::{PAGE_ROWS_MAX, StateReader, StoreError};
 use storage::BlobId;
 
+use super::Blobs;
+
+/// Maximum number of heaps that are remembered as restorable.
+const RESTORABLE_HEAPS_MAX: usize = 65_536;
+
 /// The names of the sessions that need missing blobs.
 #[derive(Clone, Debug, Default)]
 pub struct AffectedSessions {
@@ -64,6 +69,47 @@ impl AffectedSessions {
     /// Returns all names, with the lost sessions first.
     pub(crate) fn into_names(self) -> Vec<String> {
         [self.lost, self.damaged].concat()
+    }
+}
+
+impl Blobs {
+    /// Whether this node knows of any lost blob.
+    pub(crate) fn has_losses(&self) -> bool {
+        !self.0.lost.borrow().is_empty()
+    }
+
+    /// Whether a lost blob keeps a heap from being restored.
+    pub(crate) async fn is_heap_lost(&self, heap: &[u8]) -> Result<bool, StoreError> {
+        let state = self.0.cluster.state();
+        let Some(commit) = state.commit(heap).await? else {
+            return Ok(false);
+        };
+        let missing = self.0.lost.borrow().clone();
+        let mut heaps = Heaps {
+            state,
+            missing: &missing,
+            open: HashMap::new(),
+            complete: HashMap::new(),
+        };
+        // This saves a walk through the history for each run of a session.
+        if self
+            .0
+            .inventory
+            .lock()
+            .restorable_heaps
+            .remove(&commit.parent)
+        {
+            heaps.open.insert(commit.parent, true);
+        }
+        let is_restorable = heaps.is_restorable(heap).await?;
+        let mut inventory = self.0.inventory.lock();
+        if inventory.restorable_heaps.len() >= RESTORABLE_HEAPS_MAX {
+            inventory.restorable_heaps.clear();
+        }
+        if is_restorable && *self.0.lost.borrow() == missing {
+            inventory.restorable_heaps.insert(heap.to_owned());
+        }
+        Ok(!is_restorable)
     }
 }
 

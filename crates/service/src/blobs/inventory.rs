@@ -94,6 +94,8 @@ pub(super) struct InventoryState {
     pub unreadable: BTreeSet<BlobId>,
     /// The sessions that need a lost blob.
     pub affected_sessions: Vec<String>,
+    /// Heaps that are known to need none of the lost blobs.
+    pub restorable_heaps: BTreeSet<Vec<u8>>,
     /// The work of the scrub and the repairs since the last maintenance round.
     pub stats: MaintenanceStats,
     /// Blobs to compare with their records at the next refresh.

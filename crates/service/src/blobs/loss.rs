@@ -225,6 +225,7 @@ impl Blobs {
         let lost = self.0.inventory.with_condition(Condition::Lost);
         if *self.0.lost.borrow() != lost {
             self.0.lost.send_replace(lost);
+            self.0.inventory.lock().restorable_heaps.clear();
             self.update_affected_sessions().await;
         }
     }

@@ -86,6 +86,16 @@ pub(super) struct LongRecord {
 }
 
 impl Inner {
+    /// Rejects a heap that needs a lost blob. A warm process could still run in it, but its commits could never be opened.
+    pub(super) async fn require_restorable(&self, heap: HeapId) -> Result<(), Error> {
+        self.applied(self.committed.load(Ordering::Relaxed)).await?;
+        if self.blobs.is_heap_lost(&heap.0).await? {
+            let reason = "it needs a lost blob, which `mcp-v8 admin blobs` lists".into();
+            return Err(Error::Damaged { heap, reason });
+        }
+        Ok(())
+    }
+
     /// Commits a run, retrying until the outcome is known. Calls `unknown` when an attempt's outcome is unknown.
     pub(super) async fn commit(
         &self,

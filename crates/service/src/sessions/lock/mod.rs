@@ -177,6 +177,14 @@ impl SessionLock {
             return Err(Error::MayHaveCalled);
         }
         let mut live = self.process(&mut state).await?;
+        if let Some(heap) = state.heap
+            && inner.blobs.has_losses()
+            && let Err(error) = Box::pin(inner.require_restorable(heap)).await
+        {
+            state.live = Some(live);
+            self.leave(state);
+            return Err(error);
+        }
         inner.sync_with_template(&mut live).await?;
         run.request.limits = inner.limits_in(&live, run.request.limits);
         if state.is_template_setup {

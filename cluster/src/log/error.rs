@@ -30,7 +30,8 @@ pub enum OpenError {
     /// the cluster.
     #[error(
         "{} is damaged at byte {offset}, in data that was already synced: this node's data can no \
-         longer be trusted; replace the node",
+         longer be trusted; replace the node. If it is the only one, move its `raft` directory away and run \
+         `mcp-v8 admin unsafe-recover`, which lacks the writes of the last second before a crash",
         segment.display()
     )]
     Corrupt {

@@ -5,7 +5,7 @@ use std::vec;
 
 use super::error::OpenError;
 use super::format::{BatchParse, Record, SEGMENT_HEADER_BYTES, parse_batch};
-use super::recovery::load;
+use super::recovery::{load, torn_bytes, was_synced};
 use super::segment;
 
 /// A record and its location.
@@ -38,6 +38,37 @@ pub fn inspect(directory: &Path) -> Result<Inspection, OpenError> {
         segments: segment::list(directory)?.into_iter(),
         records: Vec::new().into_iter(),
     })
+}
+
+/// Whether recovery would reject the log of a running node. Blocks while it reads all segments.
+pub(crate) fn is_damaged(directory: &Path) -> bool {
+    let find = || match verify(directory) {
+        Err(OpenError::Corrupt { segment, offset }) => Some((segment, offset)),
+        // A purge can delete a segment at any time.
+        _ => None,
+    };
+    // A batch that is being written looks damaged, but not twice.
+    find().is_some_and(|first| find() == Some(first))
+}
+
+fn verify(directory: &Path) -> Result<(), OpenError> {
+    let mut previous_end = None;
+    for sequence in segment::list(directory)? {
+        let segment = segment::segment_path(directory, sequence);
+        let (header, data) = load(&segment, sequence)?;
+        if previous_end.is_some_and(|end| end != header.base) {
+            return Err(OpenError::Corrupt { segment, offset: 0 });
+        }
+        let mut offset = SEGMENT_HEADER_BYTES;
+        while let BatchParse::Batch(batch) = parse_batch(&data, offset, &header) {
+            offset = batch.next;
+        }
+        if was_synced(&header, &data, offset..offset + torn_bytes(&data, offset)) {
+            return Err(OpenError::Corrupt { segment, offset });
+        }
+        previous_end = Some(header.position(offset));
+    }
+    Ok(())
 }
 
 impl Inspection {

@@ -41,6 +41,7 @@ use tracing::warn;
 
 pub use self::error::{LogError, OpenError, Operation};
 pub use self::format::Record;
+pub(crate) use self::inspect::is_damaged;
 pub use self::inspect::{InspectedRecord, Inspection, inspect};
 use self::memory::{LogView, entry_bytes};
 pub use self::metrics::LogMetrics;

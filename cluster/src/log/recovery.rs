@@ -182,7 +182,7 @@ fn replay_segment(
 }
 
 /// Returns the length of the torn tail: the bytes from `offset` through the last non-zero byte.
-fn torn_bytes(data: &[u8], offset: u64) -> u64 {
+pub(super) fn torn_bytes(data: &[u8], offset: u64) -> u64 {
     // Most of a segment is usually still zeros, so compare whole blocks.
     const ZEROS: [u8; 4096] = [0; 4096];
     let tail = usize::try_from(offset)
@@ -201,7 +201,7 @@ fn torn_bytes(data: &[u8], offset: u64) -> u64 {
 }
 
 /// Returns whether a batch header within the torn range shows that the start of that range was durable.
-fn was_synced(header: &SegmentHeader, data: &Bytes, torn: Range<u64>) -> bool {
+pub(super) fn was_synced(header: &SegmentHeader, data: &Bytes, torn: Range<u64>) -> bool {
     let position = header.position(torn.start);
     torn.step_by(BATCH_ALIGNMENT as usize)
         .filter_map(|offset| BatchHeader::decode(data, offset, header))

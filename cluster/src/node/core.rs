@@ -60,6 +60,8 @@ pub(crate) struct Core {
     pub blobs_at_risk: watch::Sender<crate::membership::BlobsAtRisk>,
     /// Set once this node has asked to leave, after which its removal is not a failure.
     pub is_leaving: AtomicBool,
+    /// Whether the last scrub found damage in the log.
+    pub is_log_damaged: AtomicBool,
     pub member: OnceLock<MemberParts>,
     pub proposer: Proposer,
     pub liveness: Liveness,

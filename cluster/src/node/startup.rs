@@ -151,6 +151,7 @@ impl Cluster {
             membership_changes: Arc::new(Semaphore::new(1)),
             blobs_at_risk: watch::Sender::default(),
             is_leaving: AtomicBool::new(false),
+            is_log_damaged: AtomicBool::new(false),
             member: OnceLock::new(),
             load: watch::Sender::new(Load::default()),
             adopted_engine: OnceLock::new(),

@@ -100,6 +100,14 @@ impl Admin for AdminService {
         reply.certificate_expires_in_secs =
             cluster.peers().credentials().certificate_expires_in_secs();
         reply.state_damage = cluster.state().damage().unwrap_or_default().to_owned();
+        reply.log_damaged = cluster.is_log_damaged();
+        // Only a warning, because `--peers` may still list a node that was removed on purpose.
+        for peer in &self.services.config.cluster.peers {
+            let name = peer.name.as_str();
+            if cluster.leads() && reply.members.iter().all(|member| member.name != name) {
+                reply.warnings.push(format!("--peers lists {name}, which is not a member: start it, or remove it from the list"));
+            }
+        }
         reply.voters_target = self.services.config.cluster.voters.unwrap_or(0) as u64;
         reply.tasks_paused = cluster.state().are_tasks_paused().await.unwrap_or(false);
         if let Some(bucket) = self.services.blobs.bucket_health()

@@ -65,6 +65,8 @@ catalog! {
     STATE_DAMAGED: "state_damaged", "a node's state database is damaged",
         "run `mcp-v8 admin compact NODE` before the node restarts; if that fails, replace the node or restore a \
          backup";
+    LOG_DAMAGED: "log_damaged", "a node's Raft log is damaged",
+        "replace NODE; if it is the only node, save a backup before it stops, and restore that";
     STATES_DIFFER: "states_differ", "the nodes have different states",
         "stop the node that differs, run `mcp-v8 admin members replace` for it, and restart it with an empty \
          directory";

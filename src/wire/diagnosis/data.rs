@@ -39,6 +39,12 @@ pub(super) fn problems(report: &ClusterReport<'_>, hashes: &[StateHash]) -> Vec<
                 ),
             ));
         }
+        if status.log_damaged {
+            problems.push(LOG_DAMAGED.on_node(
+                name,
+                format!("the Raft log of {name} is damaged, so it would not start again"),
+            ));
+        }
         if !status.state_damage.is_empty() {
             problems.push(STATE_DAMAGED.on_node(
                 name,

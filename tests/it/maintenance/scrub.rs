@@ -74,6 +74,13 @@ async fn the_scrub_replaces_a_snapshot_and_reports_rows_that_the_cache_hides() {
     fleet.kill(0);
     fleet.start(0).await;
     assert_eq!(fleet.get(0, "/api/tags/mark").await.1["value"], MARK);
+
+    let files = fs::read_dir(fleet.members[0].directory.join("raft")).expect("the log");
+    let paths = files.flatten().map(|entry| entry.path());
+    let segments =
+        paths.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
+    damage(&segments.min().expect("a segment"));
+    wait_for_problem(&fleet, "log_damaged").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

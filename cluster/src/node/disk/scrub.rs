@@ -1,11 +1,14 @@
-//! Finds damage before the data is needed: replaces a damaged snapshot, and reports damaged rows.
+//! Finds damage before the data is needed: replaces a damaged snapshot, and reports damaged rows and log files.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use sha2::{Digest as _, Sha256};
 use tokio::io::AsyncReadExt as _;
 
+use crate::erased::spawn_blocking;
+use crate::node::cluster::Cluster;
 use crate::node::core::Core;
 use crate::state::{RowVerdict, SnapshotFile};
 
@@ -32,6 +35,7 @@ pub(in crate::node) async fn scrub_loop(core: Arc<Core>) {
         }
         if is_due {
             check_rows(&core).await;
+            check_log(&core).await;
             next_pass = Instant::now() + interval;
         }
     }
@@ -71,5 +75,22 @@ async fn check_rows(core: &Core) {
             "the state database is damaged: `mcp-v8 admin status` gives the remedy"
         ),
         Err(error) => tracing::warn!(%error, "cannot check the state database"),
+    }
+}
+
+async fn check_log(core: &Core) {
+    let directory = core.options.directory.join("raft");
+    let checked = spawn_blocking(move || crate::log::is_damaged(&directory)).await;
+    let is_damaged = checked.unwrap_or(false);
+    core.is_log_damaged.store(is_damaged, Ordering::Relaxed);
+    if is_damaged {
+        tracing::error!("the Raft log is damaged: `mcp-v8 admin status` gives the remedy");
+    }
+}
+
+impl Cluster {
+    /// Whether the scrub has found damage in the Raft log, which would prevent the next start.
+    pub fn is_log_damaged(&self) -> bool {
+        self.core().is_log_damaged.load(Ordering::Relaxed)
     }
 }

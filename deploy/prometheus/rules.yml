@@ -89,7 +89,7 @@ groups:
         labels: {severity: page, code: blobs_lost}
         annotations:
           summary: "No member has an intact copy of {{ $value }} blobs"
-          description: "Run `mcp-v8 admin blobs` to list them, then copy them back from a backup or delete their sessions."
+          description: "Run `mcp-v8 admin blobs` to list them, then copy them back from a backup, or delete their sessions and run `mcp-v8 admin reclaim`."
       - alert: McpV8BlobsScarce
         expr: max(mcp_v8_blobs_scarce) > 0
         for: 10m
@@ -110,7 +110,7 @@ groups:
         labels: {severity: ticket, code: backup_failed}
         annotations:
           summary: "The last scheduled backup failed or is partial"
-          description: "Remove the cause that `mcp-v8 admin status` names; the leader then tries again."
+          description: "Remove the cause, which the leader also logs; it then tries again."
       - alert: McpV8StateDamaged
         expr: mcp_v8_cluster_state_damaged > 0
         labels: {severity: page, code: state_damaged}

@@ -346,8 +346,13 @@ pub async fn restore(
             it.cluster_id
         )
     })?;
+    if pauses_tasks {
+        eprintln!(
+            "mcp-v8: tasks and schedules are paused until you run `mcp-v8 admin tasks resume`"
+        );
+    }
     eprintln!(
-        "mcp-v8: warning: tasks continue from their state in the backup. A call that was approved and sent since then \
+        "mcp-v8: warning: tasks will continue from their state in the backup. A call that was approved and sent since then \
          asks for approval again, and approving it sends it twice: check with the receiving service first"
     );
     Ok(Exit::Completed)

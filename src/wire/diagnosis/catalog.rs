@@ -53,7 +53,8 @@ catalog! {
     BUCKET_FAILS: "bucket_fails", "a node cannot write to the bucket",
         "check the bucket's endpoint, credentials and permissions";
     BLOBS_LOST: "blobs_lost", "no member has an intact copy of some blobs",
-        "run `mcp-v8 admin blobs` to list them, then copy them back from a backup or delete their sessions";
+        "run `mcp-v8 admin blobs` to list them, then copy them back from a backup, or delete their sessions \
+         and run `mcp-v8 admin reclaim`";
     BLOBS_SCARCE: "blobs_scarce", "some blobs are on fewer than a majority of the voters",
         "start all voters and run `mcp-v8 admin blobs check`; stop or replace no node until then";
     COPIES_PAUSED: "copies_paused", "a voter has too little space to fetch its copies of blobs",
@@ -61,7 +62,7 @@ catalog! {
     BACKUP_OVERDUE: "backup_overdue", "the last complete backup is older than two intervals",
         "check the leader's log, and that every voter has a writable --backup-dir";
     BACKUP_FAILED: "backup_failed", "the last scheduled backup failed or is partial",
-        "remove the cause that `mcp-v8 admin status` names; the leader then tries again";
+        "remove the cause, which the leader also logs; it then tries again";
     STATE_DAMAGED: "state_damaged", "a node's state database is damaged",
         "run `mcp-v8 admin compact NODE` before the node restarts; if that fails, replace the node or restore a \
          backup";
@@ -77,7 +78,7 @@ catalog! {
     NET_POLICIES_DIFFER: "net_policies_differ", "the nodes allow different hosts or have different secrets",
         "start them with the same --allow-net and the same tables in the --config file";
     TASKS_PAUSED: "tasks_paused", "all tasks and schedules are paused",
-        "cancel those that must not run, then run `mcp-v8 admin tasks resume`";
+        "end those that must not run with `mcp-v8 task cancel --force`, then run `mcp-v8 admin tasks resume`";
     TASKS_STUCK: "tasks_stuck", "some waiting tasks cannot resume",
         "find them with `mcp-v8 task list --status running`, and the reason with `mcp-v8 task show ID`";
 }

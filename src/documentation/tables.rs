@@ -97,7 +97,7 @@ fn key_row(path: &str, name: &str, schema: &Value) -> String {
 
 /// Names a schema's type in TOML's terms.
 fn type_name(schema: &Value) -> String {
-    if let Some(alternatives) = schema["anyOf"].as_array() {
+    if let Some(alternatives) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
         let names = alternatives.iter().map(type_name);
         let mut names: Vec<_> = names.filter(|name| name != "null").collect();
         names.dedup();

@@ -110,11 +110,14 @@ async fn evicted_heap_restores_from_cache_unless_corrupt() {
         cached.map(|(_, path)| path).collect::<Vec<_>>()
     };
     run(&node, "s", LARGE).await;
-    run(&node, "other", "1").await;
     wait_until(
         "the heap to be cached",
         Duration::from_secs(60),
-        async || session_metric(&node, "cache_bytes").await > 16 << 20,
+        async || {
+            // A session is not evicted while background work holds its lock.
+            run(&node, "other", "1").await;
+            session_metric(&node, "cache_bytes").await > 16 << 20
+        },
     )
     .await;
     // This run is not committed, so the session's head still matches the cached file.

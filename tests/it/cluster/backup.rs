@@ -271,7 +271,9 @@ async fn backups_in_one_directory_share_their_blobs() {
     wait_until("the heaps to be garbage-collected", PATIENCE, async || {
         let told = fleet.admin_ok(&["contents", "-o", "json"]).await;
         let told: Value = serde_json::from_str(&told).expect("JSON");
-        told["heaps"] == 0 && told["loose_blobs"].as_u64() >= Some(2)
+        // A blob is unreferenced for only a second before it is collected, so count the referenced ones.
+        let count = |field: &str| told[field].as_u64().expect("a number");
+        told["heaps"] == 0 && count("blobs") - count("loose_blobs") + 2 <= after.len() as u64
     })
     .await;
     let last = save(&["--keep", "1"]).await;

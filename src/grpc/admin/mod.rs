@@ -23,7 +23,7 @@ use cluster::proto::{
     StateHashRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
 };
 use cluster::proto::{
-    DiskUsageReply, DiskUsageRequest, SetTasksPausedReply, SetTasksPausedRequest,
+    DiskUsageReply, DiskUsageRequest, Reason, SetTasksPausedReply, SetTasksPausedRequest,
 };
 use cluster::state::task_pause_command;
 use service::access::{KeyError, Keys};
@@ -187,6 +187,10 @@ impl Admin for AdminService {
             .map_err(propose_failed)?;
         match written.reply.outcome {
             Some(Outcome::Done(_)) => Ok(Response::new(SetDrainingReply { node })),
+            // This node has just been removed, so the caller must try another endpoint.
+            Some(Outcome::Refused(refused)) if refused.reason() == Reason::StaleIncarnation => {
+                Err(propose_failed(ProposeError::NotMember))
+            }
             _ => {
                 let member = request.member;
                 Err(Status::not_found(format!("{member} has never started")))

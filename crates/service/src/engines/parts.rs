@@ -10,6 +10,7 @@ use storage::BlobId;
 use supervisor::{Engine, EngineError, EngineId, EngineMetadata, unpack};
 
 use super::{Engines, Error, WRITE_TIMEOUT};
+use crate::blobs::CollectionPin;
 
 /// Time limit for storing an engine's blobs.
 pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -142,6 +143,20 @@ impl Engines {
 
     /// Stores the components as blobs and records them in the engine's record.
     pub(super) async fn store(&self, id: EngineId, parts: Parts) -> Result<(), Error> {
+        let stored = self.try_store(id, parts.clone()).await;
+        if !matches!(stored, Err(Error::Refused { .. })) {
+            return stored;
+        }
+        // With a short --heap-ttl-secs, the first blob can be collected while the second is written. Only the retry
+        // takes a pin, because a crash would leave it to hold up collection until its lease ends.
+        let mut pin = CollectionPin::for_backup(self.0.cluster.clone());
+        if pin.renew_if_due().await.is_err() {
+            return stored;
+        }
+        self.try_store(id, parts).await
+    }
+
+    async fn try_store(&self, id: EngineId, parts: Parts) -> Result<(), Error> {
         let deadline = Instant::now() + STORE_TIMEOUT;
         let blobs = &self.0.blobs;
         let _references = blobs.reference_guard();

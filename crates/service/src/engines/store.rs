@@ -12,8 +12,9 @@ use super::{Engines, Error};
 
 /// Delay before storing the engine, so that the session that triggered its registration runs first.
 const DELAY: Duration = Duration::from_secs(5);
-/// Delay before retrying after a failure.
-const RETRY: Duration = Duration::from_secs(60);
+/// The delay before a retry doubles from the first of these values to the second.
+const RETRY_MIN: Duration = Duration::from_secs(2);
+const RETRY_MAX: Duration = Duration::from_secs(60);
 
 impl Engines {
     /// Waits until the cluster has stored an engine that runs here. Any engine other than this node's own was fetched
@@ -99,12 +100,14 @@ pub(super) fn begin(engines: &Engines) {
 
 async fn store_loop(engines: &Engines) {
     tokio::time::sleep(DELAY).await;
+    let mut retry_delay = RETRY_MIN;
     loop {
         match store_if_missing(engines).await {
             Ok(()) => return,
             Err(error) => {
                 tracing::warn!(%error, "failed to store the engine; will retry");
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(retry_delay).await;
+                retry_delay = RETRY_MAX.min(retry_delay * 2);
             }
         }
     }

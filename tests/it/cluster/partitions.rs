@@ -274,10 +274,13 @@ async fn a_run_that_cannot_reach_its_files_is_not_committed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_lease_has_expired_does_not_claim_to_be_starting() {
     let fleet = fleet_with("--node-lease-secs 3").await;
-    let leader = fleet.leader().await;
-    let [node, _] = others(leader);
+    // Not the first node, from which `admin status` gets the member list.
+    let node = if fleet.leader().await == 2 { 1 } else { 2 };
     assert_eq!(run(&fleet, node, "first", INCREMENT).await, 1);
-    wires(&fleet).block(node, leader, Block::Reset);
+    // Either peer may become the leader.
+    for peer in others(node) {
+        wires(&fleet).block(node, peer, Block::Reset);
+    }
     wait_until("the lease to expire", PATIENCE, async || {
         let status = fleet.status().await;
         let mut members = status["members"].as_array().into_iter().flatten();

@@ -1,22 +1,18 @@
 //! Membership commands. By default, each command returns once its change has taken effect.
 
-use std::time::{Duration, Instant};
-
 use cluster::proto::{
     AddMemberRequest, AdminMember, ChangeMemberRequest, MemberChange, MoveLeadReply,
-    MoveLeadRequest, NodeStatusReply, SetDrainingRequest,
+    MoveLeadRequest, NodeStatusReply,
 };
 use serde::Serialize;
 
 use super::args::OutputFormat;
 use super::connection::{Connection, member};
+use super::drain::{set_draining, successor, wait_idle};
 use super::error::AdminError;
 use super::print::{columns, print};
 use super::survey::Survey;
 use crate::cli::Exit;
-
-/// Time for a drained leader to transfer the leadership by itself. Release 0.1.0 never does.
-const HAND_OVER_GRACE: Duration = Duration::from_secs(1);
 
 /// One member in the table or JSON output.
 #[derive(Debug, Serialize)]
@@ -153,7 +149,11 @@ fn table(members: &[MemberRow]) -> String {
     columns(&head, &members.iter().map(row).collect::<Vec<_>>())
 }
 
-fn report_change(form: OutputFormat, member: &str, done: &'static str) -> Result<Exit, AdminError> {
+pub(super) fn report_change(
+    form: OutputFormat,
+    member: &str,
+    done: &'static str,
+) -> Result<Exit, AdminError> {
     print(form, &ChangeReport { member, done }, |value| {
         format!("{}: {}", value.member, value.done)
     })?;
@@ -408,7 +408,10 @@ pub async fn transfer_leader(
     report_change(form, &name, "leads")
 }
 
-async fn move_lead(connection: &Connection, to: &str) -> Result<MoveLeadReply, AdminError> {
+pub(super) async fn move_lead(
+    connection: &Connection,
+    to: &str,
+) -> Result<MoveLeadReply, AdminError> {
     let request = MoveLeadRequest {
         target: None,
         to: to.to_owned(),
@@ -417,111 +420,4 @@ async fn move_lead(connection: &Connection, to: &str) -> Result<MoveLeadReply, A
         client.transfer_leader(request).await
     });
     moved.await
-}
-
-async fn set_draining(
-    connection: &Connection,
-    name: &str,
-    draining: bool,
-) -> Result<(), AdminError> {
-    let request = SetDrainingRequest {
-        target: None,
-        member: name.to_owned(),
-        draining,
-    };
-    let set = connection.call(request, async |mut client, request| {
-        client.set_draining(request).await
-    });
-    set.await.map(|_| ())
-}
-
-async fn wait_idle(connection: &Connection, name: &str) -> Result<(), AdminError> {
-    connection
-        .wait("the node is still running code or agents", async |status| {
-            if member(status, name).is_none_or(|member| !member.alive) {
-                // A dead node has no executions left.
-                return Some(());
-            }
-            for channel in connection.channels() {
-                if let Ok(of_node) = connection.status_of(channel, name).await {
-                    // Until the node itself has seen the drain, it may accept another execution.
-                    let knows = member(&of_node, name).is_some_and(|itself| itself.draining);
-                    let left = of_node.executions_running
-                        + of_node.executions_queued
-                        + of_node.agents_running;
-                    return (knows && left == 0).then_some(());
-                }
-            }
-            None
-        })
-        .await
-}
-
-/// Waits until a drained node no longer leads. Returns true if it still leads because no other voter can.
-async fn await_hand_over(connection: &Connection, name: &str) -> Result<bool, AdminError> {
-    let started = Instant::now();
-    let handed_over = connection.wait("the node is still the leader", async |status| {
-        let drained = member(status, name)?;
-        // The leader id is 0 during an election.
-        if ![0, drained.node].contains(&status.leader) {
-            return Some(Ok(false));
-        }
-        let Some(successor) = successor(connection, status, drained.node).await else {
-            return Some(Ok(true));
-        };
-        if status.leader == 0 || started.elapsed() < HAND_OVER_GRACE {
-            return None;
-        }
-        move_lead(connection, &successor.name).await.err().map(Err)
-    });
-    handed_over.await?
-}
-
-/// A voter other than `drained` that responds, takes work and has free disk space.
-async fn successor<'a>(
-    connection: &Connection,
-    status: &'a NodeStatusReply,
-    drained: u64,
-) -> Option<&'a AdminMember> {
-    let may_lead = |it: &&AdminMember| it.node != drained && it.voter && it.alive && !it.draining;
-    for candidate in status.members.iter().filter(may_lead) {
-        let answer = connection.first_status_of(&candidate.name).await;
-        if answer.is_some_and(|(_, it)| !matches!(it.disk.as_str(), "low" | "full")) {
-            return Some(candidate);
-        }
-    }
-    None
-}
-
-/// Stops a node from accepting new work. Unless `no_wait` is set, waits until it is idle and no longer the leader.
-pub async fn drain(
-    connection: &Connection,
-    form: OutputFormat,
-    name: &str,
-    no_wait: bool,
-) -> Result<Exit, AdminError> {
-    set_draining(connection, name, true).await?;
-    if no_wait {
-        return report_change(form, name, "accepts no new work");
-    }
-    wait_idle(connection, name).await?;
-    let leads = await_hand_over(connection, name).await?;
-    report_change(
-        form,
-        name,
-        match leads {
-            true => "is drained, but remains the leader because no other voter can take over",
-            false => "is drained",
-        },
-    )
-}
-
-/// Lets a drained node accept work again.
-pub async fn undrain(
-    connection: &Connection,
-    form: OutputFormat,
-    name: &str,
-) -> Result<Exit, AdminError> {
-    set_draining(connection, name, false).await?;
-    report_change(form, name, "takes work")
 }

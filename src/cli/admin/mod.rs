@@ -5,6 +5,7 @@ mod backup;
 mod blobs;
 mod connection;
 mod contents;
+mod drain;
 mod engines;
 mod error;
 mod location;
@@ -117,9 +118,9 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
             members::transfer_leader(&connection, form, to.as_deref()).await
         }
         AdminCommand::Drain { member, no_wait } => {
-            members::drain(&connection, form, member, *no_wait).await
+            drain::drain(&connection, form, member, *no_wait).await
         }
-        AdminCommand::Undrain { member } => members::undrain(&connection, form, member).await,
+        AdminCommand::Undrain { member } => drain::undrain(&connection, form, member).await,
         AdminCommand::Snapshot { member } => {
             maintenance::snapshot(&connection, form, member.as_deref()).await
         }

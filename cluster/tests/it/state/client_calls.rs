@@ -1,12 +1,10 @@
 //! Tests of the claims on client calls.
 
-use cluster::command::Command;
 use cluster::proto::command::Kind;
 use cluster::proto::{self, LetterKind};
-use cluster::types::{Entry, EntryPayload};
 
 use super::commands::{approval_step, cancel};
-use super::generator::{APPROVALS_ASSIGNED, LogGenerator, log_id};
+use super::generator::{APPROVALS_ASSIGNED, LogGenerator};
 use super::harness::StateHarness;
 
 const START_MS: u64 = 1_800_000_000_000;
@@ -72,11 +70,7 @@ async fn apply(state: &mut StateHarness, after_ms: u64, kind: Kind) -> proto::Ta
         kind: Some(kind),
         ..proto::Command::default()
     };
-    let entry = Entry {
-        log_id: log_id(state.next()),
-        payload: EntryPayload::Normal(Command::encode(&command)),
-    };
-    state.apply(vec![entry]).await;
+    state.apply_command(&command).await;
     let task = state.reader.task("task-7").await.expect("read the state");
     task.expect("the prelude creates the task")
 }

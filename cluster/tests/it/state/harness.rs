@@ -4,9 +4,13 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
+use cluster::command::Command;
+use cluster::proto;
 use cluster::state::{LEVEL, SnapshotFile, StateHash, StateMachine, StateOptions, StateReader};
-use cluster::types::{Entry, SnapshotMeta};
+use cluster::types::{Entry, EntryPayload, SnapshotMeta};
 use openraft::storage::{RaftSnapshotBuilder as _, RaftStateMachine as _};
+
+use super::generator::log_id;
 
 pub struct StateHarness {
     machine: StateMachine,
@@ -41,6 +45,15 @@ impl StateHarness {
 
     pub async fn apply(&mut self, entries: Vec<Entry>) {
         self.try_apply(entries).await.expect("apply the entries");
+    }
+
+    /// Applies a command as the next log entry.
+    pub async fn apply_command(&mut self, command: &proto::Command) {
+        let entry = Entry {
+            log_id: log_id(self.next()),
+            payload: EntryPayload::Normal(Command::encode(command)),
+        };
+        self.apply(vec![entry]).await;
     }
 
     pub async fn try_apply(&mut self, entries: Vec<Entry>) -> std::io::Result<()> {

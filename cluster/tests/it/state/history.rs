@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use cluster::command::Command;
 use cluster::proto::{self, command::Kind};
 use cluster::state::{HISTORY_PACKS, StateReader};
-use cluster::types::{Entry, EntryPayload};
 use proptest::prelude::*;
 
 use super::commands::{commit, create_session, hash, id};
-use super::generator::{HISTORY_SESSION_CREATED, LogGenerator, log_id, prelude};
+use super::generator::{HISTORY_SESSION_CREATED, LogGenerator, prelude};
 use super::harness::StateHarness;
 use super::{references, templates};
 use crate::rng::SeededRng;
@@ -187,11 +185,7 @@ async fn apply(state: &mut StateHarness, kind: Kind) {
         kind: Some(kind),
         ..proto::Command::default()
     };
-    let entry = Entry {
-        log_id: log_id(state.next()),
-        payload: EntryPayload::Normal(Command::encode(&command)),
-    };
-    state.apply(vec![entry]).await;
+    state.apply_command(&command).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,13 +1,11 @@
 //! Tests of the markers that runs commit before their first side effect.
 
-use cluster::command::Command;
 use cluster::proto::{self, command::Kind};
 use cluster::state::{KEY_TTL_MS, RUN_MARKERS};
-use cluster::types::{Entry, EntryPayload};
 use prost::Message as _;
 
 use super::commands::{claim, id};
-use super::generator::{LogGenerator, log_id};
+use super::generator::LogGenerator;
 use super::golden::hex;
 use super::harness::StateHarness;
 
@@ -39,11 +37,7 @@ async fn apply(state: &mut StateHarness, after_ms: u64, kind: Kind) -> Option<St
         kind: Some(kind),
         ..proto::Command::default()
     };
-    let entry = Entry {
-        log_id: log_id(state.next()),
-        payload: EntryPayload::Normal(Command::encode(&command)),
-    };
-    state.apply(vec![entry]).await;
+    state.apply_command(&command).await;
     let record = state
         .reader
         .run_marker("", "", &id(0), "k")

@@ -1,13 +1,11 @@
 //! Tests the options and the idempotency key of `CreateSession`.
 
-use cluster::command::Command;
 use cluster::proto::{self, command::Kind};
 use cluster::state::SESSION_IDENTITY;
-use cluster::types::{Entry, EntryPayload};
 use prost::Message as _;
 
 use super::commands::{create_session, id};
-use super::generator::{LogGenerator, log_id};
+use super::generator::LogGenerator;
 use super::golden::hex;
 use super::harness::StateHarness;
 
@@ -31,11 +29,7 @@ async fn apply(state: &mut StateHarness, kind: Kind, after_ms: u64) {
         kind: Some(kind),
         ..proto::Command::default()
     };
-    let entry = Entry {
-        log_id: log_id(state.next()),
-        payload: EntryPayload::Normal(Command::encode(&command)),
-    };
-    state.apply(vec![entry]).await;
+    state.apply_command(&command).await;
 }
 
 #[test]

@@ -1,13 +1,11 @@
 //! Tests of the state transitions of templates, and builders for their commands.
 
-use cluster::command::Command;
 use cluster::names::Name;
 use cluster::proto::{self, command::Kind};
 use cluster::state::{OWNER_TEMPLATES_MAX, TEMPLATES};
-use cluster::types::{Entry, EntryPayload};
 
 use super::commands::{branch, hash, id};
-use super::generator::{LogGenerator, log_id, prelude};
+use super::generator::{LogGenerator, prelude};
 use super::harness::StateHarness;
 
 pub fn put(name: &str, heap: u64) -> proto::PutTemplate {
@@ -52,11 +50,7 @@ async fn apply(state: &mut StateHarness, owner: &str, kind: Kind) {
         kind: Some(kind),
         ..proto::Command::default()
     };
-    let entry = Entry {
-        log_id: log_id(state.next()),
-        payload: EntryPayload::Normal(Command::encode(&command)),
-    };
-    state.apply(vec![entry]).await;
+    state.apply_command(&command).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

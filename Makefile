@@ -38,18 +38,15 @@ verify: ## Run the format check, the lints, the Rust tests and the documentation
 	$(MAKE) lint
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --workspace
-	python3 .ci/dependencies.py
-	tests/design_paths.py
-	python3 .ci/module_order.py
-	scripts/test
-	tests/documentation.py "$${CARGO_TARGET_DIR:-target}/debug/mcp-v8"
+	scripts/test --suite repository,rust,guarantees,manual
 
 fix: ## Format the Rust code and apply clippy's fixes
 	cargo fmt --all
 	cargo clippy --locked --workspace --all-targets --fix --allow-dirty --allow-staged
 
-docs: ## Regenerate the reference pages in docs/
+docs: ## Regenerate the reference pages in docs/, and the list of suites
 	WRITE_DOCS=1 cargo test --locked --lib -- documentation::
+	tests/suites/check.py --write
 
 agents: ## Give an agent ten small coding tasks; MODEL=… names the model (default: a scripted one), PROGRAM=… an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
@@ -68,7 +65,7 @@ soak: ## Run the long versions of the CI tests overnight: mixed load, failovers,
 	bench/soak --seconds 600
 	bench/ratios/endurance.py $${CARGO_TARGET_DIR:-target}/release/mcp-v8
 	SOAK=1 cargo test --locked --test it
-	sdk/tests/run target/debug/mcp-v8 --inspect
+	scripts/test --suite inspect
 	$(MAKE) failover
 	$(MAKE) partitions
 	$(MAKE) maintenance
@@ -106,9 +103,7 @@ maintenance: ## Drain, replace, restore and damage nodes under load (tests/nemes
 
 upgrades: ## Run a rolling upgrade under load from each release, and from 0.4.0 with the operator; needs root and zstd; PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
-	for format in ../shared/formats/[0-9]*; do \
-		tests/upgrade/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" "$${format##*/}" || exit 1; \
-	done
+	PROGRAM="$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" scripts/test --suite upgrade
 	old=$$(mktemp) && trap 'rm -f "$$old"' EXIT && ../shared/formats/released.py 4 mcp-v8 "$$old" && \
 		tests/nemesis/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --upgrade-from "$$old" \
 			--once --operations drain,crash,empty --time-scale 4
@@ -134,9 +129,7 @@ applies: ## Compare 2,000 rounds of random edits, applies, undos and kills with 
 
 api-judges: ## Generate and use a client from the OpenAPI document, and count the MCP tool list's tokens; PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
-	python3 -m venv target/api-venv
-	target/api-venv/bin/pip install -q -r tests/api/requirements.txt
-	target/api-venv/bin/python tests/api/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}"
+	PROGRAM="$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" scripts/test --suite openapi
 
 session-faults: ## Run a session 1,000 times under each kind of node fault
 	SESSION_COUNT=$${SESSION_COUNT:-1000} cargo test --locked --test it -- sessions::cluster --nocapture
@@ -155,7 +148,4 @@ bench: ## Measure the headline ratios against other systems, and against the bin
 	bench/ratios/run.py $(PARTS)
 
 container: ## Build the image and the packages, and test them
-	cargo build --locked --bin mcp-v8 --example s3_server
-	tests/container/run "$${CARGO_TARGET_DIR:-$$PWD/target}/debug/mcp-v8"
-	LEVEL=1 packaging/pack "$${CARGO_TARGET_DIR:-$$PWD/target}/debug/mcp-v8" target/packages
-	tests/container/packages target/packages
+	scripts/test --suite containers,installers

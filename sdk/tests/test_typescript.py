@@ -9,14 +9,13 @@ import pytest
 from support import PROGRAM, ROOT, examples, output_of
 
 PACKAGE = ROOT / "sdk/typescript"
-TSC = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "lint-tools/conda/lib/node_modules/typescript/bin/tsc"
+TSC = os.environ["TSC"]
 DENO_FLAGS = ["--no-check", "--allow-net=127.0.0.1", "--allow-env"]
 
 
 @pytest.fixture(scope="module")
 def application(tmp_path_factory):
     """A directory in which Node.js finds the compiled package, and Deno its source."""
-    assert TSC.exists(), "run .ci/lint/run, which installs the TypeScript compiler"
     directory = tmp_path_factory.mktemp("application")
     installed = directory / "node_modules/mcp-v8-client"
     output_of("node", TSC, "--project", PACKAGE, "--outDir", installed / "dist")

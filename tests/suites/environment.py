@@ -1,0 +1,109 @@
+"""Creates what a suite needs: Debian packages, a Python environment and binaries."""
+
+import fcntl
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
+
+from catalog import BINARIES, PREREQUISITES, ROOT, Suite
+
+
+class SetupError(Exception):
+    """A suite's environment cannot be created."""
+
+
+def run(purpose: str, *command: str | Path) -> None:
+    if subprocess.run(command, cwd=ROOT, check=False).returncode:
+        raise SetupError(f"failed to {purpose}; see the output above")
+
+
+def with_common_functions(code: str) -> list[str]:
+    return ["bash", "-euc", f"source scripts/common.sh; {code}", "bash"]
+
+
+@cache
+def target_directory() -> Path:
+    if not shutil.which("cargo"):
+        return ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+    return Path(subprocess.check_output(with_common_functions("target_directory"), cwd=ROOT, text=True).strip())
+
+
+@contextmanager
+def locked_directory(name: str) -> Iterator[Path]:
+    """Suites that run in parallel share these directories."""
+    directory = target_directory() / "suites" / name
+    directory.parent.mkdir(parents=True, exist_ok=True)
+    with directory.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield directory
+
+
+def is_met(prerequisite: str) -> bool:
+    return subprocess.run(["bash", "-c", PREREQUISITES[prerequisite].check], cwd=ROOT, capture_output=True, check=False).returncode == 0
+
+
+def install_prerequisites(suite: Suite) -> None:
+    needs = [*suite.needs, *(["python3-venv"] if suite.requirements else [])]
+    missing = {name: PREREQUISITES[name] for name in needs if not is_met(name)}
+    if advice := [f"{name} ({prerequisite.remedy})" for name, prerequisite in missing.items() if not prerequisite.package]:
+        raise SetupError(f"it needs {' and '.join(advice)}")
+    if packages := [prerequisite.package for prerequisite in missing.values()]:
+        run("install the Debian packages", *with_common_functions('missing_packages=("$@"); install_missing'), *packages)
+
+
+def install_uv() -> Path:
+    """uv installs the agent frameworks in seconds, where pip takes minutes."""
+    with locked_directory("uv") as directory:
+        if not (directory / "bin/uv").exists():
+            options = ["--quiet", "--disable-pip-version-check", "--constraint", "sdk/tests/requirements.txt"]
+            run("create a Python environment", sys.executable, "-m", "venv", "--clear", directory)
+            run("install uv", directory / "bin/pip", "install", *options, "uv")
+        return directory / "bin/uv"
+
+
+def python_with(requirements: Sequence[str]) -> Path:
+    """Returns an interpreter that has the packages in the files. A later file overrides the versions of an earlier one."""
+    if not requirements:
+        return Path(sys.executable)
+    pins = sys.version + "".join((ROOT / file).read_text() for file in requirements)
+    with locked_directory(requirements[-1].removesuffix(".txt").replace("/", "-")) as directory:
+        python = directory / "bin/python"
+        stamp = directory / "installed"
+        if not stamp.exists() or stamp.read_text() != pins:
+            run("create a Python environment", sys.executable, "-m", "venv", "--clear", "--without-pip", directory)
+            for file in requirements:
+                print(f"Installing {file}", flush=True)
+                run(f"install {file}", install_uv(), "pip", "install", "--quiet", "--python", python, "--requirements", file)
+            stamp.write_text(pins)
+        return python
+
+
+@cache
+def binary(variable: str) -> Path:
+    """Returns the binary that a variable names, or builds it."""
+    if value := os.environ.get(variable):
+        path = Path(value).resolve()
+        if not path.is_file() or not os.access(path, os.X_OK):
+            raise SetupError(f"{variable}={value} is not an executable file; correct it, or unset it to build the binary")
+        return path
+    build = with_common_functions('require_build_tools; install_missing; check_v8_library; cargo build --locked "$@"')
+    # As in scripts/serve, the example makes this build share its crates with the Rust tests.
+    targets = ["--workspace", "--exclude=worker", "--example=print_commit", BINARIES[variable].target]
+    run(f"build {BINARIES[variable].path}", *build, *targets)
+    return target_directory() / "debug" / BINARIES[variable].path
+
+
+def variables(suite: Suite) -> dict[str, str]:
+    """Returns the environment of a suite's command."""
+    paths = {name: binary(name) for name in suite.binaries} | {"TARGET_DIRECTORY": target_directory()}
+    # V8's build script also reads PYTHON, so setting it for the Rust tests would rebuild the worker.
+    if suite.requirements:
+        paths["PYTHON"] = python_with(suite.requirements)
+    # By default, a debug build compares a session's whole memory after every run, which only the Rust tests need.
+    defaults = {"MCP_V8_VERIFY_STATES": "false"} if suite.binaries else {}
+    return defaults | dict(os.environ) | {name: str(path) for name, path in paths.items()}

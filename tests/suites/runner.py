@@ -1,0 +1,88 @@
+"""Implements `scripts/test --list` and `scripts/test --suite`."""
+
+import argparse
+import difflib
+import os
+import subprocess
+import sys
+import time
+
+import environment
+from catalog import ROOT, SUITES, Suite
+
+
+def print_list() -> None:
+    width = max(map(len, SUITES))
+    for in_ci, heading in (True, "Suites that .ci/run runs:"), (False, "\nOther suites:"):
+        print(heading)
+        for suite in SUITES.values():
+            if suite.in_ci == in_ci:
+                needs = f" [needs {', '.join(suite.needs)}]" if suite.needs else ""
+                print(f"  {suite.name:{width}}  {suite.covers}{needs}")
+    print("\nRun one with `scripts/test --suite NAME`. tests/README.md says where a new test goes.")
+
+
+def find_suites(names: str) -> list[Suite]:
+    for name in names.split(","):
+        if name not in SUITES:
+            suggestion = "".join(f" (did you mean {similar}?)" for similar in difflib.get_close_matches(name, SUITES, n=1))
+            raise argparse.ArgumentTypeError(f"no suite is named {name!r}{suggestion}; see scripts/test --list")
+    return [SUITES[name] for name in names.split(",")]
+
+
+def parse(arguments: list[str]) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="scripts/test", add_help=False, allow_abbrev=False)
+    parser.add_argument("--suite", dest="suites", metavar="NAME", type=find_suites, action="extend", required=True)
+    parser.add_argument("--prerequisites", action="store_true")
+    parser.add_argument("filters", metavar="FILTER", nargs="*")
+    end = arguments.index("--") if "--" in arguments else len(arguments)
+    options = parser.parse_intermixed_args(arguments[:end])
+    options.extra = arguments[end + 1 :]
+    for suite in options.suites:
+        if options.filters and not suite.filter:
+            parser.error(f"the suite {suite.name} takes no filter; to run several suites, separate their names with commas")
+        if options.extra and '"$@"' not in suite.command:
+            parser.error(f"the suite {suite.name} takes no arguments")
+    return options
+
+
+def passes(suite: Suite, options: argparse.Namespace) -> bool:
+    try:
+        environment.install_prerequisites(suite)
+        if options.prerequisites:
+            environment.python_with(suite.requirements)
+            return True
+        variables = environment.variables(suite)
+    except environment.SetupError as error:
+        print(f"error: cannot run the suite {suite.name}: {error}", file=sys.stderr)
+        return False
+    filters = [word.format(text) for text in options.filters for word in suite.filter.split()]
+    command = ["bash", "-euo", "pipefail", "-c", suite.command, suite.name, *filters, *options.extra]
+    return subprocess.run(command, cwd=ROOT, env=variables, check=False).returncode == 0
+
+
+def main() -> int:
+    if sys.argv[1:] == ["--list"]:
+        print_list()
+        return 0
+    options = parse(sys.argv[1:])
+    # Debian puts HAProxy outside an ordinary user's PATH.
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    success = "is ready" if options.prerequisites else "passed"
+    failed = []
+    for suite in options.suites:
+        started = time.monotonic()
+        has_passed = passes(suite, options)
+        print(f"Suite {suite.name} {success if has_passed else 'FAILED'} after {time.monotonic() - started:.0f} s", flush=True)
+        if not has_passed:
+            failed.append(suite.name)
+    if failed and len(options.suites) > 1:
+        print(f"Failed suites: {', '.join(failed)}")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -1,0 +1,63 @@
+"""The checks find planted omissions, and the entry point rejects bad input."""
+
+import os
+import subprocess
+import unittest
+
+import check
+import guarantees
+from catalog import ROOT, SUITES
+
+
+def entry_point(*arguments, **variables):
+    return subprocess.run([ROOT / "scripts/test", *arguments], env=os.environ | variables, capture_output=True, text=True, check=False)
+
+
+class Checks(unittest.TestCase):
+    def test_an_unlisted_suite_is_found(self):
+        for file in "tests/new/anything.py", "tests/single.py", "tests/node/new/run", "tests/mcp/test_new.py", "tests/cli/a.test.mjs":
+            [problem] = check.catalog_problems([*check.repository_test_files(), file])
+            self.assertIn(file, problem)
+
+    def test_a_suite_that_ci_omits_is_found(self):
+        [problem] = check.ci_problems((ROOT / ".ci/run").read_text().replace(" terminal", "") + "# suites terminal\n")
+        self.assertIn("omits the suite terminal", problem)
+
+    def test_a_guarantee_needs_an_existing_test(self):
+        def problems(cell):
+            return list(guarantees.problems(f"| **It holds.** | With `--flag` | {cell} |", {"module::holds"}))
+
+        this_file = "tests/suites/test_suites.py"
+        self.assertEqual(problems(f"`module::holds`, `{this_file}::test_a_guarantee_needs_an_existing_test`"), [])
+        for cell in "", "holds", "`holds`", "`module::holds`, `module::gone`", f"`{this_file}::test_gone`", "`tests/api/run::main`":
+            self.assertEqual(len(problems(cell)), 1, cell)
+        self.assertTrue(list(guarantees.problems("# Guarantees", set())))
+
+
+class EntryPoint(unittest.TestCase):
+    def test_lists_every_suite(self):
+        listed = [line.split()[0] for line in entry_point("--list").stdout.splitlines() if line.startswith("  ")]
+        self.assertCountEqual(listed, SUITES)
+
+    def test_rejects_bad_arguments(self):
+        for arguments, message in {
+            "--suite": "expected one argument",
+            "--suite consol": "did you mean console",
+            "--suite projects agents": "takes no filter",
+            "--suite formats -- 4": "takes no arguments",
+            "--suite console --quick": "--quick",
+        }.items():
+            ended = entry_point(*arguments.split())
+            self.assertEqual(ended.returncode, 2, arguments)
+            self.assertIn(message, ended.stderr)
+
+    def test_names_a_missing_binary_and_continues(self):
+        ended = entry_point("--suite", "projects,client-tools", PROGRAM="absent")
+        self.assertEqual(ended.returncode, 1)
+        self.assertIn("PROGRAM=absent is not an executable", ended.stderr)
+        self.assertIn("Failed suites: projects, client-tools", ended.stdout)
+
+    def test_fails_with_its_suite(self):
+        ended = entry_point("--suite", "projects", PROGRAM="/bin/false")
+        self.assertEqual(ended.returncode, 1)
+        self.assertIn("Suite projects FAILED", ended.stdout)

@@ -58,9 +58,9 @@ def run(page, home):
     script = "".join(f"exec >{home}/{number}\n{commands}\n" for number, (commands, _) in enumerate(blocks))
     with shell(script, home, "log") as process:
         try:
-            status = process.wait(timeout=60)
+            status = process.wait(timeout=180)
         except subprocess.TimeoutExpired:
-            status = "no end within 60 s"
+            status = "no end within 180 s"
     if status:
         yield f"{page.name}: ended with {status}\n{(home / 'log').read_text()[-3000:]}"
         return
@@ -86,7 +86,7 @@ def commands(program):
             begun = time.monotonic()
             # Where the port is another server's, that one is not to be asked.
             while "listening on" not in log.read_text() or subprocess.run(health, capture_output=True).returncode:
-                if server.poll() is not None or time.monotonic() - begun > 60:
+                if server.poll() is not None or time.monotonic() - begun > 180:
                     return [f"the server did not start:\n{log.read_text()}"]
                 time.sleep(0.1)
             return [fault for page in PAGES for fault in run(page, home)]

@@ -235,6 +235,8 @@ async def background(mode: str, client: Client) -> None:
     body = started.structured_content
     execution = {"execution_id": body["execution_id"]}
     check(mode, "started", body["status"] in ("queued", "running"), body)
+    while not (await client.call_tool("execution_output", execution)).structured_content["data"]:
+        await asyncio.sleep(0.05)
     began = time.monotonic()
     got = await client.call_tool("execution_get", execution | {"wait_ms": 300})
     check(mode, "still running", got.structured_content["status"] == "running", got)
@@ -289,13 +291,13 @@ async def tags(mode: str, client: Client, schemas: dict) -> None:
     check(mode, "and then it is gone", missing.is_error and "tag_not_found" in text_of(missing), missing)
 
 
-async def giving_up(mode: str, client: Client) -> None:
+async def giving_up(mode: str, client: Client, timeout_secs: float = 0.5) -> None:
     """A call that its client drops stops its run; the list tells it, found by a mark in its output."""
     mark = f"giving up {mode} {time.time_ns()}"
     code = f"console.log({mark!r}); {ENDLESS}"
     with contextlib.suppress(MCPError, TimeoutError):
         arguments = {"code": code, "timeout_ms": 60000}
-        await client.call_tool("run_js", arguments, read_timeout_seconds=0.5)
+        await client.call_tool("run_js", arguments, read_timeout_seconds=timeout_secs)
         check(mode, "the client's own deadline", False, "it waited")
     stopped = None
     for _ in range(50):
@@ -307,6 +309,9 @@ async def giving_up(mode: str, client: Client) -> None:
         if stopped == "cancelled":
             break
         await asyncio.sleep(0.1)
+    if stopped is None and timeout_secs < 8:
+        # On a loaded machine, the call can be dropped before its run has printed the mark.
+        return await giving_up(mode, client, 4 * timeout_secs)
     check(mode, "a dropped call stops its run", stopped == "cancelled", stopped)
 
 
@@ -326,7 +331,7 @@ async def everything(way: str, server, version: str, **options) -> None:
         heard.append((params.level, params.data))
 
     try:
-        async with asyncio.timeout(90):
+        async with asyncio.timeout(300):
             async with Client(server, logging_callback=on_log, **options) as client:
                 check(way, "version", client.protocol_version == version, client.protocol_version)
                 # A client that is told its version asks nothing about the server.

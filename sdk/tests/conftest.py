@@ -2,14 +2,13 @@
 
 import json
 import os
-import socket
-import sys
 from types import SimpleNamespace
 
 import mcp_v8
 import pytest
 from proxy import Proxy
-from support import PROGRAM, ROOT, output_of, process, serving
+from support import PROGRAM, output_of, serving
+from testbed import Node, ScriptedModel, recent_logs, reserve_port
 
 SUM = "(await tools.orders({customer: 'c1'})).reduce((sum, row) => sum + row.total, 0)"
 SCRIPTS = {
@@ -26,6 +25,14 @@ def pytest_collection_modifyitems(items):
                 item.add_marker(pytest.mark.xfail(reason=reason, strict=True, run=run))
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    report = yield
+    if report.failed:
+        report.sections.append(("Server logs", recent_logs()))
+    return report
+
+
 @pytest.fixture(scope="session")
 def anyio_backend():
     return "asyncio"
@@ -35,8 +42,8 @@ def anyio_backend():
 def model_env(tmp_path_factory):
     scripts = tmp_path_factory.mktemp("model") / "scripts.json"
     scripts.write_text(json.dumps(SCRIPTS))
-    with process(sys.executable, ROOT / "tests/models/standin.py", "--scripts", scripts, "--until-stdin-closes") as (_, url):
-        yield {"OPENAI_BASE_URL": f"{url}/v1", "OPENAI_API_KEY": "stand-in-key", "PATH": f"{PROGRAM.parent}:{os.environ['PATH']}"}
+    with ScriptedModel("--scripts", scripts) as model:
+        yield {"OPENAI_BASE_URL": f"{model.url}/v1", "OPENAI_API_KEY": "stand-in-key", "PATH": f"{PROGRAM.parent}:{os.environ['PATH']}"}
 
 
 @pytest.fixture(scope="session")
@@ -44,12 +51,10 @@ def node(tmp_path_factory, model_env):
     home = tmp_path_factory.mktemp("node")
     (home / "projects/notes").mkdir(parents=True)
     (home / "projects/notes/README").write_text("Notes\n")
-    data = ["--directory-path", home / "data"]
-    flags = ["--http-port=0", "--auth=keys", "--allow-commands", "--verify-states=false", "--timeout-secs=120"]
-    env = {**model_env, "PROJECTS_PATH": home / "projects", "RUST_LOG": "warn"}
-    with process(PROGRAM, *data, *flags, env=env) as (_, url):
-        key, approver_key = (output_of(PROGRAM, "key", "create", name, "--role=admin", *data).strip() for name in ("app", "approver"))
-        yield SimpleNamespace(url=url, key=key, approver_key=approver_key, project=home / "projects/notes")
+    environment = {**model_env, "PROJECTS_PATH": str(home / "projects"), "RUST_LOG": "warn"}
+    with Node(PROGRAM, "--auth=keys", "--allow-commands", "--timeout-secs=120", environment=environment) as server:
+        key, approver_key = (server.create_key(name, "--role=admin") for name in ("app", "approver"))
+        yield SimpleNamespace(url=server.url, key=key, approver_key=approver_key, project=home / "projects/notes")
 
 
 @pytest.fixture(scope="session")
@@ -78,6 +83,4 @@ async def async_js(node):
 
 @pytest.fixture
 def dead_url():
-    with socket.socket() as reserved:
-        reserved.bind(("127.0.0.1", 0))
-        yield f"http://127.0.0.1:{reserved.getsockname()[1]}"
+    return f"http://127.0.0.1:{reserve_port()}"

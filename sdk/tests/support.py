@@ -5,7 +5,6 @@ import os
 import re
 import subprocess
 import threading
-import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -39,13 +38,6 @@ def serving(server):
             yield server
         finally:
             server.shutdown()
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + WAIT_SECS
-    while not condition():
-        assert time.monotonic() < deadline, "the condition did not become true"
-        time.sleep(0.05)
 
 
 def examples(page, language):

@@ -1,15 +1,13 @@
 """The Python library with lost responses, killed nodes and killed clients."""
 
-import contextlib
-import socket
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-import httpx
 import mcp_v8
 import pytest
-from support import PROGRAM, WAIT_SECS, process, serving, wait_until
+from support import PROGRAM, WAIT_SECS, process, serving
+from testbed import Cluster
 
 DYING_CLIENT = """
 import sys, mcp_v8
@@ -85,20 +83,17 @@ def test_new_client_continues_the_task_of_a_killed_one(js, node):
     assert (task.result(WAIT_SECS), paid) == ([1, "checked", 3], [3])
 
 
+@pytest.fixture(scope="module")
+def shared_cluster():
+    with Cluster(PROGRAM, "--allow-net=127.0.0.1") as cluster:
+        yield cluster
+
+
 @pytest.fixture
-def cluster(tmp_path):
-    """Three nodes, as their process and URL by name."""
-    with contextlib.ExitStack() as stack:
-        ports = {f"n{n}": stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for n in range(3)}
-    peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
-    with contextlib.ExitStack() as stack:
-        nodes = {}
-        for name, port in ports.items():
-            flags = [f"--node-id={name}", f"--cluster-addr=127.0.0.1:{port}", f"--peers={peers}", f"--directory-path={tmp_path / name}"]
-            nodes[name] = stack.enter_context(process(PROGRAM, "--http-port=0", "--verify-states=false", "--allow-net=127.0.0.1", *flags))
-        with httpx.Client() as http:
-            wait_until(lambda: all(http.get(f"{url}/readyz", timeout=WAIT_SECS).is_success for _, url in nodes.values()))
-        yield nodes
+def cluster(shared_cluster):
+    """Three ready nodes, including any that an earlier test has killed."""
+    shared_cluster.start()
+    return shared_cluster
 
 
 @pytest.mark.parametrize(("call", "safe"), [("tools.kill()", True), ("fetch(input, {method: 'POST'})", False)])
@@ -107,9 +102,7 @@ def test_killed_node_does_not_repeat_a_side_effect(cluster, call, safe):
 
     def kill():
         kills.append(session.info().node)
-        owner, _ = cluster[kills[0]]
-        owner.kill()
-        owner.wait()
+        cluster.node(kills[0]).kill()
 
     class Receiver(BaseHTTPRequestHandler):
         def do_POST(self):
@@ -117,7 +110,7 @@ def test_killed_node_does_not_repeat_a_side_effect(cluster, call, safe):
 
     with (
         serving(HTTPServer(("127.0.0.1", 0), Receiver)) as receiver,
-        mcp_v8.connect([url for _, url in cluster.values()], retry_secs=WAIT_SECS) as js,
+        mcp_v8.connect([node.url for node in cluster.nodes], retry_secs=WAIT_SECS) as js,
     ):
         session = js.session(tools=[kill])
         session.run("let n = 1", safe=True)
@@ -128,7 +121,7 @@ def test_killed_node_does_not_repeat_a_side_effect(cluster, call, safe):
 
 def test_lost_run_is_repeated_only_if_it_is_safe(cluster):
     posts = []
-    (first, first_url), (_, second_url), _ = cluster.values()
+    first, second, _ = cluster.nodes
 
     class Receiver(BaseHTTPRequestHandler):
         def do_POST(self):
@@ -138,11 +131,10 @@ def test_lost_run_is_repeated_only_if_it_is_safe(cluster):
 
     with serving(HTTPServer(("127.0.0.1", 0), Receiver)) as receiver:
         code = f"(await fetch('http://127.0.0.1:{receiver.server_port}', {{method: 'POST'}})).status"
-        with mcp_v8.connect(first_url) as js:
+        with mcp_v8.connect(first.url) as js:
             assert js.run(code, idempotency_key="k").phases.marker_ms > 0
         first.kill()
-        first.wait()
-        with mcp_v8.connect(second_url, retry_secs=WAIT_SECS) as js:
+        with mcp_v8.connect(second.url, retry_secs=WAIT_SECS) as js:
             with pytest.raises(mcp_v8.ConflictError, match="run_interrupted"):
                 js.run(code, idempotency_key="k")
             assert len(posts) == 1

@@ -11,7 +11,8 @@ from pathlib import Path
 import httpx
 import mcp_v8
 import pytest
-from support import PROGRAM, WAIT_SECS, process, wait_until
+from support import PROGRAM, WAIT_SECS, process
+from testbed import wait_until
 
 # The first fork exits normally, and the second outlives the application.
 APPLICATION = """
@@ -79,7 +80,7 @@ def test_killed_application_leaves_nothing(tmp_path):
         assert scratch.stat().st_mode & 0o077 == 0
         with exits(watchdog_and_node(application.pid)[1]):
             application.kill()
-        wait_until(lambda: not scratch.exists())
+        wait_until("the directory to be removed", lambda: not scratch.exists())
 
 
 def test_startup_errors(tmp_path):

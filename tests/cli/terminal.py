@@ -1,18 +1,14 @@
-"""Starts nodes, and runs commands with a pseudo-terminal or with pipes."""
+"""Runs commands with a pseudo-terminal or with pipes."""
 
 import os
 import re
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 
 import pexpect
-
-TESTS = Path(__file__).resolve().parents[1]
-sys.path.append(str(TESTS / "console"))
-from harness import free_ports, is_ready, wait_until  # noqa: E402
+from testbed import Cluster, Node
 
 TIMEOUT_SECS = 120
 COLUMNS = 70
@@ -45,29 +41,6 @@ class Terminal(pexpect.spawn):
         return text
 
 
-class Node:
-    def __init__(self, test: type["TerminalTest"], name: str, port: int, *flags: str) -> None:
-        self.test = test
-        self.url = f"http://127.0.0.1:{port}"
-        self.log = test.directory / f"{name}.log"
-        self.command = [test.program, "--node-id", name, "--directory-path", name, "--http-port", str(port), *flags]
-        self.command += ["--mount", f"gates={test.gates}", "--timeout-secs", "300"]
-        self.start()
-        test.addClassCleanup(self.kill)
-
-    def start(self) -> None:
-        with self.log.open("a") as log:
-            self.process = subprocess.Popen(self.command, stdout=log, stderr=log, cwd=self.test.directory, env=self.test.environment)
-
-    def wait_until_ready(self) -> None:
-        wait_until(self.url, lambda: self.process.poll() is not None or is_ready(self.url))
-        assert self.process.poll() is None, self.log.read_text()
-
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
-
-
 def gate(name: str) -> str:
     """Code that waits until the test creates the file `name` in its `gates` directory."""
     return f"while (!require('fs').readdirSync('/mnt/gates').includes('{name}')) await sleep(100);"
@@ -83,23 +56,16 @@ class TerminalTest(unittest.TestCase):
         cls.gates.mkdir()
         home = str(cls.directory)
         cls.environment = {"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home, "TERM": "xterm", "MCP_V8_VERIFY_STATES": "false"}
+        cls.node_flags = [f"--mount=gates={cls.gates}", "--timeout-secs=300"]
 
     @classmethod
     def start_node(cls, *flags: str) -> Node:
-        node = Node(cls, "single", *free_ports(1), *flags)
-        node.wait_until_ready()
-        return node
+        return cls.enterClassContext(Node(cls.program, "--node-id=single", *cls.node_flags, *flags, environment=cls.environment))
 
     @classmethod
     def start_cluster(cls) -> list[Node]:
-        ports = free_ports(6)
-        addresses = [f"127.0.0.1:{port}" for port in ports[3:]]
-        flags = ["--peers", ",".join(f"n{index}={address}" for index, address in enumerate(addresses))]
-        flags += ["--heartbeat-ms", "200", "--election-ms-min", "1500", "--election-ms-max", "2500", "--node-lease-secs", "10"]
-        nodes = [Node(cls, f"n{index}", ports[index], "--cluster-addr", address, *flags) for index, address in enumerate(addresses)]
-        for node in nodes:
-            node.wait_until_ready()
-        return nodes
+        timing = ["--heartbeat-ms=200", "--election-ms-min=1500", "--election-ms-max=2500", "--node-lease-secs=10"]
+        return cls.enterClassContext(Cluster(cls.program, *cls.node_flags, timing=timing)).nodes
 
     @classmethod
     def piped(cls, *arguments: str, stdin: str = "", code: int = 0) -> subprocess.CompletedProcess[str]:

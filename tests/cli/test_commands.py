@@ -4,12 +4,12 @@ import http.client
 import json
 import re
 import subprocess
-import sys
 from contextlib import closing
 from typing import Any
 
 import pexpect
-from terminal import COLUMNS, TESTS, TIMEOUT_SECS, TerminalTest, gate, wait_until
+from terminal import COLUMNS, TIMEOUT_SECS, TerminalTest, gate
+from testbed import ScriptedModel, wait_until
 
 LATER = {"code": "1", "delay_ms": 3_600_000}
 
@@ -18,12 +18,9 @@ class CommandTest(TerminalTest):
     @classmethod
     def setUpClass(cls) -> None:
         super().setUpClass()
-        model = subprocess.Popen([sys.executable, TESTS / "models/standin.py"], stdout=subprocess.PIPE, text=True)
-        cls.enterClassContext(model)
-        cls.addClassCleanup(model.kill)
-        cls.environment |= {"ANTHROPIC_BASE_URL": model.stdout.readline().strip(), "ANTHROPIC_API_KEY": "stand-in-key"}
+        cls.environment |= cls.enterClassContext(ScriptedModel()).node_environment
         cls.node = cls.start_node("--auth", "keys", "--audit-log", "audit.log", "--tasks-per-sec-max", "10000")
-        cls.environment |= {"MCP_V8_URL": cls.node.url, "MCP_V8_DIRECTORY_PATH": "single"}
+        cls.environment |= {"MCP_V8_URL": cls.node.url, "MCP_V8_DIRECTORY_PATH": str(cls.node.data)}
         roles = {"root": "admin", "ana": "user", "ben": "user"}
         cls.keys = {name: cls.json_of("key", "create", name, "--role", role)["key"] for name, role in roles.items()}
         cls.environment["MCP_V8_TOKEN"] = cls.keys["root"]
@@ -34,7 +31,7 @@ class CommandTest(TerminalTest):
 
     def api(self, user: str, method: str, path: str, body: object = None) -> Any:
         headers = {"Authorization": f"Bearer {self.keys[user]}", "Content-Type": "application/json"}
-        with closing(http.client.HTTPConnection(self.node.url.removeprefix("http://"), timeout=TIMEOUT_SECS)) as connection:
+        with closing(http.client.HTTPConnection(self.node.address, timeout=TIMEOUT_SECS)) as connection:
             connection.request(method, path, None if body is None else json.dumps(body), headers)
             return json.load(connection.getresponse())
 
@@ -66,8 +63,7 @@ class CommandTest(TerminalTest):
         self.assertRegex(self.piped("task", "list", "--limit", "1").stdout, rf"^{task}\w{{24}}  running ")
         self.node.kill()
         log.expect_exact("reconnecting")
-        self.node.start()
-        self.node.wait_until_ready()
+        self.node.restart()
         self.piped("task", "signal", task, "go", '"after"')
         self.assertEqual(log.finish(), "after")
         self.assertEqual(self.json_of("task", "log", task), {"output": "before\nafter\n"})
@@ -102,7 +98,7 @@ class CommandTest(TerminalTest):
         self.assertEqual(self.api(pair[0][0], "GET", f"/api/tasks/{task[:31]}")["code"], "task_not_found")
         self.assertEqual(self.api(owner, "GET", f"/api/tasks/{task[:3]}")["code"], "task_not_found")
         self.assertEqual(self.json_of("task", "cancel", task[:12])["status"], "cancelled")
-        wait_until("the audit entry", lambda: re.search(f"cancelTask.*{task}", (self.directory / "audit.log").read_text()))
+        wait_until("the audit entry", lambda: re.search(f"cancelTask.*{task}", (self.node.directory / "audit.log").read_text()))
 
     def test_prefixes_of_schedules_and_agents(self) -> None:
         schedule = self.api("root", "POST", "/api/tasks", {"code": "1", "cron": "0 0 29 2 *"})["task_id"]
@@ -142,7 +138,7 @@ class CommandTest(TerminalTest):
             self.assertEqual(self.piped("session", "cp", path, "-").stdout, "contents")
 
     def test_admin_explains_the_http_port(self) -> None:
-        error = self.piped("admin", "status", "--endpoints", self.node.url.removeprefix("http://"), code=3).stderr
+        error = self.piped("admin", "status", "--endpoints", self.node.address, code=3).stderr
         self.assertIn("not its HTTP port", error)
         self.assertTrue(self.json_of("health", "--url", self.node.url)["ready"])
 

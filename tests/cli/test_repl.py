@@ -52,6 +52,8 @@ class ReplTest(TerminalTest):
 
     def test_continues_after_its_node_is_killed(self) -> None:
         nodes = self.start_cluster()
+        for node in nodes:
+            self.addCleanup(node.kill)
         urls = ",".join(node.url for node in nodes)
         arguments = ["repl", "--session", "story", "--url"]
         repl = self.terminal(*arguments, urls)
@@ -63,8 +65,7 @@ class ReplTest(TerminalTest):
         self.assertRegex(repl.enter("numbers.next().value"), rf"retrying on {nodes[1].url}\n2$")
 
         # A run that is lost with its node may have had side effects, so it must not run again.
-        nodes[0].start()
-        nodes[0].wait_until_ready()
+        nodes[0].restart()
         current = next(node for node in nodes if f"{node.url}." in repl.enter(".session"))
         repl.submit("numbers.next(); console.log('waiting'); await sleep('4m')")
         repl.expect_exact("waiting")

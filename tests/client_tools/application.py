@@ -6,7 +6,9 @@ Prints each call's number when its function starts. The call with the number BLO
 import sys
 import threading
 import uuid
+from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 from protocol import Client
 
 LEASE_MS = 3000

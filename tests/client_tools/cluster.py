@@ -1,16 +1,10 @@
 """The cluster that all tests share, and a handle to a task on it."""
 
-import contextlib
-import os
-import socket
-import subprocess
-import tempfile
 import unittest
 import uuid
-from collections.abc import Iterator
-from pathlib import Path
 
-from protocol import Client, Json, wait_for
+from protocol import Client, Json
+from testbed import Cluster, Node, wait_until
 
 CONFIG = """
 timeout-secs = 120
@@ -24,69 +18,23 @@ command = "false"
 """
 
 
-class Cluster:
-    def __init__(self, program: str, directory: Path) -> None:
-        self.program = program
-        self.directory = directory
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        with contextlib.ExitStack() as stack:
-            ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(6)]
-        self.ports = ports[:3]
-        self.addresses = [f"127.0.0.1:{port}" for port in ports[3:]]
-        self.environment = {**os.environ, "MCP_V8_CLUSTER_SECRET": uuid.uuid4().hex}
-        (directory / "config.toml").write_text(CONFIG)
+class KeyedCluster(Cluster):
+    """Three nodes that require API keys, and a client for each of four keys."""
 
-    def start_node(self, node: int) -> None:
-        peers = ",".join(f"n{index}={address}" for index, address in enumerate(self.addresses))
-        command = [self.program, "--config", "config.toml", "--auth", "keys", "--audit-log", f"n{node}.audit"]
-        command += ["--node-id", f"n{node}", "--cluster-addr", self.addresses[node], "--peers", peers]
-        command += ["--directory-path", f"n{node}", "--http-port", str(self.ports[node])]
-        with (self.directory / f"n{node}.log").open("ab") as log:
-            self.processes[node] = subprocess.Popen(command, cwd=self.directory, env=self.environment, stdout=log, stderr=log)
+    def __init__(self, program: str) -> None:
+        flags = ["--config=../config.toml", "--auth=keys", "--audit-log=audit"]
+        super().__init__(program, *flags, environment={"MCP_V8_CLUSTER_SECRET": uuid.uuid4().hex})
+        (self.directory / "config.toml").write_text(CONFIG)
+        self.ports = [node.port for node in self.nodes]
 
-    def wait_until_ready(self) -> None:
-        def is_ready(node: int) -> bool:
-            assert self.processes[node].poll() is None, (self.directory / f"n{node}.log").read_text()
-            with contextlib.suppress(OSError), Client([self.ports[node]], "").open("/readyz", None, "*/*") as response:
-                return response.status == 200
-            return False
+    def create_clients(self) -> None:
+        self.alice = Client(self.ports, self.create_key("alice"))
+        self.colleague = Client(self.ports, self.create_key("colleague", "--owner", "alice"))
+        self.bob = Client(self.ports, self.create_key("bob"))
+        self.admin = Client(self.ports, self.create_key("root", "--role", "admin"))
 
-        wait_for("the nodes to be ready", lambda: all(map(is_ready, self.processes)))
-
-    def start(self) -> None:
-        for node in range(3):
-            self.start_node(node)
-        self.wait_until_ready()
-        self.alice = self.create_key("alice")
-        self.colleague = self.create_key("colleague", "--owner", "alice")
-        self.bob = self.create_key("bob")
-        self.admin = self.create_key("root", "--role", "admin")
-
-    def create_key(self, *arguments: str) -> Client:
-        command = [self.program, "key", "create", *arguments, "--endpoints", ",".join(self.addresses)]
-        created = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=True)
-        client = Client(self.ports, created.stdout.strip())
-        wait_for("the key to reach all nodes", lambda: all(client.send("/api/me")[0] == 200 for _ in self.ports))
-        return client
-
-    def kill(self, node: int) -> None:
-        self.processes[node].kill()
-        self.processes[node].wait()
-
-    def leader(self) -> int:
-        return int(wait_for("a leader", lambda: self.admin.call("/api/cluster").get("leader"))[1:])
-
-
-@contextlib.contextmanager
-def running_cluster(program: str) -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory() as directory:
-        cluster = Cluster(program, Path(directory))
-        try:
-            cluster.start()
-            yield cluster
-        finally:
-            for node in cluster.processes:
-                cluster.kill(node)
+    def leader(self) -> Node:
+        return self.node(wait_until("a leader", lambda: self.admin.call("/api/cluster").get("leader")))
 
 
 class Task:
@@ -103,7 +51,7 @@ class Task:
             assert not reply["finished"], self.client.call(self.path)
             return reply["calls"]
 
-        return [{**call, "claim": request["claim"]} for call in wait_for("calls", attempt)]
+        return [{**call, "claim": request["claim"]} for call in wait_until("calls", attempt)]
 
     def claimable(self) -> list[Json]:
         return self.client.call(f"{self.path}/calls/claim", {"claim": uuid.uuid4().hex})["calls"]
@@ -120,13 +68,13 @@ class Task:
             value = task.get("waiting", {}).get(field)
             return value if count is None or len(value or []) == count else None
 
-        return wait_for(f"waiting.{field}", read)
+        return wait_until(f"waiting.{field}", read)
 
     def decide(self, question: Json, outcome: Json) -> None:
         self.client.call(f"{self.path}/signals/outcome?question={question['id']}", outcome)
 
     def end(self) -> Json:
-        wait_for("the task to end", lambda: self.client.call(f"{self.path}?wait=30")["status"] not in ("queued", "running"))
+        wait_until("the task to end", lambda: self.client.call(f"{self.path}?wait=30")["status"] not in ("queued", "running"))
         return self.client.call(self.path)
 
     def result(self) -> Json:
@@ -136,7 +84,7 @@ class Task:
 
 
 class ClusterTest(unittest.TestCase):
-    cluster: Cluster
+    cluster: KeyedCluster
     maxDiff = None
 
     def task(self, code: str, *tools: Json) -> Task:

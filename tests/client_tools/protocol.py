@@ -4,21 +4,13 @@ import contextlib
 import http.client
 import itertools
 import json
-import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from testbed import wait_until
+
 Json = Any
 PATIENCE_SECS = 120
-
-
-def wait_for(what: str, read: Callable[[], Json]) -> Json:
-    """Returns the first value of `read` that is true."""
-    deadline = time.monotonic() + PATIENCE_SECS
-    while not (value := read()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.05)
-    return value
 
 
 class Client:
@@ -50,7 +42,7 @@ class Client:
                 return None
             return None if status > 500 else (status, reply)
 
-        status, reply = wait_for(path, attempt)
+        status, reply = wait_until(path, attempt)
         assert status < 300, (path, reply)
         return reply
 

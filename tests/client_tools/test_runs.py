@@ -1,6 +1,7 @@
 """Client calls of ordinary runs."""
 
-from protocol import Json, wait_for
+from protocol import Json
+from testbed import wait_until
 
 from cluster import ClusterTest
 
@@ -83,16 +84,16 @@ class RunTests(ClusterTest):
             self.assertEqual(next(events)[1]["result"], 2)
 
         def audited() -> int:
-            lines = [line for log in cluster.directory.glob("*.audit") for line in log.read_text().splitlines()]
+            lines = [line for log in cluster.directory.glob("*/audit") for line in log.read_text().splitlines()]
             return sum(execution in line and "answerExecutionCall" in line and "colleague" in line for line in lines)
 
-        wait_for("the audit entries", lambda: audited() == 3)
+        wait_until("the audit entries", lambda: audited() == 3)
 
     def after_disconnect(self, request: Json) -> Json:
         with self.cluster.alice.stream("/api/exec", request) as events:
             path = f"/api/executions/{next(events)[1]['execution_id']}"
             next(events)
-        wait_for("the run to end", lambda: self.cluster.alice.call(path)["status"] != "running")
+        wait_until("the run to end", lambda: self.cluster.alice.call(path)["status"] != "running")
         return self.cluster.alice.call(path)
 
     def test_a_disconnect_leaves_the_outcome_unknown(self) -> None:

@@ -3,7 +3,7 @@
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
-from protocol import wait_for
+from testbed import wait_until
 
 from cluster import ClusterTest, Task
 
@@ -134,6 +134,6 @@ class TaskTests(ClusterTest):
     def test_the_event_stream_shows_calls_and_output(self) -> None:
         task = self.task("console.log(await tools.pay({})); await signal('end')", PAY)
         with task.client.stream(f"{task.path}/events") as events:
-            wait_for("the call", lambda: next(events)[1].get("waiting", {}).get("client_calls"))
+            wait_until("the call", lambda: next(events)[1].get("waiting", {}).get("client_calls"))
             task.answer(task.claim()[0], result="receipt")
-            wait_for("the output", lambda: next(events)[1].get("data") == "receipt\n")
+            wait_until("the output", lambda: next(events)[1].get("data") == "receipt\n")

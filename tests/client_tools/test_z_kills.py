@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from protocol import PATIENCE_SECS, Client
+from testbed import Node
 
 from cluster import ClusterTest, Task
 
@@ -31,10 +32,10 @@ class KillTests(ClusterTest):
             finally:
                 process.kill()
 
-    def kill_node(self, node: int) -> None:
-        self.cluster.kill(node)
-        self.addCleanup(self.cluster.wait_until_ready)
-        self.addCleanup(self.cluster.start_node, node)
+    def kill_node(self, node: Node) -> None:
+        node.kill()
+        self.addCleanup(self.cluster.wait_ready)
+        self.addCleanup(node.start)
 
     def test_a_task_survives_its_client_and_then_the_leader(self) -> None:
         task = self.task(PROGRAM, {"name": "square"})
@@ -62,11 +63,11 @@ class KillTests(ClusterTest):
         code = "const timer = setInterval(() => {}, 200); await tools.pay({}).finally(() => clearInterval(timer))"
         task = self.task(code, {"name": "pay"})
         [call] = task.claim()
-        node = int(task.client.call(task.path)["node"][1:])
-        ports = self.cluster.ports
-        Client([ports[node]], task.client.key).call("/api/exec", {"code": "1", "session": "lost"})
+        node = self.cluster.node(task.client.call(task.path)["node"])
+        other_ports = [port for port in self.cluster.ports if port != node.port]
+        Client([node.port], task.client.key).call("/api/exec", {"code": "1", "session": "lost"})
         request = {"code": code, "tools": [{"name": "pay"}], "session": "lost", "idempotency_key": "once"}
-        with Client([ports[node - 1]], task.client.key).stream("/api/exec", request) as events:
+        with Client(other_ports, task.client.key).stream("/api/exec", request) as events:
             self.assertEqual([next(events)[0], next(events)[0]], ["start", "call"])
             self.kill_node(node)
             self.assertEqual([(name, data.get("code")) for name, data in events], [("error", "outcome_unknown")])

@@ -19,8 +19,9 @@ PHONE = {"width": 390, "height": 844}
 @contextlib.contextmanager
 def shared_fixtures(program: Path) -> Iterator[None]:
     """Runs the cluster and the browser."""
-    chromium = shutil.which("chromium")
-    assert chromium, "install the Debian package chromium"
+    # Ubuntu packages Chromium only as a snap, which cannot save downloads in /tmp.
+    chromium = shutil.which("google-chrome") or shutil.which("chromium")
+    assert chromium, "install the Debian package chromium, or Google Chrome"
     expect.set_options(timeout=TIMEOUT_SECS * 1000)
     with Deployment(program) as system, sync_playwright() as playwright:
         system.start()

@@ -4,21 +4,22 @@ import contextlib
 import json
 import os
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
 import threading
-import time
 import urllib.error
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from testbed import ROOT, Cluster, Process, ScriptedModel, reserve_port, responds, wait_until
+
 TIMEOUT_SECS = 60
 MARKUP = "<img src=x onerror=alert(1)>"
-NODES = ("n1", "n2", "n3")
+# The browser competes with the nodes for the CPUs.
+TIMING = ("--heartbeat-ms=250", "--election-ms-min=2500", "--election-ms-max=4000", "--node-lease-secs=15")
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 # `balance first` sends every request to the first node that is ready, so a test knows which node serves a stream.
 HAPROXY_CONFIG = """
@@ -36,28 +37,6 @@ listen nodes
     default-server check inter 250ms fastinter 250ms fall 1 rise 1
     timeout check 10s
 """
-
-
-def wait_until(description, condition):
-    deadline = time.monotonic() + TIMEOUT_SECS
-    while not (value := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {description}"
-        time.sleep(0.05)
-    return value
-
-
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [it.getsockname()[1] for it in sockets]
-
-
-def is_ready(url):
-    try:
-        with urllib.request.urlopen(f"{url}/readyz", timeout=TIMEOUT_SECS):
-            return True
-    except OSError:
-        return False
 
 
 class RecordingHandler(BaseHTTPRequestHandler):
@@ -87,13 +66,6 @@ class Deployment(contextlib.ExitStack):
         super().__init__()
         self.program = program
 
-    def spawn(self, name, command, **options):
-        log = self.enter_context((self.directory / f"{name}.log").open("w"))
-        process = subprocess.Popen(command, **{"stdout": log, "stderr": log, "stdin": subprocess.DEVNULL, **options})
-        self.callback(process.wait)
-        self.callback(process.kill)
-        return process
-
     def start_service(self):
         service = ThreadingHTTPServer(("127.0.0.1", 0), RecordingHandler)
         service.bodies = self.bodies
@@ -101,15 +73,6 @@ class Deployment(contextlib.ExitStack):
         self.callback(service.server_close)
         self.callback(service.shutdown)
         return f"127.0.0.1:{service.server_port}"
-
-    def start_single_node(self):
-        """Starts a separate node without authentication or a model, and returns its process and URL."""
-        [port] = free_ports(1)
-        command = [self.program, "--http-port", str(port), "--directory-path", self.directory / "single", "--allow-net", self.open_host]
-        node = self.spawn("single", command, env={"HOME": str(self.directory), "MCP_V8_VERIFY_STATES": "false"})
-        url = f"http://127.0.0.1:{port}"
-        wait_until("the single node", lambda: is_ready(url))
-        return node, url
 
     def start(self):
         self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
@@ -120,8 +83,7 @@ class Deployment(contextlib.ExitStack):
         self.bodies = []
         self.service_host, self.open_host = self.start_service(), self.start_service()
 
-        model = self.spawn("model", [sys.executable, ROOT / "tests/models/standin.py"], stdout=subprocess.PIPE, text=True)
-        self.model_url = self.enter_context(model.stdout).readline().strip()
+        self.model = self.enter_context(ScriptedModel())
 
         config = self.directory / "config.toml"
         config.write_text(f'[net.service]\nhosts = ["{self.service_host}"]\napprove = true\n[net.open]\nhosts = ["{self.open_host}"]\n')
@@ -130,53 +92,26 @@ class Deployment(contextlib.ExitStack):
             "missing": {"command": str(self.directory / MARKUP), "roles": ["admin"]},
         }
         (self.directory / "servers.json").write_text(json.dumps({"mcpServers": servers}))
-        self.environment = {
-            "PATH": os.environ["PATH"],
-            "HOME": str(self.directory),
-            # A debug build would otherwise verify every state that it stores, which is slow.
-            "MCP_V8_VERIFY_STATES": "false",
-            "ANTHROPIC_BASE_URL": self.model_url,
-            "ANTHROPIC_API_KEY": "stand-in-key",
-            "PROJECTS_PATH": str(self.project.parent),
-        }
-        front_port, *ports = free_ports(1 + 2 * len(NODES))
-        http_ports, cluster_ports = ports[: len(NODES)], ports[len(NODES) :]
-        peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in zip(NODES, cluster_ports, strict=True))
-        self.nodes, haproxy_config = {}, HAPROXY_CONFIG.format(port=front_port)
-        for name, http_port, cluster_port in zip(NODES, http_ports, cluster_ports, strict=True):
-            flags = ["--node-id", name, "--peers", peers, "--cluster-addr", f"127.0.0.1:{cluster_port}", "--http-port", str(http_port)]
-            flags += ["--directory-path", self.directory / name, "--auth", "keys", "--config", config, "--runs-max", "8"]
-            flags += ["--mcp-servers", self.directory / "servers.json"]
-            # On a loaded machine, the default timeouts would replace nodes that are only slow.
-            flags += ["--heartbeat-ms", "250", "--election-ms-min", "2500", "--election-ms-max", "4000", "--node-lease-secs", "15"]
-            self.nodes[name] = self.spawn(name, [self.program, *flags], env=self.environment)
-            haproxy_config += f"    server {name} 127.0.0.1:{http_port}\n"
-        self.node_urls = [f"http://127.0.0.1:{port}" for port in http_ports]
-        self.wait_for_nodes()
+        flags = ["--auth=keys", "--runs-max=8", "--config", config, "--mcp-servers", self.directory / "servers.json"]
+        environment = {**self.model.node_environment, "PROJECTS_PATH": str(self.project.parent)}
+        self.cluster = self.enter_context(Cluster(self.program, *flags, timing=TIMING, environment=environment))
+        self.node_urls = [node.url for node in self.cluster.nodes]
+        self.url = self.start_load_balancer()
 
-        (self.directory / "haproxy.cfg").write_text(haproxy_config)
-        haproxy = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
-        assert haproxy, "install the Debian package haproxy"
-        self.spawn("haproxy", [haproxy, "-db", "-n", "200", "-f", self.directory / "haproxy.cfg"])
-        self.url = f"http://127.0.0.1:{front_port}"
-        wait_until("the load balancer", lambda: is_ready(self.url))
-
-        create_key = [self.program, "key", "create", "--endpoints", f"127.0.0.1:{cluster_ports[0]}"]
         roles = {"root": ["--role", "admin"], "alice": [], "guest": ["--role", "viewer", "--owner", "alice"]}
         roles |= {"newcomer": [], MARKUP: ["--owner", "team:data", "--expires", "90d"]}
-        self.keys = {name: self.output_of([*create_key, name, *flags]) for name, flags in roles.items()}
+        self.keys = {name: self.cluster.create_key(name, *flags) for name, flags in roles.items()}
 
-    def wait_for_nodes(self):
-        for (name, node), url in zip(self.nodes.items(), self.node_urls, strict=True):
-            wait_until(name, lambda node=node, url=url: node.poll() is not None or is_ready(url))
-            assert node.poll() is None, (self.directory / f"{name}.log").read_text()
-
-    def kill_and_restart_nodes(self):
-        for node in self.nodes.values():
-            node.kill()
-            node.wait()
-        self.nodes = {name: self.spawn(name, node.args, env=self.environment) for name, node in self.nodes.items()}
-        self.wait_for_nodes()
+    def start_load_balancer(self):
+        haproxy = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
+        assert haproxy, "install the Debian package haproxy"
+        port = reserve_port()
+        backends = "".join(f"    server {node.name} {node.address}\n" for node in self.cluster.nodes)
+        config = self.directory / "haproxy.cfg"
+        config.write_text(HAPROXY_CONFIG.format(port=port) + backends)
+        balancer = self.enter_context(Process(haproxy, "-db", "-n", "200", "-f", config))
+        balancer.wait_until("the load balancer", lambda: responds(port, "/readyz"))
+        return f"http://127.0.0.1:{port}"
 
     def output_of(self, command, **options):
         finished = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_SECS, check=False, **options)
@@ -192,7 +127,7 @@ class Deployment(contextlib.ExitStack):
 
         def attempt():
             try:
-                with urllib.request.urlopen(request, timeout=TIMEOUT_SECS) as response:
+                with OPENER.open(request, timeout=TIMEOUT_SECS) as response:
                     return response.read() or b"null"
             except urllib.error.HTTPError as error:
                 # With status 503, nothing was committed.
@@ -202,9 +137,9 @@ class Deployment(contextlib.ExitStack):
         return json.loads(wait_until(route, attempt))
 
     def control_model(self, path, body=None):
-        with urllib.request.urlopen(self.model_url + path, json.dumps(body or {}).encode(), timeout=TIMEOUT_SECS):
+        with OPENER.open(self.model.url + path, json.dumps(body or {}).encode(), timeout=TIMEOUT_SECS):
             pass
 
     def wait_for_held_response(self):
-        with urllib.request.urlopen(f"{self.model_url}/held?wait=1", timeout=TIMEOUT_SECS):
+        with OPENER.open(f"{self.model.url}/held?wait=1", timeout=TIMEOUT_SECS):
             pass

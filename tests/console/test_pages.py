@@ -5,8 +5,8 @@ import re
 from urllib.parse import quote
 
 from browser import MARKUP, PHONE, ConsoleTest
-from harness import wait_until
 from playwright.sync_api import expect
+from testbed import wait_until
 
 
 class PageTest(ConsoleTest):

@@ -4,6 +4,7 @@ import re
 
 from browser import ConsoleTest
 from playwright.sync_api import expect
+from testbed import Node
 
 
 class ShellTest(ConsoleTest):
@@ -69,8 +70,7 @@ class ShellTest(ConsoleTest):
         self.assertEqual(self.result_of(task), [7, True])
 
     def test_single_node_without_authentication(self) -> None:
-        node, url = self.system.start_single_node()
-        self.addCleanup(node.kill)
+        url = self.enterContext(Node(self.system.program, "--allow-net", self.system.open_host)).url
         page = self.new_page(url)
         page.goto(url)
         expect(page).to_have_url(f"{url}/ui/#/home")

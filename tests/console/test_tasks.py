@@ -4,8 +4,8 @@ import json
 import re
 
 from browser import MARKUP, PHONE, PNG_1_BY_1, ConsoleTest
-from harness import wait_until
 from playwright.sync_api import expect
+from testbed import wait_until
 
 REFUND = """for (const part of ["order", "customer", "payments"]) await fetch(`${input.shop}/${part}`);
 await sleep("2s");
@@ -16,9 +16,7 @@ throw new Error(input.failure);"""
 
 class TaskTest(ConsoleTest):
     def administer(self, command: str, node: str) -> None:
-        arguments = self.system.nodes[node].args
-        endpoint = arguments[arguments.index("--cluster-addr") + 1]
-        self.system.output_of([self.system.program, "admin", command, node, "--endpoints", endpoint])
+        self.system.output_of([self.system.program, "admin", command, node, "--endpoints", self.system.cluster.endpoints])
 
     def test_refund_is_one_row(self) -> None:
         system = self.system
@@ -138,7 +136,8 @@ class TaskTest(ConsoleTest):
         for choice in choices:
             self.click("Approve", calls[self.system.service_host, choice][1])
         wait_until("all calls to be in flight", lambda: len(self.system.bodies) == len(calls))
-        self.system.kill_and_restart_nodes()
+        self.system.cluster.kill()
+        self.system.cluster.start()
         expect(page.get_by_text("Call in doubt")).to_have_count(len(calls))
         self.check_accessibility()
         for (host, choice), (task, card) in calls.items():

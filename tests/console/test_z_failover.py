@@ -21,7 +21,7 @@ class FailoverTest(ConsoleTest):
         # The banner can be gone again before an assertion would see it.
         record = "it => new MutationObserver(() => (it.dataset.seen ||= it.textContent)).observe(it, { childList: true })"
         page.locator(".banner").evaluate(record)
-        self.system.nodes["n1"].kill()
+        self.system.cluster.node("n1").kill()
         expect(page.locator(".banner")).to_have_attribute("data-seen", re.compile("Reconnecting"))
         self.click("Go")
         expect(page.locator(".page-header .badge")).to_have_text("Succeeded")

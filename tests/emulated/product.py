@@ -20,10 +20,14 @@ import urllib.request
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from testbed import Node, reserve_port, wait_until
+
 from documentation import BLOCK, ROOT
 
 PROGRAM, SHARED, *CHECKS = sys.argv[1:]
 TIMEOUT_SECS = 900
+POLLING = {"timeout_secs": TIMEOUT_SECS, "interval_secs": 0.5}
 NODE_ARCH = {"aarch64": "arm64", "x86_64": "x64"}[platform.machine()]
 
 
@@ -46,42 +50,13 @@ def run(url, code, **fields):
     return reply.get("result")
 
 
-def is_ready(url):
-    try:
-        with urllib.request.urlopen(f"{url}/readyz", timeout=TIMEOUT_SECS):
-            return True
-    except urllib.error.HTTPError:
-        return False
-
-
-def wait_for(condition):
-    deadline = time.monotonic() + TIMEOUT_SECS
-    while not (value := condition()):
-        assert time.monotonic() < deadline, "timed out"
-        time.sleep(0.5)
-    return value
-
-
 @contextlib.contextmanager
-def node(directory, *flags, port=0, **variables):
+def node(directory, *flags, port=None, **variables):
     """Yields the URL of a ready node, and then kills it with SIGKILL."""
-    with tempfile.NamedTemporaryFile() as log:
-        arguments = [PROGRAM, "--http-port", str(port), "--directory-path", f"{directory}/data", *flags]
-        process = subprocess.Popen(arguments, stdout=log, stderr=log, env=os.environ | variables)
-
-        def ready_url():
-            assert process.poll() is None, "the node exited"
-            found = re.search(r"http://127\.0\.0\.1:\d+", Path(log.name).read_text())
-            return found and is_ready(found[0]) and found[0]
-
-        try:
-            yield wait_for(ready_url)
-        except Exception:
-            print(Path(log.name).read_text())
-            raise
-        finally:
-            process.kill()
-            process.wait()
+    server = Node(PROGRAM, *flags, directory=Path(directory), environment=os.environ | variables, port=port)
+    server.timeout_secs = TIMEOUT_SECS
+    with server:
+        yield server.url
 
 
 def sandbox(_directory):
@@ -117,7 +92,8 @@ def crash(directory):
 
 
 def features(directory):
-    with node(directory, "--allow-commands", "--allow-net", "127.0.0.1:8090", port=8090) as url:
+    port = reserve_port()
+    with node(directory, "--allow-commands", "--allow-net", f"127.0.0.1:{port}", port=port) as url:
         assert run(url, "const a: string = process.arch; [a, require('os').machine()]") == [NODE_ARCH, platform.machine()]
         assert run(url, "(await fetch(input)).status", input=f"{url}/health") == 200
         assert run(url, "new (require('node:sqlite').DatabaseSync)('a.db').prepare('select 6 * 7 n').get().n") == 42
@@ -126,10 +102,10 @@ def features(directory):
         reply = call(f"{url}/api/exec", {"code": "function spin() { for (;;); } spin()", "timeout_ms": 5000})
         assert reply["status"] == "timed_out", reply
         task = "/api/tasks/" + call(f"{url}/api/tasks", {"code": "const n = 40; n + await signal('go')"})["task_id"]
-        wait_for(lambda: call(url + task).get("waiting", {}).get("parked"))
+        wait_until("the task to park", lambda: call(url + task).get("waiting", {}).get("parked"), **POLLING)
     with node(directory) as url:
         call(f"{url}{task}/signals/go", 2)
-        wait_for(lambda: call(url + task)["status"] in ("succeeded", "failed"))
+        wait_until("the task to end", lambda: call(url + task)["status"] in ("succeeded", "failed"), **POLLING)
         assert call(url + task)["report"]["result"] == 42
 
 

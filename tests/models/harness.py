@@ -1,11 +1,10 @@
-"""Starts a node and talks to it, for the scripts in this directory."""
+"""Configures a node and talks to it, for the scripts in this directory."""
 
-import contextlib
 import json
 import subprocess
-import tempfile
 import urllib.request
-from pathlib import Path
+
+from testbed import Node
 
 TIMEOUT_SECS = 300
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -19,33 +18,13 @@ def http(url, body=None):
         return json.load(response)
 
 
-@contextlib.contextmanager
-def server(command, **options):
-    """Runs a server whose first line of output ends with its URL."""
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, **options) as process:
-        try:
-            words = process.stdout.readline().split()
-            assert words, f"{command[0]} did not start"
-            yield words[-1]
-        finally:
-            process.terminate()
-
-
-@contextlib.contextmanager
-def node(program, variables, config=""):
-    """Runs a node with only the given variables. Yields its URL and its directory, which has `projects` and `log`."""
-    with tempfile.TemporaryDirectory() as name:
-        directory = Path(name)
-        (directory / "projects").mkdir()
-        (directory / "config.toml").write_text(config)
-        environment = {**variables, "TMPDIR": name, "PROJECTS_PATH": str(directory / "projects")}
-        command = [program, "--http-port", "0", "--config", directory / "config.toml", "--directory-path", directory / "data"]
-        with (directory / "log").open("w") as log, server(command, env=environment, stdin=subprocess.DEVNULL, stderr=log) as url:
-            try:
-                yield url, directory
-            except BaseException:
-                print((directory / "log").read_text()[-3000:])
-                raise
+def configured_node(program, variables, config):
+    """Returns a node whose projects are in the subdirectory `projects`."""
+    node = Node(program, "--config=config.toml", environment=variables)
+    node.environment["PROJECTS_PATH"] = str(node.directory / "projects")
+    (node.directory / "projects").mkdir()
+    (node.directory / "config.toml").write_text(config)
+    return node
 
 
 def cli(program, url, *arguments, code=0):

@@ -15,7 +15,8 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
-from nodes import Node
+sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
+from nodes import Node, servers_flag
 
 HERE = Path(__file__).resolve().parent
 LOGINS_MAX = 3
@@ -36,7 +37,7 @@ def act_as_client(program: str, url: str, directory: Path) -> None:
     """Calls the scenario's tools from code. As the operator, runs the login command that an error asks for."""
     scenario = os.environ["MCP_CONFORMANCE_SCENARIO"]
     context = json.loads(os.environ.get("MCP_CONFORMANCE_CONTEXT", "{}"))
-    node = Node(program, directory, {"s": {"url": url, "oauth": oauth_settings(scenario, context)}})
+    servers = servers_flag(directory / "servers.json", {"s": {"url": url, "oauth": oauth_settings(scenario, context)}})
     script = """{
         const calls = input.calls ?? Object.keys(tools.s).map(name => ({name, arguments: input.arguments[name] ?? {}}));
         const errors = [];
@@ -44,16 +45,12 @@ def act_as_client(program: str, url: str, directory: Path) -> None:
         if (calls.length === 0) await tools.s.none().catch(error => error.code === "tool_not_found" || errors.push(error.message));
         return errors.join("\\n");
     }"""
-    node.start()
-    try:
-        node.wait_ready()
+    with Node(program, servers) as node:
         for logins in range(LOGINS_MAX + 1):
             error = node.run(script, input={"calls": context.get("toolCalls"), "arguments": ARGUMENTS})
             command = re.search("`mcp-v8 admin login (.*?)`", error)
             if not command or logins == LOGINS_MAX or (error := node.login(*command[1].split())):
                 break
-    finally:
-        node.kill()
     # This scenario's server has no `tools/call`. The call only makes the node compile the schema.
     is_expected = scenario == "json-schema-ref-no-deref" and "-32601" in error
     sys.exit(None if is_expected or not error else error)

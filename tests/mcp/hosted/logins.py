@@ -10,16 +10,17 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from nodes import LOGIN_KEY, Node, address_of, reserve_port, wait_until
+sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
+from nodes import LOGIN_KEY, Node, servers_flag
 from provider import SECRET_PREFIX, Client, Provider
+from testbed import Cluster, reserve_port, wait_until
 
 LOGIN_HINT = "`mcp-v8 admin login web`"
 POOL = ThreadPoolExecutor(8)
+# A paused node must lose its lease well within the 20 s that its token request may take.
+TIMING = ("--heartbeat-ms=250", "--election-ms-min=1000", "--election-ms-max=2000", "--node-lease-secs=5")
 CONFIG = """
 drain-timeout-secs = 1
-heartbeat-ms = 250
-election-ms-min = 1000
-election-ms-max = 2000
 placement.enabled = false
 tools.result-mb = 1
 """
@@ -34,7 +35,7 @@ def expect(text: str, *parts: str) -> None:
 
 
 def wait_for(node: Node, part: str) -> None:
-    wait_until(f"a call returns {part!r}", lambda: part in echo(node))
+    wait_until(f"a call to return {part!r}", lambda: part in echo(node))
 
 
 def login_states(node: Node) -> list[str | None]:
@@ -50,7 +51,7 @@ class Suite:
         self.cleanup = cleanup
         self.web = Provider("/mcp")
         self.sse = Provider("/sse")
-        callback_port = cleanup.enter_context(reserve_port()).getsockname()[1]
+        callback_port = reserve_port()
         client = {"client_id": "registered", "client_secret": "a secret & more"}
         self.web.clients["registered"] = Client(
             **client,
@@ -72,18 +73,10 @@ class Suite:
         }
         config = directory / "config.toml"
         config.write_text(CONFIG)
-        addresses = {f"n{number}": address_of(cleanup.enter_context(reserve_port())) for number in range(3)}
-        peers = ",".join(f"{name}={address}" for name, address in addresses.items())
-        self.nodes = []
-        for name, address in addresses.items():
-            flags = ["--node-id", name, "--cluster-addr", address, "--peers", peers, "--config", str(config)]
-            node = Node(program, directory / name, servers, *flags, "--audit-log", str(directory / name / "audit"))
-            node.environment |= {"MCP_V8_CLUSTER_SECRET": "a-cluster-secret-for-the-tests", "RUST_LOG": "mcp_v8=debug,rmcp=trace"}
-            node.start()
-            cleanup.callback(node.kill)
-            self.nodes.append(node)
-        for node in self.nodes:
-            node.wait_ready()
+        flags = [servers_flag(directory / "servers.json", servers), f"--config={config}", "--audit-log=audit"]
+        environment = {"MCP_V8_CLUSTER_SECRET": "a-cluster-secret-for-the-tests", "RUST_LOG": "mcp_v8=debug,rmcp=trace"}
+        self.cluster = cleanup.enter_context(Cluster(program, *flags, timing=TIMING, environment=environment, node_type=Node))
+        self.nodes = self.cluster.nodes
         self.first, self.second, self.third = self.nodes
 
     def login(self, *arguments: str) -> None:
@@ -97,7 +90,7 @@ class Suite:
         self.web.holds_refreshes = True
         self.web.access_tokens.clear()
         POOL.submit(echo, node)
-        wait_until("the refresh arrives", lambda: self.web.refreshes > before)
+        wait_until("the refresh to arrive", lambda: self.web.refreshes > before)
         yield
         self.web.holds_refreshes = False
 
@@ -108,8 +101,8 @@ class Suite:
         for node in self.nodes:
             wait_for(node, LOGIN_HINT)
         wait_for(self.first, "the next attempt is possible")
-        assert not self.first.login("web", "--node", "n2", paste=lambda address: f"nonsense\n {address} ")
-        wait_until("all nodes have the login", lambda: login_states(self.first) == ["active"] * 3)
+        assert not self.first.login("web", "--node", self.third.name, paste=lambda address: f"nonsense\n {address} ")
+        wait_until("all nodes to have the login", lambda: login_states(self.first) == ["active"] * 3)
         for node in self.nodes:
             expect(echo(node), "echoed")
 
@@ -163,7 +156,7 @@ class Suite:
         self.login("web")
         self.web.lifetime_secs = 3600
         before = self.web.refreshes
-        wait_until("the token is refreshed", lambda: expect(echo(self.first), "echoed") or self.web.refreshes > before)
+        wait_until("the token to be refreshed", lambda: expect(echo(self.first), "echoed") or self.web.refreshes > before)
 
     def test_login_survives_an_outage_of_the_provider(self) -> None:
         self.web.is_overloaded = True
@@ -191,17 +184,16 @@ class Suite:
     def test_shutdown_stores_a_refresh(self) -> None:
         with self.refresh_in_flight(self.second):
             self.second.process.terminate()
-            wait_until("the node waits for the refresh", lambda: "waiting for a token refresh" in self.second.log())
+            wait_until("the node to wait for the refresh", lambda: "waiting for a token refresh" in self.second.log())
         assert self.second.process.wait() == 0
         expect(echo(self.third), "echoed")
-        self.second.restart()
+        self.cluster.start()
 
     def test_refresh_survives_the_loss_of_the_quorum(self) -> None:
         with self.refresh_in_flight(self.first):
             self.second.kill()
             self.third.kill()
-        self.second.restart()
-        self.third.restart()
+        self.cluster.start()
         wait_for(self.third, "echoed")
 
     def test_paused_node_finishes_its_refresh(self) -> None:
@@ -210,12 +202,11 @@ class Suite:
         wait_for(self.third, "interrupted")
         self.second.process.send_signal(signal.SIGCONT)
         wait_for(self.third, "echoed")
-        self.second.wait_ready()
 
     def test_kill_during_a_rotation_asks_for_a_login(self) -> None:
         with self.refresh_in_flight(self.second):
             self.second.kill()
-        self.second.restart()
+        self.cluster.start()
         for node in self.nodes:
             expect(echo(node), "interrupted", LOGIN_HINT)
 
@@ -225,45 +216,44 @@ class Suite:
         expect(echo(self.second), "echoed")
         with self.refresh_in_flight(self.second):
             self.second.kill()
-        self.second.restart()
+        self.cluster.start()
         expect(echo(self.third), "echoed")
         self.web.rotates = True
 
     def test_missing_key_affects_only_its_node(self) -> None:
-        self.third.restart(MCP_V8_LOGIN_KEY="")
+        self.third.restart_with_key("")
+        self.cluster.wait_ready()
         expect(echo(self.third), "MCP_V8_LOGIN_KEY", LOGIN_HINT)
         expect(self.third.login("web"), "no login key")
         assert login_states(self.first) == ["active", "active", "required"]
-        self.third.restart(MCP_V8_LOGIN_KEY=f"{'new' * 11} {LOGIN_KEY}")
+        self.third.restart_with_key(f"{'new' * 11} {LOGIN_KEY}")
         expect(echo(self.third), "echoed")
 
     def test_backup_needs_the_key_and_the_same_url(self) -> None:
         backup = str(self.directory / "backup")
         self.first.admin("backup", "save", backup)
-        node = Node(self.program, self.directory / "restored", {"web": {"url": self.web.url}, "sse": {"url": self.web.url}})
+        servers = servers_flag(self.directory / "restored.json", {"web": {"url": self.web.url}, "sse": {"url": self.web.url}})
+        node = Node(self.program, servers, directory=self.directory / "restored")
         self.first.admin("backup", "restore", backup, str(node.data))
-        node.start()
-        self.cleanup.callback(node.kill)
-        node.wait_ready()
+        self.cleanup.enter_context(node)
         expect(echo(node), "echoed")
         expect(echo(node, "sse"), "`url` has changed")
 
-        node.restart(MCP_V8_LOGIN_KEY="")
+        node.restart_with_key("")
         expect(echo(node), "no login key", LOGIN_HINT)
         assert not node.login("web")
-        assert (node.home / ".config/mcp-v8/login.key").stat().st_mode & 0o777 == 0o600
+        assert (node.directory / ".config/mcp-v8/login.key").stat().st_mode & 0o777 == 0o600
         expect(echo(node), "echoed")
         expect(echo(node, "sse"), "another login key")
         node.kill()
 
     def test_tokens_reach_neither_code_nor_files(self) -> None:
         assert self.first.run("tools.web.leak()", session="s") == "mcpv8_redacted_token mcpv8_redacted_token"
-        for node in self.nodes:
-            node.kill()
-        lines = [line for node in self.nodes for line in (node.home / "audit").read_text().splitlines()]
+        self.cluster.kill()
+        lines = [line for node in self.nodes for line in (node.directory / "audit").read_text().splitlines()]
         actions = {entry["action"] for entry in map(json.loads, lines) if entry.get("target") == {"server": "web"}}
         assert actions == {"Admin.BeginMcpLogin", "Admin.FinishMcpLogin", "Admin.McpLogout"}, actions
-        for file in filter(Path.is_file, self.directory.rglob("*")):
+        for file in filter(Path.is_file, [*self.directory.rglob("*"), *self.cluster.directory.rglob("*")]):
             contents = file.read_bytes()
             assert SECRET_PREFIX.encode() not in contents and LOGIN_KEY.encode() not in contents, file
 
@@ -275,6 +265,7 @@ def main() -> None:
             if not name.startswith("test_"):
                 continue
             started = time.monotonic()
+            suite.cluster.wait_ready()
             suite.login("web")
             for node in suite.nodes:
                 wait_for(node, "echoed")

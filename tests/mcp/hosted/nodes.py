@@ -1,16 +1,15 @@
-"""Starts nodes, and acts as their operator and the operator's browser."""
+"""Acts as a node's operator and the operator's browser."""
 
 import json
-import os
-import socket
 import subprocess
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
+
+import testbed
 
 TIMEOUT_SECS = 90
 LOGIN_KEY = "a-login-key-for-the-tests-0123456789"
@@ -31,68 +30,22 @@ def request(url: str, body: object = None) -> Any:
         return response
 
 
-def reserve_port() -> socket.socket:
-    """Holds a port, which only a server that names it can listen on."""
-    reservation = socket.socket()
-    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    reservation.bind(("127.0.0.1", 0))
-    return reservation
+def servers_flag(file: Path, servers: dict[str, Any]) -> str:
+    """Writes a list of MCP servers, and returns the flag that makes a node use it."""
+    file.write_text(json.dumps({"mcpServers": servers}))
+    return f"--mcp-servers={file}"
 
 
-def address_of(reservation: socket.socket) -> str:
-    return f"127.0.0.1:{reservation.getsockname()[1]}"
+class Node(testbed.Node):
+    login_key = LOGIN_KEY
 
+    def start(self) -> None:
+        self.environment["MCP_V8_LOGIN_KEY"] = self.login_key
+        super().start()
 
-def wait_until(description: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECS
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {description}"
-        time.sleep(0.05)
-
-
-class Node:
-    process: subprocess.Popen[bytes]
-
-    def __init__(self, program: str, home: Path, servers: dict[str, Any], *flags: str) -> None:
-        self.program = program
-        self.home = home
-        self.data = home / "data"
-        self.servers = servers
-        self.flags = flags
-        self.port = reserve_port()
-        self.url = f"http://{address_of(self.port)}"
-        self.environment = {"PATH": os.environ["PATH"], "HOME": str(home), "MCP_V8_LOGIN_KEY": LOGIN_KEY}
-        self.environment["MCP_V8_VERIFY_STATES"] = "false"
-        home.mkdir(exist_ok=True)
-
-    def start(self, **variables: str) -> None:
-        servers = self.home / "mcp.json"
-        servers.write_text(json.dumps({"mcpServers": self.servers}))
-        command = [self.program, "--http-port", str(self.port.getsockname()[1]), "--directory-path", self.data, "--mcp-servers", servers]
-        with (self.home / "log").open("ab") as log:
-            self.process = subprocess.Popen([*command, *self.flags], env=self.environment | variables, stdout=log, stderr=log)
-
-    def wait_ready(self) -> None:
-        def is_ready() -> bool:
-            assert self.process.poll() is None, self.log()[-2000:]
-            try:
-                return request(f"{self.url}/readyz").status == 200
-            except OSError:
-                return False
-
-        wait_until("the node is ready", is_ready)
-
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
-
-    def restart(self, **variables: str) -> None:
-        self.kill()
-        self.start(**variables)
-        self.wait_ready()
-
-    def log(self) -> str:
-        return (self.home / "log").read_text()
+    def restart_with_key(self, login_key: str) -> None:
+        self.login_key = login_key
+        self.restart()
 
     def run(self, expression: str, **options: object) -> Any:
         """Returns the value of an expression, or its error as `CODE: MESSAGE`."""

@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import secrets
+import socket
 import threading
 import time
 from typing import Any
@@ -13,7 +14,6 @@ from mcp.server.auth.provider import AccessToken, AuthorizationCode, Authorizati
 from mcp.server.auth.settings import AuthSettings, ClientRegistrationOptions, RevocationOptions
 from mcp.shared.auth import OAuthClientInformationFull as Client
 from mcp.shared.auth import OAuthToken
-from nodes import address_of, reserve_port
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
@@ -39,9 +39,8 @@ class Provider:
         self.is_overloaded = False
         self.accepts_tokens = True
 
-        listener = reserve_port()
-        listener.listen()
-        origin = f"http://{address_of(listener)}"
+        listener = socket.create_server(("127.0.0.1", 0))
+        origin = f"http://127.0.0.1:{listener.getsockname()[1]}"
         self.url = origin + path
         settings = AuthSettings(
             issuer_url=origin,

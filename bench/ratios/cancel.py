@@ -7,10 +7,10 @@ Usage: bench/ratios/cancel.py PROGRAM
 import json
 import statistics
 import sys
-import tempfile
 import time
 
-from harness import Client, listening_address, running, wait_for
+from harness import ERRORS_ONLY, Client
+from testbed import Node
 
 ROUNDS = 50
 MEDIAN_MS_MAX = 100
@@ -32,10 +32,8 @@ def cancel_ms(client: Client) -> float:
 def main() -> None:
     if not sys.argv[1:]:
         sys.exit(__doc__)
-    with tempfile.TemporaryDirectory() as directory, running(sys.argv[1], "--http-port", "0", "--directory-path", directory) as lines:
-        address = listening_address(lines)
-        wait_for(address, "/api/sessions")
-        client = Client(address)
+    with Node(sys.argv[1], environment=ERRORS_ONLY) as node:
+        client = Client(node.address)
         samples = [cancel_ms(client) for _ in range(ROUNDS)]
     median = statistics.median(samples)
     print(f"| Cancellations | Median (ms) | Maximum (ms) |\n|---|---|---|\n| {ROUNDS} | {median:.1f} | {max(samples):.1f} |")

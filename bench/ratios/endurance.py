@@ -19,9 +19,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import footprint
-from harness import TARGET, Client, Json, Samples
+from harness import ERRORS_ONLY, TARGET, Client, Json, Samples
 from small_runs import store_engine
-from startup import launched
+from testbed import Node
 
 RETENTION_FLAGS = (
     "--heap-ttl-secs=20",
@@ -178,11 +178,11 @@ def main() -> None:
     options.work.mkdir(parents=True, exist_ok=True)
     with (
         tempfile.TemporaryDirectory(dir=options.work) as directory,
-        launched(options.program, directory, *RETENTION_FLAGS) as (node, address),
+        Node(options.program, *RETENTION_FLAGS, directory=Path(directory), environment=ERRORS_ONLY) as node,
     ):
-        store_engine(address)
-        trends = trends_of(node, Path(directory).resolve())
-        counts = send_load(address, trends, options.seconds * options.rate, options.rate, options.seed)
+        store_engine(node.address)
+        trends = trends_of(node.process.pid, node.data)
+        counts = send_load(node.address, trends, options.seconds * options.rate, options.rate, options.seed)
     print(f"All results were correct: {', '.join(f'{name} {count:,}' for name, count in counts.most_common())}.\n")
     print("| Resource | Quarter 1 | 2 | 3 | 4 | Limit | Verdict |\n|---|---:|---:|---:|---:|---:|---|")
     for trend in trends:

@@ -1,19 +1,20 @@
-"""Starts servers, sends load, and pairs measurements."""
+"""Runs a node of each build, sends load, and pairs measurements. Importing it makes `testbed` importable."""
 
 import contextlib
 import http.client
 import json
 import os
-import socket
 import statistics
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/support"))
+from testbed import Node
 
 Json = Any
 # One value per round.
@@ -22,7 +23,7 @@ Samples = list[float]
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 CLIENTS = (1, 16)
-START_TIMEOUT_SECS = 120
+ERRORS_ONLY = {"RUST_LOG": "error"}
 
 
 @dataclass
@@ -77,35 +78,11 @@ class Client(http.client.HTTPConnection):
             sys.exit(f"a run failed: {execution}")
         return execution
 
-
-def wait_for(address: str, path: str, body: Json = None) -> None:
-    deadline = time.monotonic() + START_TIMEOUT_SECS
-    while time.monotonic() < deadline:
-        with contextlib.suppress(OSError):
-            Client(address).call(path, body)
-            return
-        time.sleep(0.1)
-    sys.exit(f"{address}{path} did not respond successfully")
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
-
-
-@contextlib.contextmanager
-def running(*command: str | Path) -> Iterator[Iterator[str]]:
-    """Runs a server and yields the lines of its output."""
-    variables = {"PATH": os.environ["PATH"], "HOME": str(Path.home()), "RUST_LOG": "error"}
-    with subprocess.Popen(command, cwd=ROOT, env=variables, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            yield iter(process.stdout or [])
-        finally:
-            process.terminate()
-
-
-def listening_address(lines: Iterator[str]) -> str:
-    return next(lines).split("http://")[-1].strip()
+    def accepts(self, path: str, body: Json = None) -> bool:
+        with contextlib.closing(self), contextlib.suppress(OSError):
+            self.call(path, body)
+            return True
+        return False
 
 
 @dataclass
@@ -122,11 +99,9 @@ class Harness:
         """Runs a node and yields its address."""
         with (
             tempfile.TemporaryDirectory(dir=self.work) as directory,
-            running(self.programs[build], "--http-port", "0", "--verify-states=false", "--directory-path", directory, *flags) as lines,
+            Node(self.programs[build], *flags, directory=Path(directory), environment=ERRORS_ONLY) as node,
         ):
-            address = listening_address(lines)
-            wait_for(address, "/api/sessions")
-            yield address
+            yield node.address
 
     @contextlib.contextmanager
     def nodes(self, *flags: str) -> Iterator[dict[str, str]]:

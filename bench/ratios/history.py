@@ -16,7 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness import TARGET, Client, listening_address, running, wait_for
+from harness import ERRORS_ONLY, TARGET, Client
+from testbed import Node, wait_until
 
 SCRIPT = """const rows = Array.from({length: 100}, (_, id) => ({id, score: Math.random()}));
 rows.sort((a, b) => a.score - b.score);
@@ -30,7 +31,7 @@ PACK_TIMEOUT_SECS = 300
 
 
 @dataclass
-class Node:
+class MeasuredNode:
     program: Path
     directory: Path
     address: str
@@ -69,16 +70,15 @@ class Node:
 
 
 @contextlib.contextmanager
-def start(program: Path, directory: Path, config: str = "") -> Iterator[Node]:
+def start(program: Path, directory: Path, config: str = "") -> Iterator[MeasuredNode]:
     file = directory.with_suffix(".toml")
     file.write_text(config)
-    with running(program, "--http-port", "0", "--verify-states=false", "--config", file, "--directory-path", directory) as lines:
-        address = listening_address(lines)
-        wait_for(address, "/api/sessions")
-        yield Node(program, directory, address)
+    with Node(program, "--config", file, name=directory.name, directory=directory, environment=ERRORS_ONLY) as node:
+        yield MeasuredNode(program, node.data, node.address)
+        node.stop()
 
 
-def fill(current: Node, baseline: Node, runs_per_round: int, session_runs: int) -> None:
+def fill(current: MeasuredNode, baseline: MeasuredNode, runs_per_round: int, session_runs: int) -> None:
     compared = min(runs_per_round, COMPARED_RUNS_MAX)
     sustained = runs_per_round - compared
     print("| Runs | `state/`, MiB | `blobs/`, MiB | Runs/s | In new sessions | Baseline: runs | `state/`, MiB | In new sessions |")
@@ -106,11 +106,8 @@ def measure(program: Path, baseline_program: Path, baseline_config: str, work: P
         unpacked = runs - current.packed_runs()
     # This setting saves waiting five minutes for the last runs.
     with start(program, work / "current", "[history]\npack-after-secs = 1") as current:
-        deadline = time.monotonic() + PACK_TIMEOUT_SECS
-        while current.packed_runs() < unpacked:
-            if time.monotonic() > deadline:
-                sys.exit(f"the last {unpacked} runs were not packed")
-            time.sleep(0.5)
+        subject = f"the last {unpacked} runs to be packed"
+        wait_until(subject, lambda: current.packed_runs() >= unpacked, timeout_secs=PACK_TIMEOUT_SECS, interval_secs=0.5)
         bytes_per_run = current.state_bytes() / runs
         print(f"* State with the last {unpacked} runs packed: {bytes_per_run:,.0f} bytes a run")
         counts = [Client(current.address).run("globalThis.count ?? 0", session=session)["result"] for session in sessions]

@@ -8,7 +8,8 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from harness import ROOT, TARGET, Harness, Json, free_port, running, wait_for
+from harness import ROOT, TARGET, Client, Harness, Json
+from testbed import Process, reserve_port
 
 TOOLS = TARGET / "bench-tools"
 WORKERD = Path(os.environ.get("PEERS") or ROOT.parent / "shared" / "peers") / "workerd"
@@ -47,9 +48,9 @@ def workerd_server(harness: Harness, main: str, probe: Json) -> Iterator[str]:
         subprocess.run(["tar", "xzf", archive, "-C", TOOLS], check=True)
     config.write_text((WORKERD / "config.capnp").read_text())
     (harness.work / "main.js").write_text(main)
-    address = f"127.0.0.1:{free_port()}"
-    with running(program, "serve", "--experimental", config, f"-shttp={address}"):
-        wait_for(address, "/", probe)
+    address = f"127.0.0.1:{reserve_port()}"
+    with Process(program, "serve", "--experimental", config, f"-shttp={address}") as server:
+        server.wait_until("workerd to respond", lambda: Client(address).accepts("/", probe))
         yield address
 
 

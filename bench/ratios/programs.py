@@ -11,7 +11,8 @@ from functools import partial
 from pathlib import Path
 
 import peers
-from harness import CLIENTS, Client, Comparison, Harness, describe_clients, free_port, listening_address, ratios, running
+from harness import CLIENTS, Client, Comparison, Harness, describe_clients, ratios
+from testbed import Process, reserve_port
 
 PROGRAM = """let sum = 0;
 for (let n = 0; n < 10; n++) sum += Number(await (await fetch(input, { method: "POST", body: String(n) })).text());
@@ -20,6 +21,13 @@ PROGRAMS_MIN = 48
 PROGRAMS_PER_CLIENT_MIN = 12
 SLEEP = "await new Promise((done) => setTimeout(done, 86_400_000))"
 LONG_POLLS = 500
+
+
+@contextlib.contextmanager
+def echo_server(harness: Harness) -> Iterator[str]:
+    """Runs the server that receives the POST requests, and yields its address."""
+    with Process(harness.load, "floor-serve") as server:
+        yield server.first_line().split("http://")[-1]
 
 
 def run_programs(address: str, echo_url: str, count: int) -> None:
@@ -45,10 +53,9 @@ def workflow_rate(python: Path, port: int, echo_url: str, clients: int) -> float
 
 
 def temporal(harness: Harness) -> Iterator[Comparison]:
-    server, python, port = peers.conda_program("temporalio-cli", "temporal"), peers.python_with("temporalio", "aiohttp"), free_port()
+    server, python, port = peers.conda_program("temporalio-cli", "temporal"), peers.python_with("temporalio", "aiohttp"), reserve_port()
     flags = ("--headless", "--ip=127.0.0.1", f"--port={port}", f"--db-filename={harness.work}/temporal.db", "--log-level=never")
-    with running(harness.load, "floor-serve") as lines, running(server, "server", "start-dev", *flags):
-        echo = listening_address(lines)
+    with echo_server(harness) as echo, Process(server, "server", "start-dev", *flags):
         echo_url = f"http://{echo}/echo"
         with harness.nodes("--allow-net", echo) as nodes:
             cases: dict[str, Callable[[int], float]] = {"temporal": partial(workflow_rate, python, port, echo_url)}
@@ -82,8 +89,7 @@ def rate_beside_polls(address: str, echo_url: str, task_ids: list[str], clients:
 
 
 def long_polls(harness: Harness) -> Iterator[Comparison]:
-    with running(harness.load, "floor-serve") as lines:
-        echo = listening_address(lines)
+    with echo_server(harness) as echo:
         echo_url = f"http://{echo}/echo"
         with harness.nodes("--allow-net", echo) as nodes:
             cases: dict[str, Callable[[int], float]] = {}

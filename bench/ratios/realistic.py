@@ -12,10 +12,10 @@ from pathlib import Path
 
 import peers
 import script_catalog
-from harness import Client, Comparison, Harness, Json, Samples, ratios, running
+from harness import Client, Comparison, Harness, Json, Samples, ratios
 from script_catalog import Script
 from small_runs import store_engine
-from templates import REGISTRY, imported_modules
+from templates import imported_modules, npm_registry
 
 # Runs a script once, and returns the milliseconds and the result.
 Runner = Callable[[], tuple[float, Json]]
@@ -139,7 +139,7 @@ def beside_workerd(harness: Harness) -> Iterator[Comparison]:
     with contextlib.ExitStack() as stack:
         flags, node_modules = [], ""
         if any(script.packages for script in scripts):
-            registry, node_modules = json.loads(next(stack.enter_context(running("node", "-e", REGISTRY))))
+            registry, node_modules = stack.enter_context(npm_registry())
             flags = ["--npm-registry", registry, "--allow-packages", ",".join(PACKAGES)]
         nodes = stack.enter_context(harness.nodes(*flags))
         for address in nodes.values():

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import peers
 from harness import CLIENTS, Client, Comparison, Harness, describe_clients, ratios
+from testbed import wait_until
 
 COUNT = "x = (globalThis.x ?? 0) + 1; 3"
 # Takes about 250 MB in the process.
@@ -49,8 +50,7 @@ def store_engine(address: str) -> None:
     """Takes a step in a durable program, which waits until the engine is stored."""
     client = Client(address)
     task = client.call("/api/tasks", {"code": "await sleep('1d')"})["task_id"]
-    while "waiting" not in client.call(f"/api/tasks/{task}"):
-        time.sleep(0.1)
+    wait_until("the engine to be stored", lambda: "waiting" in client.call(f"/api/tasks/{task}"))
 
 
 def timed_ms(client: Client, code: str, session: str) -> float:

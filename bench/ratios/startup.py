@@ -10,9 +10,10 @@ from functools import partial
 from pathlib import Path
 
 import footprint
-from harness import CLIENTS, Client, Comparison, Harness, describe_clients, listening_address, ratios
+from harness import CLIENTS, ERRORS_ONLY, Client, Comparison, Harness, describe_clients, ratios
 from small_runs import store_engine
 from templates import LOOKUP, TABLE
+from testbed import Node
 
 # About 20 MB.
 HEAP_ROWS = 140_000
@@ -20,22 +21,24 @@ HEAP_ROWS = 140_000
 IDLE_SECS = 10
 
 
-@contextlib.contextmanager
-def launched(program: str, directory: str, *flags: str) -> Iterator[tuple[int, str]]:
-    """Runs a node, and yields its process id and address as soon as it listens."""
-    command = [program, "--http-port", "0", "--verify-states=false", "--directory-path", directory, *flags]
-    with subprocess.Popen(command, env={"RUST_LOG": "error"}, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as node:
-        try:
-            yield node.pid, listening_address(iter(node.stdout or []))
-        finally:
-            node.terminate()
-
-
 def node_ms(program: str, directory: str) -> float:
-    started = time.perf_counter()
-    with launched(program, directory) as (_, address):
-        Client(address).run("1 + 2")
-        return (time.perf_counter() - started) * 1000
+    with contextlib.ExitStack() as cleanup:
+        node = cleanup.push(Node(program, directory=Path(directory), environment=ERRORS_ONLY))
+        client = Client(node.address)
+
+        def connects() -> bool:
+            with contextlib.suppress(ConnectionRefusedError):
+                client.connect()
+            return client.sock is not None
+
+        started = time.perf_counter()
+        node.start()
+        # A node opens its port first and answers once it is ready, so polling does not delay the result.
+        node.wait_until("the port to open", connects, interval_secs=0.001)
+        client.run("1 + 2")
+        elapsed_ms = (time.perf_counter() - started) * 1000
+        node.stop()
+    return elapsed_ms
 
 
 def exec_ms(program: str) -> float:
@@ -73,8 +76,9 @@ def idle_memory(harness: Harness) -> Iterator[Comparison]:
         pids = {}
         for build, program in harness.programs.items():
             directory = stack.enter_context(tempfile.TemporaryDirectory(dir=harness.work))
-            pids[build], address = stack.enter_context(launched(program, directory))
-            client = Client(address)
+            node = stack.enter_context(Node(program, directory=Path(directory), environment=ERRORS_ONLY))
+            pids[build] = node.process.pid
+            client = Client(node.address)
             client.run("let n = 1", session="idle")
             task = client.call("/api/tasks", {"code": "1 + 2"})["task_id"]
             client.call(f"/api/tasks/{task}?wait=50")

@@ -8,8 +8,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import peers
-from harness import CLIENTS, Client, Comparison, Harness, describe_clients, ratios, running, wait_for
+from harness import CLIENTS, ROOT, Client, Comparison, Harness, describe_clients, ratios
 from small_runs import store_engine
+from testbed import Process, wait_until
 
 # The numbers of rows that make templates of about 20 and 300 MB, with their goals.
 GOALS = {140_000: "≤ 1.3", 2_400_000: "≤ 1.6"}
@@ -18,10 +19,19 @@ LOOKUP = "table[Math.floor(Math.random() * table.length)].price % 1 * 6"
 IMPORT = "import { z } from 'zod';"
 VALIDATE = "z.object({ name: z.string(), count: z.number() }).parse({ name: 'a', count: 3 }).count"
 REGISTRY = """
-const { packagesIn, startRegistry, unpack } = require("./tests/packages/registry.js");
+const { packagesIn, startRegistry, unpack } = require(process.argv[1]);
 const modules = `${unpack()}/node_modules`;
 startRegistry(packagesIn(modules)).then((url) => console.log(JSON.stringify([url, modules])));
 """
+
+
+@contextlib.contextmanager
+def npm_registry() -> Iterator[tuple[str, str]]:
+    """Runs a registry, and yields its URL and the directory of its packages."""
+    with Process("node", "-e", REGISTRY, ROOT / "tests/packages/registry.js") as registry:
+        url, modules = json.loads(registry.first_line())
+        yield url, modules
+        registry.stop()
 
 
 def data(harness: Harness) -> Iterator[Comparison]:
@@ -60,10 +70,9 @@ def imported_modules(package: Path) -> dict[str, str]:
 
 
 def zod(harness: Harness) -> Iterator[Comparison]:
-    with running("node", "-e", REGISTRY) as lines, contextlib.ExitStack() as nodes:
-        registry, modules = json.loads(next(lines))
+    with npm_registry() as (registry, modules), contextlib.ExitStack() as nodes:
         node = nodes.enter_context(harness.node("current", "--npm-registry", registry, "--preload", "zod"))
-        wait_for(node, "/api/templates/default")
+        wait_until("the default template", lambda: Client(node).accepts("/api/templates/default"))
         Client(node).call("/api/templates/used", {"code": IMPORT + VALIDATE}, "PUT")
         store_engine(node)
         cases = {

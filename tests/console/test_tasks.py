@@ -4,7 +4,7 @@ import json
 import re
 
 from browser import MARKUP, PHONE, PNG_1_BY_1, ConsoleTest
-from playwright.sync_api import expect
+from playwright.sync_api import Locator, expect
 from testbed import wait_until
 
 REFUND = """for (const part of ["order", "customer", "payments"]) await fetch(`${input.shop}/${part}`);
@@ -17,6 +17,11 @@ throw new Error(input.failure);"""
 class TaskTest(ConsoleTest):
     def administer(self, command: str, node: str) -> None:
         self.system.output_of([self.system.program, "admin", command, node, "--endpoints", self.system.cluster.endpoints])
+
+    def approve(self, card: Locator) -> None:
+        """Waits until the card is gone. The inbox ignores the pointer while cards move, which could swallow the next click."""
+        self.click("Approve", card)
+        expect(card).to_have_count(0)
 
     def test_refund_is_one_row(self) -> None:
         system = self.system
@@ -109,7 +114,7 @@ class TaskTest(ConsoleTest):
         page = self.open("root", "inbox", viewport=PHONE)
         self.sees_as_text(".request .tree")
         self.check_accessibility()
-        self.click("Approve", page.locator(".request").filter(has_text=MARKUP))
+        self.approve(page.locator(".request").filter(has_text=MARKUP))
         self.click("Deny…", page.locator(".request").filter(has_text="unwanted"))
         page.get_by_label("Reason").fill(f"not today {MARKUP}")
         self.confirm("Deny")
@@ -133,8 +138,9 @@ class TaskTest(ConsoleTest):
         # A call that needed approval is resolved by an approval, and any other call by a signal.
         hosts = (self.system.open_host, self.system.service_host)
         calls = {(host, choice): start_call(host, host + choice) for host in hosts for choice in choices}
+        expect(page.get_by_role("button", name="Approve", exact=True)).to_have_count(len(choices))
         for choice in choices:
-            self.click("Approve", calls[self.system.service_host, choice][1])
+            self.approve(calls[self.system.service_host, choice][1])
         wait_until("all calls to be in flight", lambda: len(self.system.bodies) == len(calls))
         self.system.cluster.kill()
         self.system.cluster.start()

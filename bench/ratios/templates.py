@@ -30,8 +30,11 @@ def npm_registry() -> Iterator[tuple[str, str]]:
     """Runs a registry, and yields its URL and the directory of its packages."""
     with Process("node", "-e", REGISTRY, ROOT / "tests/packages/registry.js") as registry:
         url, modules = json.loads(registry.first_line())
-        yield url, modules
-        registry.stop()
+        try:
+            yield url, modules
+        finally:
+            # The registry deletes its packages on SIGTERM.
+            registry.stop()
 
 
 def data(harness: Harness) -> Iterator[Comparison]:

@@ -99,7 +99,7 @@ pub async fn metrics_text(
         survey.update_metrics();
     }
     let runs = state.executions.runs().stats();
-    metrics::set_retained_executions(runs.kept, runs.kept_bytes);
+    metrics::set_retained_executions(runs.retained, runs.retained_bytes);
     state.tasks.update_metrics().await;
     state.blobs.update_metrics();
     state.backups.update_metrics().await;

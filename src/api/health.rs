@@ -281,8 +281,8 @@ fn executions(state: &Services) -> Executions {
     Executions {
         queued: runs.queued,
         running: runs.running,
-        kept: runs.kept,
-        kept_bytes: runs.kept_bytes,
+        kept: runs.retained,
+        kept_bytes: runs.retained_bytes,
         workers_ready: workers.ready,
         workers_running: workers.running,
         zygote_pid: workers.zygote_pid,

@@ -125,7 +125,7 @@ async fn local(
     };
     service::tools::Tools::register(&runs, mcp_servers.clone());
     let files = RunFileRequest {
-        given: files,
+        inline: files,
         ..RunFileRequest::default()
     };
     let request = ExecutionRequest {
@@ -134,7 +134,7 @@ async fn local(
         input,
         script,
         options: run_options,
-        files: (!files.given.is_empty()).then(|| Arc::new(files)),
+        files: (!files.inline.is_empty()).then(|| Arc::new(files)),
         ..ExecutionRequest::new(&Caller::anonymous_admin())
     };
     let taken = runs.run(request, None, Some(Duration::ZERO)).await?;

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use service::client_tools::CallResult;
 use service::executions::Executions;
-use service::run::{ExecutionId, ForwardedRun, Runs};
+use service::run::{ExecutionId, ForwardedRun, RequestWire, Runs};
 use service::sessions::Sessions;
 use tonic::{Request, Response, Status};
 
@@ -39,10 +39,11 @@ impl ForwardService {
 
 impl ForwardService {
     async fn run(&self, run: &ExecuteInSession, wait: Option<Duration>) -> Result<Vec<u8>, Status> {
-        let request = parsed(&run.request_json)?;
-        let execution = match run.route {
-            true => self.executions.run_for_peer(request, wait).await,
-            false => self.executions.run_here(request, wait).await,
+        let (request, routing) = parsed::<RequestWire>(&run.request_json)?.into_parts();
+        let execution = if run.route {
+            self.executions.run_for_peer(request, routing, wait).await
+        } else {
+            self.executions.run_here(request, routing, wait).await
         };
         Ok(json(&ForwardedRun::from(execution.map_err(error_status)?)))
     }

@@ -217,7 +217,7 @@ impl From<Execution> for ExecutionBody {
             files: delivered.files,
             picture: delivered.picture,
             picture_png: delivered.picture_png,
-            belongs_to: execution.asked.owner.non_admin_name(),
+            belongs_to: execution.request.owner.non_admin_name(),
             session: position.session,
             heap: position.heap.map(|heap| heap.to_string()),
             parent: position.parent.map(|heap| heap.to_string()),

@@ -283,7 +283,7 @@ impl ExecutionRequestBody {
         service::run::Allowlists::check_tools(self.allow_tools.as_deref())?;
         let has_files = !self.files.is_empty() || !self.return_files.is_empty();
         let files = RunFileRequest {
-            given: self.files,
+            inline: self.files,
             returned: self.return_files,
             ..RunFileRequest::default()
         };

@@ -376,7 +376,7 @@ impl From<SessionPage> for SessionListBody {
 
 impl CommitBody {
     fn new(commit: Commit, with_picture: bool) -> Result<Self, sessions::Error> {
-        let reply = StoredReply::decode(&commit.reply).map_err(|_| sessions::Error::Record)?;
+        let reply = StoredReply::of_commit(commit.heap, &commit.reply)?;
         let attachments = reply.delivered.filter(|_| with_picture);
         Ok(Self {
             heap: commit.heap.to_string(),
@@ -393,11 +393,11 @@ impl CommitBody {
             output: reply.output,
             called_out: reply.called_out,
             calls: reply.calls,
-            replies_kept: reply.given.journal.is_some(),
-            files_kept: reply.given.brought.is_some(),
+            replies_kept: reply.inputs.journal.is_some(),
+            files_kept: reply.inputs.files.is_some(),
             step_of: reply.step.as_ref().map(|step| step.task.clone()),
-            input: reply.given.input,
-            limits: reply.given.limits,
+            input: reply.inputs.input,
+            limits: reply.inputs.limits,
             delta_bytes: commit.delta_bytes,
             committed_at: rfc3339(commit.committed_ms),
         })

@@ -18,6 +18,7 @@ mod forwarding;
 mod gzip;
 pub mod history_packs;
 pub mod id_prefix;
+mod internal_error;
 pub mod metrics;
 mod names;
 pub mod packages;
@@ -37,6 +38,7 @@ pub mod webhook;
 pub mod workspace;
 
 pub use gzip::compress_gzip;
+pub use internal_error::{BrokenInvariant, RecordError};
 pub use quotas::over_quota::OverQuota;
 pub use readiness::{NodeState, Readiness};
 pub use services::Services;

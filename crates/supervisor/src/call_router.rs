@@ -18,7 +18,7 @@ use crate::process::memory;
 
 /// Routes a run's host calls and their replies. It is set up lazily, so it costs nothing if the run makes no calls.
 pub struct CallRouter<'a> {
-    outside: &'a dyn RunHost,
+    host: &'a dyn RunHost,
     pid: Pid,
     /// The channel to the worker. Moves into `answering` on the first call.
     sender: Option<Sender<'a>>,
@@ -32,9 +32,9 @@ pub struct CallRouter<'a> {
 
 impl<'a> CallRouter<'a> {
     /// Creates a router that rejects calls until the request frame has been sent.
-    pub fn new(outside: &'a dyn RunHost, pid: Pid) -> Self {
+    pub fn new(host: &'a dyn RunHost, pid: Pid) -> Self {
         Self {
-            outside,
+            host,
             pid,
             sender: None,
             calls: None,
@@ -69,14 +69,14 @@ impl<'a> CallRouter<'a> {
             }
             from_worker::Frame::Waits(_) => {
                 if !self.rests.swap(true, Ordering::AcqRel) {
-                    self.outside
+                    self.host
                         .release_slot(memory::private_memory(self.pid).dirty_bytes);
                 }
                 return Ok(());
             }
             from_worker::Frame::GoesOn(_) => {
                 if self.rests.swap(false, Ordering::AcqRel) {
-                    self.outside.resume_without_slot();
+                    self.host.resume_without_slot();
                 }
                 return Ok(());
             }
@@ -88,7 +88,7 @@ impl<'a> CallRouter<'a> {
     fn calls(&mut self) -> Result<&mut Box<dyn CallHandler>, ProtocolViolation> {
         if self.calls.is_none() {
             let to_code = self.reply_queues()?.0.clone();
-            self.calls = Some(self.outside.calls(to_code));
+            self.calls = Some(self.host.calls(to_code));
         }
         Ok(self.calls.as_mut().expect("initialized above"))
     }
@@ -107,7 +107,7 @@ impl<'a> CallRouter<'a> {
             let (to_code, answers) = mpsc::unbounded_channel();
             let rests = Arc::clone(&self.rests);
             let (asks, questions) = mpsc::channel(1);
-            self.answering = Some(answer(sender, answers, questions, self.outside, rests).boxed());
+            self.answering = Some(answer(sender, answers, questions, self.host, rests).boxed());
             self.ways = Some((to_code, asks));
         }
         Ok(self.ways.as_ref().expect("initialized above"))
@@ -127,14 +127,14 @@ async fn answer(
     mut sender: Sender<'_>,
     mut answers: mpsc::UnboundedReceiver<to_worker::Frame>,
     mut questions: mpsc::Receiver<BlockingCall>,
-    outside: &dyn RunHost,
+    host: &dyn RunHost,
     rests: Arc<AtomicBool>,
 ) {
     loop {
         let (frame, following) = tokio::select! {
             Some(frame) = answers.recv() => (frame, Bytes::new()),
             Some(question) = questions.recv() => {
-                let BlockingResult { reply, bytes } = outside.answer(question).await;
+                let BlockingResult { reply, bytes } = host.answer(question).await;
                 // Flush queued replies first, so that a durable program has received them all when it pauses.
                 while let Ok(frame) = answers.try_recv() {
                     let _ = sender.send(&ToWorker { frame: Some(frame) }).await;
@@ -145,7 +145,7 @@ async fn answer(
             else => return,
         };
         if rests.load(Ordering::Acquire) {
-            outside.reacquire_slot().await;
+            host.reacquire_slot().await;
             rests.store(false, Ordering::Release);
         }
         // If the process has died, the receiving half reports it.

@@ -140,10 +140,10 @@ impl Workers {
     pub async fn run(
         &self,
         request: RunRequest,
-        outside: &dyn RunHost,
+        host: &dyn RunHost,
         cancel: CancellationToken,
     ) -> Result<FinishedRun, Error> {
-        self.run_from(&self.inner.supply, request, outside, cancel)
+        self.run_from(&self.inner.supply, request, host, cancel)
             .await
     }
 
@@ -152,7 +152,7 @@ impl Workers {
         &self,
         pool: &Arc<ForkPool>,
         request: RunRequest,
-        outside: &dyn RunHost,
+        host: &dyn RunHost,
         cancel: CancellationToken,
     ) -> Result<FinishedRun, Error> {
         let limits = request.limits;
@@ -170,26 +170,26 @@ impl Workers {
             };
             let started = Instant::now();
             let mut priority = Priority::new(lease.child().process().pid(), false);
-            priority.set(outside.report_cpu_time(Duration::ZERO));
-            let heard = run::drive(
+            priority.set(host.report_cpu_time(Duration::ZERO));
+            let channel_outcome = run::drive(
                 lease.child(),
                 &frame,
                 &limits,
                 &mut priority,
                 &mut Collection::default(),
-                outside,
+                host,
                 &cancel,
             )
             .await;
             let process = lease.child().process();
-            if let ChannelOutcome::Outcome(Outcome::Done(done)) = &heard {
+            if let ChannelOutcome::Outcome(Outcome::Done(done)) = &channel_outcome {
                 pool.record_run_size(done.is_large);
                 // This also makes the kernel update the process's CPU clock.
                 process.deprioritize();
             }
             // The CPU time of a dead process is available until it is reaped.
             let cpu = process.cpu_time();
-            let outcome = match heard {
+            let outcome = match channel_outcome {
                 ChannelOutcome::Outcome(outcome) => outcome,
                 ChannelOutcome::Gone { unsent: true } => continue,
                 ChannelOutcome::Gone { unsent: false } => self.cause_of_death(lease.ended().await),

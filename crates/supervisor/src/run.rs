@@ -50,7 +50,7 @@ pub struct Collection {
     /// Whether the collection has started.
     pub has_begun: bool,
     /// Console lines already forwarded. If the run is retried without a collection, this many lines are skipped.
-    pub lines_told: usize,
+    pub lines_forwarded: usize,
 }
 
 /// Passes a run's output to its host as whole lines. Dropping it passes the unfinished ones, however the run ended.
@@ -104,7 +104,7 @@ pub fn frame(request: RunRequest) -> ToWorker {
                     _ => 0,
                 },
             }),
-            virtual_clock: request.reproducible.map(|it| it.clock),
+            virtual_clock: request.reproducible.map(|settings| settings.clock),
             ask: request.ask as i32,
             // A read-only request is never committed, so collecting garbage would be wasted.
             keep_garbage: request.ask != RunAction::Run,
@@ -135,7 +135,9 @@ pub fn compile_eagerly(frame: &mut ToWorker) {
 pub fn keep_garbage(frame: &mut ToWorker) {
     if let Some(to_worker::Frame::Run(run)) = &mut frame.frame {
         run.keep_garbage = true;
-        run.limits.iter_mut().for_each(|it| it.young_bytes = 0);
+        run.limits
+            .iter_mut()
+            .for_each(|limits| limits.young_bytes = 0);
     }
 }
 
@@ -146,20 +148,20 @@ pub async fn drive(
     limits: &RunLimits,
     priority: &mut Priority,
     collection: &mut Collection,
-    outside: &dyn RunHost,
+    host: &dyn RunHost,
     cancel: &CancellationToken,
 ) -> ChannelOutcome {
     let (pid, cpu) = (child.process().pid(), child.process().cpu_clock());
     let (mut sender, mut receiver) = child.split();
     let sending = async move { sender.send(frame).await.map(|()| sender) };
     let mut sending = pin!(sending.fuse());
-    let mut router = CallRouter::new(outside, pid);
+    let mut router = CallRouter::new(host, pid);
     let mut deadline = pin!(tokio::time::sleep(limits.timeout));
     let mut watch = None;
     let mut looks = 0_u32;
     let mut printed = 0;
     let mut printer = LinePrinter {
-        host: outside,
+        host,
         joiner: LineJoiner::new(LINE_SPLIT_BYTES),
     };
     let mut period = period();
@@ -174,8 +176,8 @@ pub async fn drive(
                 Ok(Some(from_worker::Frame::Console(lines))) => {
                     for line in lines.lines {
                         printed += 1;
-                        if printed > collection.lines_told {
-                            collection.lines_told = printed;
+                        if printed > collection.lines_forwarded {
+                            collection.lines_forwarded = printed;
                             printer.print(line);
                         }
                     }
@@ -215,7 +217,7 @@ pub async fn drive(
                 }
                 looks += 1;
                 if looks.is_multiple_of(CHECKS_PER_CPU_REPORT) {
-                    priority.set(outside.report_cpu_time(cpu.used()));
+                    priority.set(host.report_cpu_time(cpu.used()));
                 }
             }
         }

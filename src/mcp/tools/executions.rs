@@ -171,7 +171,7 @@ fn list_text(list: &ExecutionList) -> String {
                 Some(duration_ms) => format!(", {duration_ms:.1} ms"),
                 None => String::new(),
             };
-            let summary = &execution.asked;
+            let summary = &execution.request;
             let session = match &summary.session {
                 Some(session) => format!(" in {session:?}"),
                 None => String::new(),

@@ -292,7 +292,7 @@ mod tests {
     fn completed(result: Value, output: &str) -> Execution {
         Execution {
             id: ExecutionId::new(1, 1),
-            asked: RequestSummary::default(),
+            request: RequestSummary::default(),
             created_at_ms: 1,
             started_at_ms: Some(2),
             finished_at_ms: Some(3),

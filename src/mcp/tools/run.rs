@@ -143,11 +143,11 @@ async fn follow(
 /// Takes the arguments `files` and `return_files`.
 pub(super) fn files(arguments: &mut Arguments) -> Result<Option<Arc<RunFileRequest>>, ToolError> {
     let files = RunFileRequest {
-        given: arguments.collection("files")?,
+        inline: arguments.collection("files")?,
         returned: arguments.collection("return_files")?,
         ..RunFileRequest::default()
     };
-    let has_files = !files.given.is_empty() || !files.returned.is_empty();
+    let has_files = !files.inline.is_empty() || !files.returned.is_empty();
     Ok(has_files.then(|| Arc::new(files)))
 }
 

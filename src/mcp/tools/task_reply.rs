@@ -32,7 +32,7 @@ pub(in crate::mcp) fn of_run(task: &Task) -> CallToolResult {
     let heap = task.heap.as_deref().and_then(|heap| heap.parse().ok());
     reply::of_run(Execution {
         id,
-        asked: RequestSummary::default(),
+        request: RequestSummary::default(),
         created_at_ms: task.created_ms,
         started_at_ms: task.started_ms,
         finished_at_ms: task.finished_ms,

@@ -16,6 +16,7 @@ use super::create::detached;
 use super::events::StoredEvent;
 use super::record::{AgentSettings, decode};
 use super::{Agents, AppliedChanges, Error};
+use crate::internal_error::RecordKey;
 use crate::projects::{ApplyHistory, ApplyId, ChangeSet, ChangedPaths, ProjectEditor, Workspace};
 use crate::sessions::HeapId;
 
@@ -83,7 +84,7 @@ impl Agents {
         operation: Operation,
     ) -> Result<AppliedChanges, Error> {
         let record = self.visible_record(caller, id).await?;
-        let project = decode::<AgentSettings>(&record.settings)?.project;
+        let project = decode::<AgentSettings>(&record.id, "settings", &record.settings)?.project;
         let project = project.ok_or(Error::NoProject)?;
         self.require_protected()?;
         self.require_readable(caller, Some(&project))?;
@@ -203,7 +204,7 @@ impl Agents {
     }
 
     pub(super) async fn workspace_of(&self, record: &AgentRecord) -> Result<Workspace, Error> {
-        let settings: AgentSettings = decode(&record.settings)?;
+        let settings: AgentSettings = decode(&record.id, "settings", &record.settings)?;
         let session = self.state().session(&record.session_id).await?;
         let session = session.ok_or_else(|| Error::NotFound {
             id: record.id.clone(),
@@ -225,7 +226,10 @@ impl Agents {
             return Ok(None);
         }
         let bytes = self.blob(&record.apply_history_blob).await?;
-        ApplyHistory::decode(bytes).map(Some).ok_or(Error::Record)
+        let history = ApplyHistory::decode(bytes).ok_or_else(|| {
+            RecordKey::Agent(&record.id).invalid("apply_history_blob", "unknown format")
+        })?;
+        Ok(Some(history))
     }
 
     /// The changes that the agent's project has received.
@@ -234,7 +238,7 @@ impl Agents {
         record: &AgentRecord,
         workspace: &Workspace,
     ) -> Result<ChangeSet, Error> {
-        let settings: AgentSettings = decode(&record.settings)?;
+        let settings: AgentSettings = decode(&record.id, "settings", &record.settings)?;
         let is_own = settings.records_applies && settings.forked_from.is_none();
         match self.apply_history(record).await? {
             Some(history) => return Ok(history.applied),

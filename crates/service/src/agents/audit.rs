@@ -13,7 +13,7 @@ use super::{AgentWait, Error, NewAgent};
 /// Names an existing agent in the current request's entry.
 pub(super) fn note_agent(record: &AgentRecord) {
     AuditNote::update_current(|entry| {
-        let settings = decode::<AgentSettings>(&record.settings).ok();
+        let settings = decode::<AgentSettings>(&record.id, "settings", &record.settings).ok();
         entry.target.belongs_to = Some(Owner::of_record(&record.owner));
         entry.target.agent = Some(record.id.clone());
         entry.target.project = settings.and_then(|settings| settings.project);

@@ -18,6 +18,7 @@ use super::{
     Agent, AgentFork, AgentMessage, Agents, CreatedAgent, Error, ForkOrigin, LoopInput, NewAgent,
     audit, transcript,
 };
+use crate::internal_error::BrokenInvariant;
 use crate::projects::ExcludedPaths;
 use crate::run::ExecutionRequest;
 use crate::sessions::Point;
@@ -112,9 +113,12 @@ impl Agents {
     ) -> Result<CreatedAgent, Error> {
         let record = self.visible_record(caller, id).await?;
         self.require_may_start(caller)?;
-        let mut settings: AgentSettings = decode(&record.settings)?;
+        let mut settings: AgentSettings = decode(&record.id, "settings", &record.settings)?;
         self.require_readable(caller, settings.project.as_deref())?;
-        let (turn, turns) = (fork.turn, decode::<Summary>(&record.summary)?.turns);
+        let (turn, turns) = (
+            fork.turn,
+            decode::<Summary>(&record.id, "summary", &record.summary)?.turns,
+        );
         if turn > turns {
             let reason = format!("there is no turn {turn}: the agent has taken {turns}");
             return Err(Error::invalid("turn", reason));
@@ -135,7 +139,10 @@ impl Agents {
             .get(earlier_bases(&history).len())
             .unwrap_or(&record.base_heap)
             .clone();
-        let heap = history.last().ok_or(Error::Record)?.heap;
+        let heap = history
+            .last()
+            .ok_or(BrokenInvariant("the conversation to fork is empty"))?
+            .heap;
         settings.forked_from = Some(ForkOrigin {
             agent_id: record.id.clone(),
             turn,
@@ -237,7 +244,7 @@ impl Agents {
         };
         match self.propose(caller, id, Kind::CreateAgent(command)).await {
             Ok(Outcome::TaskCreated(made)) => Ok(made.id),
-            Ok(_) => Err(Error::Record),
+            Ok(_) => Err(BrokenInvariant("CreateAgent had an unexpected outcome").into()),
             Err(Error::NotFound { .. }) => Err(Error::WorkspaceLost),
             Err(error) => Err(error),
         }
@@ -258,7 +265,7 @@ impl Agents {
         let record = self.visible_record(caller, id).await?;
         self.require_may_start(caller)?;
         check_text("text", &message.text)?;
-        let settings: AgentSettings = decode(&record.settings)?;
+        let settings: AgentSettings = decode(&record.id, "settings", &record.settings)?;
         let model = self.0.models.resolve(Some(&settings.model))?;
         check_budget(message.budget, &model)?;
         self.check_caps(message.budget, &model)?;

@@ -6,6 +6,7 @@ use cluster::state::StoreError;
 use common::error_code::{CallerError, ErrorCode};
 use models::ModelError;
 
+use crate::internal_error::{BrokenInvariant, RecordError};
 use crate::{OverQuota, blobs, cluster_code, files, projects, run, sessions, tasks};
 
 /// Why an operation on an agent failed.
@@ -111,9 +112,12 @@ pub enum Error {
     /// This node could not read the state from its disk.
     #[error("cannot read the cluster state")]
     Store(#[from] StoreError),
-    /// A record is not in a format that this version understands.
-    #[error("cannot decode a record of the agent")]
-    Record,
+    /// A record cannot be decoded.
+    #[error(transparent)]
+    Record(#[from] RecordError),
+    /// The service has a bug.
+    #[error(transparent)]
+    Invariant(#[from] BrokenInvariant),
     /// The cluster refused for an unexpected reason.
     #[error("the cluster refused the write (reason {reason})")]
     Refused {
@@ -194,7 +198,9 @@ impl CallerError for Error {
             Self::Blobs(_) => ErrorCode::NotDurable,
             Self::Propose(error) => cluster_code::of_write(error, ErrorCode::BodyTooLarge),
             Self::Read(error) => cluster_code::of_read(error),
-            Self::Store(_) | Self::Record | Self::Refused { .. } => ErrorCode::Internal,
+            Self::Store(_) | Self::Record(_) | Self::Invariant(_) | Self::Refused { .. } => {
+                ErrorCode::Internal
+            }
         }
     }
 

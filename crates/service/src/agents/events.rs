@@ -10,6 +10,7 @@ use storage::BlobId;
 
 use super::record::{decode, encode};
 use super::{AgentEvent, AgentEventKind, AgentToolCall, Agents, Budget, Error};
+use crate::internal_error::RecordKey;
 use crate::sessions::HeapId;
 
 /// One event. A message is stored when it arrives but reaches the model later, so the events that consume messages
@@ -217,7 +218,7 @@ impl Agents {
     }
 
     pub(super) async fn blob(&self, hash: &[u8]) -> Result<bytes::Bytes, Error> {
-        let id = BlobId::try_from(hash).map_err(|_| Error::Record)?;
+        let id = BlobId(RecordKey::Blob(hash).id("id", hash)?);
         Ok(Box::pin(self.0.parts.blobs.get(id)).await?)
     }
 
@@ -230,7 +231,11 @@ impl Agents {
     ) -> Result<Vec<LogEntry>, Error> {
         let mut entries = Vec::new();
         if after < record.history_events {
-            let history: Vec<LogEntry> = decode(&self.blob(&record.history_blob).await?)?;
+            let history: Vec<LogEntry> = decode(
+                &record.id,
+                "history_blob",
+                &self.blob(&record.history_blob).await?,
+            )?;
             entries.extend(history.into_iter().skip(after as usize).take(limit));
         }
         let numbers = after.max(record.history_events).saturating_add(1)..=record.events;
@@ -245,8 +250,8 @@ impl Agents {
                 time_ms: row.time_ms,
                 heap: HeapId::from_bytes(&row.heap_id),
                 event: match stored.blob.is_empty() {
-                    true => decode(&stored.data)?,
-                    false => decode(&self.blob(&stored.blob).await?)?,
+                    true => decode(&record.id, "event", &stored.data)?,
+                    false => decode(&record.id, "event", &self.blob(&stored.blob).await?)?,
                 },
             });
         }

@@ -17,6 +17,7 @@ use super::tools::{
     FileCall, PlannedWrite, ToolContext, ToolError, ToolOutput, ToolPlan, describe_failure,
 };
 use crate::files::view::WriteTarget;
+use crate::internal_error::RecordKey;
 use crate::run::{ExecutionRequest, Language, StoredReply, default_limits};
 use crate::workspace::{FileInputs, RunFileRequest};
 
@@ -150,7 +151,7 @@ impl LoopHost {
             language: Language::JavaScript,
             input: Some(Arc::from(stored)),
             files: Some(Arc::new(RunFileRequest {
-                brought: inputs,
+                uploaded: inputs,
                 ..RunFileRequest::default()
             })),
             ..ExecutionRequest::new(&self.caller)
@@ -176,9 +177,10 @@ impl LoopHost {
         else {
             return Ok(None);
         };
-        let reply = StoredReply::decode(&reply).map_err(|_| Error::Record)?;
+        let reply = StoredReply::decode(&reply)
+            .map_err(|cause| RecordKey::Idempotency(key).invalid("reply", cause))?;
         // In 0.3.0 a file tool was a script, and the run's result was the tool's.
-        let mut stored = reply.given.input.iter().chain(&reply.result);
+        let mut stored = reply.inputs.input.iter().chain(&reply.result);
         let output = stored.find_map(|json| serde_json::from_str::<ToolOutput>(json.get()).ok());
         Ok(Some(
             output.unwrap_or_else(|| ToolOutput::failed(OUTCOME_UNKNOWN)),

@@ -19,6 +19,7 @@ use super::running_call::{OutputSource, RunningCall};
 use super::tools::ToolOutput;
 use super::transcript::{Spending, Transcript};
 use super::{AgentWait, Agents, Error, LoopInput, WaitReason};
+use crate::internal_error::{BrokenInvariant, RecordKey};
 use crate::run::ExecutionId;
 use crate::run::program::LOSSES_MAX;
 
@@ -63,7 +64,7 @@ pub(super) struct LoopHost {
 impl LoopHost {
     pub async fn open(agents: &Agents, task: &TaskRecord) -> Result<Self, Error> {
         let record = agents.local_record(&task.agent).await?;
-        let input: LoopInput = decode(&task.input)?;
+        let input: LoopInput = RecordKey::Task(&task.id).json("input", &task.input)?;
         let identity = Identity {
             principal: Principal::of_record(&task.principal),
             owner: Owner::of_record(&task.owner),
@@ -77,8 +78,8 @@ impl LoopHost {
         Ok(Self {
             agents: agents.clone(),
             caller: caller.with_identity(identity),
-            settings: decode(&record.settings)?,
-            summary: decode(&record.summary)?,
+            settings: decode(&record.id, "settings", &record.settings)?,
+            summary: decode(&record.id, "summary", &record.summary)?,
             record,
             transcript: Transcript::default(),
             is_resumed: true,
@@ -208,7 +209,11 @@ impl LoopHost {
         messages_read: Option<u64>,
         is_skipped: bool,
     ) -> Result<Checkpoint, Error> {
-        let call = self.transcript.pending.front().ok_or(Error::Record)?;
+        let call = self
+            .transcript
+            .pending
+            .front()
+            .ok_or(BrokenInvariant("the agent has no pending tool call"))?;
         let mut images = Vec::new();
         if let Some(bytes) = &output.image {
             output.text += &match self.result_image(bytes, &self.model()?) {

@@ -75,7 +75,8 @@ impl Agents {
 
     /// Queues a checkpoint's event on this node, if the checkpoint was applied and could not replicate the event.
     pub(super) async fn announce(&self, checkpoint: &AdvanceAgent) {
-        let summary: Summary = record::decode(&checkpoint.summary).unwrap_or_default();
+        let summary: Summary =
+            record::decode(&checkpoint.id, "summary", &checkpoint.summary).unwrap_or_default();
         if checkpoint.notifies || !self.needs_event(&summary) {
             return;
         }

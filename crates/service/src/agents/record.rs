@@ -13,6 +13,7 @@ use super::events::StoredEvent;
 use super::running_call::RunningCall;
 use super::transcript::Spending;
 use super::{Agent, AgentStatus, AgentWait, AgentWarning, Budget, Error, ForkOrigin};
+use crate::internal_error::RecordKey;
 use crate::projects::ExcludedPaths;
 use crate::sessions::HeapId;
 
@@ -140,10 +141,15 @@ pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("plain data serializes to JSON")
 }
 
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
-    serde_json::from_slice(bytes).map_err(|error| {
+/// Parses the JSON in a field of the agent `id`.
+pub(super) fn decode<T: DeserializeOwned>(
+    id: &str,
+    field: &'static str,
+    bytes: &[u8],
+) -> Result<T, Error> {
+    RecordKey::Agent(id).json(field, bytes).map_err(|error| {
         tracing::error!(%error, "cannot decode a record of an agent");
-        Error::Record
+        error.into()
     })
 }
 
@@ -154,11 +160,14 @@ pub(super) fn session_name(record: &AgentRecord) -> String {
 
 /// Builds the caller's view of an agent.
 pub(super) fn render(record: &AgentRecord) -> Result<Agent, Error> {
-    let settings: AgentSettings = decode(&record.settings)?;
-    let summary: Summary = decode(&record.summary)?;
+    let settings: AgentSettings = decode(&record.id, "settings", &record.settings)?;
+    let summary: Summary = decode(&record.id, "summary", &record.summary)?;
     let (mut answer, mut waiting, mut error) = (None, None, None);
     let status = match (record.state(), summary.stop) {
-        (AgentState::Unspecified, _) => return Err(Error::Record),
+        (AgentState::Unspecified, _) => {
+            let cause = format!("unknown state {}", record.state);
+            return Err(RecordKey::Agent(&record.id).invalid("state", cause).into());
+        }
         (AgentState::Cancelled, _) => AgentStatus::Cancelled,
         (AgentState::Suspended | AgentState::Idle, Some(Stop::Wait(wait))) => {
             waiting = Some(wait);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::events::StoredEvent;
 use super::record::{Summary, decode};
 use super::{AgentOutput, Agents, Error};
+use crate::internal_error::RecordKey;
 use crate::run::{ExecutionId, OutputPage, OutputQuery};
 use crate::tasks::TaskId;
 
@@ -37,7 +38,9 @@ pub(super) enum OutputSource {
 impl RunningCall {
     /// The call of an agent that has not stopped.
     pub fn of(record: &AgentRecord) -> Option<Self> {
-        let call = decode::<Summary>(&record.summary).ok()?.running_call;
+        let call = decode::<Summary>(&record.id, "summary", &record.summary)
+            .ok()?
+            .running_call;
         call.filter(|_| !record.task.is_empty())
     }
 }
@@ -115,7 +118,9 @@ impl Agents {
 
     /// Cancels a task unless it has ended.
     pub(super) async fn cancel_tool_task(&self, caller: &Caller, id: &str) -> Result<(), Error> {
-        let id: TaskId = id.parse().map_err(|_| Error::Record)?;
+        let id: TaskId = id
+            .parse()
+            .map_err(|cause| RecordKey::Task(id).invalid("id", cause))?;
         match Box::pin(self.0.parts.tasks.cancel(caller, &id, true)).await {
             Err(error)
                 if !matches!(error.code(), ErrorCode::TaskState | ErrorCode::TaskNotFound) =>

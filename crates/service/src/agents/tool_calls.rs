@@ -16,7 +16,8 @@ use super::host::{Checkpoint, LoopHost};
 use super::record::{AgentSettings, decode, excerpt};
 use super::tools::{self, ToolAction, ToolOutput};
 use super::{AgentWait, Error, WaitReason};
-use crate::run::{self, ExecutionRequest, Status, StoredReply};
+use crate::internal_error::{BrokenInvariant, RecordKey};
+use crate::run::{self, ExecutionRequest, RoutingState, Status, StoredReply};
 use crate::sessions::Target;
 use crate::tasks::{NewTask, TaskId};
 
@@ -60,7 +61,11 @@ impl LoopHost {
     /// Runs the pending call. Returns its output, or what a person must do before it can finish.
     pub async fn run_tool(&mut self) -> Result<Result<ToolOutput, AgentWait>, Error> {
         let transcript = &self.transcript;
-        let call = transcript.pending.front().ok_or(Error::Record)?.clone();
+        let call = transcript
+            .pending
+            .front()
+            .ok_or(BrokenInvariant("the agent has no pending tool call"))?
+            .clone();
         let (turn, index) = (transcript.turn, transcript.resolved + 1);
         if transcript.tools.iter().all(|it| it.name != call.name) {
             return Ok(Ok(ToolOutput::failed(format!(
@@ -76,7 +81,8 @@ impl LoopHost {
             Ok(ToolAction::File(call)) => Box::pin(self.run_file_tool(call, &key)).await,
             Ok(ToolAction::Run(request)) => {
                 let mut request = self.in_workspace(*request);
-                decode::<AgentSettings>(&self.record.settings)?.apply_run_options(&mut request);
+                decode::<AgentSettings>(&self.record.id, "settings", &self.record.settings)?
+                    .apply_run_options(&mut request);
                 let reply = match &call.name[..] {
                     "run_js" => match Box::pin(self.run_as_task(request)).await {
                         Ok(Err(wait)) => return Ok(Err(wait)),
@@ -172,10 +178,14 @@ impl LoopHost {
     ) -> Result<Option<StoredReply>, Error> {
         request.idempotency_key = Some(key.to_owned());
         request.is_agent_call = true;
-        request.only_found = self.is_resumed && !is_repeatable;
+        let mut routing = RoutingState {
+            is_lookup_only: self.is_resumed && !is_repeatable,
+            ..RoutingState::default()
+        };
         let mut first_failure = None;
         loop {
-            let error = match Box::pin(self.run_once(request.clone(), !is_repeatable)).await? {
+            let attempt = Box::pin(self.run_once(request.clone(), routing, !is_repeatable));
+            let error = match attempt.await? {
                 Ok(reply) => match &reply.error {
                     Some(error) if reply.is_not_run() || is_lost(error.code) => {
                         run::Error::Remote {
@@ -185,7 +195,7 @@ impl LoopHost {
                         }
                     }
                     // The attempt that started the command cancelled it when it lost the agent's task.
-                    _ if request.only_found
+                    _ if routing.is_lookup_only
                         && reply.status == Status::Cancelled
                         && !self.transcript.is_interrupted() =>
                     {
@@ -196,14 +206,14 @@ impl LoopHost {
                 Err(error) => error,
             };
             let code = error.code();
-            if request.only_found && code == ErrorCode::OutcomeUnknown {
+            if routing.is_lookup_only && code == ErrorCode::OutcomeUnknown {
                 return Ok(None);
             }
-            if code == ErrorCode::Draining && !is_repeatable && !request.only_found {
+            if code == ErrorCode::Draining && !is_repeatable && !routing.is_lookup_only {
                 return Err(Error::Draining);
             }
             // A session that moved may have done so in the middle of the run.
-            request.only_found |=
+            routing.is_lookup_only |=
                 !is_repeatable && (is_lost(code) || code == ErrorCode::SessionMoved);
             let is_transient = is_lost(code) || code.retryable();
             let is_late = first_failure.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT;
@@ -219,11 +229,14 @@ impl LoopHost {
     async fn run_once(
         &mut self,
         request: ExecutionRequest,
+        routing: RoutingState,
         is_command: bool,
     ) -> Result<Result<StoredReply, run::Error>, Error> {
         let executions = self.agents.0.parts.executions.clone();
         let mut changed = self.agents.state().watch_agent(&self.record.id);
-        let mut polled = executions.run(request, Some(Duration::ZERO)).await;
+        let mut polled = executions
+            .run_with_routing(request, routing, Some(Duration::ZERO))
+            .await;
         let id = match polled {
             Ok(ref execution) if !execution.reply.status.is_final() => execution.id,
             ended => return Ok(ended.map(|execution| execution.reply)),
@@ -273,7 +286,11 @@ impl LoopHost {
             let command = parts.tasks.command(&self.caller, &id, task).await?;
             self.commit(Checkpoint::ToolTask(Box::new(command))).await?;
         }
-        let id: TaskId = self.record.tool_task.parse().map_err(|_| Error::Record)?;
+        let id: TaskId = self
+            .record
+            .tool_task
+            .parse()
+            .map_err(|cause| RecordKey::Agent(&self.record.id).invalid("tool_task", cause))?;
         let mut changed = agents.state().watch_task(id.as_str());
         while let Some(task) = agents.state().task(id.as_str()).await? {
             self.catch_up().await?;

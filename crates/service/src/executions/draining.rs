@@ -170,8 +170,8 @@ impl Executions {
         execution: &Execution,
         request: &ExecutionRequest,
     ) -> Result<bool, sessions::Error> {
-        let owner = &execution.asked.owner;
-        let Some(name) = execution.asked.session.as_deref() else {
+        let owner = &execution.request.owner;
+        let Some(name) = execution.request.session.as_deref() else {
             return Ok(false);
         };
         if *owner == request.owner

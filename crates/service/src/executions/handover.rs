@@ -13,7 +13,7 @@ use super::placement::{Placement, Reason};
 use crate::metrics;
 use crate::readiness::Readiness;
 use crate::run::{
-    Destination, Error, Execution, ExecutionRequest, ExpectedRun, Key, TemplateStart,
+    Destination, Error, Execution, ExecutionRequest, ExpectedRun, Key, RoutingState, TemplateStart,
 };
 use crate::sessions::{self, Scope, SessionLock};
 
@@ -47,20 +47,26 @@ impl Executions {
     }
 
     /// Returns `None` for a request that must not be handed over. The leader places tasks.
-    pub(super) fn placement_for(&self, request: &ExecutionRequest) -> Option<&Placement> {
-        let may_leave = !request.is_handed_over
-            && !request.only_found
-            && request.task.is_none()
-            && request.replay_journal.is_none();
+    pub(super) fn placement_for(
+        &self,
+        request: &ExecutionRequest,
+        routing: RoutingState,
+    ) -> Option<&Placement> {
+        let may_leave =
+            routing.allows_handover() && request.task.is_none() && request.replay_journal.is_none();
         self.placement
             .as_deref()
             .filter(|placement| may_leave && placement.has_peers())
     }
 
     /// Counts a run that stays on this node as load until its admission.
-    fn expect_here(&self, request: &ExecutionRequest) -> Option<ExpectedRun> {
+    fn expect_here(
+        &self,
+        request: &ExecutionRequest,
+        routing: RoutingState,
+    ) -> Option<ExpectedRun> {
         let placement = self.placement.as_ref()?;
-        if request.is_handed_over {
+        if routing.is_handed_over {
             placement.take_reservation()
         } else {
             placement
@@ -74,21 +80,24 @@ impl Executions {
     pub(super) async fn run_or_move(
         &self,
         request: ExecutionRequest,
+        routing: RoutingState,
         mut lock: SessionLock,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
-        let mut expected = self.expect_here(&request).filter(|_| !lock.is_waiting());
-        if let Some(placement) = self.placement_for(&request)
+        let mut expected = self
+            .expect_here(&request, routing)
+            .filter(|_| !lock.is_waiting());
+        if let Some(placement) = self.placement_for(&request, routing)
             && let Some(reason) = expected
                 .as_ref()
                 .and_then(|run| placement.reason_to_move(run, lock.is_warm()))
             && let Some(run) = expected.take()
         {
             lock = Box::pin(self.move_session(placement, reason, run, &request, lock)).await?;
-            expected = self.expect_here(&request);
+            expected = self.expect_here(&request, routing);
         }
         self.runs
-            .run_from(None, request, Some(lock), expected, wait)
+            .run_from(None, request, routing, Some(lock), expected, wait)
             .await
     }
 
@@ -112,7 +121,7 @@ impl Executions {
         let Some(closure) = lock.close_queue() else {
             return Ok(lock);
         };
-        let Some(record) = self.cluster.state().session(&id).await? else {
+        let Some(record) = self.cluster.state().session(&id.0).await? else {
             return Ok(lock);
         };
         let destination = placement
@@ -138,20 +147,24 @@ impl Executions {
     pub(super) async fn run_or_forward(
         &self,
         template: Option<TemplateStart>,
-        mut request: ExecutionRequest,
+        request: ExecutionRequest,
+        mut routing: RoutingState,
         lock: Option<SessionLock>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
         let scope = lock.as_ref().map(SessionLock::scope);
-        if let Some(execution) = self.answer_retry(&mut request, scope, wait).await? {
+        if let Some(execution) = self
+            .answer_retry(&request, &mut routing, scope, wait)
+            .await?
+        {
             return Ok(execution);
         }
-        let key = Key::of(&request, scope).filter(|_| !request.is_handed_over);
+        let key = Key::of(&request, scope).filter(|_| !routing.is_handed_over);
         let key = key.as_ref();
-        let mut expected = self.expect_here(&request);
+        let mut expected = self.expect_here(&request, routing);
         let mut destination = key.and_then(|key| self.runs.follow_redirect(key));
         if destination.is_none()
-            && let Some(placement) = self.placement_for(&request)
+            && let Some(placement) = self.placement_for(&request, routing)
             && let Some(run) = expected.take_if(|run| run.is_queue_full)
             && !key.is_some_and(|key| self.runs.has_key(key))
         {
@@ -174,13 +187,14 @@ impl Executions {
         }
         if let Some(destination) = destination {
             drop(expected.take());
-            if let Some(answer) = Box::pin(self.forward(destination, key, &mut request, wait)).await
+            if let Some(answer) =
+                Box::pin(self.forward(destination, key, &request, &mut routing, wait)).await
             {
                 return answer;
             }
         }
         self.runs
-            .run_from(template, request, lock, expected, wait)
+            .run_from(template, request, routing, lock, expected, wait)
             .await
     }
 
@@ -189,7 +203,8 @@ impl Executions {
         &self,
         destination: Destination,
         key: Option<&Key>,
-        request: &mut ExecutionRequest,
+        request: &ExecutionRequest,
+        routing: &mut RoutingState,
         wait: Option<Duration>,
     ) -> Option<Result<Execution, Error>> {
         let node = self.cluster.peers().name_of(destination.node);
@@ -203,16 +218,20 @@ impl Executions {
                 return None;
             }
             // The lost run may have had external effects. Only a run in a heap can have left a commit to look up.
-            request.only_found = true;
+            routing.is_lookup_only = true;
             return request
                 .target
                 .is_none()
                 .then_some(Err(Error::BrokeOff { node }));
         }
-        request.is_handed_over = true;
-        request.requires_marker |= destination.commits_markers;
-        let answer = self.run_there(destination.node, request, wait, true).await;
-        request.is_handed_over = false;
+        routing.requires_marker |= destination.commits_markers;
+        let handed_over = RoutingState {
+            is_handed_over: true,
+            ..*routing
+        };
+        let answer = self
+            .run_there(destination.node, request, handed_over, wait, true)
+            .await;
         let answer = answer.unwrap_or(Err(Error::Unreachable { node }));
         let is_refused = matches!(
             answer,

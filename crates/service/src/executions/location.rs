@@ -32,8 +32,8 @@ pub(super) async fn of(cluster: &Cluster, id: &ExecutionId) -> Result<ExecutionL
     {
         // This node may not have applied the record of a new incarnation yet.
         // Boxed because this path is rare and its future is large.
-        let news = Box::pin(cluster.linearizable(Instant::now() + CATCH_UP_TIMEOUT));
-        if let Err(error) = news.await {
+        let caught_up = Box::pin(cluster.linearizable(Instant::now() + CATCH_UP_TIMEOUT));
+        if let Err(error) = caught_up.await {
             tracing::debug!(%error, node = id.node, "failed to refresh another node's record");
         }
         record = cluster.state().known_node(id.node);

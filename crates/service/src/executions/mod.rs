@@ -1,9 +1,16 @@
 //! Cluster-wide access to executions: any node can answer for the executions of any other.
 //!
-//! Local executions are in [`Runs`]. `location` locates an execution from its id, and `remote` queries the node
-//! that has it. Remote calls are rare and their futures are large, so they are boxed.
+//! Local executions are in [`Runs`]. Remote calls are rare and their futures are large, so they are boxed.
+//!
+//! * `routing`: the entry point of every run; `delivery`: takes a run to the node that owns its session.
+//! * `retries`: answers a request whose idempotency key has a marker.
+//! * `handover`: passes a run to a less loaded node; `placement`: chooses that node.
+//! * `draining`: lets a node finish the runs that it has accepted.
+//! * `location`: locates an execution from its id; `remote`: queries the node that has it.
+//! * `stream`: runs a request and streams its events.
 
 mod contributors;
+mod delivery;
 mod draining;
 mod handover;
 mod location;
@@ -46,7 +53,7 @@ pub struct Executions {
     cluster: Cluster,
     sessions: Option<Sessions>,
     client_calls: ClientCalls,
-    answers: PeerActivity,
+    peer_activity: PeerActivity,
     /// The requests whose responses this node still has to pass on.
     relays: TaskTracker,
     /// `None` if this node exchanges no runs with its peers.
@@ -61,7 +68,7 @@ impl Executions {
             client_calls: ClientCalls::new(Some(cluster.clone())),
             cluster,
             sessions,
-            answers: PeerActivity::default(),
+            peer_activity: PeerActivity::default(),
             relays: TaskTracker::new(),
             placement: None,
         }

@@ -31,7 +31,7 @@ pub(super) struct PendingAnswer<'a> {
 
 impl PeerActivity {
     pub fn is_answering(&self, node: u64, now: Instant) -> bool {
-        let answered = self.lock().get(&node).and_then(|it| it.answered);
+        let answered = self.lock().get(&node).and_then(|peer| peer.answered);
         answered.is_some_and(|at| now.saturating_duration_since(at) < FRESH)
     }
 

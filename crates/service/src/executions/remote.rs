@@ -24,7 +24,7 @@ use crate::client_tools::{CallResult, Receipt};
 use crate::forwarding::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
 use crate::run::{
     ClientEvent, Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest,
-    ForwardedRun, ListPage, OutputPage, OutputQuery, Status,
+    ForwardedRun, ListPage, OutputPage, OutputQuery, RequestWire, RoutingState, Status,
 };
 
 /// If a node does not answer a ping within this time, another node may take over its sessions.
@@ -95,15 +95,16 @@ impl Remote {
     pub async fn run(
         mut self,
         request: &ExecutionRequest,
+        routing: RoutingState,
         wait: Option<Duration>,
         route: bool,
     ) -> Result<Execution, Error> {
         let run = ExecuteInSession {
-            request_json: json(request),
+            request_json: json(&RequestWire::new(request.clone(), routing)),
             wait_ms: wait.map_or(0, ms),
             route,
         };
-        let taken: ForwardedRun = match wait {
+        let forwarded: ForwardedRun = match wait {
             None => self.call_with_effects(Call::Execute(run), RUN_MAX).await?,
             Some(wait) => {
                 self.call_with_effects(Call::Submit(run), ANSWER_MAX + wait)
@@ -113,7 +114,7 @@ impl Remote {
         let broke_off = Error::BrokeOff {
             node: self.node.clone(),
         };
-        let execution = match (taken.execution, taken.id) {
+        let execution = match (forwarded.execution, forwarded.id) {
             (Some(execution), _) => execution,
             (None, None) => return Err(broke_off),
             // The run was admitted, so it must not be started again even if this query fails.
@@ -125,7 +126,7 @@ impl Remote {
             }
         };
         Ok(Execution {
-            is_replayed: taken.replayed,
+            is_replayed: forwarded.replayed,
             ..execution
         })
     }

@@ -6,7 +6,7 @@ use cluster::state::RUN_MARKERS;
 use common::caller::Caller;
 
 use super::Executions;
-use crate::run::{Error, Execution, ExecutionRequest, Key, Marker, request_digest};
+use crate::run::{Error, Execution, ExecutionRequest, Key, Marker, RoutingState, request_digest};
 use crate::sessions::{self, Scope};
 
 /// How long a retry waits for a silent node to answer or to be declared dead.
@@ -32,7 +32,8 @@ impl Executions {
     /// Returns the execution that has the marker of the request's key, or `None` if the request takes the normal path.
     pub(super) async fn answer_retry(
         &self,
-        request: &mut ExecutionRequest,
+        request: &ExecutionRequest,
+        routing: &mut RoutingState,
         scope: Option<Scope>,
         wait: Option<Duration>,
     ) -> Result<Option<Execution>, Error> {
@@ -43,7 +44,7 @@ impl Executions {
             return Ok(None);
         };
         match Marker::find(&self.cluster, key).await? {
-            Some(marker) => Box::pin(self.answer_from_marker(marker, request, wait)).await,
+            Some(marker) => Box::pin(self.answer_from_marker(marker, request, routing, wait)).await,
             None => Ok(None),
         }
     }
@@ -51,7 +52,8 @@ impl Executions {
     async fn answer_from_marker(
         &self,
         marker: Marker,
-        request: &mut ExecutionRequest,
+        request: &ExecutionRequest,
+        routing: &mut RoutingState,
         wait: Option<Duration>,
     ) -> Result<Option<Execution>, Error> {
         if self.is_committed(&marker.key).await? {
@@ -91,7 +93,7 @@ impl Executions {
                 });
             }
         }
-        request.replaces_marker = Some(id);
+        routing.replaces_marker = Some(id);
         Ok(None)
     }
 

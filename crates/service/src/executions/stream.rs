@@ -11,7 +11,9 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::{Executions, StopOnDrop};
 use crate::client_tools::{CallResult, Receipt};
-use crate::run::{ClientEvent, Error, Event, Execution, ExecutionId, ExecutionRequest};
+use crate::run::{
+    ClientEvent, Error, Event, Execution, ExecutionId, ExecutionRequest, RoutingState,
+};
 
 /// Maximum number of times that a queued run follows its session to another node.
 const RESTARTS_MAX: u32 = 8;
@@ -184,9 +186,14 @@ impl StreamedRun {
         if self.request.idempotency_key.is_none() || self.request.target.is_none() {
             return Err(Error::BrokeOff { node });
         }
-        let mut request = self.request.clone();
-        request.only_found |= self.executions.may_call_out(&request);
-        let found = self.executions.run(request, None).await;
+        let routing = RoutingState {
+            is_lookup_only: self.executions.may_call_out(&self.request),
+            ..RoutingState::default()
+        };
+        let found = self
+            .executions
+            .run_with_routing(self.request.clone(), routing, None)
+            .await;
         found.map_err(|_| Error::BrokeOff { node })
     }
 }

@@ -56,7 +56,7 @@ impl Executions {
     pub(super) async fn copy_template_mark(&self, original: HeapId, replay: &Execution) {
         let copy = async {
             let sessions = self.sessions()?;
-            let heap = replay.position.as_ref().and_then(|it| it.heap);
+            let heap = replay.position.as_ref().and_then(|position| position.heap);
             match heap.zip(sessions.commit_at(original).await?.own_template_bytes()) {
                 Some((heap, bytes)) => sessions.mark_template_heap(heap, bytes).await,
                 None => Ok(()),
@@ -80,8 +80,9 @@ impl Executions {
     pub(crate) async fn await_peers(&self, index: u64) {
         let cluster = &self.cluster;
         let nodes = cluster.state().known_nodes().into_iter();
-        let peers = nodes.filter(|it| it.alive && Some(it.id) != cluster.node());
-        let channels = peers.filter_map(|it| cluster.peers().channel(it.id, Purpose::Forward).ok());
+        let peers = nodes.filter(|node| node.alive && Some(node.id) != cluster.node());
+        let channels =
+            peers.filter_map(|node| cluster.peers().channel(node.id, Purpose::Forward).ok());
         let calls = join_all(channels.map(|channel| async move {
             let request = ForwardRequest {
                 execution_id: String::new(),

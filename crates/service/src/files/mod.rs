@@ -236,16 +236,16 @@ impl Files {
             uploads_max: UPLOADS_MAX,
         })?;
         let form = upload.form;
-        let (brought, _references) =
+        let (uploaded, _references) =
             Box::pin(upload.store(self.workspaces(), target.path.clone())).await?;
         drop(turn);
-        let (verb, tag) = match (form, brought.changes.first().map(|it| &it.kind)) {
+        let (verb, tag) = match (form, uploaded.changes.first().map(|it| &it.kind)) {
             (UploadFormat::File, Some(ChangeKind::File { tag, .. })) => {
                 ("write", Some(tag.clone()))
             }
             _ => ("unpack into", None),
         };
-        let created = self.change(caller, target, verb, brought).await? && tag.is_some();
+        let created = self.change(caller, target, verb, uploaded).await? && tag.is_some();
         Ok(FileWriteResult { created, tag })
     }
 
@@ -261,11 +261,11 @@ impl Files {
             path: target.path.clone(),
             kind: ChangeKind::Remove,
         }];
-        let brought = FileInputs {
+        let uploaded = FileInputs {
             changes,
             ..FileInputs::default()
         };
-        self.change(caller, target, "remove", brought)
+        self.change(caller, target, "remove", uploaded)
             .await
             .map(drop)
     }
@@ -276,13 +276,13 @@ impl Files {
         caller: &Caller,
         session: &str,
         code: String,
-        brought: FileInputs,
+        uploaded: FileInputs,
     ) -> Result<Option<HeapId>, Error> {
         let request = ExecutionRequest {
             code,
             language: Language::JavaScript,
             files: Some(Arc::new(RunFileRequest {
-                brought,
+                uploaded,
                 ..RunFileRequest::default()
             })),
             target: Some(Target::Session(caller.name(session))),
@@ -302,7 +302,7 @@ impl Files {
         caller: &Caller,
         place: FileTarget<'_>,
         verb: &str,
-        brought: FileInputs,
+        uploaded: FileInputs,
     ) -> Result<bool, Error> {
         let FileTarget {
             session,
@@ -315,7 +315,7 @@ impl Files {
             code: serde_json::json!(format!("{verb} {}", path.absolute())).to_string(),
             language: Language::JavaScript,
             files: Some(Arc::new(RunFileRequest {
-                brought,
+                uploaded,
                 conditions,
                 ..RunFileRequest::default()
             })),

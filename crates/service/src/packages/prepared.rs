@@ -145,7 +145,7 @@ async fn prepare(job: Job, workers: &Workers, limits: RunLimits) -> Option<Vec<u
         ask: RunAction::Run,
         secret_names: Vec::new(),
         features_json: String::new(),
-        files: Some(job.workspace.sibling().terms(false).await),
+        files: Some(job.workspace.sibling().file_settings(false).await),
         program: None,
     };
     let preparing = PrepareHost {

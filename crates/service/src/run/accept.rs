@@ -19,7 +19,7 @@ use super::record::{ExecutionRecord, Retention};
 use super::registry::Inserted;
 use super::stateful::run_stateful;
 use super::{
-    Error, Execution, ExecutionId, ExecutionRequest, RequestSummary, RunInputs, Runs,
+    Error, Execution, ExecutionId, ExecutionRequest, RequestSummary, RoutingState, RunInputs, Runs,
     TemplateStart, key,
 };
 use crate::quotas::MeteredRun;
@@ -58,7 +58,8 @@ impl Runs {
         lock: Option<SessionLock>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
-        self.run_from(None, request, lock, None, wait).await
+        self.run_from(None, request, RoutingState::default(), lock, None, wait)
+            .await
     }
 
     /// Like [`Self::run`]. Without a `lock`, the run starts from `template`. `expected` is dropped at admission.
@@ -66,6 +67,7 @@ impl Runs {
         &self,
         template: Option<TemplateStart>,
         request: ExecutionRequest,
+        routing: RoutingState,
         lock: Option<SessionLock>,
         expected: Option<ExpectedRun>,
         wait: Option<Duration>,
@@ -74,7 +76,7 @@ impl Runs {
             None => Retention::Answered,
             Some(_) => Retention::Awaited,
         };
-        let (record, drive) = self.accept(template, request, lock, expected, retention)?;
+        let (record, drive) = self.accept(template, request, routing, lock, expected, retention)?;
         let is_known = drive.is_none();
         match drive {
             // Poll inline, so that no other tokio task has to be woken before the reply is sent.
@@ -108,6 +110,7 @@ impl Runs {
         &self,
         template: Option<TemplateStart>,
         request: ExecutionRequest,
+        routing: RoutingState,
         lock: Option<SessionLock>,
         expected: Option<ExpectedRun>,
         retention: Retention,
@@ -119,7 +122,14 @@ impl Runs {
             .workspace
             .project_access(&request.owner, request.role());
         let workspace = Workspace::new(inner.workspaces.clone(), request.files.clone(), projects);
-        let mut context = RunContext::new(inner, &request, lock.as_ref(), limits, &workspace)?;
+        let mut context = RunContext::new(
+            inner,
+            &request,
+            lock.as_ref(),
+            limits,
+            &workspace,
+            routing.elapsed,
+        )?;
         let key = match &request.idempotency_key {
             Some(key) => Some(key::of(
                 key,
@@ -144,11 +154,10 @@ impl Runs {
         }
         context.marker = key
             .as_ref()
-            .and_then(|key| MarkerWriter::new(inner, id, key, &request, &context));
-        let follows_redirects = !request.is_handed_over && !request.only_found;
+            .and_then(|key| MarkerWriter::new(inner, id, key, &request, routing, &context));
         let redirectable = key
             .as_ref()
-            .filter(|_| follows_redirects)
+            .filter(|_| routing.allows_handover())
             .map(|(key, _)| key.clone());
         let admit = || {
             // A concurrent request with the same key has just been handed over. A retry follows it.
@@ -171,11 +180,18 @@ impl Runs {
             workspace,
             _request: admitted.request_bytes,
         };
-        let drive = self.launch(guard, admitted.first_wait, template, request, keyed);
+        let drive = self.launch(
+            guard,
+            admitted.first_wait,
+            template,
+            request,
+            routing,
+            keyed,
+        );
         Ok((record, Some(drive)))
     }
 
-    /// Reserves what a new execution needs: quota, memory for its request, and a place in a queue.
+    /// Reserves what a new execution needs: quota, memory for its request, and a position in a queue.
     fn admit(
         &self,
         request: &ExecutionRequest,
@@ -211,6 +227,7 @@ impl Runs {
         first_wait: FirstWait,
         template: Option<TemplateStart>,
         request: ExecutionRequest,
+        routing: RoutingState,
         keyed: Option<(String, Digest)>,
     ) -> ExecutionFuture {
         let (id, limits) = (guard.record.id, guard.record.context.limits);
@@ -223,7 +240,7 @@ impl Runs {
             task_id = request.task.as_ref().map(|task| task.id.as_str()),
             status = field::Empty,
         );
-        let given = RunInputs::of(&request);
+        let inputs = RunInputs::of(&request);
         let run = RunRequest {
             code: request.code,
             language: request.language,
@@ -249,11 +266,11 @@ impl Runs {
                     owner: request.owner,
                     key: keyed,
                     task: request.task,
-                    only_found: request.only_found,
+                    is_lookup_only: routing.is_lookup_only,
                     phases: Arc::clone(&guard.record.context.phases),
                 };
                 Box::pin(
-                    run_stateful(guard, lock, expected, run, given, limits, request.program)
+                    run_stateful(guard, lock, expected, run, inputs, limits, request.program)
                         .instrument(span),
                 )
             }

@@ -2,6 +2,7 @@
 //! never takes a place in the queue.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, StoredJournal};
 
@@ -52,6 +53,7 @@ impl RunContext {
         lock: Option<&SessionLock>,
         limits: Limits,
         workspace: &Arc<Workspace>,
+        routing_time: Duration,
     ) -> Result<Self, Error> {
         let scope = RunScope {
             request,
@@ -85,7 +87,7 @@ impl RunContext {
         };
         Ok(Self {
             marker: None,
-            phases: Arc::new(PhaseTimer::start(first_phase, request.routing_time)),
+            phases: Arc::new(PhaseTimer::start(first_phase, routing_time)),
             limits,
             commands: RunCommands::new(node, &scope, &calls, limits.output_bytes_max),
             calls,

@@ -35,21 +35,22 @@ pub(super) fn drive_inline(
             if let Some((drive, runtime)) = self
                 .0
                 .take()
-                .and_then(|it| Some((it, Handle::try_current().ok()?)))
+                .and_then(|drive| Some((drive, Handle::try_current().ok()?)))
             {
                 self.1.cancel();
                 runtime.spawn(drive);
             }
         }
     }
-    let left = DetachOnDrop(Some(drive), cancel);
+    let guard = DetachOnDrop(Some(drive), cancel);
     async move {
-        let mut left = left;
-        left.0
+        let mut guard = guard;
+        guard
+            .0
             .as_mut()
             .expect("the future is present until it completes")
             .await;
-        left.0 = None;
+        guard.0 = None;
     }
 }
 
@@ -94,7 +95,8 @@ impl FinishGuard {
         cpu: Duration,
         limits: &Limits,
     ) -> Result<StoredReply, Error> {
-        let (mut delivered, mut warnings) = (None, Vec::new());
+        let mut delivered = None;
+        let mut warnings = Vec::new();
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
         if let Outcome::Done(done) = &ended {
             let bytes_max = limits.run.result_bytes_max;
@@ -155,7 +157,7 @@ pub(super) async fn run_stateless(
     }
     record.slot_holder.take(run_slot);
     record.context.phases.enter(Phase::Run);
-    request.files = Some(guard.workspace.terms(false).await);
+    request.files = Some(guard.workspace.file_settings(false).await);
     let run = async {
         match template {
             Some(template) => Box::pin(template.run(&inner.config, request, record)).await,

@@ -121,13 +121,13 @@ pub enum Error {
     AllowNet(#[from] PolicyError),
     /// The run named by `replies_of` made no calls, or its call journal was not stored.
     #[error("no call responses are stored for the run that produced heap {heap}")]
-    RepliesNotKept {
+    JournalNotStored {
         /// The heap that the run produced.
         heap: HeapId,
     },
     /// The stored call journal is corrupt.
     #[error(transparent)]
-    Told(#[from] CorruptJournal),
+    Journal(#[from] CorruptJournal),
     /// The declared tools are invalid on this node.
     #[error("`tools`: {0}")]
     ClientTools(#[from] DeclarationError),
@@ -233,7 +233,7 @@ impl CallerError for Error {
             | Self::LimitTooSmall { .. }
             | Self::AllowNet(_)
             | Self::ClientTools(_)
-            | Self::RepliesNotKept { .. } => ErrorCode::InvalidRequest,
+            | Self::JournalNotStored { .. } => ErrorCode::InvalidRequest,
             Self::CodeTooLarge { .. } => ErrorCode::CodeTooLarge,
             Self::LimitTooLarge { .. } => ErrorCode::LimitTooLarge,
             Self::NotClient => ErrorCode::Forbidden,
@@ -246,7 +246,7 @@ impl CallerError for Error {
             Self::Session(error) => error.code(),
             Self::Commands(error) => error.code(),
             Self::Files(error) => error.code(),
-            Self::Told(_) => ErrorCode::Internal,
+            Self::Journal(_) => ErrorCode::Internal,
             Self::Remote { code, .. } => *code,
             // The key was deleted with its session, so the retry that `outcome_unknown` invites would repeat the calls.
             Self::CalledOut {
@@ -286,7 +286,7 @@ impl CallerError for Error {
             Self::CodeTooLarge { .. } => Some("code"),
             Self::ClientTools(_) => Some("tools"),
             Self::AllowNet(_) => Some("allow_net"),
-            Self::RepliesNotKept { .. } => Some("replies_of"),
+            Self::JournalNotStored { .. } => Some("replies_of"),
             Self::Session(error) => error.field(),
             _ => None,
         }
@@ -325,10 +325,10 @@ impl CallerError for Error {
             Self::AllowNet(_) => {
                 "list hosts in the format of `--allow-net`, such as [\"api.example.com\"], or pass [] to allow none"
             }
-            Self::RepliesNotKept { .. } => {
+            Self::JournalNotStored { .. } => {
                 "call responses are stored only for runs in a session, and only if they fit within --replies-kept-mb"
             }
-            Self::Told(_) => {
+            Self::Journal(_) => {
                 "nothing ran: the calls cannot be replayed, so run the code again with real calls"
             }
             Self::ClientTools(_) => return None,

@@ -21,7 +21,7 @@ pub struct Execution {
     /// The execution's id.
     pub id: ExecutionId,
     /// A summary of the request.
-    pub asked: RequestSummary,
+    pub request: RequestSummary,
     /// When the execution was accepted, in milliseconds since the Unix epoch.
     pub created_at_ms: u64,
     /// When the execution started running.
@@ -134,7 +134,7 @@ impl From<Execution> for ExecutionWire {
             phases: execution.phases,
             superseded_by: execution.superseded_by,
             place: execution.position,
-            asked: execution.asked,
+            asked: execution.request,
             called_out: reply.called_out,
             calls: reply.calls,
             delivered: reply.delivered,
@@ -148,7 +148,7 @@ impl From<ExecutionWire> for Execution {
     fn from(wire: ExecutionWire) -> Self {
         Self {
             id: wire.id,
-            asked: wire.asked,
+            request: wire.asked,
             created_at_ms: wire.created_at_ms,
             started_at_ms: wire.started_at_ms,
             finished_at_ms: wire.finished_at_ms,

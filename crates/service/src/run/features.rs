@@ -51,7 +51,7 @@ impl RunScope<'_> {
     /// The restrictions of the session, the task and the request together.
     pub fn allowlists(&self) -> Allowlists {
         let request = self.request;
-        let inherited = request.program.as_ref().map(|it| it.allowlists());
+        let inherited = request.program.as_ref().map(|program| program.allowlists());
         Allowlists::from(&request.options)
             .and(inherited.unwrap_or_default())
             .and(self.lock.map(SessionLock::allowlists).unwrap_or_default())
@@ -60,7 +60,12 @@ impl RunScope<'_> {
     /// The `allow_net` lists of the session and the request. A host must be allowed by every list.
     pub fn host_lists(&self) -> impl Iterator<Item = &[String]> {
         (self.lock.map_or(&[][..], SessionLock::allow_net).iter())
-            .chain(self.request.program.iter().flat_map(|it| &it.allow_net))
+            .chain(
+                self.request
+                    .program
+                    .iter()
+                    .flat_map(|program| &program.allow_net),
+            )
             .chain(&self.request.options.allow_net)
             .map(Vec::as_slice)
     }
@@ -114,7 +119,10 @@ impl Runs {
     pub fn capabilities(&self) -> Vec<String> {
         let providers = self.inner.feature_providers.0.read();
         let providers = providers.unwrap_or_else(PoisonError::into_inner);
-        let names: BTreeSet<_> = providers.iter().flat_map(|it| it.capabilities()).collect();
+        let names: BTreeSet<_> = providers
+            .iter()
+            .flat_map(|provider| provider.capabilities())
+            .collect();
         names.into_iter().collect()
     }
 
@@ -122,7 +130,7 @@ impl Runs {
     pub(super) fn features_may_call_out(&self) -> bool {
         let providers = self.inner.feature_providers.0.read();
         let providers = providers.unwrap_or_else(PoisonError::into_inner);
-        providers.iter().any(|it| it.may_call_out())
+        providers.iter().any(|provider| provider.may_call_out())
     }
 
     /// Whether any optional feature ties the session to this node.

@@ -47,7 +47,7 @@ impl ExecutionId {
     pub fn of_task(node: u64, incarnation: u64, task: &TaskFence) -> Self {
         let mut hash = Sha256::new();
         hash.update(b"mcp-v8 task run 1");
-        hash.update(task.fence.to_le_bytes());
+        hash.update(task.fence.0.to_le_bytes());
         hash.update(&task.id);
         let hash: [u8; 32] = hash.finalize().into();
         let (random, _) = hash

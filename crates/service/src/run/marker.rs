@@ -18,7 +18,8 @@ use tokio_util::sync::CancellationToken;
 use super::context::RunContext;
 use super::key::{Digest, Key};
 use super::runs::Inner;
-use super::{Error, ExecutionId, ExecutionRequest};
+use super::{Error, ExecutionId, ExecutionRequest, RoutingState};
+use crate::internal_error::RecordKey;
 use crate::phases::{Phase, PhaseTimer};
 use crate::proposal::Proposal;
 use crate::sessions::{self, Scope};
@@ -50,13 +51,15 @@ impl Marker {
         let Some(record) = found.await? else {
             return Ok(None);
         };
-        let details = record.marker.ok_or(sessions::Error::Record)?;
+        let record_key = RecordKey::Idempotency(&key.key);
+        let details = record.marker.ok_or_else(|| record_key.missing("marker"))?;
+        let execution = details
+            .execution_id
+            .parse::<ExecutionId>()
+            .map_err(|cause| record_key.invalid("execution_id", cause))?;
         Ok(Some(Self {
             key,
-            execution: details
-                .execution_id
-                .parse()
-                .map_err(|_| sessions::Error::Record)?,
+            execution,
             request_digest: record.request_digest,
             created_ms: record.created_ms,
             details,
@@ -93,6 +96,7 @@ impl MarkerWriter {
         execution: ExecutionId,
         (key, digest): &(Key, Digest),
         request: &ExecutionRequest,
+        routing: RoutingState,
         context: &RunContext,
     ) -> Option<Arc<Self>> {
         if request.task.is_some() || request.is_agent_call {
@@ -103,8 +107,8 @@ impl MarkerWriter {
             execution,
             key: key.clone(),
             digest: *digest,
-            replaces: request.replaces_marker,
-            is_required: request.requires_marker,
+            replaces: routing.replaces_marker,
+            is_required: routing.requires_marker,
             timeout_ms: context.limits.run.timeout.as_millis() as u64,
             key_ttl_ms: match key.scope {
                 Some(_) => KEY_TTL_MS,

@@ -1,7 +1,19 @@
 //! Executions on this node: a bounded queue in front of the workers, a bounded registry behind them.
 //!
-//! [`Runs`] is the handle. `record` holds the state of one execution and `output` its console output. `admission`
-//! decides which execution runs next, and `registry` decides which finished ones are retained and for how long.
+//! [`Runs`] is the handle. An execution passes through these modules in order:
+//!
+//! * `accept`: validates the request, and builds the context and the record.
+//! * `admission`: decides which execution gets the next run slot.
+//! * `drive`: runs a stateless execution; `stateful`: runs one in a session or heap, and commits it.
+//! * `outcome`: turns the worker's outcome into a reply.
+//! * `registry`: decides which finished executions are retained, and for how long.
+//!
+//! These modules support them:
+//!
+//! * `record`: the state of one execution; `output`: its console output.
+//! * `key`, `marker`: idempotency keys, and the replicated record of a keyed run's side effects.
+//! * `routing_state`, `request_wire`: what accompanies a request between nodes, and their serialized form.
+//! * `program`: durable programs; `commands`: shell commands.
 
 mod accept;
 mod admission;
@@ -31,6 +43,8 @@ pub mod program;
 mod record;
 mod registry;
 mod reply;
+mod request_wire;
+mod routing_state;
 mod runs;
 mod script_hints;
 mod side_effects;
@@ -61,6 +75,8 @@ pub(crate) use marker::Marker;
 pub use outcome::is_permanent_error;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};
 pub use reply::{RunInputs, StoredReply};
+pub use request_wire::RequestWire;
+pub use routing_state::RoutingState;
 pub use runs::Runs;
 pub(crate) use template::TemplateStart;
 pub use types::*;

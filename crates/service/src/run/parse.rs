@@ -45,7 +45,7 @@ impl Runs {
     async fn parse(&self, request: &ExecutionRequest, code: String) -> Option<ExecutionError> {
         let inner = &self.inner;
         let limits = Limits::resolve(&inner.config, &request.options.limits).ok()?;
-        let Ok(Admitted::Now(_place)) = inner.admission.admit(&request.owner, false) else {
+        let Ok(Admitted::Now(_run_slot)) = inner.admission.admit(&request.owner, false) else {
             return None;
         };
         let run = RunRequest {

@@ -137,7 +137,7 @@ impl RunHost for ExecutionRecord {
             CallMode::Open(egress, call_context) => {
                 egress.calls(call_context.clone(), to_code.clone())
             }
-            CallMode::Repeated(kept) => Box::new(kept.replayer(to_code.clone())),
+            CallMode::Repeated(journal) => Box::new(journal.replayer(to_code.clone())),
         };
         self.context.commands.with_wake_calls(to_code, calls)
     }
@@ -181,7 +181,7 @@ impl RunHost for ExecutionRecord {
 impl ExecutionRecord {
     pub fn new(
         id: ExecutionId,
-        asked: RequestSummary,
+        request: RequestSummary,
         order: u64,
         mut context: RunContext,
         meter: Arc<MeteredRun>,
@@ -196,7 +196,7 @@ impl ExecutionRecord {
         let output = Output::new(context.limits.output_bytes_max);
         Self {
             id,
-            owner: asked.owner.clone(),
+            owner: request.owner.clone(),
             order,
             retention,
             key,
@@ -210,7 +210,7 @@ impl ExecutionRecord {
             state: Mutex::new(State {
                 execution: Execution {
                     id,
-                    asked,
+                    request,
                     created_at_ms: now_ms(),
                     started_at_ms: None,
                     finished_at_ms: None,
@@ -234,7 +234,7 @@ impl ExecutionRecord {
     pub fn encoded_journal(&self) -> Option<String> {
         match &self.context.calls {
             CallMode::Open(_, call_context) => call_context.journal.as_ref()?.encode(),
-            CallMode::Repeated(kept) => (!kept.is_empty()).then(|| kept.encode()),
+            CallMode::Repeated(journal) => (!journal.is_empty()).then(|| journal.encode()),
         }
     }
 
@@ -286,7 +286,7 @@ impl ExecutionRecord {
     /// nothing if it had already finished.
     pub fn finish(&self, mut end: ExecutionEnd) -> Option<u64> {
         self.context.commands.attach_streams(&mut end.reply);
-        let kept_bytes = {
+        let retained_bytes = {
             let mut state = self.state();
             if state.execution.reply.status.is_final() {
                 return None;
@@ -308,7 +308,7 @@ impl ExecutionRecord {
                 }
             }
             state.output.shrink();
-            let output_bytes = state.output.kept_bytes() as u64;
+            let output_bytes = state.output.retained_bytes() as u64;
             if let Some(Error::Superseded { by }) = end.not_run {
                 state.execution.superseded_by = Some(by);
             }
@@ -328,7 +328,7 @@ impl ExecutionRecord {
             execution.duration_ms = end.duration.map(|duration| duration.as_secs_f64() * 1e3);
             execution.position = end.position;
             (execution.reply, execution.is_replayed) = (end.reply, end.is_replayed);
-            execution.reply.kept_bytes() + output_bytes
+            execution.reply.retained_bytes() + output_bytes
         };
         self.context.commands.end();
         if let Some(client) = &self.context.client {
@@ -338,7 +338,7 @@ impl ExecutionRecord {
         self.meter.end();
         self.finished.notify_waiters();
         self.printed.notify_waiters();
-        Some(kept_bytes)
+        Some(retained_bytes)
     }
 
     /// Waits until the execution finishes. Returns false if the deadline passes first.
@@ -453,7 +453,7 @@ impl State {
 }
 
 impl StoredReply {
-    fn kept_bytes(&self) -> u64 {
+    fn retained_bytes(&self) -> u64 {
         /// Approximate size of a record, excluding its strings.
         const RECORD_BYTES: usize = 1024;
         let result = self.result.as_ref().map_or(0, |result| result.get().len());
@@ -462,7 +462,10 @@ impl StoredReply {
             error.message.len() + error.stack.as_ref().map_or(0, String::len)
         });
         let warnings = self.warnings.iter().map(String::len).sum::<usize>();
-        let files = self.delivered.as_ref().map_or(0, |it| it.bytes());
+        let files = self
+            .delivered
+            .as_ref()
+            .map_or(0, |attachments| attachments.bytes());
         let timeline = self.timeline.as_ref().map_or(0, |segment| segment.bytes());
         (RECORD_BYTES + result + text + error + warnings + files + timeline) as u64
     }

@@ -8,11 +8,14 @@ use common::util::raw_json;
 use egress::CallRecord;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use storage::BlobId;
 
 use super::{
     ExecutionError, ExecutionRequest, LimitOverrides, ScriptOptions, Status, is_permanent_error,
 };
 use crate::client_tools::ClientTools;
+use crate::internal_error::RecordKey;
+use crate::sessions::{self, HeapId, Reply};
 use crate::workspace::{FileInputs, RunAttachments};
 
 /// The reply of a run, without the ids and timestamps that are specific to one request.
@@ -63,8 +66,8 @@ pub struct StoredReply {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<Arc<super::program::timeline::TimelineSegment>>,
     /// The run's inputs, needed to replay it. Only set in the commits of a session.
-    #[serde(default, skip_serializing_if = "RunInputs::is_empty")]
-    pub given: RunInputs,
+    #[serde(rename = "given", default, skip_serializing_if = "RunInputs::is_empty")]
+    pub inputs: RunInputs,
 }
 
 /// The inputs of a run other than its code.
@@ -77,8 +80,8 @@ pub struct RunInputs {
     #[serde(rename = "heard", default, skip_serializing_if = "Option::is_none")]
     pub journal: Option<String>,
     /// The files and packages that were supplied to the run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub brought: Option<Arc<FileInputs>>,
+    #[serde(rename = "brought", default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<Arc<FileInputs>>,
     /// The value of the global `input`.
     #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
     pub input: Option<Arc<RawValue>>,
@@ -100,7 +103,7 @@ impl RunInputs {
         Self {
             allow_net: request.options.allow_net.clone(),
             journal: None,
-            brought: None,
+            files: None,
             input: request.input.clone(),
             client_tools: request.client_tools.as_deref().map(ClientTools::names),
             limits: (limits != LimitOverrides::default()).then_some(limits),
@@ -115,7 +118,7 @@ impl RunInputs {
         let Self {
             allow_net,
             journal,
-            brought,
+            files,
             input,
             limits,
             script,
@@ -123,7 +126,7 @@ impl RunInputs {
         } = self;
         allow_net.is_none()
             && journal.is_none()
-            && brought.is_none()
+            && files.is_none()
             && input.is_none()
             && limits.is_none()
             && script.is_none()
@@ -180,7 +183,7 @@ impl StoredReply {
             delivered: None,
             step: None,
             timeline: None,
-            given: RunInputs::default(),
+            inputs: RunInputs::default(),
         }
     }
 
@@ -218,6 +221,24 @@ impl StoredReply {
             failure: error.map(ExecutionError::task_failure),
             ..FinishTask::default()
         }
+    }
+
+    /// Encodes the reply for the commit that ends its run. `packs` hold the files that the run added.
+    pub(super) fn to_commit(&self, packs: Vec<BlobId>) -> Reply {
+        Reply {
+            bytes: self.encode(),
+            end_of_task: self.to_finish_task(),
+            packs,
+            step: None,
+        }
+    }
+
+    /// Parses the reply in the commit of `heap`.
+    ///
+    /// # Errors
+    /// Fails if the bytes are not the JSON of a reply.
+    pub fn of_commit(heap: HeapId, bytes: &[u8]) -> Result<Self, sessions::Error> {
+        Ok(RecordKey::Commit(&heap.0).json("reply", bytes)?)
     }
 
     /// Serializes the reply as JSON.

@@ -93,13 +93,13 @@ impl Runs {
         incarnation: u64,
     ) -> Self {
         let memory_bytes = config.limits.memory_mb.default << 20;
-        let away = ReleasedRunLimits {
+        let released_limits = ReleasedRunLimits {
             runs_max: config.runs_waiting_max,
             // Waiting runs have usually allocated little. The rest of the memory is for active runs.
             bytes_max: config.runs_max as u64 * memory_bytes / 4,
         };
         let inner = Arc::new(Inner {
-            admission: Admission::new(config.runs_max, config.queue_max, away),
+            admission: Admission::new(config.runs_max, config.queue_max, released_limits),
             quotas,
             egress,
             workspaces,
@@ -146,8 +146,10 @@ impl Runs {
     /// # Errors
     /// Fails if the code is too large or a requested limit is out of range.
     pub fn check(&self, request: &ExecutionRequest) -> Result<(), Error> {
-        let has_peers =
-            || (self.inner.cluster.as_ref()).is_some_and(|it| it.state().known_nodes().len() > 1);
+        let has_peers = || {
+            (self.inner.cluster.as_ref())
+                .is_some_and(|cluster| cluster.state().known_nodes().len() > 1)
+        };
         let limits = match self.limits(request) {
             // The cluster assigns the task to a node that has commands.
             Err(Error::Commands(CommandsError::Off)) if has_peers() => {
@@ -218,9 +220,10 @@ impl Runs {
     /// Returns [`Error::NotFound`] both for an unknown execution and for another owner's, so that callers cannot tell
     /// the two apart.
     pub fn require_visible(&self, caller: &Caller, id: &ExecutionId) -> Result<(), Error> {
-        match caller.can_see(&self.inner.registry.get(id)?.owner) {
-            true => Ok(()),
-            false => Err(Error::NotFound { id: *id }),
+        if caller.can_see(&self.inner.registry.get(id)?.owner) {
+            Ok(())
+        } else {
+            Err(Error::NotFound { id: *id })
         }
     }
 
@@ -298,16 +301,16 @@ impl Runs {
 
     /// Returns the current statistics.
     pub fn stats(&self) -> RunStats {
-        let (kept, kept_bytes) = self.inner.registry.size();
+        let (retained, retained_bytes) = self.inner.registry.size();
         RunStats {
             queued: self.inner.admission.queued(),
             running: self.inner.admission.running(),
             unfinished: self.inner.registry.unfinished_count(),
             runs_max: self.inner.config.runs_max,
             queue_max: self.inner.config.queue_max,
-            tasks_in_line: self.inner.admission.tasks_waiting_for_session(),
-            kept,
-            kept_bytes,
+            tasks_waiting_for_session: self.inner.admission.tasks_waiting_for_session(),
+            retained,
+            retained_bytes,
             draining: self.inner.draining(),
         }
     }
@@ -408,13 +411,13 @@ impl Inner {
             end.reply.warnings.push(warning.to_owned());
         }
         let status = end.reply.status;
-        let Some(kept_bytes) = record.finish(end) else {
+        let Some(retained_bytes) = record.finish(end) else {
             return;
         };
         Span::current().record("status", status.as_str());
         tracing::debug!(execution_id = %record.id, status = status.as_str(), "execution finished");
         metrics::execution_finished(status.as_str(), duration, record.output_bytes_total());
-        self.registry.finished(record, kept_bytes);
+        self.registry.finished(record, retained_bytes);
         if self.draining.load(Ordering::SeqCst) && self.registry.unfinished_count() == 0 {
             self.idle.notify_waiters();
         }

@@ -49,7 +49,7 @@ pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
     let Some(error) = reply
         .error
         .as_mut()
-        .filter(|it| it.name == "ReferenceError")
+        .filter(|error| error.name == "ReferenceError")
     else {
         return;
     };
@@ -72,7 +72,7 @@ pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
 
 fn is_missing_timer_method(message: &str) -> bool {
     let callee = message.strip_suffix(" is not a function");
-    match callee.and_then(|it| it.rsplit_once('.')) {
+    match callee.and_then(|callee| callee.rsplit_once('.')) {
         Some((_, "unref" | "hasRef")) => true,
         Some((object, "ref" | "refresh")) => {
             object.ends_with("setTimeout(...)") || object.ends_with("setInterval(...)")
@@ -84,7 +84,7 @@ fn is_missing_timer_method(message: &str) -> bool {
 /// Whether the message is that of an `ENOENT` for a path that was probably meant to be on the caller's machine.
 fn is_missing_host_path(message: &str) -> bool {
     let call = message.strip_prefix("ENOENT: no such file or directory, ");
-    let Some(path) = call.and_then(|it| it.split('\'').nth(1)) else {
+    let Some(path) = call.and_then(|call| call.split('\'').nth(1)) else {
         return false;
     };
     match path.strip_prefix('/') {
@@ -138,7 +138,7 @@ fn is_newer_than_0_1_0(global: &str) -> bool {
         MessagePort ReadableStream Request Response TextDecoderStream TextEncoderStream TransformStream URLPattern \
         WebSocket WritableStream __dirname __filename addEventListener clearImmediate fetch global navigator process \
         require scheduler self setImmediate signal sleep";
-    GLOBALS.split(' ').any(|it| it == global)
+    GLOBALS.split(' ').any(|known| known == global)
 }
 
 fn syntax_hint(message: &str) -> Option<&'static str> {

@@ -23,7 +23,7 @@ impl Inner {
         };
         let cluster = cluster.clone();
         TaskLease::new(move || {
-            cluster.state().running_fence(&task.id) == Some(task.fence) && cluster.holds_lease()
+            cluster.state().running_fence(&task.id) == Some(task.fence.0) && cluster.holds_lease()
         })
     }
 
@@ -33,7 +33,7 @@ impl Inner {
         let (cluster, task) = (self.cluster.clone()?, task?);
         let command = Kind::TaskCallsOut(TaskCallsOut {
             id: task.id.clone(),
-            fence: task.fence,
+            fence: task.fence.0,
         });
         let recorded = async move {
             // A 0.1.0 member would stop at the command. Check when the call is made: the upgrade may have finished

@@ -12,7 +12,7 @@ use super::record::ExecutionEnd;
 use super::{Error, ExpectedRun, RunInputs, StoredReply, outcome};
 use crate::phases::Phase;
 use crate::sessions;
-use crate::sessions::{AttemptOutcome, EarlierRun, Reply, RunOutcome, SessionLock, StatefulRun};
+use crate::sessions::{AttemptOutcome, EarlierRun, RunOutcome, SessionLock, StatefulRun};
 use supervisor::{RunHost as _, SchedulingClass};
 
 /// A commit that takes longer than this is waiting for a disk or for other nodes, and no longer uses the CPU.
@@ -24,12 +24,12 @@ pub(super) async fn run_stateful(
     mut lock: SessionLock,
     expected: Option<ExpectedRun>,
     run: StatefulRun,
-    given: RunInputs,
+    inputs: RunInputs,
     limits: Limits,
     program: Option<Box<ProgramStart>>,
 ) {
     let FinishGuard { inner, record, .. } = &guard;
-    let in_line = run
+    let session_wait = run
         .task
         .as_ref()
         .map(|_| inner.admission.count_session_wait());
@@ -40,7 +40,7 @@ pub(super) async fn run_stateful(
             return inner.finish(record, Error::from(error));
         },
     }
-    drop(in_line);
+    drop(session_wait);
     record.context.phases.enter(Phase::Queue);
     let admitted = match inner.admission.admit(&record.owner, run.task.is_some()) {
         Ok(admitted) => admitted,
@@ -56,8 +56,8 @@ pub(super) async fn run_stateful(
     record.slot_holder.take(run_slot);
     record.slot_holder.yield_if_deprioritized().await;
     let end = match program {
-        None => Box::pin(run_and_commit(&guard, lock, run, given, &limits)).await,
-        Some(begins) => program::drive(&guard, lock, run, given, limits, *begins).await,
+        None => Box::pin(run_and_commit(&guard, lock, run, inputs, &limits)).await,
+        Some(start) => program::drive(&guard, lock, run, inputs, limits, *start).await,
     };
     inner.finish(
         record,
@@ -73,16 +73,18 @@ async fn run_and_commit(
     guard: &FinishGuard,
     lock: SessionLock,
     mut run: StatefulRun,
-    given: RunInputs,
+    inputs: RunInputs,
     limits: &Limits,
 ) -> Result<ExecutionEnd, sessions::Error> {
-    let (record, workspace) = (&guard.record, &guard.workspace);
-    run.request.files = Some(workspace.terms(true).await);
-    let ran = lock.run(run, &**record, record.cancel.clone()).await;
+    let FinishGuard {
+        record, workspace, ..
+    } = guard;
+    run.request.files = Some(workspace.file_settings(true).await);
+    let run_outcome = lock.run(run, &**record, record.cancel.clone()).await;
     // The code has run, so free the run slot: the commit may block on the cluster indefinitely. However, a commit
     // costs more CPU than a small run, so an owner that must yield CPU to others holds the slot for up to
     // `COMMIT_SLOT_HOLD_MAX`.
-    let leaves = async {
+    let release_slot = async {
         if record.slot_holder.share() == SchedulingClass::Rest {
             tokio::time::sleep(COMMIT_SLOT_HOLD_MAX).await;
         }
@@ -91,15 +93,16 @@ async fn run_and_commit(
     };
     tokio::select! {
         biased;
-        never = leaves => never,
-        end = commit_run(guard, ran?, given, limits) => end,
+        never = release_slot => never,
+        end = commit_run(guard, run_outcome?, inputs, limits) => end,
     }
 }
 
+/// Commits a run that can be committed, and returns the end of its execution.
 async fn commit_run(
     guard: &FinishGuard,
-    ran: RunOutcome,
-    given: RunInputs,
+    run_outcome: RunOutcome,
+    inputs: RunInputs,
     limits: &Limits,
 ) -> Result<ExecutionEnd, sessions::Error> {
     let FinishGuard {
@@ -109,7 +112,7 @@ async fn commit_run(
         ..
     } = guard;
     record.slot_holder.yield_if_deprioritized().await;
-    let attempt = match ran {
+    let attempt = match run_outcome {
         RunOutcome::Ended(attempt) => attempt,
         RunOutcome::Refused { end, position } => {
             let (ended, refused) = *end;
@@ -124,15 +127,18 @@ async fn commit_run(
                 ..outcome::with_commit_hint(reply, false).into()
             });
         }
-        RunOutcome::Before(before) => {
+        RunOutcome::Replayed(earlier) => {
             record.is_committed.store(true, Ordering::Relaxed);
-            return replayed_end(before);
+            return replayed_end(earlier);
         }
     };
+
     let cpu = attempt.ended().cpu;
     record.record_cpu(cpu);
-    let (ended, duration) = (attempt.ended().outcome.clone(), attempt.ended().duration);
-    let reply = guard.reply(ended, cpu, limits).await;
+    let duration = attempt.ended().duration;
+    let reply = guard
+        .reply(attempt.ended().outcome.clone(), cpu, limits)
+        .await;
     let reply = match record.marker_error().map_or(reply, Err) {
         Ok(reply) => reply,
         Err(error) => {
@@ -140,55 +146,49 @@ async fn commit_run(
             return Ok(error.into());
         }
     };
+
     record.context.phases.enter(Phase::Commit);
     let (packs, _references) = workspace.store_packs().await?;
-    let printed = record.view().reply;
-    let kept = StoredReply {
-        output: printed.output,
-        output_bytes: printed.output_bytes,
-        output_truncated: printed.output_truncated,
-        called_out: printed.called_out,
-        calls: printed.calls,
-        given: RunInputs {
+    let progress = record.view().reply;
+    let stored = StoredReply {
+        output: progress.output,
+        output_bytes: progress.output_bytes,
+        output_truncated: progress.output_truncated,
+        called_out: progress.called_out,
+        calls: progress.calls,
+        inputs: RunInputs {
             journal: record.encoded_journal(),
-            brought: workspace.file_inputs(),
-            ..given
+            files: workspace.file_inputs(),
+            ..inputs
         },
         ..reply.clone()
     };
-    let kept = Reply {
-        bytes: kept.encode(),
-        end_of_task: kept.to_finish_task(),
-        packs,
-        step: None,
-    };
-    let mut unknown = || {
+    let mut on_unknown = || {
         let error = sessions::Error::Propose(ProposeError::Unknown);
         inner.finish(record, Error::not_committed(error, record.called_out()));
     };
-    let kept = Box::pin(attempt.commit(kept, &mut unknown)).await?;
+    let committed = Box::pin(attempt.commit(stored.to_commit(packs), &mut on_unknown)).await?;
     record.is_committed.store(true, Ordering::Relaxed);
     record.slot_holder.yield_if_deprioritized().await;
-    match kept {
-        AttemptOutcome::Now(position) => Ok(ExecutionEnd {
+    match committed {
+        AttemptOutcome::Committed(position) => Ok(ExecutionEnd {
             duration: Some(duration),
             position: Some(position),
             ..outcome::with_commit_hint(reply, true).into()
         }),
-        AttemptOutcome::Before(before) => replayed_end(before),
+        AttemptOutcome::Replayed(earlier) => replayed_end(earlier),
     }
 }
 
 /// Builds the result from the stored reply of an earlier, identical request.
-fn replayed_end(before: EarlierRun) -> Result<ExecutionEnd, sessions::Error> {
-    let mut reply = StoredReply::decode(&before.reply).map_err(|error| {
+fn replayed_end(earlier: EarlierRun) -> Result<ExecutionEnd, sessions::Error> {
+    let mut reply = StoredReply::of_commit(earlier.heap, &earlier.reply).inspect_err(|error| {
         tracing::error!(%error, "cannot decode a reply stored in the session history");
-        sessions::Error::Record
     })?;
     // The run's inputs are never read from an execution, and they may be large.
-    reply.given = RunInputs::default();
+    reply.inputs = RunInputs::default();
     Ok(ExecutionEnd {
-        position: Some(before.position),
+        position: Some(earlier.position),
         is_replayed: true,
         ..outcome::with_commit_hint(reply, true).into()
     })

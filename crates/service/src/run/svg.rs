@@ -26,7 +26,11 @@ const REASON_BYTES_MAX: usize = 500;
 
 /// Returns the text of a result that is an SVG image, given as bytes or as a string.
 pub(super) fn source(reply: &StoredReply) -> Option<String> {
-    if let Some(picture) = reply.delivered.as_ref().and_then(|it| it.picture.as_ref()) {
+    if let Some(picture) = reply
+        .delivered
+        .as_ref()
+        .and_then(|attachments| attachments.picture.as_ref())
+    {
         let text = || String::from_utf8_lossy(&picture.base64.0).into_owned();
         return (picture.media_type == SVG).then(text);
     }
@@ -109,10 +113,12 @@ impl FinishGuard {
             .warnings
             .into_iter()
             .find(|warning| warning.len() <= REASON_BYTES_MAX);
-        let png = done.handed.and_then(|it| it.picture);
-        png.filter(|it| picture_type(it) == Some(PNG) && it.len() as u64 <= limits.result_bytes_max)
-            .map(|png| (png, warning))
-            .ok_or_else(|| "the renderer returned no image within `result_bytes`".to_owned())
+        let png = done.handed.and_then(|attachments| attachments.picture);
+        png.filter(|bytes| {
+            picture_type(bytes) == Some(PNG) && bytes.len() as u64 <= limits.result_bytes_max
+        })
+        .map(|png| (png, warning))
+        .ok_or_else(|| "the renderer returned no image within `result_bytes`".to_owned())
     }
 }
 

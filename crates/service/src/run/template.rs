@@ -37,10 +37,10 @@ impl TemplateStart {
             ask: RunAction::Run,
             secret_names: request.secret_names.clone(),
             features_json: String::new(),
-            files: request.files.as_ref().map(|it| RunFileSettings {
+            files: request.files.as_ref().map(|settings| RunFileSettings {
                 changes: None,
                 wanted: None,
-                ..*it
+                ..*settings
             }),
             program: None,
         };

@@ -1,97 +1,64 @@
 //! Requests, statuses, events and list pages of the execution service.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use common::caller::{Caller, Owner, Principal, Role};
 pub use common::config::{LimitOverrides, RunOptions};
-use common::util::raw_json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 pub use worker_protocol::{ConsoleLevel, Language};
 
-use super::{Execution, ExecutionId, ScriptOptions};
+use super::{Execution, ExecutionId, RequestWire, ScriptOptions};
 use crate::client_tools::ClientTools;
 use crate::sessions::{HeapId, Target, TaskFence, TemplateRequest};
 use crate::workspace::RunFileRequest;
 
-/// A request to run code. The serialized form is sent between nodes, and hashed for a task's idempotency key.
+/// A request to run code. What the nodes learn while they route it is in a [`super::RoutingState`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "RequestWire", into = "RequestWire")]
 pub struct ExecutionRequest {
     /// The source text.
     pub code: String,
     /// The language of the source text.
-    #[serde(with = "language_number")]
     pub language: Language,
     /// The value of the global `input`.
-    #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
     pub input: Option<Arc<RawValue>>,
     /// The session or heap to run in. Without one, the run starts from a fresh state that is discarded afterwards.
     pub target: Option<Target>,
     /// The id that the target session must have, in hex. With it, the run never creates a session.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_id: Option<String>,
     /// The template that the run, or its session if that is new, starts from. `None` means the default template, and
     /// an empty name means none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<String>,
     /// The limits and restrictions of the run.
-    #[serde(flatten)]
     pub options: RunOptions,
     /// Replays the call journal of the run that produced this heap, instead of making real calls.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replies_of: Option<HeapId>,
     /// The call journal of `replies_of`, once it has been loaded.
-    #[serde(rename = "told", default, skip_serializing_if = "Option::is_none")]
     pub replay_journal: Option<Arc<str>>,
     /// The files to write before the run and to return after it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Arc<RunFileRequest>>,
     /// The options of a `bash` run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub script: Option<Arc<ScriptOptions>>,
     /// The tools that the caller has declared and runs itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_tools: Option<Arc<ClientTools>>,
     /// Makes retries safe: repeating a request with the same key returns the stored execution.
     pub idempotency_key: Option<String>,
-    /// Only look up the result of an earlier attempt and never run the code, because that attempt may have made
-    /// external calls.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub only_found: bool,
     /// The caller lets the code run again if an earlier run with its key left a marker and no result.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_repeat: bool,
-    /// The sender relies on a marker, even if the receiver has not yet seen that all members support them.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub requires_marker: bool,
-    /// The execution whose marker this run may replace. The node that runs the code decides this.
-    #[serde(skip)]
-    pub replaces_marker: Option<ExecutionId>,
-    /// The time that it took to find the run's node.
-    #[serde(default, skip_serializing_if = "Duration::is_zero")]
-    pub routing_time: Duration,
     /// Marks an agent's tool call, which may change the locked workspace but never creates it. No front end sets this.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_agent_call: bool,
-    /// The run was already sent to another node, and is not handed over again. No front end sets this.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_handed_over: bool,
     /// The identity of the caller.
     pub principal: Principal,
     /// The caller's role, if it is known. Read it with [`Self::role`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     /// The owner of everything that the run creates.
-    #[serde(default, skip_serializing_if = "Owner::is_admin")]
     pub owner: Owner,
     /// Set if the run is a task's durable program and may commit steps.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<Box<super::program::ProgramStart>>,
     /// The task that the run belongs to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<TaskFence>,
 }
 
@@ -112,13 +79,8 @@ impl ExecutionRequest {
             script: None,
             client_tools: None,
             idempotency_key: None,
-            only_found: false,
             allows_repeat: false,
-            requires_marker: false,
-            replaces_marker: None,
-            routing_time: Duration::ZERO,
             is_agent_call: false,
-            is_handed_over: false,
             principal: caller.principal.clone(),
             role: Some(caller.role),
             owner: caller.owner.clone(),
@@ -313,30 +275,13 @@ pub struct RunStats {
     /// Maximum number of queued executions.
     pub queue_max: usize,
     /// Tasks waiting for a session lock. They hold no run slot.
-    pub tasks_in_line: usize,
+    pub tasks_waiting_for_session: usize,
     /// Executions retained in the registry.
-    pub kept: usize,
+    pub retained: usize,
     /// Bytes of memory retained by finished executions.
-    pub kept_bytes: u64,
+    pub retained_bytes: u64,
     /// Whether new executions are being rejected.
     pub draining: bool,
-}
-
-/// Serializes a language as its number in the worker protocol.
-mod language_number {
-    use serde::de::Error as _;
-    use serde::{Deserialize, Deserializer, Serialize as _, Serializer};
-
-    use super::Language;
-
-    pub fn serialize<S: Serializer>(language: &Language, serializer: S) -> Result<S::Ok, S::Error> {
-        i32::from(*language).serialize(serializer)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Language, D::Error> {
-        let number = i32::deserialize(deserializer)?;
-        Language::try_from(number).map_err(D::Error::custom)
-    }
 }
 
 /// Serializes a console level as its number in the worker protocol.

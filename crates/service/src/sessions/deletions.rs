@@ -39,11 +39,11 @@ impl Inner {
         let state = self.cluster.state();
         let mut is_complete = true;
         for (id, slot) in self.warm.occupied_slots() {
-            if state.session(&id).await?.is_some() {
+            if state.session(&id.0).await?.is_some() {
                 continue;
             }
             match slot.state.try_lock() {
-                Ok(mut locked) => self.stop_process(locked.live.take()),
+                Ok(mut locked) => self.stop_process(locked.process.take()),
                 Err(_) => is_complete = false,
             }
         }

@@ -12,6 +12,7 @@ use common::util::record_file::FileError;
 use supervisor::EngineId;
 
 use super::HeapId;
+use crate::internal_error::{BrokenInvariant, RecordError};
 use crate::{OverQuota, blobs, cluster_code, engines};
 
 /// The reason that a session operation failed. No run is committed in any of these cases, except possibly with
@@ -236,9 +237,12 @@ pub enum Error {
         /// A human-readable explanation.
         reason: Arc<str>,
     },
-    /// A record has a form that no version of mcp-v8 writes.
-    #[error("the cluster state contains an invalid record")]
-    Record,
+    /// A record cannot be decoded.
+    #[error(transparent)]
+    Record(#[from] RecordError),
+    /// The service has a bug.
+    #[error(transparent)]
+    Invariant(#[from] BrokenInvariant),
     /// The cluster refused for a reason that this version does not know.
     #[error("the cluster refused the write (reason {reason})")]
     Refused {
@@ -375,7 +379,9 @@ impl CallerError for Error {
             Self::TooLarge { .. } => ErrorCode::HeapTooLarge,
             Self::Propose(error) => cluster_code::of_write(error, ErrorCode::Internal),
             Self::Read(error) => cluster_code::of_read(error),
-            Self::Store { .. } | Self::Record | Self::Refused { .. } => ErrorCode::Internal,
+            Self::Store { .. } | Self::Record(_) | Self::Invariant(_) | Self::Refused { .. } => {
+                ErrorCode::Internal
+            }
         }
     }
 

@@ -7,8 +7,8 @@ use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry, expon
 /// Metrics for the outcomes of session runs and the duration of their phases.
 #[derive(Clone, Debug)]
 pub struct SessionMetrics {
-    kept: IntCounter,
-    not_kept: IntCounter,
+    committed: IntCounter,
+    discarded: IntCounter,
     replayed: IntCounter,
     claims: IntCounter,
     from_file: IntCounter,
@@ -86,11 +86,11 @@ impl SessionMetrics {
     pub(super) fn new() -> Self {
         Self {
             templates: TemplateMetrics::new(),
-            kept: counter(
+            committed: counter(
                 "mcp_v8_session_runs_kept_total",
                 "Runs in sessions and heaps that were committed.",
             ),
-            not_kept: counter(
+            discarded: counter(
                 "mcp_v8_session_runs_not_kept_total",
                 "Runs in sessions and heaps that were discarded because they were killed or exceeded a limit.",
             ),
@@ -146,8 +146,8 @@ impl SessionMetrics {
     pub fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
         self.templates.register(registry)?;
         for counter in [
-            &self.kept,
-            &self.not_kept,
+            &self.committed,
+            &self.discarded,
             &self.replayed,
             &self.claims,
             &self.from_file,
@@ -167,13 +167,13 @@ impl SessionMetrics {
         reason = "deltas are far below 2^52 bytes"
     )]
     pub(super) fn committed(&self, delta_bytes: u64, took: Duration) {
-        self.kept.inc();
+        self.committed.inc();
         self.delta_bytes.observe(delta_bytes as f64);
         self.commit.observe(took.as_secs_f64());
     }
 
     pub(super) fn discarded(&self) {
-        self.not_kept.inc();
+        self.discarded.inc();
     }
 
     pub(super) fn replayed(&self) {

@@ -1,25 +1,24 @@
 //! Sessions: JavaScript state that persists from run to run and can resume on any node.
 //!
-//! * `owner`: fenced claims that decide which node runs a session; `closed_ports`: lapsed claims of dead nodes.
-//! * `lock`: one run under the session lock, from the queue to its end; `attempt`: from there to the commit.
-//! * `head_check`: detects a reset or deletion during a run.
-//! * `commit`: writes a run's changes to the history before its process becomes the session.
+//! A run passes through these modules in order:
+//!
+//! * `ownership`: the fenced claims that decide which node runs a session.
+//! * `lock`: one run under the session lock, from the queue to the end of its code.
 //! * `restore`: rebuilds a process from the nearest image and later deltas, and creates images in the background.
-//! * `mapped`, `heap_cache`: heaps in local files, which open without reading deltas.
-//! * `full_state`: self-contained commits that need no history.
-//! * `renewals`: remaps heaps that have grown, between runs.
-//! * `reach`: decides which heaps an owner may use.
-//! * `room`: the memory budget that restores share.
+//! * `commit`: writes a run's changes to the history before its process becomes the session.
+//!
+//! These modules manage processes between runs:
+//!
 //! * `warm`: the pool of warm processes and its eviction order; `usage`: their resource usage.
 //! * `heap_reuse`: detects the heaps that many runs start from.
-//! * `prefix`: resolves heap id prefixes.
-//! * `inspect`: read-only inspection of a heap; `compare`: compares the globals of two heaps.
 //! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
+//! * `deletions`: stops the processes of deleted sessions.
+//!
+//! These modules work on stored sessions:
+//!
+//! * `history`: creates, inspects and modifies sessions without a run; `identity`: their names and ids.
 //! * `transfer`: exports and imports a session as a file.
-//! * `reflog`: the reflog of heads that sessions had before they were moved or deleted.
-//! * `trim`: enforces the history limit; `deletions`: stops the processes of deleted sessions.
-//! * `create`: creates empty and forked sessions.
-//! * `history`: inspects and modifies sessions without running code.
+//! * `trim`: enforces the history limit.
 
 mod commit;
 mod deletions;
@@ -72,8 +71,10 @@ pub(crate) use self::template_heaps::TemplateRequest;
 pub use self::template_heaps::{DEFAULT_TEMPLATE, TemplateHeap};
 use self::template_pool::TemplatePool;
 pub use self::transfer::engine_in;
-pub use self::types::{HeapId, MalformedHeap, Position, Reply, SessionOwner, Target, TaskFence};
-pub use self::warm::SessionId;
+use self::types::SessionClaim;
+pub use self::types::{
+    Fence, HeapId, MalformedHeap, Position, Reply, SessionId, SessionOwner, Target, TaskFence,
+};
 use self::warm::WarmPool;
 use super::blobs::Blobs;
 use super::engines::Engines;
@@ -97,7 +98,7 @@ struct Inner {
     memory_ceiling_bytes: u64,
     /// Directory in which images are assembled.
     scratch: PathBuf,
-    room: RestoreBudget,
+    restore_budget: RestoreBudget,
     warm: WarmPool,
     templates: TemplatePool,
     closed_ports: ownership::closed_ports::ClosedPorts,
@@ -109,7 +110,7 @@ struct Inner {
     committed: AtomicU64,
     /// Limits the runs between their start and the outcome of their commit. Each holds a process, even after it has
     /// released its run slot.
-    under_way: Arc<Semaphore>,
+    run_permits: Arc<Semaphore>,
     metrics: SessionMetrics,
     /// Limits concurrent imports.
     imports: Semaphore,
@@ -118,7 +119,7 @@ struct Inner {
     /// Limits concurrent heap comparisons.
     comparisons: Semaphore,
     /// Limits concurrent read-only inspections.
-    looks: Semaphore,
+    inspections: Semaphore,
     /// Permits for the inspections of other nodes. With shared permits, two nodes could wait for each other.
     peer_inspections: Semaphore,
     tasks: TaskTracker,
@@ -151,13 +152,13 @@ impl Sessions {
                 cluster.clone(),
                 metrics.clone(),
             ),
-            room: RestoreBudget::new(config.memory_bytes),
+            restore_budget: RestoreBudget::new(config.memory_bytes),
             templates: TemplatePool::new(config.templates.clone(), metrics.templates.clone()),
             warm: WarmPool::new(config),
             closed_ports: ownership::closed_ports::ClosedPorts::default(),
             committed: AtomicU64::new(0),
             // Runs that are waiting for an external call are also in progress.
-            under_way: Arc::new(Semaphore::new(run.runs_max + run.runs_waiting_max)),
+            run_permits: Arc::new(Semaphore::new(run.runs_max + run.runs_waiting_max)),
             memory_ceiling_bytes: run.limits.memory_mb.max << 20,
             metrics,
             cluster,
@@ -168,7 +169,7 @@ impl Sessions {
             imports: Semaphore::new(transfer::IMPORTS_MAX),
             engine_exports: Arc::new(Semaphore::new(transfer::ENGINE_EXPORTS_MAX)),
             comparisons: Semaphore::new(history::compare::COMPARISONS_MAX),
-            looks: Semaphore::new(history::inspect::INSPECTIONS_MAX),
+            inspections: Semaphore::new(history::inspect::INSPECTIONS_MAX),
             peer_inspections: Semaphore::new(history::inspect::INSPECTIONS_MAX),
             tasks: TaskTracker::new(),
         });

@@ -16,6 +16,7 @@ use super::history::create::{InitialState, SessionOptions};
 use super::ownership::check_name;
 use super::warm::{Chain, WarmProcess};
 use super::{CLAIM_TIMEOUT, Error, HeapId, Inner, SessionInfo, Sessions, Target};
+use crate::internal_error::RecordKey;
 use crate::proposal::Proposal;
 
 /// The template of requests that name none.
@@ -47,8 +48,8 @@ pub(crate) struct TemplateRequest<'a> {
 impl TemplateHeap {
     fn of(record: &TemplateRecord) -> Result<Self, Error> {
         Ok(Self {
-            heap: HeapId::from_bytes(&record.heap_id).ok_or(Error::Record)?,
-            engine: EngineId(record.engine_id[..].try_into().map_err(|_| Error::Record)?),
+            heap: HeapId(RecordKey::Template(&record.name).id("heap_id", &record.heap_id)?),
+            engine: EngineId(RecordKey::Template(&record.name).id("engine_id", &record.engine_id)?),
             memory_bytes: record.memory_bytes,
         })
     }
@@ -63,7 +64,7 @@ impl Sessions {
         name: Option<&str>,
     ) -> Result<Option<TemplateHeap>, Error> {
         let found = self.local_template(owner, name)?;
-        let Some(unknown) = name.filter(|it| found.is_none() && !it.is_empty()) else {
+        let Some(unknown) = name.filter(|name| found.is_none() && !name.is_empty()) else {
             return Ok(found);
         };
         Box::pin(self.refresh()).await?;
@@ -82,11 +83,11 @@ impl Sessions {
         let templates = self.inner.cluster.state().templates();
         let record = templates.resolve(owner.record(), name.unwrap_or(DEFAULT_TEMPLATE));
         // Preloading only saves time, so it must not keep the runs of an upgraded node in an older engine.
-        let is_outdated = |it: &TemplateRecord| {
-            !it.preload.is_empty() && it.engine_id != self.inner.engines.own().id().0
+        let is_outdated = |template: &TemplateRecord| {
+            !template.preload.is_empty() && template.engine_id != self.inner.engines.own().id().0
         };
         record
-            .filter(|it| name.is_some() || !is_outdated(it))
+            .filter(|template| name.is_some() || !is_outdated(template))
             .map(TemplateHeap::of)
             .transpose()
     }
@@ -201,7 +202,12 @@ impl Sessions {
         let (code, reply) = self.inner.record_of(heap, &commit).await?;
         Ok((
             code,
-            language_of(&commit.language).ok_or(Error::Record)?,
+            language_of(&commit.language).ok_or_else(|| {
+                RecordKey::Commit(&heap.0).invalid(
+                    "language",
+                    format!("unknown language {:?}", commit.language),
+                )
+            })?,
             reply,
         ))
     }
@@ -248,25 +254,25 @@ impl Inner {
             return Ok(None);
         };
         let commit = self.cluster.state().commit(&heap.0).await?;
-        Ok(commit.and_then(|it| HeapId::from_bytes(&it.template?.heap_id)))
+        Ok(commit.and_then(|commit| HeapId::from_bytes(&commit.template?.heap_id)))
     }
 
     /// Returns the limits for a run in this process, which exempt the memory of its template.
-    pub(super) fn limits_in(&self, live: &WarmProcess, requested: RunLimits) -> RunLimits {
-        requested.excluding(live.template_bytes, self.memory_ceiling_bytes)
+    pub(super) fn limits_in(&self, process: &WarmProcess, requested: RunLimits) -> RunLimits {
+        requested.excluding(process.template_bytes, self.memory_ceiling_bytes)
     }
 
     /// Updates what a process knows about its template. Its heap may have become one since the last run.
-    pub(super) async fn sync_with_template(&self, live: &mut WarmProcess) -> Result<(), Error> {
-        let heap = HeapId(live.session.state().0);
+    pub(super) async fn sync_with_template(&self, process: &mut WarmProcess) -> Result<(), Error> {
+        let heap = HeapId(process.session.state().0);
         // A commit that this node has not applied yet has the same template as the one before it.
         if self.has_used_templates()
             && let Some(commit) = self.cluster.state().commit(&heap.0).await?
             && let Some(base) = commit.template
         {
-            live.template_bytes = base.memory_bytes;
+            process.template_bytes = base.memory_bytes;
             if base.heap_id == heap.0 {
-                live.chain = Chain::default();
+                process.chain = Chain::default();
                 // An idle process keeps the file mapped, so that the next session or task needs no restore.
                 if self.warm.mapped.get(heap).is_some() {
                     Box::pin(self.keep_warm(heap)).await?;
@@ -278,12 +284,12 @@ impl Inner {
 
     /// Leaves an idle process of `heap` among the warm ones, and returns what the heap adds to the base image.
     async fn keep_warm(&self, heap: HeapId) -> Result<u64, Error> {
-        let live = match self.warm.take_branch(&heap) {
-            Some(live) => live,
+        let process = match self.warm.take_branch(&heap) {
+            Some(process) => process,
             None => self.open(None, Some(heap)).await?,
         };
-        let bytes = live.session.added_bytes();
-        self.warm.put_branch(heap, live);
+        let bytes = process.session.added_bytes();
+        self.warm.put_branch(heap, process);
         self.evict_excess(0);
         Ok(bytes)
     }

@@ -27,7 +27,9 @@ pub(super) struct TemplatePool {
 }
 
 fn memory_bytes(warm: &WarmTemplates) -> u64 {
-    warm.iter().map(|(_, it)| it.memory_bytes()).sum()
+    warm.iter()
+        .map(|(_, template)| template.memory_bytes())
+        .sum()
 }
 
 impl TemplatePool {
@@ -100,7 +102,10 @@ impl TemplatePool {
     /// Evicts the least recently used template whose engine matches, and returns whether there was one.
     pub fn evict_oldest(&self, matches: impl Fn(EngineId) -> bool) -> bool {
         self.update(|warm| {
-            let Some((&heap, _)) = warm.iter().rfind(|(_, it)| matches(it.engine())) else {
+            let Some((&heap, _)) = warm
+                .iter()
+                .rfind(|(_, template)| matches(template.engine()))
+            else {
                 return false;
             };
             warm.pop(&heap);
@@ -158,7 +163,7 @@ impl Inner {
         // The process that measured a new template has served its purpose, and would hold a second copy.
         drop(self.warm.take_branch(&heap));
         self.evict_excess(0);
-        let _budget = self.room.take(session.added_bytes()).await;
+        let _budget = self.restore_budget.take(session.added_bytes()).await;
         let workers = Box::pin(session.into_template(typical, runs_ready)).await;
         let workers = Arc::new(workers.map_err(|error| Error::Unavailable {
             reason: error_chain(&error).into(),
@@ -173,10 +178,13 @@ impl Inner {
 
     fn stop_unnamed_templates(&self) {
         let templates = self.cluster.state().templates();
-        let named: HashSet<_> = templates.all().map(|it| &it.heap_id[..]).collect();
+        let named: HashSet<_> = templates
+            .all()
+            .map(|template| &template.heap_id[..])
+            .collect();
         self.templates.update(|warm| {
             let heaps = warm.iter().map(|(heap, _)| *heap);
-            let unnamed: Vec<_> = heaps.filter(|it| !named.contains(&it.0[..])).collect();
+            let unnamed: Vec<_> = heaps.filter(|heap| !named.contains(&heap.0[..])).collect();
             for heap in unnamed {
                 warm.pop(&heap);
             }

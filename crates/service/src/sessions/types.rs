@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use cluster::names::Name;
-use cluster::proto::FinishTask;
+use cluster::proto::{CommitRecord, FinishTask, SessionRecord};
 use common::util::hex;
 use process_image::StateId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -12,6 +12,7 @@ use sha2::{Digest as _, Sha256};
 use storage::BlobId;
 
 use super::Error;
+use crate::internal_error::{RecordError, RecordKey};
 
 /// A heap's id: a hash of everything that produced the heap.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -24,24 +25,24 @@ pub struct MalformedHeap;
 
 impl HeapId {
     /// Computes the id of the heap that a run produced. Yields while hashing large inputs, so that other tasks can run.
-    pub(super) async fn of(made: &HeapIdInputs<'_>) -> Self {
-        const AT_ONCE: usize = 1 << 20;
+    pub(super) async fn of(inputs: &HeapIdInputs<'_>) -> Self {
+        const CHUNK_BYTES: usize = 1 << 20;
         let mut hash = Sha256::new();
         hash.update(b"mcp-v8 heap 1");
         // Every part has a fixed length, so different heaps never produce the same hash input.
-        hash.update(made.engine);
-        hash.update(made.parent.map_or([0; 32], |parent| parent.0));
-        hash.update(made.delta.0);
+        hash.update(inputs.engine);
+        hash.update(inputs.parent.map_or([0; 32], |parent| parent.0));
+        hash.update(inputs.delta.0);
         for part in [
-            made.reply,
-            made.code.as_bytes(),
-            made.language.as_bytes(),
-            made.principal.as_bytes(),
+            inputs.reply,
+            inputs.code.as_bytes(),
+            inputs.language.as_bytes(),
+            inputs.principal.as_bytes(),
         ] {
             let mut digest = Sha256::new();
-            for chunk in part.chunks(AT_ONCE) {
+            for chunk in part.chunks(CHUNK_BYTES) {
                 digest.update(chunk);
-                if chunk.len() == AT_ONCE {
+                if chunk.len() == CHUNK_BYTES {
                     tokio::task::yield_now().await;
                 }
             }
@@ -61,12 +62,32 @@ impl HeapId {
     }
 
     /// Decodes a heap id from a record. An empty field means the engine's base image.
-    pub(super) fn from_record(bytes: &[u8]) -> Result<Option<Self>, Error> {
+    pub(super) fn from_record(
+        key: RecordKey<'_>,
+        field: &'static str,
+        bytes: &[u8],
+    ) -> Result<Option<Self>, Error> {
         if bytes.is_empty() {
             return Ok(None);
         }
-        let bytes = bytes.try_into().map_err(|_| Error::Record)?;
-        Ok(Some(Self(bytes)))
+        Ok(Some(Self(key.id(field, bytes)?)))
+    }
+
+    /// Decodes a session's head.
+    pub(super) fn head_of(session: &SessionRecord) -> Result<Option<Self>, Error> {
+        Self::from_record(RecordKey::Session(&session.id), "heap_id", &session.heap_id)
+    }
+
+    /// Decodes the heap that a commit produced.
+    pub(super) fn of_commit(commit: &CommitRecord) -> Result<Self, RecordError> {
+        RecordKey::Commit(&commit.heap_id)
+            .id("heap_id", &commit.heap_id)
+            .map(Self)
+    }
+
+    /// Decodes the heap to which a commit's delta applies.
+    pub(super) fn parent_of(commit: &CommitRecord) -> Result<Option<Self>, Error> {
+        Self::from_record(RecordKey::Commit(&commit.heap_id), "parent", &commit.parent)
     }
 
     /// Encodes a heap id for a record. `None` becomes an empty field.
@@ -120,6 +141,51 @@ impl<'de> Deserialize<'de> for HeapId {
     }
 }
 
+/// A session's immutable id. Unlike a name, it is never reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SessionId(pub [u8; 16]);
+
+impl SessionId {
+    /// Decodes the id in a session's record.
+    pub(super) fn of(record: &SessionRecord) -> Result<Self, RecordError> {
+        RecordKey::Session(&record.id)
+            .id("id", &record.id)
+            .map(Self)
+    }
+}
+
+impl TryFrom<&[u8]> for SessionId {
+    type Error = std::array::TryFromSliceError;
+
+    fn try_from(bytes: &[u8]) -> Result<Self, Self::Error> {
+        bytes.try_into().map(Self)
+    }
+}
+
+impl fmt::Display for SessionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&hex::encode(&self.0))
+    }
+}
+
+/// A fencing token for a session's claim or a task's assignment. The cluster refuses a write whose fence is outdated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Fence(pub u64);
+
+impl Fence {
+    /// The default, which no claim has.
+    pub(super) const NONE: Self = Self(0);
+}
+
+/// The claim under which a run may move a session's head.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SessionClaim {
+    pub id: SessionId,
+    pub fence: Fence,
+}
+
 /// The state that a run starts from, which also determines where its changes go.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Target {
@@ -145,7 +211,7 @@ pub struct TaskFence {
     /// The task's id.
     pub id: String,
     /// The fence of the assignment. If the task has a different fence by commit time, the run is discarded.
-    pub fence: u64,
+    pub fence: Fence,
 }
 
 /// The reply to a run, as stored with its commit.
@@ -187,6 +253,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn undecodable_record_names_its_key_and_cause() {
+        use common::error_code::{CallerError as _, ErrorCode};
+
+        let session = SessionRecord {
+            id: vec![0xab; 16],
+            heap_id: vec![1; 3],
+            ..SessionRecord::default()
+        };
+        let error = HeapId::head_of(&session).unwrap_err();
+        let id = "ab".repeat(16);
+        assert_eq!(
+            error.to_string(),
+            format!("cannot decode `heap_id` of session {id}: expected 32 bytes, found 3")
+        );
+        assert_eq!(error.code(), ErrorCode::Internal);
+        assert_eq!(HeapId::head_of(&SessionRecord::default()), Ok(None));
+    }
+
+    #[test]
     fn parses_only_canonical_heap_ids() {
         let heap = HeapId([0xab; 32]);
         assert_eq!(heap.to_string().parse(), Ok(heap));
@@ -200,7 +285,7 @@ mod tests {
 
     #[tokio::test]
     async fn heap_id_depends_on_every_input() {
-        let made = HeapIdInputs {
+        let inputs = HeapIdInputs {
             engine: [1; 32],
             parent: None,
             delta: BlobId::of(b"delta"),
@@ -212,35 +297,35 @@ mod tests {
         let others = [
             HeapIdInputs {
                 engine: [2; 32],
-                ..made
+                ..inputs
             },
             HeapIdInputs {
                 parent: Some(HeapId([1; 32])),
-                ..made
+                ..inputs
             },
             HeapIdInputs {
                 delta: BlobId::of(b"deltb"),
-                ..made
+                ..inputs
             },
             HeapIdInputs {
                 reply: b"replz",
-                ..made
+                ..inputs
             },
             HeapIdInputs {
                 code: "codf",
-                ..made
+                ..inputs
             },
             HeapIdInputs {
                 language: "javascript",
-                ..made
+                ..inputs
             },
             HeapIdInputs {
                 principal: "p",
-                ..made
+                ..inputs
             },
         ];
-        let heap = HeapId::of(&made).await;
-        assert_eq!(HeapId::of(&made).await, heap);
+        let heap = HeapId::of(&inputs).await;
+        assert_eq!(HeapId::of(&inputs).await, heap);
         for other in &others {
             assert_ne!(HeapId::of(other).await, heap);
         }

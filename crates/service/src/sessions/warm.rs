@@ -18,10 +18,7 @@ use super::heap_reuse::HeapReuse;
 use super::restore::mapped::{MappedHeaps, SharedHeapFile};
 use super::restore::renewals::Renewals;
 use super::usage::{Total, UsageGuard};
-use super::{Error, HeapId};
-
-/// A session's immutable id.
-pub type SessionId = [u8; 16];
+use super::{Error, Fence, HeapId, SessionId};
 
 /// Maximum number of queued and running runs across all sessions.
 const WAITING_MAX: usize = 4096;
@@ -52,14 +49,14 @@ pub struct Slot {
 /// The state that the session lock protects.
 #[derive(Default)]
 pub struct SlotState {
-    /// The fence of the claim that this state is valid for, or 0 if there is none.
-    pub fence: u64,
+    /// The fence of the claim that this state is valid for, or [`Fence::NONE`].
+    pub fence: Fence,
     /// The id of the session's engine.
     pub engine: Vec<u8>,
     /// The session's head.
     pub heap: Option<HeapId>,
     /// A warm process that holds the head.
-    pub live: Option<WarmProcess>,
+    pub process: Option<WarmProcess>,
     /// Whether the next run builds a template, and may therefore change more than other runs.
     pub is_template_setup: bool,
 }
@@ -156,22 +153,22 @@ impl Drop for QueueClosure {
 
 enum Lock {
     /// Waiting in the mutex's own first-come, first-served queue.
-    Waits(BoxFuture<'static, OwnedMutexGuard<SlotState>>),
-    Here(OwnedMutexGuard<SlotState>),
-    Over,
+    Queued(BoxFuture<'static, OwnedMutexGuard<SlotState>>),
+    Held(OwnedMutexGuard<SlotState>),
+    Released,
 }
 
 impl Lock {
     /// Joins the mutex's queue immediately, not when the future is first awaited.
     fn of(slot: &Slot) -> Self {
         if let Ok(state) = Arc::clone(&slot.state).try_lock_owned() {
-            return Self::Here(state);
+            return Self::Held(state);
         }
         // Without `unconstrained`, a task that has used up its tokio budget would yield here and not be queued.
-        let mut waits = unconstrained(Arc::clone(&slot.state).lock_owned()).boxed();
-        match waits.poll_unpin(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(state) => Self::Here(state),
-            Poll::Pending => Self::Waits(waits),
+        let mut acquire = unconstrained(Arc::clone(&slot.state).lock_owned()).boxed();
+        match acquire.poll_unpin(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(state) => Self::Held(state),
+            Poll::Pending => Self::Queued(acquire),
         }
     }
 }
@@ -272,7 +269,7 @@ impl WarmPool {
     pub fn in_use(&self) -> Vec<Vec<u8>> {
         let slots = self.slots();
         let used = slots.iter().filter(|(_, slot)| !slot.is_idle());
-        used.map(|(id, _)| id.to_vec()).collect()
+        used.map(|(id, _)| id.0.to_vec()).collect()
     }
 
     /// Returns the slots that have a process or a run.
@@ -290,8 +287,8 @@ impl WarmPool {
     }
 
     /// Wraps a process so that it counts toward the warm limits until it is dropped.
-    pub fn live(&self, session: Session, chain: Chain) -> WarmProcess {
-        let mut live = WarmProcess {
+    pub fn track(&self, session: Session, chain: Chain) -> WarmProcess {
+        let mut process = WarmProcess {
             session,
             chain,
             inspected_heap: None,
@@ -300,14 +297,16 @@ impl WarmPool {
             bytes: self.bytes.count(0),
             file: None,
         };
-        self.opened(&mut live);
-        live
+        self.opened(&mut process);
+        process
     }
 
     /// Registers the mapped file and the memory usage of a newly opened process.
-    pub fn opened(&self, live: &mut WarmProcess) {
-        live.file = self.mapped.share(&live.session, &live.chain, &self.bytes);
-        live.update_memory_usage();
+    pub fn opened(&self, process: &mut WarmProcess) {
+        process.file = self
+            .mapped
+            .share(&process.session, &process.chain, &self.bytes);
+        process.update_memory_usage();
     }
 
     /// Locks the state of the session that was last seen under `name`, unless it is in use.
@@ -325,14 +324,14 @@ impl WarmPool {
     }
 
     /// Stores the warm process of a heap that belongs to no session.
-    pub fn put_branch(&self, heap: HeapId, live: WarmProcess) {
+    pub fn put_branch(&self, heap: HeapId, process: WarmProcess) {
         let processes_max = if self.reuse.is_reused(heap) {
             REUSED_HEAP_PROCESSES_MAX
         } else {
             1
         };
         let mut branches = self.branches();
-        branches.insert((heap, self.now()), live);
+        branches.insert((heap, self.now()), process);
         if let Some((&surplus, _)) = branches.range(branch_keys(heap)).nth_back(processes_max) {
             branches.remove(&surplus);
         }
@@ -367,7 +366,7 @@ impl WarmPool {
         let mut branches = self.branches();
         let inspected: Vec<(u64, HeapId)> = branches
             .iter()
-            .filter(|((heap, _), live)| live.inspected_heap == Some(*heap))
+            .filter(|((heap, _), process)| process.inspected_heap == Some(*heap))
             .map(|((heap, used), _)| (*used, *heap))
             .collect();
         if inspected.len() < INSPECTED_MAX {
@@ -377,9 +376,9 @@ impl WarmPool {
         branches.remove(&(oldest, used))
     }
 
-    /// Removes the least recently used idle process whose engine matches `is_meant`.
-    pub fn take_oldest(&self, is_meant: impl Fn(EngineId) -> bool) -> Option<WarmProcess> {
-        let is_meant = |live: &WarmProcess| is_meant(live.session.engine().id());
+    /// Removes the least recently used idle process whose engine matches `is_eligible`.
+    pub fn take_oldest(&self, is_eligible: impl Fn(EngineId) -> bool) -> Option<WarmProcess> {
+        let is_eligible = |process: &WarmProcess| is_eligible(process.session.engine().id());
         let mut slots = self.slots();
         let mut branches = self.branches();
         let mut idle: Option<(u64, SessionId, OwnedMutexGuard<SlotState>)> = None;
@@ -389,24 +388,24 @@ impl WarmPool {
                 continue;
             }
             if let Ok(state) = Arc::clone(&slot.state).try_lock_owned()
-                && state.live.as_ref().is_some_and(is_meant)
+                && state.process.as_ref().is_some_and(is_eligible)
             {
                 idle = Some((used, *id, state));
             }
         }
-        let meant = branches.iter().filter(|(_, live)| is_meant(live));
-        let branch = meant.map(|((heap, used), _)| (*used, *heap)).min();
+        let eligible = branches.iter().filter(|(_, process)| is_eligible(process));
+        let branch = eligible.map(|((heap, used), _)| (*used, *heap)).min();
         match (idle, branch) {
             (idle, Some((used, heap))) if idle.as_ref().is_none_or(|(other, ..)| used < *other) => {
                 branches.remove(&(heap, used))
             }
             (Some((_, id, mut state)), _) => {
-                let live = state.live.take();
+                let process = state.process.take();
                 drop(state);
                 if slots.get(&id).is_some_and(|slot| slot.is_idle()) {
                     slots.remove(&id);
                 }
-                live
+                process
             }
             (None, _) => None,
         }
@@ -414,8 +413,8 @@ impl WarmPool {
 
     /// Stops all idle processes.
     pub async fn close(&self) {
-        while let Some(live) = self.take_oldest(|_| true) {
-            live.into_session().close().await;
+        while let Some(process) = self.take_oldest(|_| true) {
+            process.into_session().close().await;
         }
     }
 
@@ -423,7 +422,7 @@ impl WarmPool {
     pub fn is_warm(&self, session: &SessionId) -> bool {
         let slot = self.slots().get(session).cloned();
         slot.is_some_and(|slot| match slot.state.try_lock() {
-            Ok(state) => state.live.is_some(),
+            Ok(state) => state.process.is_some(),
             // A run holds the lock.
             Err(_) => true,
         })
@@ -455,7 +454,7 @@ impl Slot {
             && self
                 .state
                 .try_lock()
-                .is_ok_and(|state| state.live.is_none())
+                .is_ok_and(|state| state.process.is_none())
     }
 
     /// Returns whether no run holds or is waiting for the session lock.
@@ -468,19 +467,19 @@ impl SlotLock {
     /// Returns the session's state if the lock has been acquired.
     pub fn held(&self) -> Option<&SlotState> {
         match &self.lock {
-            Lock::Here(state) => Some(state),
-            Lock::Waits(_) | Lock::Over => None,
+            Lock::Held(state) => Some(state),
+            Lock::Queued(_) | Lock::Released => None,
         }
     }
 
     /// Waits for the session lock and returns the state that it protects.
     pub async fn state(&mut self) -> &mut SlotState {
-        if let Lock::Waits(waiting) = &mut self.lock {
-            self.lock = Lock::Here(waiting.await);
+        if let Lock::Queued(waiting) = &mut self.lock {
+            self.lock = Lock::Held(waiting.await);
         }
         match &mut self.lock {
-            Lock::Here(state) => state,
-            Lock::Waits(_) | Lock::Over => {
+            Lock::Held(state) => state,
+            Lock::Queued(_) | Lock::Released => {
                 unreachable!("the lock was acquired above and is held until drop")
             }
         }
@@ -488,9 +487,12 @@ impl SlotLock {
 
     /// Stores `state` for the next run and releases the session lock.
     pub fn leave(mut self, state: SlotState, warm: &WarmPool) {
-        let due = state.live.as_ref().and_then(|it| it.session.remap_due());
-        if let Lock::Here(here) = &mut self.lock {
-            **here = state;
+        let due = state
+            .process
+            .as_ref()
+            .and_then(|process| process.session.remap_due());
+        if let Lock::Held(held) = &mut self.lock {
+            **held = state;
         }
         self.slot.used.store(warm.now(), Ordering::Relaxed);
         if let Some(due) = due {
@@ -502,7 +504,7 @@ impl SlotLock {
 impl Drop for SlotLock {
     fn drop(&mut self) {
         // Release the lock before the slot can be considered idle.
-        self.lock = Lock::Over;
+        self.lock = Lock::Released;
         self.slot.waiting.fetch_sub(1, Ordering::Relaxed);
         self.waiting.fetch_sub(1, Ordering::Relaxed);
     }
@@ -515,7 +517,10 @@ mod tests {
     #[tokio::test]
     async fn lock_is_granted_in_entry_order() {
         let warm = WarmPool::new(SessionsConfig::default());
-        let enter = || warm.enter([1; 16], false).expect("the queue is not full");
+        let enter = || {
+            warm.enter(SessionId([1; 16]), false)
+                .expect("the queue is not full")
+        };
         let [mut first, mut second, mut third] = [enter(), enter(), enter()];
         assert!(third.state().now_or_never().is_none());
         assert!(second.state().now_or_never().is_none());

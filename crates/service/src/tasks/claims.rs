@@ -17,6 +17,7 @@ use utoipa::ToSchema;
 
 use super::{Error, TaskId, Tasks, record, steps};
 use crate::client_tools::{CallResult, ClientCall, ClientTools};
+use crate::internal_error::{BrokenInvariant, RecordKey};
 use crate::proposal::Proposal;
 use crate::run;
 use crate::run::program::{client_answer, inbox_message, load_step};
@@ -378,20 +379,23 @@ impl Tasks {
         if held.is_empty() {
             return Ok(calls);
         }
-        let heap = steps::last_step(task).ok_or(Error::Record)?;
+        let heap =
+            steps::last_step(task).ok_or(BrokenInvariant("a task has client calls but no step"))?;
         let sessions = self.inner.executions.sessions()?;
         let step = load_step(sessions, heap)
             .await?
             .reply
             .step
-            .ok_or(Error::Record)?;
+            .ok_or_else(|| RecordKey::Commit(&heap.0).missing("step"))?;
         for call in held {
-            let arguments = step.client_arguments(call.call).ok_or(Error::Record)?;
+            let arguments = step.client_arguments(call.call).ok_or(BrokenInvariant(
+                "a claimed call is not in its task's last step",
+            ))?;
             calls.push(ClientCall {
                 id: call_id(&call),
                 tool: call.tool,
                 arguments: RawValue::from_string(arguments.to_owned())
-                    .map_err(|_| Error::Record)?,
+                    .map_err(|cause| RecordKey::Commit(&heap.0).invalid("arguments", cause))?,
                 attempt: call.attempt,
             });
         }

@@ -15,6 +15,7 @@ use super::{
     Error, NewTask, PAUSE_MS_MAX, RETRIES_MAX, Task, TaskId, Tasks, WAIT_MS_MAX, When, now_ms,
     record, requirements,
 };
+use crate::internal_error::BrokenInvariant;
 use crate::proposal::Proposal;
 use crate::run::program::LOSSES_MAX;
 use crate::sessions;
@@ -122,7 +123,7 @@ impl Tasks {
         };
         let proposal = Proposal::new(&inner.cluster, kind, caller.writer(), deadline);
         let Outcome::TaskCreated(made) = proposal.applied_locally().commit(to_error).await? else {
-            return Err(Error::Record);
+            return Err(BrokenInvariant("CreateTask had an unexpected outcome").into());
         };
         let id = TaskId::of_record(&made.id);
         Ok(CreatedTask {

@@ -229,7 +229,7 @@ mod tests {
         let stopped = ExecutionError::new(ErrorCode::NodeStopped, "NodeStopped", "gone".into());
         let mut execution = Execution {
             id: ExecutionId::new(1, 1),
-            asked: RequestSummary::default(),
+            request: RequestSummary::default(),
             created_at_ms: 1,
             started_at_ms: Some(2),
             finished_at_ms: Some(3),

@@ -10,6 +10,7 @@ use common::hint::Hint;
 
 use super::TaskId;
 use super::approvals::ApprovalError;
+use crate::internal_error::{BrokenInvariant, RecordError};
 use crate::{OverQuota, blobs, cluster_code, run, sessions};
 
 /// Why an operation on a task failed.
@@ -116,9 +117,12 @@ pub enum Error {
     /// This node could not read the state from its disk.
     #[error("cannot read the cluster state")]
     Store(#[from] StoreError),
-    /// A record is not in a format that this version understands.
-    #[error("cannot decode a record of the task")]
-    Record,
+    /// A record cannot be decoded.
+    #[error(transparent)]
+    Record(#[from] RecordError),
+    /// The service has a bug.
+    #[error(transparent)]
+    Invariant(#[from] BrokenInvariant),
     /// The cluster refused for a reason that this version does not know.
     #[error("the cluster refused the write (reason {reason})")]
     Refused {
@@ -213,7 +217,9 @@ impl CallerError for Error {
             Self::OverQuota(error) => error.code(),
             Self::Propose(error) => cluster_code::of_write(error, ErrorCode::CodeTooLarge),
             Self::Read(error) => cluster_code::of_read(error),
-            Self::Store(_) | Self::Record | Self::Refused { .. } => ErrorCode::Internal,
+            Self::Store(_) | Self::Record(_) | Self::Invariant(_) | Self::Refused { .. } => {
+                ErrorCode::Internal
+            }
         }
     }
 

@@ -68,7 +68,8 @@ use super::OverQuota;
 use super::blobs::Blobs;
 use super::executions::Executions;
 use super::run::{ExecutionId, StoredReply};
-use super::sessions::TaskFence;
+use super::sessions::{Fence, TaskFence};
+use crate::internal_error::RecordKey;
 use crate::proposal::Proposal;
 
 /// Maximum number of retries of a task.
@@ -413,7 +414,7 @@ impl Tasks {
         }
         let fence = TaskFence {
             id: record.id.clone(),
-            fence: record.fence,
+            fence: Fence(record.fence),
         };
         let given = ExecutionId::of_task(record.owner_node, record.owner_incarnation, &fence);
         // If the task's node does not own the session, it forwarded the run to the node that does.
@@ -454,7 +455,7 @@ impl Tasks {
 
 impl Inner {
     async fn blob(&self, hash: &[u8]) -> Result<bytes::Bytes, Error> {
-        let id = BlobId(hash.try_into().map_err(|_| Error::Record)?);
+        let id = BlobId(RecordKey::Blob(hash).id("id", hash)?);
         Ok(self.blobs.get(id).await?)
     }
 
@@ -464,11 +465,13 @@ impl Inner {
             ([], blob) => StoredReply::decode(&self.blob(blob).await?),
             (report, _) => StoredReply::decode(report),
         };
-        report.map(Some).map_err(|_| Error::Record)
+        report
+            .map(Some)
+            .map_err(|cause| RecordKey::Task(&record.id).invalid("report", cause).into())
     }
 
     async fn long_request(&self, record: &TaskRecord) -> Result<LongRequest, Error> {
         let blob = self.blob(&record.request_blob).await?;
-        serde_json::from_slice(&blob).map_err(|_| Error::Record)
+        Ok(RecordKey::Task(&record.id).json("request_blob", &blob)?)
     }
 }

@@ -13,9 +13,10 @@ use serde_json::value::RawValue;
 
 use super::{Error, FailedAttempt, NewTask, Progress, Task, TaskId, TaskStatus};
 use crate::client_tools::ClientTools;
+use crate::internal_error::RecordKey;
 use crate::run::program::ProgramStart;
 use crate::run::{Allowlists, ExecutionId, ExecutionRequest, Language, RunOptions, ScriptOptions};
-use crate::sessions::{HeapId, Target, TaskFence};
+use crate::sessions::{Fence, HeapId, Target, TaskFence};
 use crate::workspace::RunFileRequest;
 
 /// Bytes of a task's request size limit that are reserved for labels, options and encoding overhead.
@@ -132,7 +133,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
 fn options(record: &TaskRecord) -> Result<TaskOptions, Error> {
     match record.options.is_empty() {
         true => Ok(TaskOptions::default()),
-        false => serde_json::from_slice(&record.options).map_err(|_| Error::Record),
+        false => Ok(RecordKey::Task(&record.id).json("options", &record.options)?),
     }
 }
 
@@ -175,14 +176,18 @@ pub(super) fn request(
         Some(long) => (long.code, long.input),
         None if record.input.is_empty() => (record.code.clone(), None),
         None => {
-            let input = String::from_utf8(record.input.clone()).map_err(|_| Error::Record)?;
-            let input = RawValue::from_string(input).map_err(|_| Error::Record)?;
+            let input = String::from_utf8(record.input.clone())
+                .map_err(|cause| RecordKey::Task(&record.id).invalid("input", cause))?;
+            let input = RawValue::from_string(input)
+                .map_err(|cause| RecordKey::Task(&record.id).invalid("input", cause))?;
             (record.code.clone(), Some(Arc::from(input)))
         }
     };
     let heap = match record.parent_heap.is_empty() {
         true => None,
-        false => Some(HeapId::from_bytes(&record.parent_heap).ok_or(Error::Record)?),
+        false => Some(HeapId(
+            RecordKey::Task(&record.id).id("parent_heap", &record.parent_heap)?,
+        )),
     };
     let target = match (&record.session[..], heap) {
         ("", None) => None,
@@ -191,7 +196,8 @@ pub(super) fn request(
     };
     Ok(ExecutionRequest {
         code,
-        language: Language::try_from(options.language).map_err(|_| Error::Record)?,
+        language: Language::try_from(options.language)
+            .map_err(|cause| RecordKey::Task(&record.id).invalid("language", cause))?,
         input,
         target,
         options: options.run,
@@ -209,19 +215,14 @@ pub(super) fn request(
         script,
         client_tools,
         idempotency_key: None,
-        only_found: false,
         allows_repeat: false,
-        requires_marker: false,
-        replaces_marker: None,
-        routing_time: std::time::Duration::ZERO,
-        is_handed_over: false,
         is_agent_call: !record.agent.is_empty(),
         program: options.resumes,
         principal: Principal::of_record(&record.principal),
         owner: Owner::of_record(&record.owner),
         task: Some(TaskFence {
             id: record.id.clone(),
-            fence: record.fence,
+            fence: Fence(record.fence),
         }),
     })
 }
@@ -278,7 +279,10 @@ pub(super) fn allowlists(record: &TaskRecord) -> Result<Allowlists, Error> {
 /// Maps a record's state to the public status.
 pub(super) fn status(record: &TaskRecord) -> Result<TaskStatus, Error> {
     Ok(match record.state() {
-        TaskState::Unspecified => return Err(Error::Record),
+        TaskState::Unspecified => {
+            let cause = format!("unknown state {}", record.state);
+            return Err(RecordKey::Task(&record.id).invalid("state", cause).into());
+        }
         TaskState::Scheduled => TaskStatus::Scheduled,
         TaskState::Queued => TaskStatus::Queued,
         // Clients of the first release would treat a new status as final, so `Waiting` is reported as `Running`.
@@ -303,7 +307,7 @@ pub(super) fn task(mut record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task,
     let given = |text: String| (!text.is_empty()).then_some(text);
     let fence = TaskFence {
         id: record.id.clone(),
-        fence: record.fence,
+        fence: Fence(record.fence),
     };
     let name = |id| {
         let node = nodes.iter().find(|node| node.id == id);
@@ -410,6 +414,28 @@ mod tests {
     }
 
     #[test]
+    fn undecodable_record_names_its_key_and_cause() {
+        use common::error_code::{CallerError as _, ErrorCode};
+
+        let record = TaskRecord {
+            id: "t1".to_owned(),
+            options: b"{".to_vec(),
+            state: 99,
+            ..TaskRecord::default()
+        };
+        let error = options(&record).map(drop).unwrap_err();
+        assert_eq!(error.code(), ErrorCode::Internal);
+        assert_eq!(
+            error.to_string(),
+            "cannot decode `options` of task t1: EOF while parsing an object at line 1 column 1"
+        );
+        assert_eq!(
+            status(&record).unwrap_err().to_string(),
+            "cannot decode `state` of task t1: unknown state 99"
+        );
+    }
+
+    #[test]
     fn stored_options_are_stable() {
         let stored = [
             r#"{"language":0,"limits":{},"role":"admin"}"#,
@@ -441,7 +467,7 @@ mod tests {
             assert_eq!(run.input.as_ref().map(|input| input.get()), input);
             assert_eq!((run.target, run.language), (target, Language::TypeScript));
             assert_eq!(run.options.limits.timeout_ms, Some(7));
-            assert_eq!(run.task.unwrap().fence, 9);
+            assert_eq!(run.task.unwrap().fence, Fence(9));
         }
     }
 }

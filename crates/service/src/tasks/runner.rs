@@ -155,7 +155,7 @@ impl Inner {
             0 => 0,
             _ if stats.draining => 0,
             // A task that waits for a session lock does not occupy a task slot.
-            running_max => running_max + stats.tasks_in_line,
+            running_max => running_max + stats.tasks_waiting_for_session,
         };
         self.cluster.set_load(Load {
             task_slots: u32::try_from(slots).unwrap_or(u32::MAX),

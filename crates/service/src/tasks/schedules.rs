@@ -14,6 +14,7 @@ use super::{
     CreatedTask, Error, Inner, NewTask, StateConflict, Task, TaskFilter, TaskId, Tasks, When,
     now_ms, record,
 };
+use crate::internal_error::BrokenInvariant;
 use crate::proposal::Proposal;
 use crate::run::StoredReply;
 
@@ -205,7 +206,7 @@ impl Tasks {
         let proposal = Proposal::by(&inner.cluster, kind, &creator);
         let Outcome::TaskCreated(created) = proposal.applied_locally().commit(to_error).await?
         else {
-            return Err(Error::Record);
+            return Err(BrokenInvariant("triggering a schedule had an unexpected outcome").into());
         };
         let created_id = TaskId::of_record(&created.id);
         Ok(CreatedTask {

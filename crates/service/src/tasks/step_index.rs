@@ -7,6 +7,7 @@ use cluster::node::Cluster;
 use lru::LruCache;
 
 use super::Error;
+use crate::internal_error::RecordKey;
 use crate::sessions::{self, HeapId};
 
 /// The number of steps that one shortcut spans.
@@ -63,7 +64,7 @@ async fn ancestor(
         let oldest = commits
             .last()
             .ok_or(sessions::Error::HeapNotFound { heap })?;
-        heap = HeapId::from_bytes(&oldest.parent).ok_or(Error::Record)?;
+        heap = HeapId(RecordKey::Commit(&oldest.heap_id).id("parent", &oldest.parent)?);
         distance -= commits.len();
     }
     Ok(heap)

@@ -8,6 +8,7 @@ use common::erased::boxed;
 use tokio::time::{Instant, timeout_at};
 
 use super::{CreatedTask, Error, NewTask, TaskId, Tasks, record};
+use crate::internal_error::RecordKey;
 use crate::run::program::{CommittedStep, ProgramStart, load_step, output_page};
 use crate::run::{Allowlists, ExecutionId, ExecutionRequest, OutputPage, OutputQuery, Status};
 use crate::sessions::{HeapId, SessionInfo, SessionOptions, Target};
@@ -104,7 +105,7 @@ impl Tasks {
             true => (program.earlier_steps, &program.earlier_heap),
             false => (count, &program.heap_id),
         };
-        let heap = HeapId::from_bytes(heap).ok_or(Error::Record)?;
+        let heap = HeapId(RecordKey::Task(&task.id).id("program", heap)?);
         let index = &self.inner.step_index;
         index.find(&self.inner.cluster, (later, heap), step).await
     }
@@ -201,8 +202,12 @@ impl Tasks {
         allowlists: Allowlists,
         key: Option<String>,
     ) -> Result<CreatedTask, Error> {
-        let (step, given) = (taken.reply.step.ok_or(Error::Record)?, taken.reply.given);
-        let client_tools = if given.client_tools.is_some() {
+        let step = taken
+            .reply
+            .step
+            .ok_or_else(|| RecordKey::Commit(&taken.heap.0).missing("step"))?;
+        let inputs = taken.reply.inputs;
+        let client_tools = if inputs.client_tools.is_some() {
             self.client_tools_of(caller, &TaskId::of_record(&step.task))
                 .await?
         } else {
@@ -218,7 +223,7 @@ impl Tasks {
                 .map(str::to_owned),
             target: Some(target),
             client_tools,
-            options: given.limits.unwrap_or_default().into(),
+            options: inputs.limits.unwrap_or_default().into(),
             idempotency_key: key,
             program: Some(Box::new(ProgramStart {
                 step: Some(taken.heap),

@@ -4,6 +4,7 @@ use common::caller::Caller;
 use common::config::PerLimit;
 
 use super::{Error, Template, TemplateOptions, TemplateSource, Templates, require_may_write};
+use crate::internal_error::BrokenInvariant;
 use crate::run::{Execution, ExecutionRequest, Language, LimitOverrides, Status, StoredReply};
 use crate::sessions::{self, HeapId, Target};
 
@@ -28,7 +29,9 @@ fn committed_heap(
             number,
             error: Box::new(error),
         }),
-        (None, None) => Err(sessions::Error::Record.into()),
+        (None, None) => {
+            Err(sessions::Error::from(BrokenInvariant("a completed run has no heap")).into())
+        }
     }
 }
 
@@ -114,7 +117,8 @@ impl Templates {
         while let Some((number, original)) = history.pop() {
             rebuilt = Some(Box::pin(self.replay(caller, number, original, rebuilt)).await?);
         }
-        let source = TemplateSource::Heap(rebuilt.ok_or(sessions::Error::Record)?);
+        let no_runs = sessions::Error::from(BrokenInvariant("a template has no runs"));
+        let source = TemplateSource::Heap(rebuilt.ok_or(no_runs)?);
         let options = TemplateOptions {
             if_version: Some(record.version),
             preload: Some(record.preload),
@@ -132,21 +136,21 @@ impl Templates {
         parent: Option<HeapId>,
     ) -> Result<HeapId, Error> {
         let (code, language, reply) = self.executions.sessions()?.run_of(original).await?;
-        let reply = StoredReply::decode(&reply).map_err(|_| sessions::Error::Record)?;
+        let reply = StoredReply::of_commit(original, &reply)?;
         let not_replayable = |reason| Err(Error::NotReplayable { number, reason });
         if reply.step.is_some() {
             return not_replayable("it is a step of a task");
         }
-        if (reply.called_out || !reply.calls.is_empty()) && reply.given.journal.is_none() {
+        if (reply.called_out || !reply.calls.is_empty()) && reply.inputs.journal.is_none() {
             return not_replayable(
                 "the responses to its calls were not stored (see --replies-kept-mb)",
             );
         }
-        let stack_kb = reply.given.limits.and_then(|it| it.stack_kb);
+        let stack_kb = reply.inputs.limits.and_then(|it| it.stack_kb);
         let request = ExecutionRequest {
             code,
             language,
-            input: reply.given.input,
+            input: reply.inputs.input,
             target: parent.map(Target::Heap),
             options: self
                 .setup_limits(

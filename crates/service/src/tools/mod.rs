@@ -101,7 +101,7 @@ impl Tools {
 }
 
 fn key_of_session(id: &SessionId) -> String {
-    format!("session {}", common::util::hex::encode(id))
+    format!("session {id}")
 }
 
 impl FeatureProvider for Tools {

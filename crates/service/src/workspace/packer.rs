@@ -15,7 +15,7 @@ pub struct Packer<F> {
     open: Vec<u8>,
     /// The (change index, offset, length) of each file part in the open pack, whose id is not known yet.
     unnamed: Vec<(usize, usize, usize)>,
-    brought: FileInputs,
+    inputs: FileInputs,
 }
 
 impl<F: FnMut(Pack) -> io::Result<()>> Packer<F> {
@@ -25,13 +25,13 @@ impl<F: FnMut(Pack) -> io::Result<()>> Packer<F> {
             take,
             open: Vec::new(),
             unnamed: Vec::new(),
-            brought: FileInputs::default(),
+            inputs: FileInputs::default(),
         }
     }
 
     /// Adds a change that has no contents.
     pub fn add(&mut self, path: FilePath, kind: ChangeKind) {
-        self.brought.changes.push(Change { path, kind });
+        self.inputs.changes.push(Change { path, kind });
     }
 
     /// Adds a file by reading `contents` to the end. Returns its size.
@@ -55,7 +55,7 @@ impl<F: FnMut(Pack) -> io::Result<()>> Packer<F> {
             hash.update(&self.open[offset..]);
             bytes += length as u64;
             if length < capacity {
-                let rest = (self.brought.changes.len(), offset, length);
+                let rest = (self.inputs.changes.len(), offset, length);
                 self.unnamed.extend((length > 0).then_some(rest));
                 break;
             }
@@ -82,18 +82,18 @@ impl<F: FnMut(Pack) -> io::Result<()>> Packer<F> {
         if !self.open.is_empty() {
             self.close()?;
         }
-        Ok(self.brought)
+        Ok(self.inputs)
     }
 
     fn close(&mut self) -> io::Result<Pack> {
         let pack = Pack::new(&self.open);
         self.open.clear();
         for (change, offset, length) in self.unnamed.drain(..) {
-            if let ChangeKind::File { parts, .. } = &mut self.brought.changes[change].kind {
+            if let ChangeKind::File { parts, .. } = &mut self.inputs.changes[change].kind {
                 parts.push((pack.id(), offset, length));
             }
         }
-        if self.brought.packs.insert(pack.id()) {
+        if self.inputs.packs.insert(pack.id()) {
             (self.take)(pack.clone())?;
         }
         Ok(pack)

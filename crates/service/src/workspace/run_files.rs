@@ -28,9 +28,11 @@ use supervisor::BlockingResult;
 #[serde(default)]
 pub struct RunFileRequest {
     /// Files that are written before the code runs.
-    pub given: BTreeMap<FilePath, FileContents>,
-    /// Changes applied before `given`, whose contents are already stored as blobs.
-    pub brought: FileInputs,
+    #[serde(rename = "given")]
+    pub inline: BTreeMap<FilePath, FileContents>,
+    /// Changes applied before `inline`, whose contents are already stored as blobs.
+    #[serde(rename = "brought")]
+    pub uploaded: FileInputs,
     /// Preconditions for each file that is written or removed.
     pub conditions: Conditions,
     /// The files and directories to return in the reply.
@@ -40,20 +42,23 @@ pub struct RunFileRequest {
 impl RunFileRequest {
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
-        self.given.values().map(|it| it.as_bytes().len()).sum()
+        self.inline
+            .values()
+            .map(|contents| contents.as_bytes().len())
+            .sum()
     }
 
     /// Whether any path is in `/tmp`, which older nodes reject.
     pub(crate) fn uses_tmp(&self) -> bool {
-        let changed = self.brought.changes.iter().map(|change| &change.path);
+        let changed = self.uploaded.changes.iter().map(|change| &change.path);
         changed
-            .chain(self.given.keys())
+            .chain(self.inline.keys())
             .chain(&self.returned)
             .any(FilePath::is_in_tmp)
     }
 
     pub(super) fn has_changes(&self) -> bool {
-        !self.given.is_empty() || !self.brought.changes.is_empty()
+        !self.inline.is_empty() || !self.uploaded.changes.is_empty()
     }
 }
 
@@ -127,7 +132,7 @@ impl Workspace {
 
     /// Builds the file settings that are sent to the worker with the code. `is_kept` is true for a run in a session or
     /// heap, whose process is retained.
-    pub async fn terms(self: &Arc<Self>, is_kept: bool) -> RunFileSettings {
+    pub async fn file_settings(self: &Arc<Self>, is_kept: bool) -> RunFileSettings {
         let packing = match is_kept {
             false => Packing::WhenFull,
             true if self.all.require_packs().is_ok() => Packing::AtTheEnd,
@@ -155,18 +160,18 @@ impl Workspace {
 
     /// Packs the request's files and returns its changes as JSON for the worker, or `None` if there are none.
     fn prepare_changes(&self, file_request: &RunFileRequest) -> Option<String> {
-        locked(&self.inputs).0 = file_request.brought.clone();
+        locked(&self.inputs).0 = file_request.uploaded.clone();
         let mut packer = Packer::new(|pack| {
             self.supply_pack(pack);
             Ok(())
         });
-        for (path, contents) in &file_request.given {
+        for (path, contents) in &file_request.inline {
             let added = packer.add_file(path.clone(), contents.as_bytes(), None, None);
             added.expect("reading from memory cannot fail");
         }
-        let given = packer.finish().expect("the callback cannot fail");
+        let inline = packer.finish().expect("the callback cannot fail");
         let changes = &mut locked(&self.inputs).0.changes;
-        changes.extend(given.changes);
+        changes.extend(inline.changes);
         let request = ChangeRequest {
             changes,
             conditions: &file_request.conditions,
@@ -177,8 +182,8 @@ impl Workspace {
 
     /// Makes a pack readable by the run. If the run is committed, the pack is stored with it.
     pub fn supply_pack(&self, pack: Pack) {
-        let (brought, supplied) = &mut *locked(&self.inputs);
-        brought.packs.insert(pack.id());
+        let (uploaded, supplied) = &mut *locked(&self.inputs);
+        uploaded.packs.insert(pack.id());
         supplied.insert(pack.id(), pack);
     }
 
@@ -327,8 +332,8 @@ impl Workspace {
 
     /// The run's external file inputs, if there are any.
     pub fn file_inputs(&self) -> Option<Arc<FileInputs>> {
-        let brought = &locked(&self.inputs).0;
-        (*brought != FileInputs::default()).then(|| Arc::new(brought.clone()))
+        let uploaded = &locked(&self.inputs).0;
+        (*uploaded != FileInputs::default()).then(|| Arc::new(uploaded.clone()))
     }
 
     /// Stores the packs of a finished run durably, and returns the ids that its commit must refer to.

@@ -27,7 +27,7 @@ pub struct DetachedAttempt {
 pub struct Successor {
     /// The process's own group, if it was forked from a shared process.
     pub group: Option<GroupGuard>,
-    pub living: Arc<SessionProcess>,
+    pub parked: Arc<SessionProcess>,
     /// The pages that turn the previous process into a spare, if it can be one.
     pub catch_up: Option<CatchUp>,
     /// Whether the process can run the next slice of a durable program itself.
@@ -54,7 +54,9 @@ impl Attempt<'_> {
     /// # Errors
     /// The run did not finish, exceeded a state limit, or could not be captured.
     pub fn encoded(&self) -> Result<(&Bytes, [u8; 32]), &CommitRefusal> {
-        self.successor.as_ref().map(|it| (&it.encoded, it.sha256))
+        self.successor
+            .as_ref()
+            .map(|successor| (&successor.encoded, successor.sha256))
     }
 
     /// Commits the run: its process becomes the session, with the state id `state`.
@@ -77,7 +79,7 @@ impl Attempt<'_> {
     /// Ends a run whose delta was stored as a branch. The session keeps its state.
     pub fn branch(self) {
         if let Ok(successor) = self.successor {
-            self.session.leaving = Some(DelayedTeardown::new(successor.living));
+            self.session.teardown = Some(DelayedTeardown::new(successor.parked));
         }
         self.session.prepare();
     }
@@ -89,7 +91,7 @@ impl Attempt<'_> {
             successor,
         } = self;
         let successor = successor?;
-        let before = std::mem::replace(&mut session.living, successor.living);
+        let before = std::mem::replace(&mut session.parked, successor.parked);
         session.next = session.undecided.take();
         let continued = match is_step && successor.can_continue {
             true => session.continue_in_place(before),
@@ -102,8 +104,8 @@ impl Attempt<'_> {
             session.reuse_or_retire(before, successor.catch_up);
         }
         session.state = state;
-        session.burden.record_run(&session.living.backing);
-        if session.living.backing.mapped.is_empty() {
+        session.overhead.record_run(&session.parked.backing);
+        if session.parked.backing.mapped.is_empty() {
             session.file = None;
         }
         if let (Some(shadow), Some(delta)) = (&mut session.shadow, &successor.delta) {

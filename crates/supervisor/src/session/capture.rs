@@ -97,7 +97,7 @@ pub fn successor(
     let catch_up = CatchUp::of(&parent.backing, &scan, &encoded)
         .filter(|_| can_be_spare)
         // The node cannot flush a spare's instruction cache, so the spare could execute stale code.
-        .filter(|it| HAS_COHERENT_INSTRUCTION_CACHE || !it.writes_code(&table));
+        .filter(|catch_up| HAS_COHERENT_INSTRUCTION_CACHE || !catch_up.writes_code(&table));
     let present = parent
         .present
         .difference(&encoded.dropped)
@@ -116,7 +116,7 @@ pub fn successor(
         && backing.mapped.is_empty();
     Ok(Successor {
         group: None,
-        living: Arc::new(SessionProcess {
+        parked: Arc::new(SessionProcess {
             line,
             memory: ready.memory,
             seen: Some(ready.seen),

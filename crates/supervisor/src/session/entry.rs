@@ -32,7 +32,7 @@ const COMPARED_PAGES: u64 = 64;
 /// A process that has loaded an image.
 pub struct OpenedImage {
     pub header: ImageHeader,
-    pub living: SessionProcess,
+    pub parked: SessionProcess,
     /// The heap file that the process maps, if any.
     pub file: Option<Arc<HeapFile>>,
     pub shadow: Option<Shadow>,
@@ -52,7 +52,7 @@ pub async fn open(
             Origin::Base | Origin::Folded(_) => Target::of(&engine, origin)?,
         };
         let file = target.folded.clone();
-        let file = file.filter(|it| !it.header.mapped().is_empty());
+        let file = file.filter(|file| !file.header.mapped().is_empty());
         let image = target.file.try_clone().map_err(SessionError::Entry)?;
         let forked = workers.supply().fork_for_image(image.into()).await?;
         let mut child = Guard::new(forked, workers.supply().clone());
@@ -80,7 +80,7 @@ pub async fn open(
         let line = child
             .try_map(ParkableChild::into_parked)
             .map_err(SessionError::Entry)?;
-        let living = SessionProcess {
+        let parked = SessionProcess {
             line,
             memory,
             seen: None,
@@ -99,7 +99,7 @@ pub async fn open(
         };
         Ok(OpenedImage {
             header,
-            living,
+            parked,
             file,
             shadow,
         })

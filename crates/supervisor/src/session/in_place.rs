@@ -20,8 +20,9 @@ impl Session {
         before: Arc<SessionProcess>,
     ) -> Result<(), Arc<SessionProcess>> {
         let bytes_max = self.limits.page_table_bytes_max;
-        let current = Arc::get_mut(&mut self.living);
-        let Some(current) = current.filter(|it| it.page_table_bytes() <= bytes_max) else {
+        let current = Arc::get_mut(&mut self.parked);
+        let Some(current) = current.filter(|process| process.page_table_bytes() <= bytes_max)
+        else {
             return Err(before);
         };
         let before = Arc::try_unwrap(before)?;

@@ -51,9 +51,11 @@ pub use limits::StateLimits;
 use page_overhead::PageOverhead;
 pub use page_overhead::RemapUrgency;
 use prefork::{PreforkTask, ReadyProcess};
+use process_group::GroupGuard;
 use process_image::capture::CatchUp;
 use process_image::{ImageHeader, PageSet, Shadow, StateId};
 pub use remap::StateSource;
+use rustix::process::Pid;
 use session_process::SessionProcess;
 pub(super) use shared_base::SharedBase;
 use teardown::DelayedTeardown;
@@ -89,20 +91,20 @@ pub struct Session {
     workers: Workers,
     limits: StateLimits,
     state: StateId,
-    living: Arc<SessionProcess>,
+    parked: Arc<SessionProcess>,
     /// The heap file. It stays in memory as long as any part of it is mapped.
     file: Option<Arc<HeapFile>>,
-    burden: PageOverhead,
+    overhead: PageOverhead,
     next: Option<PreforkTask>,
     /// The process pre-forked from a run that has been neither committed nor aborted yet.
     undecided: Option<PreforkTask>,
     /// The previous process, whose teardown is being delayed.
-    leaving: Option<DelayedTeardown>,
+    teardown: Option<DelayedTeardown>,
     /// The expected memory contents, for verification. Shared with the capture while a run is compared with it.
     shadow: Option<Arc<Shadow>>,
     is_template_setup: bool,
     is_pinned: bool,
-    /// Set while other sessions share `living`. It limits the forks that they order at once.
+    /// Set while other sessions share `parked`. It limits the forks that they order at once.
     shared_forks: Option<Arc<Semaphore>>,
 }
 
@@ -125,7 +127,7 @@ impl Session {
                 workers,
                 limits,
                 opened.header.state(),
-                Arc::new(opened.living),
+                Arc::new(opened.parked),
             )
         };
         session.prepare();
@@ -136,18 +138,18 @@ impl Session {
         workers: &Workers,
         limits: StateLimits,
         state: StateId,
-        living: Arc<SessionProcess>,
+        parked: Arc<SessionProcess>,
     ) -> Self {
         Self {
             workers: workers.clone(),
             limits,
             state,
-            burden: PageOverhead::new(&living.backing),
+            overhead: PageOverhead::new(&parked.backing),
             file: None,
-            living,
+            parked,
             next: None,
             undecided: None,
-            leaving: None,
+            teardown: None,
             shadow: None,
             is_template_setup: false,
             is_pinned: false,
@@ -178,19 +180,19 @@ impl Session {
 
     /// Number of pages in the state.
     pub fn pages(&self) -> u64 {
-        self.living.present.count()
+        self.parked.present.count()
     }
 
     /// Number of pages that differ from the base image.
     pub fn changed_pages(&self) -> u64 {
-        self.pages() - self.living.as_base.count()
+        self.pages() - self.parked.as_base.count()
     }
 
     /// Number of pages of memory used in addition to the [file](Self::file).
     pub fn anonymous_pages(&self) -> u64 {
         match self.file {
             None => self.pages(),
-            Some(_) => self.living.backing.anonymous_pages,
+            Some(_) => self.parked.backing.anonymous_pages,
         }
     }
 
@@ -201,7 +203,7 @@ impl Session {
 
     /// The id of the session's process.
     pub fn pid(&self) -> i32 {
-        let pid = self.living.line.process().pid();
+        let pid = self.parked.line.process().pid();
         pid.as_raw_nonzero().get()
     }
 
@@ -213,19 +215,19 @@ impl Session {
         &self,
         file: File,
     ) -> Result<ImageHeader, process_image::capture::CaptureError> {
-        if self.living.is_outdated {
+        if self.parked.is_outdated {
             return Err(process_image::ScanError::Io(io::Error::other(SessionError::Gone)).into());
         }
-        let (living, engine, state) = (self.living.clone(), self.engine().id(), self.state);
+        let (parked, engine, state) = (self.parked.clone(), self.engine().id(), self.state);
         let deadline = Instant::now() + self.limits.capture_timeout.max(Duration::from_secs(60));
         let saved = move || {
             let scan = process_image::Scan {
-                present: living.present.clone(),
+                present: parked.present.clone(),
                 unshared: PageSet::new(),
             };
             let process = process_image::capture::Child {
-                memory: &living.memory,
-                table: &living.table,
+                memory: &parked.memory,
+                table: &parked.table,
                 scan: &scan,
             };
             process_image::capture::image(engine, state, process, deadline, file)
@@ -248,7 +250,7 @@ impl Session {
     pub async fn run<'a>(
         &'a mut self,
         request: RunRequest,
-        outside: &dyn RunHost,
+        host: &dyn RunHost,
         cancel: CancellationToken,
     ) -> Result<Attempt<'a>, SessionError> {
         let limits = request.limits;
@@ -260,13 +262,13 @@ impl Session {
             timeout: COLLECTION_TIMEOUT,
             ..Collection::default()
         };
-        let ran = self.run_once(&frame, &limits, &mut collection, outside, &cancel, true);
+        let ran = self.run_once(&frame, &limits, &mut collection, host, &cancel, true);
         let (mut ended, mut successor) = ran.await?;
-        let may_repeat = !cancel.is_cancelled() && !outside.called_out();
+        let may_repeat = !cancel.is_cancelled() && !host.called_out();
         if successor.is_err() && collection.has_begun && may_repeat {
             run::keep_garbage(&mut frame);
             let cpu = ended.cpu;
-            let ran = self.run_once(&frame, &limits, &mut collection, outside, &cancel, true);
+            let ran = self.run_once(&frame, &limits, &mut collection, host, &cancel, true);
             (ended, successor) = ran.await?;
             ended.cpu += cpu;
         }
@@ -306,12 +308,13 @@ impl Session {
         Ok(ended)
     }
 
+    /// Takes a fork, runs the frame in it, captures its changes, and prepares the process for the next run.
     async fn run_once(
         &mut self,
         frame: &ToWorker,
         limits: &RunLimits,
         collection: &mut Collection,
-        outside: &dyn RunHost,
+        host: &dyn RunHost,
         cancel: &CancellationToken,
         may_commit: bool,
     ) -> Result<(FinishedRun, Result<Successor, CommitRefusal>), SessionError> {
@@ -320,50 +323,10 @@ impl Session {
             drop(undecided.await);
         }
         let (mut ready, group) = self.take_isolated().await?;
-        let started = Instant::now();
         let pid = ready.child.process().pid();
-        let mut priority = Priority::new(pid, true);
-        let share = outside.report_cpu_time(Duration::ZERO);
-        priority.set(share);
-        let leaving = self.leaving.take();
-        let heard = tokio::select! {
-            biased;
-            heard = run::drive(
-                &mut ready.child.get_mut().child,
-                frame,
-                limits,
-                &mut priority,
-                collection,
-                outside,
-                cancel,
-            ) => heard,
-            () = process_group::wait_for_untracked(pid) => ChannelOutcome::Outcome(Outcome::Crashed {
-                signal: None,
-                message: Some(CommitRefusal::Family.to_string()),
-            }),
-            // Polled after the frame has been sent, so the previous process is torn down while the code runs.
-            never = async {
-                drop(leaving);
-                std::future::pending::<ChannelOutcome>().await
-            } => never,
-        };
-        // This process may become the session, and its forks would inherit its scheduling class.
-        priority.set(SchedulingClass::Even);
-        // CPU time of this run only. For a dead process it is available until the process is reaped.
-        let cpu = ready.child.get().child.process().cpu_time();
-        let outcome = match heard {
-            ChannelOutcome::Outcome(outcome) => outcome,
-            // Even if the frame was never read and the run did not start, report that the fork died.
-            ChannelOutcome::Gone { .. } => {
-                let exit = ready.child.end().await;
-                self.workers.cause_of_death(exit)
-            }
-        };
-        let mut ended = FinishedRun {
-            outcome,
-            duration: started.elapsed(),
-            cpu,
-        };
+        let (mut ended, share) = self
+            .execute(&mut ready, frame, limits, collection, host, cancel)
+            .await;
         let mut successor = match &ended.outcome {
             Outcome::Done(done) if may_commit && run::should_commit(frame, done) => {
                 self.capture(ready, limits.memory_bytes_max, share).await
@@ -373,76 +336,152 @@ impl Session {
                 Err(CommitRefusal::NotDone)
             }
         };
-        match &mut successor {
-            Ok(successor) => {
+        match (&mut successor, group) {
+            (Ok(successor), group) => {
                 // The process is parked now, so its CPU time is final.
-                ended.cpu = successor.living.line.process().cpu_time();
-                let is_idle = match &ended.outcome {
-                    Outcome::Done(done) => done.paused.as_ref().map(|it| it.is_idle),
-                    _ => None,
-                };
-                successor.can_continue &= is_idle == Some(false);
-                // A shared process can become neither a spare nor an outdated parent.
-                if group.is_some() {
-                    successor.catch_up = None;
-                    successor.can_continue = false;
-                }
+                ended.cpu = successor.parked.line.process().cpu_time();
                 successor.group = group;
-                // An idle durable program is about to release its process, so do not prepare another.
-                if is_idle == Some(true) {
-                    successor.catch_up = None;
-                } else if self.is_pinned {
-                    self.next = Some(self.fork_ahead(&self.living, &successor.living.changed));
-                } else if successor.catch_up.is_none() && !successor.can_continue {
-                    self.undecided =
-                        Some(self.fork_ahead(&successor.living, &successor.living.changed));
-                }
+                self.plan_next_run(successor, &ended.outcome);
             }
-            Err(refusal) if group.is_some() => {
-                drop(group);
-                // Only a run that failed can have left many dead processes. `watch_group` reaps single ones.
-                let is_clean = matches!(
-                    (refusal, &ended.outcome),
-                    (CommitRefusal::NotDone, Outcome::Done(_))
-                );
-                if !is_clean {
-                    self.workers.supply().watch_retired_group(pid);
-                }
-            }
-            Err(_) => {
-                // The fork is dead or dying. Kill any processes that it created.
-                let pid = self.living.line.process().pid();
-                let killed = process_group::kill_untracked_and_wait(pid);
-                drop(tokio::time::timeout(END_TIMEOUT, killed).await);
-                // No run follows a durable program whose final state is discarded.
-                if !matches!(&ended.outcome, Outcome::Done(done) if !run::should_commit(frame, done))
-                {
-                    self.prepare();
-                }
-            }
+            (Err(refusal), Some(group)) => self.discard_group(group, pid, refusal, &ended.outcome),
+            (Err(_), None) => self.replace_fork(frame, &ended.outcome).await,
         }
         Ok((ended, successor))
     }
 
+    /// Sends the frame to a fork and waits for its outcome. Also returns the scheduling class that the run started in.
+    async fn execute(
+        &mut self,
+        ready: &mut ReadyProcess,
+        frame: &ToWorker,
+        limits: &RunLimits,
+        collection: &mut Collection,
+        host: &dyn RunHost,
+        cancel: &CancellationToken,
+    ) -> (FinishedRun, SchedulingClass) {
+        let started = Instant::now();
+        let pid = ready.child.process().pid();
+        let mut priority = Priority::new(pid, true);
+        let share = host.report_cpu_time(Duration::ZERO);
+        priority.set(share);
+        let teardown = self.teardown.take();
+        let channel_outcome = tokio::select! {
+            biased;
+            channel_outcome = run::drive(
+                &mut ready.child.get_mut().child,
+                frame,
+                limits,
+                &mut priority,
+                collection,
+                host,
+                cancel,
+            ) => channel_outcome,
+            () = process_group::wait_for_untracked(pid) => ChannelOutcome::Outcome(Outcome::Crashed {
+                signal: None,
+                message: Some(CommitRefusal::Family.to_string()),
+            }),
+            // Polled after the frame has been sent, so the previous process is torn down while the code runs.
+            never = async {
+                drop(teardown);
+                std::future::pending::<ChannelOutcome>().await
+            } => never,
+        };
+        // This process may become the session, and its forks would inherit its scheduling class.
+        priority.set(SchedulingClass::Even);
+        // CPU time of this run only. For a dead process it is available until the process is reaped.
+        let cpu = ready.child.get().child.process().cpu_time();
+        let outcome = match channel_outcome {
+            ChannelOutcome::Outcome(outcome) => outcome,
+            // Even if the frame was never read and the run did not start, report that the fork died.
+            ChannelOutcome::Gone { .. } => {
+                let exit = ready.child.end().await;
+                self.workers.cause_of_death(exit)
+            }
+        };
+        let ended = FinishedRun {
+            outcome,
+            duration: started.elapsed(),
+            cpu,
+        };
+        (ended, share)
+    }
+
+    /// Decides whether the run after `successor` continues in place, uses a spare or needs a fork, and orders that fork.
+    fn plan_next_run(&mut self, successor: &mut Successor, outcome: &Outcome) {
+        let paused = match outcome {
+            Outcome::Done(done) => done.paused.as_ref(),
+            _ => None,
+        };
+        successor.can_continue &= paused.is_some_and(|paused| !paused.is_idle);
+        // A shared process can become neither a spare nor an outdated parent.
+        if successor.group.is_some() {
+            successor.catch_up = None;
+            successor.can_continue = false;
+        }
+        // An idle durable program is about to release its process, so do not prepare another.
+        if paused.is_some_and(|paused| paused.is_idle) {
+            successor.catch_up = None;
+        } else if self.is_pinned {
+            self.next = Some(self.fork_ahead(&self.parked, &successor.parked.changed));
+        } else if successor.catch_up.is_none() && !successor.can_continue {
+            self.undecided = Some(self.fork_ahead(&successor.parked, &successor.parked.changed));
+        }
+    }
+
+    /// Kills the process group of a discarded run that was forked from a shared process.
+    fn discard_group(
+        &self,
+        group: GroupGuard,
+        leader: Pid,
+        refusal: &CommitRefusal,
+        outcome: &Outcome,
+    ) {
+        drop(group);
+        // Only a run that failed can have left many dead processes. `watch_group` reaps single ones.
+        let is_clean = matches!(
+            (refusal, outcome),
+            (CommitRefusal::NotDone, Outcome::Done(_))
+        );
+        if !is_clean {
+            self.workers.supply().watch_retired_group(leader);
+        }
+    }
+
+    /// Kills any processes that the fork of a discarded run has created, and orders the next fork.
+    async fn replace_fork(&mut self, frame: &ToWorker, outcome: &Outcome) {
+        let pid = self.parked.line.process().pid();
+        let killed = process_group::kill_untracked_and_wait(pid);
+        drop(tokio::time::timeout(END_TIMEOUT, killed).await);
+        // No run follows a durable program whose final state is discarded.
+        let is_last = matches!(outcome, Outcome::Done(done) if !run::should_commit(frame, done));
+        if !is_last {
+            self.prepare();
+        }
+    }
+
+    /// Waits until the fork is parked, and reads its changes on the capture thread.
     async fn capture(
         &self,
         ready: ReadyProcess,
         memory_bytes_max: u64,
         share: SchedulingClass,
     ) -> Result<Successor, CommitRefusal> {
-        let parent = self.living.clone();
+        let parent = self.parked.clone();
         let (engine, state, limits) = (Arc::clone(self.engine()), self.state, self.limits);
         let shadow = self.shadow.clone();
         let captured = move || {
             let deadline = Instant::now() + limits.capture_timeout;
-            let parked = ready.seen.wait_until_parked(memory_bytes_max, deadline);
-            let successor = parked.and_then(|()| {
+            let waited = ready.seen.wait_until_parked(memory_bytes_max, deadline);
+            let successor = waited.and_then(|()| {
                 capture::successor(&engine, state, &parent, ready, &limits, shadow.as_deref())
             });
-            let living = successor.as_ref().ok().map(|it| it.living.clone());
+            let parked = successor
+                .as_ref()
+                .ok()
+                .map(|successor| successor.parked.clone());
             let rest = move || {
-                if let Some(living) = living {
-                    living.page_table_bytes();
+                if let Some(parked) = parked {
+                    parked.page_table_bytes();
                 }
             };
             (successor, rest)
@@ -475,31 +514,31 @@ impl Session {
 
     /// Pre-forks the process for the next run, unless there is one already.
     fn prepare(&mut self) {
-        if self.next.is_some() || self.living.is_outdated {
+        if self.next.is_some() || self.parked.is_outdated {
             return;
         }
-        self.next = Some(self.fork_ahead(&self.living, &self.living.changed));
+        self.next = Some(self.fork_ahead(&self.parked, &self.parked.changed));
     }
 
     /// After a commit, either makes the previous process (`before`) the spare for the next run, or retires it.
     fn reuse_or_retire(&mut self, before: Arc<SessionProcess>, catch_up: Option<CatchUp>) {
         let Some(catch_up) = catch_up else {
-            self.leaving = Some(DelayedTeardown::new(before));
+            self.teardown = Some(DelayedTeardown::new(before));
             return;
         };
         let Ok(before) = Arc::try_unwrap(before) else {
             // The previous process is still being read. It is killed when the last reference is dropped.
             return self.prepare();
         };
-        let (after, supply) = (self.living.clone(), self.workers.supply().clone());
+        let (after, supply) = (self.parked.clone(), self.workers.supply().clone());
         let bytes_max = self.limits.page_table_bytes_max;
         self.next = Some(spare::prepare((before, catch_up), after, supply, bytes_max));
     }
 
-    fn fork_ahead(&self, living: &Arc<SessionProcess>, likely: &PageSet) -> PreforkTask {
+    fn fork_ahead(&self, parked: &Arc<SessionProcess>, likely: &PageSet) -> PreforkTask {
         let supply = self.workers.supply().clone();
         prefork::fork(
-            living.clone(),
+            parked.clone(),
             likely.clone(),
             supply,
             self.limits.page_table_bytes_max,
@@ -518,10 +557,10 @@ impl Session {
         }
         // The untracked processes beside a shared one are the forks that other sessions have ordered.
         if self.shared_forks.is_none() {
-            let _ = process_group::kill_untracked(self.living.line.process().pid());
+            let _ = process_group::kill_untracked(self.parked.line.process().pid());
         }
-        if let Ok(mut living) = Arc::try_unwrap(self.living) {
-            living.line.end().await;
+        if let Ok(mut parked) = Arc::try_unwrap(self.parked) {
+            parked.line.end().await;
         }
     }
 }

@@ -99,16 +99,16 @@ mod tests {
             anonymous_pages,
             ..Backing::default()
         };
-        let mut burden = PageOverhead::new(&with(3000));
-        (0..1000).for_each(|_| burden.record_run(&with(4000)));
-        assert_eq!(burden.due(4000), None);
-        burden.record_run(&with(50_000));
-        assert_eq!(burden.due(50_000), Some(RemapUrgency::WhenIdle));
-        assert_eq!(burden.due(5_000_000), None);
-        (0..40).for_each(|_| burden.record_run(&with(50_000)));
-        assert_eq!(burden.due(50_000), Some(RemapUrgency::Now));
-        burden.reset_baseline();
-        burden.record_run(&with(50_000));
-        assert_eq!(burden.due(50_000), None);
+        let mut overhead = PageOverhead::new(&with(3000));
+        (0..1000).for_each(|_| overhead.record_run(&with(4000)));
+        assert_eq!(overhead.due(4000), None);
+        overhead.record_run(&with(50_000));
+        assert_eq!(overhead.due(50_000), Some(RemapUrgency::WhenIdle));
+        assert_eq!(overhead.due(5_000_000), None);
+        (0..40).for_each(|_| overhead.record_run(&with(50_000)));
+        assert_eq!(overhead.due(50_000), Some(RemapUrgency::Now));
+        overhead.reset_baseline();
+        overhead.record_run(&with(50_000));
+        assert_eq!(overhead.due(50_000), None);
     }
 }

@@ -43,32 +43,32 @@ pub type PreforkTask = tokio::task::JoinHandle<io::Result<ReadyProcess>>;
 ///
 /// The fork prefaults the pages in `likely`.
 pub fn fork(
-    living: Arc<SessionProcess>,
+    parked: Arc<SessionProcess>,
     likely: PageSet,
     supply: Arc<ForkPool>,
     page_table_bytes_max: u64,
 ) -> PreforkTask {
-    erased::spawn(fork_now(living, likely, supply, page_table_bytes_max))
+    erased::spawn(fork_now(parked, likely, supply, page_table_bytes_max))
 }
 
 /// Like [`fork`], but in the caller's task.
 pub async fn fork_now(
-    living: Arc<SessionProcess>,
+    parked: Arc<SessionProcess>,
     likely: PageSet,
     supply: Arc<ForkPool>,
     page_table_bytes_max: u64,
 ) -> io::Result<ReadyProcess> {
     // A private copy of the mapping table would look like a changed mapping, which rules out a spare.
     let table = PageSet::from_iter([(TABLE_START / PAGE) as u64]);
-    let ordered = living
+    let ordered = parked
         .line
         .get()
         .fork_parkable(&likely.difference(&table))?;
-    let forked = wait_for_fork(living.line.get(), ordered);
+    let forked = wait_for_fork(parked.line.get(), ordered);
     let child = tokio::time::timeout(FORK_TIMEOUT, forked).await??;
     let child = Guard::new(child, supply);
     // Failing here makes the session reopen from its stored state, which has only the listed mappings.
-    if living.page_table_bytes() > page_table_bytes_max {
+    if parked.page_table_bytes() > page_table_bytes_max {
         return Err(io::ErrorKind::OutOfMemory.into());
     }
     let pid = child.process().pid();

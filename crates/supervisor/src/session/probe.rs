@@ -113,7 +113,7 @@ impl ProcessProbe {
             "S" if threads == "1" => {}
             "S" => return Ok(ObservedState::SleepsElsewhere),
             _ => {
-                let ticks = [user, system].map(|it| it.parse().unwrap_or(0));
+                let ticks = [user, system].map(|field| field.parse().unwrap_or(0));
                 return Ok(ObservedState::Works {
                     ticks: ticks.iter().sum(),
                 });

@@ -63,7 +63,7 @@ impl Drop for GroupGuard {
 /// are children of this node, and they are in the session's group.
 pub fn kill_untracked(member: Pid) -> io::Result<bool> {
     let found = find_untracked(getpgid(Some(member))?)?;
-    for child in &found.living {
+    for child in &found.alive {
         // The process may have exited in the meantime.
         let _ = kill_process(*child, Signal::KILL);
     }
@@ -97,7 +97,7 @@ pub async fn kill_untracked_and_wait(member: Pid) -> io::Result<()> {
         }
         let is_new = |child: &Pid| !killed.contains(&child.as_raw_nonzero());
         let mut grown = found.dead.iter().any(is_new);
-        for child in found.living {
+        for child in found.alive {
             grown |= killed.insert(child.as_raw_nonzero());
             let _ = kill_process(child, Signal::KILL);
         }
@@ -111,19 +111,19 @@ pub async fn kill_untracked_and_wait(member: Pid) -> io::Result<()> {
 
 /// Counts the live untracked processes in a group, and reaps the dead ones.
 pub fn count_untracked(group: Pid) -> io::Result<usize> {
-    Ok(find_untracked(group)?.living.len())
+    Ok(find_untracked(group)?.alive.len())
 }
 
 /// The untracked processes found in a group.
 struct UntrackedProcesses {
-    living: Vec<Pid>,
+    alive: Vec<Pid>,
     /// Already reaped by the check: they were either found earlier or will never be tracked.
     dead: Vec<Pid>,
 }
 
 impl UntrackedProcesses {
     fn is_empty(&self) -> bool {
-        self.living.is_empty() && self.dead.is_empty()
+        self.alive.is_empty() && self.dead.is_empty()
     }
 }
 
@@ -133,11 +133,11 @@ fn scan_untracked(group: Pid) -> io::Result<UntrackedProcesses> {
     // A zygote that is starting is still in the node's group. That can be 0, which rustix's `getpgid` does not allow.
     // SAFETY: the call takes no pointers.
     found.retain(|child| unsafe { libc::getpgid(child.as_raw_pid()) } == group.as_raw_pid());
-    let (dead, living) = found.into_iter().partition(|child| {
+    let (dead, alive) = found.into_iter().partition(|child| {
         let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG;
         matches!(waitid(WaitId::Pid(*child), look), Ok(Some(_)))
     });
-    Ok(UntrackedProcesses { living, dead })
+    Ok(UntrackedProcesses { alive, dead })
 }
 
 /// Checks until it finds a live process or no dead one. A process that died during a check may have forked another that
@@ -145,7 +145,7 @@ fn scan_untracked(group: Pid) -> io::Result<UntrackedProcesses> {
 fn find_untracked(group: Pid) -> io::Result<UntrackedProcesses> {
     let mut found = scan_untracked(group)?;
     for _ in 1..CHECKS_MAX {
-        if !found.living.is_empty() || found.dead.is_empty() {
+        if !found.alive.is_empty() || found.dead.is_empty() {
             break;
         }
         found = scan_untracked(group)?;
@@ -169,6 +169,6 @@ fn children() -> io::Result<Vec<Pid>> {
     let text = proc_file::reread(file)?;
     let numbers = text
         .split_ascii_whitespace()
-        .filter_map(|it| it.parse().ok());
+        .filter_map(|pid| pid.parse().ok());
     Ok(numbers.filter_map(Pid::from_raw).collect())
 }

@@ -70,7 +70,7 @@ impl StateSource {
 impl Attempt<'_> {
     /// Returns the run's state if the run has added so much memory that the session should be remapped with the commit.
     pub fn grown_state(&self) -> Option<StateSource> {
-        let (process, engine) = (&self.successor.as_ref().ok()?.living, self.session.engine());
+        let (process, engine) = (&self.successor.as_ref().ok()?.parked, self.session.engine());
         let is_due = page_overhead::is_large_growth(self.session.pages(), process.present.count());
         (is_due && engine.maps_files()).then(|| StateSource {
             process: Arc::clone(process),
@@ -82,13 +82,13 @@ impl Attempt<'_> {
 impl Session {
     /// How urgently the session should be [remapped](Self::remap), if at all.
     pub fn remap_due(&self) -> Option<RemapUrgency> {
-        let due = self.burden.due(self.pages());
+        let due = self.overhead.due(self.pages());
         due.filter(|_| self.engine().maps_files())
     }
 
     /// Postpones remapping until the heap has grown again.
     pub fn postpone_remap(&mut self) {
-        self.burden.reset_baseline();
+        self.overhead.reset_baseline();
     }
 
     /// Moves to a new process that maps `extents`, and returns the old session for the caller to close.
@@ -102,7 +102,7 @@ impl Session {
     ) -> Result<Self, SessionError> {
         let file = Engine::heap_file().map_err(SessionError::Entry)?;
         let folded = self
-            .folded(file, extents, self.living.as_base.clone(), is_wanted)
+            .folded(file, extents, self.parked.as_base.clone(), is_wanted)
             .await?;
         self.move_to(HeapFile::new(folded)).await
     }
@@ -116,10 +116,10 @@ impl Session {
         let renewed = Self::open(&self.workers, Origin::Folded(file), self.limits).await?;
         // The new session's shadow comes from the copy itself. Verify against the old one, which comes from the deltas.
         if let Some(shadow) = self.shadow.clone() {
-            let living = renewed.living.clone();
+            let parked = renewed.parked.clone();
             let compared = blocking(move || {
                 let deadline = Instant::now() + TIMEOUT;
-                Ok(shadow.differences(None, &living.memory, None, &living.table, deadline)?)
+                Ok(shadow.differences(None, &parked.memory, None, &parked.table, deadline)?)
             });
             if let count @ 1.. = compared.await?.len() {
                 return Err(SessionError::Different { count });
@@ -138,7 +138,7 @@ impl Session {
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<Arc<HeapFile>, SessionError> {
         let folded = self
-            .folded(file, Extents::LARGE, self.living.as_base.clone(), is_wanted)
+            .folded(file, Extents::LARGE, self.parked.as_base.clone(), is_wanted)
             .await?;
         let engine = Arc::clone(self.engine());
         let is_whole = self.limits.verify;
@@ -155,7 +155,7 @@ impl Session {
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<FoldedState, SessionError> {
         let source = StateSource {
-            process: Arc::clone(&self.living),
+            process: Arc::clone(&self.parked),
             engine: Arc::clone(self.engine()),
         };
         source

@@ -56,7 +56,7 @@ impl Session {
         let open = || async {
             let opened = entry::open(workers, Origin::Base, limits.verify).await?;
             Ok::<_, SessionError>(BaseProcess {
-                process: Arc::new(opened.living),
+                process: Arc::new(opened.parked),
                 state: opened.header.state(),
                 shadow: opened.shadow.map(Arc::new),
                 forks: Arc::new(Semaphore::new(FORKS_MAX)),

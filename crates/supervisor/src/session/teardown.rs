@@ -23,11 +23,11 @@ pub struct DelayedTeardown {
 
 impl DelayedTeardown {
     /// Schedules the teardown of a process.
-    pub fn new(living: Arc<SessionProcess>) -> Self {
+    pub fn new(parked: Arc<SessionProcess>) -> Self {
         let (held, dropped) = oneshot::channel();
         erased::spawn(async move {
             drop(tokio::time::timeout(WAIT_MAX, dropped).await);
-            living.line.process().deprioritize();
+            parked.line.process().deprioritize();
         });
         Self { _held: held }
     }

@@ -21,8 +21,8 @@ fn writable_bytes(table: &MappingTable) -> u64 {
     let writable = table
         .mappings()
         .iter()
-        .filter(|it| it.protection == Protection::READ_WRITE);
-    writable.map(|it| it.end - it.start).sum()
+        .filter(|mapping| mapping.protection == Protection::READ_WRITE);
+    writable.map(|mapping| mapping.end - mapping.start).sum()
 }
 
 impl Session {
@@ -38,7 +38,7 @@ impl Session {
     /// The memory that the state has in addition to the base image. Allocated memory counts even if it is all zeros.
     pub fn added_bytes(&self) -> u64 {
         let base_bytes = writable_bytes(self.engine().base().table());
-        let allocated = writable_bytes(&self.living.table).saturating_sub(base_bytes);
+        let allocated = writable_bytes(&self.parked.table).saturating_sub(base_bytes);
         allocated.max(self.changed_pages() * PAGE as u64)
     }
 

@@ -36,7 +36,7 @@ impl Agents {
     ) -> Result<Download, Error> {
         let record = self.visible_record(caller, id).await?;
         let caller = caller.clone().for_owner(Owner::of_record(&record.owner));
-        let settings: AgentSettings = decode(&record.settings)?;
+        let settings: AgentSettings = decode(&record.id, "settings", &record.settings)?;
         if settings.project.is_none() {
             return Err(Error::NoProject);
         }

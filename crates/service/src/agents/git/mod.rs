@@ -12,6 +12,7 @@ pub(super) use self::refresh::earlier_bases;
 pub use self::refresh::{ConflictHandling, RefreshedWorkspace};
 use super::record::{AgentSettings, excerpt};
 use super::{AgentWarning, Agents, Error};
+use crate::internal_error::BrokenInvariant;
 use crate::projects::{HistoryPolicy, HistoryWarning};
 use crate::run::{ExecutionRequest, Language};
 use crate::sessions::{HeapId, Target};
@@ -46,7 +47,7 @@ impl WorkspaceRun {
             code: format!("{:?}", self.action),
             language: Language::JavaScript,
             files: Some(Arc::new(RunFileRequest {
-                brought: self.inputs,
+                uploaded: self.inputs,
                 ..RunFileRequest::default()
             })),
             target: Some(target),
@@ -147,7 +148,7 @@ impl Agents {
                     execution
                         .position
                         .and_then(|position| position.heap)
-                        .ok_or(Error::Record)?,
+                        .ok_or(BrokenInvariant("a completed run has no heap"))?,
                 ),
                 reply.output,
             )),

@@ -94,7 +94,7 @@ impl Agents {
         let record = self.visible_record(caller, id).await?;
         self.require_may_start(caller)?;
         let caller = caller.clone().for_owner(Owner::of_record(&record.owner));
-        let project = decode::<AgentSettings>(&record.settings)?
+        let project = decode::<AgentSettings>(&record.id, "settings", &record.settings)?
             .project
             .ok_or(Error::NoProject)?;
         self.require_readable(&caller, Some(&project))?;
@@ -155,7 +155,7 @@ impl Agents {
         if !record.task.is_empty() {
             return Err(Error::Running);
         }
-        let settings: AgentSettings = decode(&record.settings)?;
+        let settings: AgentSettings = decode(&record.id, "settings", &record.settings)?;
         let workspace = self.workspace_of(&record).await?;
         let applied = Box::pin(self.applied_changes(&record, &workspace)).await?;
         let policy = self

@@ -24,7 +24,7 @@ pub(super) struct FairScheduler<W> {
     /// could wait indefinitely. A run that is only waiting holds no slot.
     beside_others: usize,
     /// Number of free slots reserved for owners that hold fewer than this many.
-    kept: usize,
+    reserved: usize,
     lines: HashMap<Owner, OwnerQueue<W>>,
     /// Owners with waiting runs, ordered by slots held, and then by when they last released one.
     order: BTreeMap<(usize, u64), Owner>,
@@ -60,7 +60,7 @@ impl<W> FairScheduler<W> {
         Self {
             free: slots,
             beside_others: cpus.saturating_sub(CPUS_LEFT).max(1),
-            kept: slots / SLOTS_PER_RESERVED,
+            reserved: slots / SLOTS_PER_RESERVED,
             lines: HashMap::new(),
             order: BTreeMap::new(),
             queued: 0,
@@ -189,7 +189,7 @@ impl<W> FairScheduler<W> {
     fn has_slot_for(&self, owner: &Owner, now: Instant) -> bool {
         let line = self.lines.get(owner);
         let (slots, long) = line.map_or((0, 0), |line| (line.slots, line.long));
-        let has_few = slots < self.kept || self.free > self.kept;
+        let has_few = slots < self.reserved || self.free > self.reserved;
         let leaves_enough = has_few && slots - long < self.beside_others;
         self.free > 0
             && (leaves_enough || !self.recent_owners.others_active(owner, now, ACTIVE_WINDOW))
@@ -251,15 +251,15 @@ mod tests {
         mut held: Vec<Owner>,
         now: Instant,
     ) -> Vec<(String, u32)> {
-        let mut given = Vec::new();
+        let mut granted = Vec::new();
         while !held.is_empty() {
             turns.release(&held.remove(0), false);
             while let Some((owner, waiter)) = turns.next(now) {
-                given.push((owner.record().to_owned(), waiter));
+                granted.push((owner.record().to_owned(), waiter));
                 held.push(owner);
             }
         }
-        given
+        granted
     }
 
     #[test]
@@ -275,8 +275,11 @@ mod tests {
         turns.wait(&b, false, 11);
         turns.wait(&c, false, 20);
         turns.wait(&b, true, 12);
-        let given = grant_order(&mut turns, vec![a], now);
-        let given: Vec<(&str, u32)> = given.iter().map(|(owner, it)| (&**owner, *it)).collect();
+        let granted = grant_order(&mut turns, vec![a], now);
+        let granted: Vec<(&str, u32)> = granted
+            .iter()
+            .map(|(owner, number)| (&**owner, *number))
+            .collect();
         let expected = [
             ("b", 12),
             ("c", 20),
@@ -287,7 +290,7 @@ mod tests {
             ("a", 3),
             ("a", 4),
         ];
-        assert_eq!(given, expected);
+        assert_eq!(granted, expected);
         assert_eq!((turns.free(), turns.queued()), (1, 0));
         assert!(turns.lines.is_empty() && turns.order.is_empty());
     }
@@ -409,7 +412,7 @@ mod tests {
         let (a, b) = (owner("a"), owner("b"));
         assert!(turns.take(&a, now));
         let tickets: Vec<Ticket> = (0..1000)
-            .map(|it| turns.wait(&b, it % 2 == 0, it))
+            .map(|number| turns.wait(&b, number % 2 == 0, number))
             .collect();
         for ticket in &tickets {
             turns.cancel_wait(&b, *ticket);

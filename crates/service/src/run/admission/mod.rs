@@ -1,8 +1,8 @@
 //! Admission control: decides whether a run starts, is queued, or is rejected.
 //!
-//! * `turns`: allocates run slots fairly among owners; `recent_owners`: tracks which owners are active.
-//! * `place`: a held run slot; `waiter`: a position in the queue.
-//! * `request_bytes`: bounds the memory of admitted requests; `pace`: estimates when to retry.
+//! * `fair_scheduler`: allocates run slots fairly among owners; `recent_owners`: tracks which owners are active.
+//! * `run_slot`: a held run slot; `waiter`: a position in the queue.
+//! * `request_bytes`: bounds the memory of admitted requests; `retry_estimator`: estimates when to retry.
 
 mod expected_run;
 mod fair_scheduler;
@@ -33,7 +33,7 @@ pub(super) struct Admission {
     state: Mutex<State>,
     runs_max: usize,
     queue_max: usize,
-    tasks_in_line: AtomicUsize,
+    tasks_waiting_for_session: AtomicUsize,
     request_bytes: AtomicU64,
     away: ReleasedRunLimits,
     away_runs: AtomicUsize,
@@ -69,7 +69,9 @@ pub(super) struct SessionWaitGuard(Arc<Admission>);
 
 impl Drop for SessionWaitGuard {
     fn drop(&mut self) {
-        self.0.tasks_in_line.fetch_sub(1, Ordering::Relaxed);
+        self.0
+            .tasks_waiting_for_session
+            .fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -84,7 +86,7 @@ impl Admission {
             }),
             runs_max,
             queue_max,
-            tasks_in_line: AtomicUsize::new(0),
+            tasks_waiting_for_session: AtomicUsize::new(0),
             request_bytes: AtomicU64::new(0),
             away,
             away_runs: AtomicUsize::new(0),
@@ -122,13 +124,14 @@ impl Admission {
 
     /// Counts a task's run as waiting for a session lock, until the guard is dropped.
     pub fn count_session_wait(self: &Arc<Self>) -> SessionWaitGuard {
-        self.tasks_in_line.fetch_add(1, Ordering::Relaxed);
+        self.tasks_waiting_for_session
+            .fetch_add(1, Ordering::Relaxed);
         SessionWaitGuard(Arc::clone(self))
     }
 
     /// Number of task runs that are waiting for a session lock.
     pub fn tasks_waiting_for_session(&self) -> usize {
-        self.tasks_in_line.load(Ordering::Relaxed)
+        self.tasks_waiting_for_session.load(Ordering::Relaxed)
     }
 
     pub fn queued(&self) -> usize {

@@ -18,7 +18,7 @@ pub(in crate::run) struct SlotWaiter {
     admission: Arc<Admission>,
     owner: Owner,
     ticket: Ticket,
-    place: oneshot::Receiver<RunSlot>,
+    run_slot: oneshot::Receiver<RunSlot>,
     since: Instant,
     comes_back: bool,
 }
@@ -30,7 +30,7 @@ impl SlotWaiter {
         owner: &Owner,
         comes_back: bool,
     ) -> Self {
-        let (sender, place) = oneshot::channel();
+        let (sender, run_slot) = oneshot::channel();
         if !comes_back {
             metrics::executions_queued_changed(1);
         }
@@ -38,7 +38,7 @@ impl SlotWaiter {
             admission: Arc::clone(admission),
             owner: owner.clone(),
             ticket: state.turns.wait(owner, comes_back, sender),
-            place,
+            run_slot,
             since: Instant::now(),
             comes_back,
         }
@@ -47,16 +47,16 @@ impl SlotWaiter {
     /// Waits for a run slot. Dropping the future leaves the queue.
     pub async fn acquire(mut self) -> RunSlot {
         // A slot may be free but reserved for other owners, and that reservation ends when they become inactive.
-        let place = loop {
-            match tokio::time::timeout(RECHECK_PERIOD, &mut self.place).await {
-                Ok(place) => break place,
+        let run_slot = loop {
+            match tokio::time::timeout(RECHECK_PERIOD, &mut self.run_slot).await {
+                Ok(run_slot) => break run_slot,
                 Err(_) => self.admission.grant_free_slots(),
             }
         };
-        let place = place
+        let run_slot = run_slot
             .expect("the sender is dropped only after it sends a slot or the wait is abandoned");
         metrics::execution_waited(self.since.elapsed());
-        place
+        run_slot
     }
 }
 

@@ -92,7 +92,7 @@ impl ReplayedCommands {
             };
             let bytes = Bytes::copy_from_slice(bytes);
             let events = (inputs, Events { bytes, ..events });
-            match unused.iter_mut().rfind(|it| it.id == id) {
+            match unused.iter_mut().rfind(|command| command.id == id) {
                 Some(recording) => recording.events.push_back(events),
                 None => unused.push(Recording {
                     id,
@@ -133,7 +133,10 @@ impl ReplayedCommands {
                 return self.next_events(id, workspace);
             }
             Request::Write { id } | Request::EndInput { id } | Request::Kill { id, .. } => {
-                self.state().open.entry(id).and_modify(|it| it.inputs += 1);
+                self.state()
+                    .open
+                    .entry(id)
+                    .and_modify(|command| command.inputs += 1);
                 self.input_sent.notify_waiters();
             }
             Request::Close { id } => drop(self.state().open.remove(&id)),
@@ -155,7 +158,11 @@ impl ReplayedCommands {
     fn open(&self, id: u64, command: &CommandLine) -> Result<Reply, CommandFailure> {
         let digest = JournalPosition::new(id, command).digest;
         let mut state = self.state();
-        let Some(position) = state.unused.iter().position(|it| it.digest == digest) else {
+        let Some(position) = state
+            .unused
+            .iter()
+            .position(|command| command.digest == digest)
+        else {
             let message = "this run is a replay and the original run did not run this command, so it was not started";
             return Err(CommandFailure::new(
                 FailureCode::NotRecorded.as_str(),

@@ -19,6 +19,7 @@ use super::protocol::{CommandEnd, CommandFailure, CommandLine, Events, Interest,
 use super::warnings::CommandWarnings;
 use super::{Commands, CommandsError, Reply, empty_reply, options_reply, reply_with};
 use crate::run::admission::{Admission, Admitted, RunSlot};
+use crate::sessions::SessionId;
 use crate::workspace::Workspace;
 
 /// Maximum number of background commands that one run has at once. Each needs a checkout of its own.
@@ -31,9 +32,9 @@ pub(super) struct LiveCommands {
     pub admission: Arc<Admission>,
     pub owner: Owner,
     /// The session that the run belongs to, if any.
-    pub session: Option<[u8; 16]>,
+    pub session: Option<SessionId>,
     /// The session that a durable program started in, whose options still apply after a step.
-    pub program_session: Option<[u8; 16]>,
+    pub program_session: Option<SessionId>,
     /// The `allow_net` lists of the session and the request.
     pub host_lists: Vec<Vec<String>>,
     pub state: Mutex<LiveState>,
@@ -113,7 +114,10 @@ impl LiveCommands {
             Request::Write { id } => self.send(id, |process| process.write(body))?,
             Request::EndInput { id } => self.send(id, Process::end_input)?,
             Request::Kill { id, signal } => self.send(id, |process| process.signal(signal))?,
-            Request::Close { id } => self.remove(id).into_iter().for_each(|it| self.abandon(it)),
+            Request::Close { id } => self
+                .remove(id)
+                .into_iter()
+                .for_each(|command| self.abandon(command)),
         }
         Ok(empty_reply())
     }
@@ -135,7 +139,7 @@ impl LiveCommands {
             + state
                 .running
                 .values()
-                .map(|it| it.process.cpu_time())
+                .map(|command| command.process.cpu_time())
                 .sum::<Duration>()
     }
 
@@ -160,7 +164,7 @@ impl LiveCommands {
         let ids: Vec<_> = self.state().running.keys().copied().collect();
         ids.into_iter()
             .filter_map(|id| self.remove(id))
-            .for_each(|it| self.abandon(it));
+            .for_each(|command| self.abandon(command));
         let mut state = self.state();
         state.reserved = None;
         if let Some(key @ CheckoutKey::Run(_)) = state.key.take() {
@@ -185,17 +189,17 @@ impl LiveCommands {
                     "the command's id is already in use",
                 ));
             }
-            let is_own_slot_free = state.running.values().all(|it| it.slot.is_some());
+            let is_own_slot_free = state.running.values().all(|command| command.slot.is_some());
             (state.running.len(), is_own_slot_free, state.key)
         };
-        let has_room = count < BACKGROUND_MAX + usize::from(is_sync);
-        let slot = match has_room && !is_own_slot_free {
+        let has_capacity = count < BACKGROUND_MAX + usize::from(is_sync);
+        let slot = match has_capacity && !is_own_slot_free {
             true => self.free_slot(),
             false => None,
         };
         // A synchronous command takes the place of the code, which stops until it ends. It must not wait for the other
         // commands, because they may be waiting for the code.
-        if !(has_room && (is_own_slot_free || slot.is_some() || is_sync)) {
+        if !(has_capacity && (is_own_slot_free || slot.is_some() || is_sync)) {
             let is_busy = true;
             return Ok(Opened {
                 is_busy,
@@ -248,7 +252,11 @@ impl LiveCommands {
         workspace: &Arc<Workspace>,
         calls: &CallContext,
     ) -> Result<Reply, CommandFailure> {
-        let reserved = self.state().reserved.take().filter(|it| it.id == id);
+        let reserved = self
+            .state()
+            .reserved
+            .take()
+            .filter(|reserved| reserved.id == id);
         let reserved = reserved.ok_or_else(CommandFailure::lost)?;
         let position = JournalPosition::new(id, &reserved.command);
         let log_entry = calls.call_log.begin();
@@ -372,7 +380,11 @@ impl LiveCommands {
         let process = self.process(id)?;
         let wait = wait_ms.map_or(Duration::MAX, Duration::from_millis);
         let _ = tokio::time::timeout(wait, process.ready(interest)).await;
-        let position = self.state().running.get(&id).map(|it| it.position.clone());
+        let position = self
+            .state()
+            .running
+            .get(&id)
+            .map(|command| command.position.clone());
         let position = position.ok_or_else(CommandFailure::lost)?;
         let mut events = process.take_events(interest);
         if let Some(script) = &mut self.state().script {
@@ -383,8 +395,8 @@ impl LiveCommands {
             let end = self.finish(running, end, workspace).await;
             events.end = Some(end.unwrap_or_else(CommandEnd::from));
         }
-        let has_news = events.end.is_some() || !events.output.is_empty();
-        Ok(position.record(calls.journal.as_deref().filter(|_| has_news), &events))
+        let has_events = events.end.is_some() || !events.output.is_empty();
+        Ok(position.record(calls.journal.as_deref().filter(|_| has_events), &events))
     }
 
     /// Reads back the changes of a command that has exited by itself. Any other command changes nothing.
@@ -453,7 +465,7 @@ impl LiveCommands {
             .state()
             .running
             .get(&id)
-            .map(|it| Arc::clone(&it.process));
+            .map(|command| Arc::clone(&command.process));
         process.ok_or_else(CommandFailure::lost)
     }
 

@@ -15,6 +15,7 @@ use common::erased::{self, spawn_blocking};
 use super::CommandsError;
 use super::protocol::CommandFailure;
 use crate::run::{Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs};
+use crate::sessions::SessionId;
 use crate::workspace::Workspaces;
 
 /// How often checkouts are compared with their sessions.
@@ -59,12 +60,12 @@ impl Runs {
             idle_bytes_max: config.checkout_cache_bytes,
         };
         let mut mounts = inner.config.workspace.mounts.iter();
-        let projects = mounts.find(|it| it.name == PROJECTS_MOUNT);
+        let projects = mounts.find(|mount| mount.name == PROJECTS_MOUNT);
         let commands = Arc::new(Commands {
             checkouts: Checkouts::new(directory, settings)?,
             workspaces: inner.workspaces.clone(),
             cluster: inner.cluster.clone(),
-            projects: projects.map(|it| it.directory.clone()),
+            projects: projects.map(|mount| mount.directory.clone()),
             last_run: AtomicU64::new(0),
             sandbox,
         });
@@ -118,11 +119,11 @@ impl Commands {
     /// Whether `/tmp` and the home directory are files of a run in `session`.
     pub(super) async fn persists_tmp(
         &self,
-        session: Option<[u8; 16]>,
+        session: Option<SessionId>,
     ) -> Result<bool, CommandFailure> {
         let mut option = None;
         if let Some((id, cluster)) = session.zip(self.cluster.as_ref()) {
-            let record = cluster.state().session(&id).await;
+            let record = cluster.state().session(&id.0).await;
             let record = record.map_err(|error| CommandFailure::new("EIO", error))?;
             option = record.and_then(|record| record.persist_tmp);
         }
@@ -130,12 +131,12 @@ impl Commands {
     }
 
     /// The key of the checkouts for a run in `session`, or a new key.
-    pub(super) async fn checkout_key(&self, session: Option<[u8; 16]>) -> CheckoutKey {
+    pub(super) async fn checkout_key(&self, session: Option<SessionId>) -> CheckoutKey {
         if let Some((id, cluster)) = session.zip(self.cluster.as_ref())
-            && let Ok(Some(record)) = cluster.state().session(&id).await
+            && let Ok(Some(record)) = cluster.state().session(&id.0).await
         {
             let fence = record.fence;
-            return CheckoutKey::Session { id, fence };
+            return CheckoutKey::Session { id: id.0, fence };
         }
         CheckoutKey::Run(self.last_run.fetch_add(1, Ordering::Relaxed))
     }
@@ -168,7 +169,7 @@ impl Commands {
         let resolve = move || {
             targets
                 .into_iter()
-                .filter_map(|it| dependency_mount(&projects, it))
+                .filter_map(|dependency| dependency_mount(&projects, dependency))
                 .collect()
         };
         spawn_blocking(resolve).await.unwrap_or_default()
@@ -182,7 +183,7 @@ fn dependency_mount(projects: &Path, target: String) -> Option<ExtraMount> {
         .ok()?;
     let is_plain = relative
         .components()
-        .all(|it| matches!(it, Component::Normal(_)));
+        .all(|component| matches!(component, Component::Normal(_)));
     let is_dependency = DEPENDENCY_DIRECTORIES
         .iter()
         .any(|name| relative.ends_with(name));
@@ -208,7 +209,7 @@ async fn sweep(commands: Weak<Commands>) {
         };
         for key in commands.checkouts.keys() {
             if let CheckoutKey::Session { id, .. } = key
-                && commands.checkout_key(Some(id)).await != key
+                && commands.checkout_key(Some(SessionId(id))).await != key
             {
                 commands.checkouts.discard(key);
             }

@@ -103,7 +103,7 @@ impl Inner {
     ) -> Result<Limits, Error> {
         self.require_level(cluster::state::COMMANDS)?;
         let bounds = |config: &CommandsConfig| {
-            [config.timeout, config.timeout_max].map(|it| it.as_millis() as u64)
+            [config.timeout, config.timeout_max].map(|timeout| timeout.as_millis() as u64)
         };
         let [default_ms, max_ms] = match self.commands.get() {
             Some(commands) => bounds(commands.sandbox.config()),
@@ -128,7 +128,7 @@ impl ScriptOutcome {
         let json = done
             .handed
             .as_ref()
-            .and_then(|it| it.script_outcome.as_deref());
+            .and_then(|report| report.script_outcome.as_deref());
         serde_json::from_str(json.unwrap_or_default()).map_err(|_| CommandsError::OldEngine)
     }
 

@@ -69,7 +69,7 @@ impl CallHandler for WakeCalls {
         match message {
             CallMessage::Call(call) if call.operation() == Operation::Command => {
                 self.open
-                    .retain(|_, (_, task)| task.as_ref().is_none_or(|it| !it.is_finished()));
+                    .retain(|_, (_, task)| task.as_ref().is_none_or(|task| !task.is_finished()));
                 let request = serde_json::from_str(&call.request)
                     .ok()
                     .filter(|_| self.open.len() < OPEN_MAX);

@@ -119,7 +119,7 @@ pub(super) fn not_run(error: &Error) -> StoredReply {
 
 /// Extends the hint of an error in a session to say whether the run's changes were committed. Callers could
 /// reasonably expect either.
-pub(super) fn with_commit_hint(mut reply: StoredReply, is_kept: bool) -> StoredReply {
+pub(super) fn with_commit_hint(mut reply: StoredReply, is_committed: bool) -> StoredReply {
     let has_begun = |code| {
         let not_begun = [ErrorCode::SyntaxError, ErrorCode::ModulesUnsupported];
         !not_begun.contains(&code)
@@ -127,7 +127,7 @@ pub(super) fn with_commit_hint(mut reply: StoredReply, is_kept: bool) -> StoredR
     if let Some(error) = &mut reply.error
         && has_begun(error.code)
     {
-        let state = match is_kept {
+        let state = match is_committed {
             // The message of a command that did not exit by itself already says that it changed nothing.
             true if matches!(
                 error.code,

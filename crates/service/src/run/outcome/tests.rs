@@ -73,7 +73,7 @@ fn oversized_result_of_older_engine_is_truncated() {
 
 #[test]
 fn session_error_hint_says_whether_state_is_kept() {
-    let hint = |reply: StoredReply, is_kept| with_commit_hint(reply, is_kept).error?.hint;
+    let hint = |reply: StoredReply, is_committed| with_commit_hint(reply, is_committed).error?.hint;
     let killed = hint(reply_for(Outcome::TimedOut(None)), false).expect("a hint");
     assert!(
         killed.contains("timeout_ms") && killed.contains("nothing"),

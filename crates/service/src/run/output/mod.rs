@@ -55,8 +55,8 @@ impl Output {
     }
 
     /// The memory used by the retained output.
-    pub fn kept_bytes(&self) -> usize {
-        self.head.kept_bytes() + self.tail.kept_bytes()
+    pub fn retained_bytes(&self) -> usize {
+        self.head.retained_bytes() + self.tail.retained_bytes()
     }
 
     /// Frees spare capacity. Called once the output is complete.
@@ -102,24 +102,25 @@ impl Output {
     /// comes between them. Its end replaces the tail.
     fn push_huge(&mut self, level: ConsoleLevel, text: &str) {
         let mut rest = text;
-        let head_room = (self.bytes_max / 2).saturating_sub(self.head.len());
-        if self.tail.is_empty() && self.bytes_dropped() == 0 && head_room > 0 {
-            let (start, end) = text.split_at(text.floor_char_boundary(head_room));
+        let head_free_bytes = (self.bytes_max / 2).saturating_sub(self.head.len());
+        if self.tail.is_empty() && self.bytes_dropped() == 0 && head_free_bytes > 0 {
+            let (start, end) = text.split_at(text.floor_char_boundary(head_free_bytes));
             let entry = Entry::new(level, start.len(), false, true);
             self.head.push(entry, [start, "", ""]);
             self.advance(start.len(), self.head.end_line());
             rest = end;
         }
-        let kept_from = rest.ceil_char_boundary(rest.len().saturating_sub(self.tail_bytes_max()));
-        let (dropped, kept) = rest.split_at(kept_from);
+        let retained_from =
+            rest.ceil_char_boundary(rest.len().saturating_sub(self.tail_bytes_max()));
+        let (dropped, retained) = rest.split_at(retained_from);
         self.restart_tail(
             dropped.len(),
             memchr_iter(b'\n', dropped.as_bytes()).count(),
         );
-        let start_cut = kept.len() < text.len();
+        let start_cut = retained.len() < text.len();
         self.tail.push(
-            Entry::new(level, kept.len(), start_cut, false),
-            [kept, "", ""],
+            Entry::new(level, retained.len(), start_cut, false),
+            [retained, "", ""],
         );
         self.advance(rest.len(), self.tail.end_line());
     }

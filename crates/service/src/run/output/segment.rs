@@ -105,7 +105,7 @@ impl Segment {
     }
 
     /// The memory used by the segment.
-    pub fn kept_bytes(&self) -> usize {
+    pub fn retained_bytes(&self) -> usize {
         self.text.capacity()
             + self.entries.capacity() * size_of::<Entry>()
             + self.marks.capacity() * size_of::<Mark>()

@@ -235,7 +235,11 @@ fn empty_lines_are_bounded_too() {
         output.push(&log(""));
     }
     assert!(output.head.entry_count() + output.tail.entry_count() <= 4096 / ENTRY_BYTES_MIN);
-    assert!(output.kept_bytes() < 5 * 4096, "{}", output.kept_bytes());
+    assert!(
+        output.retained_bytes() < 5 * 4096,
+        "{}",
+        output.retained_bytes()
+    );
     assert_eq!(output.bytes_total(), 100_000);
     assert_eq!(output.lines_total, 100_000);
 }

@@ -72,7 +72,7 @@ impl Delivery {
         pending_calls: &PendingCalls,
         matcher: &Matcher<'_>,
         ask: TaskAsk,
-        letter: &TaskLetter,
+        message: &TaskLetter,
         content: &[u8],
         vacant: &mut Vec<TaskAsk>,
     ) -> Result<(), Error> {
@@ -81,10 +81,10 @@ impl Delivery {
             answer.reply = json_text::for_javascript(&answer.reply).into_owned();
             pending_calls
                 .table()
-                .deliver_message(call, letter.time_ms, Frame::Answer(answer));
+                .deliver_message(call, message.time_ms, Frame::Answer(answer));
         };
         let name = &ask.name;
-        let value = match (letter.kind(), serde_json::from_slice::<Value>(content)) {
+        let value = match (message.kind(), serde_json::from_slice::<Value>(content)) {
             (LetterKind::TimedOut, _) => Err((
                 "TimeoutError",
                 format!("Timed out waiting for the signal {name:?}"),
@@ -97,16 +97,17 @@ impl Delivery {
         };
         let value = match value {
             Ok(value) => value,
-            Err((name, message)) => {
+            Err((name, reason)) => {
                 answer(
                     ask.call,
-                    json!({"error": {"name": name, "message": message}}),
+                    json!({"error": {"name": name, "message": reason}}),
                 );
                 return Ok(());
             }
         };
-        let is_alike =
-            |it: &&TaskAsk| it.name == *name && it.question.is_empty() && ask.question.is_empty();
+        let is_alike = |wait: &&TaskAsk| {
+            wait.name == *name && wait.question.is_empty() && ask.question.is_empty()
+        };
         let candidates: Vec<_> = vacant.iter().filter(is_alike).chain([&ask]).collect();
         let mut recipient = Err(String::new());
         for candidate in candidates {
@@ -121,15 +122,15 @@ impl Delivery {
         }
         match recipient {
             Ok(call) => {
-                answer(call, json!({"value": value, "sent_ms": letter.time_ms}));
+                answer(call, json!({"value": value, "sent_ms": message.time_ms}));
                 if call == ask.call {
                     return Ok(());
                 }
-                vacant.retain(|it| it.call != call);
+                vacant.retain(|wait| wait.call != call);
             }
             Err(reason) => self.state().discarded.push(format!(
                 "the signal {name:?} sent at {} was discarded because it does not fit its schema: {reason}",
-                cluster::schedule::time_text(letter.time_ms)
+                cluster::schedule::time_text(message.time_ms)
             )),
         }
         self.state().vacated.insert(ask.call);

@@ -29,9 +29,10 @@ pub struct CommittedStep {
 impl CommittedStep {
     /// The latest step with output or calls, up to and including this one.
     pub(super) fn last_with_output(&self) -> Option<HeapId> {
-        match self.reply.output.is_empty() && self.reply.calls.is_empty() {
-            true => self.reply.step.as_ref()?.told_before,
-            false => Some(self.heap),
+        if self.reply.output.is_empty() && self.reply.calls.is_empty() {
+            self.reply.step.as_ref()?.last_output_step
+        } else {
+            Some(self.heap)
         }
     }
 }
@@ -52,7 +53,7 @@ pub async fn load_step(sessions: &Sessions, heap: HeapId) -> Result<CommittedSte
         heap,
         parent,
         committed_ms: commit.committed_ms,
-        reply: StoredReply::decode(&reply).map_err(|_| Error::Record)?,
+        reply: StoredReply::of_commit(heap, &reply)?,
     })
 }
 
@@ -77,13 +78,13 @@ pub(super) async fn collect_output(
                 texts.push("[earlier output was deleted with the task's oldest steps]".to_owned());
                 break;
             }
-            taken => taken?.reply,
+            loaded => loaded?.reply,
         };
         bytes += reply.output.len();
         texts.push(reply.output);
         calls.splice(..0, reply.calls);
         calls.truncate(REPORTED_CALLS_MAX);
-        next = reply.step.and_then(|step| step.told_before);
+        next = reply.step.and_then(|step| step.last_output_step);
     }
     let mut output = Output::new(output_bytes_max);
     for text in texts.iter().rev().filter(|text| !text.is_empty()) {

@@ -15,7 +15,7 @@ use super::step::connection_lost;
 use crate::blobs;
 use crate::blobs::Blobs;
 use crate::proposal::Proposal;
-use crate::sessions::{Error, TaskFence};
+use crate::sessions::{Error, Fence, TaskFence};
 
 /// Timeout of one write attempt. `RETRY_DELAY` is the delay before the next attempt.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,15 +54,16 @@ impl TaskInbox {
     /// Reads this node's copy of the task's record. Fails if the task no longer belongs to this execution.
     pub async fn record(&self) -> Result<TaskRecord, Error> {
         let record = self.cluster.state().task(&self.task.id).await?;
-        let is_ours =
-            |it: &TaskRecord| it.state() == TaskState::Running && it.fence == self.task.fence;
+        let is_ours = |task: &TaskRecord| {
+            task.state() == TaskState::Running && Fence(task.fence) == self.task.fence
+        };
         record.filter(is_ours).ok_or(Error::TaskOver)
     }
 
     /// Reads the content of an inbox message.
-    pub async fn read_message(&self, letter: &TaskLetter) -> Result<Bytes, Error> {
-        let Ok(blob) = BlobId::try_from(&letter.blob[..]) else {
-            return Ok(letter.value.clone().into());
+    pub async fn read_message(&self, message: &TaskLetter) -> Result<Bytes, Error> {
+        let Ok(blob) = BlobId::try_from(&message.blob[..]) else {
+            return Ok(message.value.clone().into());
         };
         let read = Box::pin(self.blobs.get(blob)).await;
         read.map_err(|error| Error::Unavailable {
@@ -85,7 +86,7 @@ impl TaskInbox {
                 .get_or_insert_with(|| connection_lost().to_string());
         }
         let (value, _references) = (answer.encode_to_vec(), self.blobs.reference_guard());
-        let letter = loop {
+        let message = loop {
             if is_alone && value.len() <= REPLY_BYTES_MAX {
                 break TaskLetter {
                     value,
@@ -93,7 +94,7 @@ impl TaskInbox {
                 };
             }
             match inbox_message(&self.blobs, value.clone()).await {
-                Ok(letter) => break letter,
+                Ok(message) => break message,
                 Err(error) => {
                     tracing::warn!(%error, "cannot store a task's call response yet; retrying")
                 }
@@ -104,7 +105,7 @@ impl TaskInbox {
             call: answer.id,
             kind: LetterKind::Reply.into(),
             time_ms,
-            ..letter
+            ..message
         })
         .await
     }
@@ -113,10 +114,10 @@ impl TaskInbox {
     pub async fn record_at(&self, now_ms: u64) -> Result<TaskRecord, Error> {
         loop {
             let record = self.record().await?;
-            let asks = record.program.iter().flat_map(|it| &it.asks);
+            let asks = record.program.iter().flat_map(|program| &program.asks);
             let Some(ask) = asks
-                .filter(|it| (1..=now_ms).contains(&it.until_ms))
-                .min_by_key(|it| it.until_ms)
+                .filter(|wait| (1..=now_ms).contains(&wait.until_ms))
+                .min_by_key(|wait| wait.until_ms)
             else {
                 return Ok(record);
             };
@@ -136,12 +137,12 @@ impl TaskInbox {
         self.write(Kind::TaskStep(step)).await
     }
 
-    async fn commit_message(&self, letter: TaskLetter) -> Result<(), Error> {
+    async fn commit_message(&self, message: TaskLetter) -> Result<(), Error> {
         let TaskFence { id, fence } = self.task.clone();
         self.write(Kind::TellTask(TellTask {
             id,
-            fence,
-            letter: Some(letter),
+            fence: fence.0,
+            letter: Some(message),
             ..TellTask::default()
         }))
         .await

@@ -79,26 +79,27 @@ impl Recovery<'_> {
         let mut waits = self.pending_calls.table().to_task_step(program.news);
         waits.asks.clone_from(&program.asks);
         // Only an approver resolves a call that needs approval, so the signal `outcome` does not apply to it.
-        let (gated, ungated): (Vec<_>, Vec<_>) = lost.iter().partition(|it| it.approval.is_some());
+        let (gated, ungated): (Vec<_>, Vec<_>) =
+            lost.iter().partition(|call| call.approval.is_some());
         waits
             .asks
-            .retain(|ask| gated.iter().all(|it| it.id != ask.call));
+            .retain(|ask| gated.iter().all(|call| call.id != ask.call));
         let mut supplied = BTreeMap::new();
-        for letter in program
+        for message in program
             .letters
             .iter()
-            .filter(|it| it.kind() == LetterKind::Signal)
+            .filter(|message| message.kind() == LetterKind::Signal)
         {
-            if ungated.iter().any(|it| it.id == letter.call) {
-                let message = self.inbox.read_message(letter).await?;
+            if ungated.iter().any(|call| call.id == message.call) {
+                let content = self.inbox.read_message(message).await?;
                 let value: Value =
-                    json_text::parse(&String::from_utf8_lossy(&message)).unwrap_or_default();
-                supplied.insert(letter.call, value);
+                    json_text::parse(&String::from_utf8_lossy(&content)).unwrap_or_default();
+                supplied.insert(message.call, value);
             }
         }
         let (approved, others): (Vec<&OpenCall>, Vec<_>) = gated.into_iter().partition(|call| {
             call.decision(&program.approvals)
-                .is_some_and(|it| it.approved)
+                .is_some_and(|decision| decision.approved)
         });
         if !supplied.is_empty() || !approved.is_empty() {
             // An "again" answer or an approval authorizes one request, so consume it before sending.
@@ -278,7 +279,7 @@ impl Recovery<'_> {
                 None => fails(&known),
             };
         }
-        if supplied.is_none() && self.program.asks.iter().any(|it| it.call == call.id) {
+        if supplied.is_none() && self.program.asks.iter().any(|wait| wait.call == call.id) {
             return CallResolution::Asked(known);
         }
         // `None` if the current rules classify the call as safe.
@@ -287,9 +288,9 @@ impl Recovery<'_> {
             .table()
             .call_factory
             .effect(call.operation, &call.request);
-        let unknown = effect.as_ref().and_then(|it| it.rule.unknown);
+        let unknown = effect.as_ref().and_then(|effect| effect.rule.unknown);
         // If the current rules deny the call, a repeat would fail as though nothing had been sent.
-        let is_allowed = effect.as_ref().is_none_or(|it| it.is_allowed);
+        let is_allowed = effect.as_ref().is_none_or(|effect| effect.is_allowed);
         let is_free = is_allowed
             && match (&effect, unknown) {
                 (None, _) | (_, Some(OnUnknown::Again)) => true,
@@ -299,7 +300,9 @@ impl Recovery<'_> {
         if supplied.is_some() || is_free || has_key {
             let may_retry = has_key && !self.program.cancelling;
             let (answer, verdict) = self.repeat_until_stable(call, *at_ms, may_retry).await;
-            let status = answer.as_ref().and_then(|it| ReplyHead::of(it).status);
+            let status = answer
+                .as_ref()
+                .and_then(|answer| ReplyHead::of(answer).status);
             match (answer, verdict, status) {
                 (_, Verdict::RetryLater, _) if may_retry => {
                     let pause_ms = (now_ms().saturating_sub(*at_ms) / 4)

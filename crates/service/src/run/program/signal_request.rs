@@ -23,7 +23,10 @@ pub(super) fn read(call: u32, request: &str) -> Result<TaskAsk, String> {
     if !cluster::state::is_name(&parsed.name) {
         return Err("a signal name must be 1 to 256 bytes without control characters".to_owned());
     }
-    let schema = parsed.schema.map(|it| it.to_string()).unwrap_or_default();
+    let schema = parsed
+        .schema
+        .map(|schema| schema.to_string())
+        .unwrap_or_default();
     let question = parsed.question.unwrap_or_default();
     if question.len() > QUESTION_BYTES_MAX || schema.len() > SCHEMA_BYTES_MAX {
         return Err(format!(

@@ -11,7 +11,7 @@ use worker_protocol::{Answer, BodyChunk, Call};
 use super::pending_calls::{ApprovalRequest, ClientRequest};
 use crate::client_tools::CallResult;
 use crate::run::Allowlists;
-use crate::sessions::HeapId;
+use crate::sessions::{HeapId, SessionId};
 use crate::workspace::Base64;
 
 /// Maximum number of times that a task may lose its node without taking a step before it is abandoned.
@@ -33,7 +33,7 @@ pub struct ProgramStart {
     pub stays: bool,
     /// The id of the session in which a resumed program started. The program keeps that session's MCP servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session_id: Option<[u8; 16]>,
+    pub session_id: Option<SessionId>,
 }
 
 impl ProgramStart {
@@ -63,7 +63,8 @@ pub struct Step {
     /// Bytes of output that the execution had printed when it took the step.
     pub printed_bytes: u64,
     /// The latest earlier step with output or calls.
-    pub(super) told_before: Option<HeapId>,
+    #[serde(rename = "told_before")]
+    pub(super) last_output_step: Option<HeapId>,
     pub(super) open: Vec<OpenCall>,
     /// Whether the program has been notified of its cancellation.
     pub(super) is_cancelled: bool,
@@ -119,7 +120,7 @@ impl Step {
 
     /// The arguments of a call that needs approval, as JSON.
     pub fn approval_arguments(&self, call: u32) -> Option<Arc<str>> {
-        let call = self.open.iter().find(|it| it.id == call)?;
+        let call = self.open.iter().find(|open| open.id == call)?;
         Some(Arc::clone(&call.approval.as_ref()?.arguments))
     }
 
@@ -133,9 +134,9 @@ impl Step {
 
     /// Human-readable descriptions of what the program is waiting for.
     pub fn waits_for(&self) -> Vec<String> {
-        let described = self.open.iter().filter(|it| !it.what.is_empty());
-        let described = described.filter(|it| !self.withdrawn_signals.contains(&it.id));
-        described.map(|it| it.what.clone()).collect()
+        let described = self.open.iter().filter(|open| !open.what.is_empty());
+        let described = described.filter(|open| !self.withdrawn_signals.contains(&open.id));
+        described.map(|open| open.what.clone()).collect()
     }
 }
 

@@ -36,7 +36,7 @@ struct Table {
     answered: VecDeque<RetainedExecution>,
     /// Finished executions that a caller will fetch later, or that have an idempotency key.
     awaited: HashMap<Owner, OwnerExecutions>,
-    kept_bytes: u64,
+    retained_bytes: u64,
     unfinished: usize,
 }
 
@@ -128,7 +128,7 @@ impl Registry {
     }
 
     /// Records that an execution has finished. Its size now counts toward the limit, and its retention period starts.
-    pub fn finished(&self, record: &Arc<ExecutionRecord>, kept_bytes: u64) {
+    pub fn finished(&self, record: &Arc<ExecutionRecord>, retained_bytes: u64) {
         let mut evicted = Vec::new();
         let mut table = self.table();
         table.unfinished -= 1;
@@ -148,23 +148,23 @@ impl Registry {
         } else {
             self.execution_ttl
         };
-        let kept = RetainedExecution {
+        let retained = RetainedExecution {
             record: Arc::clone(record),
             expires: Instant::now() + ttl,
-            bytes: kept_bytes,
+            bytes: retained_bytes,
         };
-        table.kept_bytes += kept_bytes;
+        table.retained_bytes += retained_bytes;
         if keyed || record.retention == Retention::Awaited {
-            table.push_awaited(kept);
+            table.push_awaited(retained);
         } else {
-            table.answered.push_back(kept);
+            table.answered.push_back(retained);
         }
         self.evict_excess(&mut table, &mut evicted);
         drop(table);
     }
 
     fn evict_excess(&self, table: &mut Table, evicted: &mut Vec<RetainedExecution>) {
-        while table.kept_bytes > self.kept_bytes_max
+        while table.retained_bytes > self.kept_bytes_max
             && table.evict_oldest(|owner| owner.bytes, evicted)
         {}
         while table.by_id.len() > self.executions_max
@@ -184,19 +184,19 @@ impl Registry {
         while table
             .answered
             .front()
-            .is_some_and(|kept| kept.expires <= now)
+            .is_some_and(|retained| retained.expires <= now)
         {
-            let kept = table.answered.pop_front();
-            table.forget(kept, &mut evicted);
+            let retained = table.answered.pop_front();
+            table.forget(retained, &mut evicted);
         }
         // These queues mix two retention periods, so every entry must be checked. Only the periodic sweep does this,
         // and they are bounded.
         let awaited = std::mem::take(&mut table.awaited);
-        for kept in awaited.into_values().flat_map(|owner| owner.queue) {
-            if kept.expires <= now {
-                table.forget(Some(kept), &mut evicted);
+        for retained in awaited.into_values().flat_map(|owner| owner.queue) {
+            if retained.expires <= now {
+                table.forget(Some(retained), &mut evicted);
             } else {
-                table.push_awaited(kept);
+                table.push_awaited(retained);
             }
         }
         drop(table);
@@ -259,15 +259,18 @@ impl Registry {
     /// The number of executions, and the memory used by the finished ones.
     pub fn size(&self) -> (usize, u64) {
         let table = self.table();
-        (table.by_id.len(), table.kept_bytes)
+        (table.by_id.len(), table.retained_bytes)
     }
 }
 
 impl Table {
-    fn push_awaited(&mut self, kept: RetainedExecution) {
-        let executions = self.awaited.entry(kept.record.owner.clone()).or_default();
-        executions.bytes += kept.bytes;
-        executions.queue.push_back(kept);
+    fn push_awaited(&mut self, retained: RetainedExecution) {
+        let executions = self
+            .awaited
+            .entry(retained.record.owner.clone())
+            .or_default();
+        executions.bytes += retained.bytes;
+        executions.queue.push_back(retained);
     }
 
     /// Takes the oldest execution of the owner with the highest `usage`, so that no owner can evict everyone's results.
@@ -275,15 +278,18 @@ impl Table {
         let executions = self.awaited.values_mut().max_by_key(|owner| {
             (
                 usage(owner),
-                owner.queue.front().map(|kept| Reverse(kept.record.order)),
+                owner
+                    .queue
+                    .front()
+                    .map(|retained| Reverse(retained.record.order)),
             )
         })?;
-        let kept = executions.queue.pop_front()?;
-        executions.bytes -= kept.bytes;
+        let retained = executions.queue.pop_front()?;
+        executions.bytes -= retained.bytes;
         if executions.queue.is_empty() {
-            self.awaited.remove(&kept.record.owner);
+            self.awaited.remove(&retained.record.owner);
         }
-        Some(kept)
+        Some(retained)
     }
 
     /// Evicts the execution that finished first, preferring those whose caller has the result. It is moved to
@@ -293,24 +299,28 @@ impl Table {
         usage: fn(&OwnerExecutions) -> u64,
         evicted: &mut Vec<RetainedExecution>,
     ) -> bool {
-        let kept = self
+        let retained = self
             .answered
             .pop_front()
             .or_else(|| self.pop_awaited(usage));
-        let some = kept.is_some();
-        self.forget(kept, evicted);
+        let some = retained.is_some();
+        self.forget(retained, evicted);
         some
     }
 
-    fn forget(&mut self, kept: Option<RetainedExecution>, evicted: &mut Vec<RetainedExecution>) {
-        let Some(kept) = kept else {
+    fn forget(
+        &mut self,
+        retained: Option<RetainedExecution>,
+        evicted: &mut Vec<RetainedExecution>,
+    ) {
+        let Some(retained) = retained else {
             return;
         };
-        self.kept_bytes -= kept.bytes;
-        self.by_id.remove(&kept.record.id);
-        self.by_order.remove(&kept.record.order);
-        self.release_key(&kept.record);
-        evicted.push(kept);
+        self.retained_bytes -= retained.bytes;
+        self.by_id.remove(&retained.record.id);
+        self.by_order.remove(&retained.record.order);
+        self.release_key(&retained.record);
+        evicted.push(retained);
     }
 
     fn release_key(&mut self, record: &ExecutionRecord) {

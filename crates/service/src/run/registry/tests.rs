@@ -226,10 +226,10 @@ fn a_key_is_free_when_nothing_ran() {
     let no_process = Error::Unavailable {
         reason: "no process".into(),
     };
-    let kept = first.finish(no_process.clone().into());
+    let retained = first.finish(no_process.clone().into());
     fixture
         .registry
-        .finished(&first, kept.expect("not finished yet"));
+        .finished(&first, retained.expect("not finished yet"));
     let Ok(Inserted::New(second, _)) = fixture.insert(Retention::Answered, key) else {
         panic!("the key should have been released");
     };
@@ -244,10 +244,10 @@ fn a_key_is_free_when_nothing_ran() {
     ));
     // An execution that made an external call is not repeated, even though it has no result.
     second.context.call_log.begin().mark_side_effect();
-    let kept = second.finish(no_process.into());
+    let retained = second.finish(no_process.into());
     fixture
         .registry
-        .finished(&second, kept.expect("not finished yet"));
+        .finished(&second, retained.expect("not finished yet"));
     assert!(matches!(
         fixture.insert(Retention::Answered, key),
         Ok(Inserted::Known(_))

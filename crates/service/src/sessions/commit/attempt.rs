@@ -23,36 +23,38 @@ pub struct Attempt {
     /// The state that the run started from.
     pub(in crate::sessions) state: SlotState,
     /// The process that holds the starting state.
-    pub(in crate::sessions) live: WarmProcess,
+    pub(in crate::sessions) process: WarmProcess,
     pub(in crate::sessions) run: StatefulRun,
-    pub(in crate::sessions) ran: DetachedAttempt,
-    pub(in crate::sessions) stood: Option<ConfirmedHead>,
-    pub(in crate::sessions) _under_way: OwnedSemaphorePermit,
+    /// The process that ran the code, and its delta.
+    pub(in crate::sessions) fork: DetachedAttempt,
+    /// Set if the session's head was verified during the run.
+    pub(in crate::sessions) confirmed_head: Option<ConfirmedHead>,
+    pub(in crate::sessions) _permit: OwnedSemaphorePermit,
 }
 
 /// The outcome of committing a run.
 pub enum AttemptOutcome {
     /// The run was committed, and this is the new position in the history.
-    Now(Position),
+    Committed(Position),
     /// An identical request was committed in the meantime, so this run was discarded.
-    Before(EarlierRun),
+    Replayed(EarlierRun),
 }
 
 impl Attempt {
     /// Returns how the run ended.
     pub fn ended(&self) -> &FinishedRun {
-        self.ran.ended()
+        self.fork.ended()
     }
 
     /// Discards the run. The process that it started from serves the next run.
     pub fn discard(mut self) {
-        self.ran.attach(&mut self.live.session).abort();
-        self.state.live = Some(self.live);
+        self.fork.attach(&mut self.process.session).abort();
+        self.state.process = Some(self.process);
         self.lock.leave(self.state);
     }
 
     /// Commits the run together with the reply for its caller. If the outcome stays unknown for a long time, this
-    /// calls `unknown` and keeps retrying until the outcome is known.
+    /// calls `on_unknown` and keeps retrying until the outcome is known.
     ///
     /// # Errors
     /// Fails if the session was moved, reset or deleted, the task was fenced, or the write could not be made durable.
@@ -60,11 +62,11 @@ impl Attempt {
     pub async fn commit(
         self,
         reply: Reply,
-        unknown: &mut (dyn FnMut() + Send),
+        on_unknown: &mut (dyn FnMut() + Send),
     ) -> Result<AttemptOutcome, Error> {
-        let (kept, lock, state) = self.commit_run(reply, false, unknown).await?;
+        let (outcome, lock, state) = self.commit_run(reply, false, on_unknown).await?;
         lock.leave(state);
-        Ok(kept)
+        Ok(outcome)
     }
 
     /// Commits a paused durable program as the step in `reply`, and returns the lock for its next slice. On return,
@@ -75,9 +77,12 @@ impl Attempt {
     pub async fn step(self, reply: Reply, is_cut: bool) -> Result<SessionLock, Error> {
         let inner = Arc::clone(&self.lock.sessions.inner);
         // Store the engine first, so that another node can resume the program if this one fails.
-        let engine = self.live.session.engine().id();
-        let kept = inner.engines.require_stored(engine).await;
-        kept.map_err(|error| Error::engine(engine, error))?;
+        let engine = self.process.session.engine().id();
+        inner
+            .engines
+            .require_stored(engine)
+            .await
+            .map_err(|error| Error::engine(engine, error))?;
         let parent = self.state.heap;
         let (_, lock, state) = self.commit_run(reply, is_cut, &mut || {}).await?;
         let lock = lock.branch_off(state, parent);
@@ -87,47 +92,53 @@ impl Attempt {
         Ok(lock)
     }
 
+    /// Builds the commit, proposes it, and switches to the new process or discards it according to the outcome.
     async fn commit_run(
         self,
         mut reply: Reply,
         is_cut: bool,
-        unknown: &mut (dyn FnMut() + Send),
+        on_unknown: &mut (dyn FnMut() + Send),
     ) -> Result<(AttemptOutcome, SessionLock, SlotState), Error> {
         let Self {
             mut lock,
             mut state,
-            mut live,
+            mut process,
             run,
-            ran,
-            stood,
-            _under_way,
+            fork,
+            confirmed_head,
+            _permit,
         } = self;
         let inner = Arc::clone(&lock.sessions.inner);
-        let engine = live.session.engine().id();
-        let pinned_heap = lock.heap().filter(|_| live.session.is_pinned());
-        let attempt = ran.attach(&mut live.session);
-        let (bytes, sha256) = attempt.encoded().expect("the run is committable");
-        let (mut delta, mut parent) = ((BlobId(sha256), bytes.clone()), state.heap);
-        let whole = match parent.filter(|_| is_cut) {
-            Some(parent) => Box::pin(inner.full_state(parent, bytes.clone(), &reply.packs)).await,
+        let engine = process.session.engine().id();
+        let pinned_heap = lock.heap().filter(|_| process.session.is_pinned());
+        let attempt = fork.attach(&mut process.session);
+
+        let (encoded, sha256) = attempt.encoded().expect("the run is committable");
+        let mut delta = (BlobId(sha256), encoded.clone());
+        let mut parent = state.heap;
+        let full_state = match parent.filter(|_| is_cut) {
+            Some(parent) => Box::pin(inner.full_state(parent, encoded.clone(), &reply.packs)).await,
             None => None,
         };
-        if let Some((whole, step)) = whole.as_ref().zip(reply.step.as_mut()) {
+        if let Some((full_state, step)) = full_state.as_ref().zip(reply.step.as_mut()) {
             step.follows = HeapId::to_record(parent.take());
-            delta.clone_from(&whole.delta);
-            reply.packs.clone_from(&whole.packs);
+            delta.clone_from(&full_state.delta);
+            reply.packs.clone_from(&full_state.packs);
         }
         let bytes = delta.1.len() as u64;
-        let (mut session, mut task) = (lock.session(&state), run.task.as_ref());
+        let mut claim = lock.claim(&state);
+        let mut task = run.task.as_ref();
         if let Some(step) = &mut reply.step {
             // A step neither moves the session's head nor finishes the task.
-            step.session_id = session.take().map_or_else(Vec::new, |(id, _)| id.to_vec());
+            step.session_id = claim
+                .take()
+                .map_or_else(Vec::new, |claim| claim.id.0.to_vec());
             task = None;
         }
         let is_step = reply.step.is_some();
-        let wanted = PendingCommit {
+        let pending = PendingCommit {
             engine,
-            session,
+            claim,
             parent,
             delta,
             reply,
@@ -140,59 +151,71 @@ impl Attempt {
             key: run.key.as_ref(),
             task,
         };
+
         let started = Instant::now();
         let span = tracing::debug_span!("commit", delta_bytes = bytes);
-        let (committed, heap_file) = match attempt.grown_state().filter(|_| session.is_some()) {
-            None => (inner.commit(wanted, unknown).instrument(span).await, None),
+        let (committed, heap_file) = match attempt.grown_state().filter(|_| claim.is_some()) {
+            None => (
+                inner.commit(pending, on_unknown).instrument(span).await,
+                None,
+            ),
             Some(grown) => {
-                let copy = inner.copy_grown_state(grown, wanted.heap().await);
-                Box::pin(join(inner.commit(wanted, unknown).instrument(span), copy)).await
+                let copy = inner.copy_grown_state(grown, pending.heap().await);
+                Box::pin(join(
+                    inner.commit(pending, on_unknown).instrument(span),
+                    copy,
+                ))
+                .await
             }
         };
-        if let (Some(parent), Ok(HeapCommitOutcome::Mine(heap))) = (lock.heap(), &committed) {
+        if let (Some(parent), Ok(HeapCommitOutcome::Committed(heap))) = (lock.heap(), &committed) {
             inner.warm.reuse.record_result(parent, *heap);
         }
-        let kept = match committed {
-            Ok(HeapCommitOutcome::Mine(heap)) if let Some(parent) = pinned_heap => {
+
+        let outcome = match committed {
+            Ok(HeapCommitOutcome::Committed(heap)) if let Some(parent) = pinned_heap => {
                 attempt.branch();
                 inner.metrics.committed(bytes, started.elapsed());
                 // One image of the parent shortens the restores of all its branches.
-                lock.sessions.fold_if_due(parent, &live.chain);
-                AttemptOutcome::Now(lock.position(Some(heap), Some(parent)))
+                lock.sessions.fold_if_due(parent, &process.chain);
+                AttemptOutcome::Committed(lock.position(Some(heap), Some(parent)))
             }
-            Ok(HeapCommitOutcome::Mine(heap)) => {
-                let switched = match is_step {
-                    true => attempt.commit_step(StateId(heap.0)),
-                    false => attempt.commit(StateId(heap.0)),
+            Ok(HeapCommitOutcome::Committed(heap)) => {
+                let switched = if is_step {
+                    attempt.commit_step(StateId(heap.0))
+                } else {
+                    attempt.commit(StateId(heap.0))
                 };
                 switched.expect("the run is committable");
                 inner.metrics.committed(bytes, started.elapsed());
-                if whole.is_some() {
-                    live.chain = Chain::default();
+                if full_state.is_some() {
+                    process.chain = Chain::default();
                 }
-                live.chain.deltas += 1;
-                live.chain.bytes += bytes;
-                live.update_memory_usage();
+                process.chain.deltas += 1;
+                process.chain.bytes += bytes;
+                process.update_memory_usage();
                 if let Some(file) = heap_file {
-                    Box::pin(inner.move_to_file(&mut live, file)).await;
+                    Box::pin(inner.move_to_file(&mut process, file)).await;
                 }
-                lock.sessions.fold_if_due(heap, &live.chain);
+                lock.sessions.fold_if_due(heap, &process.chain);
                 let parent = state.heap.replace(heap);
-                AttemptOutcome::Now(lock.position(Some(heap), parent))
+                AttemptOutcome::Committed(lock.position(Some(heap), parent))
             }
-            Ok(HeapCommitOutcome::Before(heap)) => {
+            Ok(HeapCommitOutcome::Replayed(heap)) => {
                 attempt.abort();
-                AttemptOutcome::Before(lock.earlier_run(heap).await?)
+                AttemptOutcome::Replayed(lock.earlier_run(heap).await?)
             }
             Err(error) => {
                 attempt.abort();
-                return Err(match (error, stood) {
-                    (Error::Moved, Some(stood)) => Box::pin(inner.rejection_cause(stood)).await,
+                return Err(match (error, confirmed_head) {
+                    (Error::Moved, Some(confirmed_head)) => {
+                        Box::pin(inner.rejection_cause(confirmed_head)).await
+                    }
                     (error, _) => error,
                 });
             }
         };
-        state.live = Some(live);
-        Ok((kept, lock, state))
+        state.process = Some(process);
+        Ok((outcome, lock, state))
     }
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cluster::state::PACKS_MAX;
 use storage::BlobId;
 
+use crate::internal_error::RecordKey;
 use crate::sessions::{Error, HeapId, Inner};
 
 /// The contents of a commit that has no parent.
@@ -24,14 +25,14 @@ impl Inner {
         delta: Bytes,
         packs: &[BlobId],
     ) -> Option<FullState> {
-        let whole = async {
+        let full_state = async {
             let packs = self.packs_until(parent, packs).await?;
             let (_, delta) = self.image(parent, Some(delta)).await?;
             let delta = BlobId::of_large(delta.into()).await;
             Ok::<_, Error>(FullState { delta, packs })
         };
         let warn = |error: &Error| tracing::warn!(heap = %parent, %error, "failed to release a task's old steps");
-        whole.await.inspect_err(warn).ok()
+        full_state.await.inspect_err(warn).ok()
     }
 
     pub(in crate::sessions) async fn packs_until(
@@ -45,14 +46,14 @@ impl Inner {
             let commit = self.cluster.state().commit(&heap.0).await?;
             let commit = commit.ok_or(Error::HeapNotFound { heap })?;
             for pack in &commit.packs {
-                packs.insert(BlobId::try_from(&pack[..]).map_err(|_| Error::Record)?);
+                packs.insert(BlobId(RecordKey::Commit(&heap.0).id("packs", pack)?));
             }
             if packs.len() > PACKS_MAX {
                 let reason =
                     format!("the history references more than {PACKS_MAX} file blobs").into();
                 return Err(Error::Unavailable { reason });
             }
-            next = HeapId::from_record(&commit.parent)?;
+            next = HeapId::parent_of(&commit)?;
         }
         Ok(packs.into_iter().collect())
     }

@@ -1,5 +1,8 @@
 //! Commits a run's changes to the history. The data is made durable before the head moves, and the session does
 //! nothing else until the outcome of the commit is known.
+//!
+//! * `attempt`: a run between the end of its code and its commit.
+//! * `full_state`: self-contained commits that need no history; `payload`: reads a commit's contents.
 
 pub(super) mod attempt;
 pub(super) mod full_state;
@@ -20,7 +23,8 @@ use storage::BlobId;
 use supervisor::{EngineId, Language};
 
 use super::types::HeapIdInputs;
-use super::{Error, HeapId, Inner, Reply, Scope, StatefulRun, TaskFence};
+use super::{Error, Fence, HeapId, Inner, Reply, Scope, SessionClaim, StatefulRun, TaskFence};
+use crate::internal_error::{BrokenInvariant, RecordKey};
 use crate::proposal::Proposal;
 
 /// Time limit for one commit attempt. A retry proposes the same commit, so at most one attempt takes effect.
@@ -34,8 +38,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 pub(super) struct PendingCommit<'a> {
     /// The engine that the code ran in.
     pub engine: EngineId,
-    /// The session's id and the fence of its claim, or `None` for a run outside a session.
-    pub session: Option<([u8; 16], u64)>,
+    /// The session's claim, or `None` for a run outside a session.
+    pub claim: Option<SessionClaim>,
     pub parent: Option<HeapId>,
     /// The delta's hash and bytes.
     pub delta: (BlobId, Bytes),
@@ -73,9 +77,9 @@ impl PendingCommit<'_> {
 /// The outcome of a successful commit.
 pub(super) enum HeapCommitOutcome {
     /// The run was committed as this heap.
-    Mine(HeapId),
+    Committed(HeapId),
     /// An earlier run of the same request already produced this heap.
-    Before(HeapId),
+    Replayed(HeapId),
 }
 
 /// Code and reply, stored in a separate blob when either is too long to fit in the commit.
@@ -96,50 +100,51 @@ impl Inner {
         Ok(())
     }
 
-    /// Commits a run, retrying until the outcome is known. Calls `unknown` when an attempt's outcome is unknown.
+    /// Commits a run, retrying until the outcome is known. Calls `on_unknown` when an attempt's outcome is unknown.
     pub(super) async fn commit(
         &self,
-        wanted: PendingCommit<'_>,
-        unknown: &mut (dyn FnMut() + Send),
+        pending: PendingCommit<'_>,
+        on_unknown: &mut (dyn FnMut() + Send),
     ) -> Result<HeapCommitOutcome, Error> {
         let _references = self.blobs.reference_guard();
         let writer = Writer {
-            principal: wanted.principal,
-            owner: wanted.owner.record(),
+            principal: pending.principal,
+            owner: pending.owner.record(),
         };
         // A task stays with its node until the node's lease ends, so only other runs gain from giving up early.
-        let is_releasable = wanted.session.is_some() && wanted.task.is_none();
-        let (kind, heap) = self.prepare(wanted).await?;
+        let is_releasable = pending.claim.is_some() && pending.task.is_none();
+        let (kind, heap) = self.prepare(pending).await?;
         let started = Instant::now();
-        let mut exposed = false;
+        let mut may_be_committed = false;
         loop {
             let deadline = Instant::now() + ATTEMPT_TIMEOUT;
             let mut proposal = Proposal::new(&self.cluster, kind.clone(), writer, deadline);
-            let may_release = is_releasable && !exposed;
+            let may_release = is_releasable && !may_be_committed;
             if may_release {
                 proposal = proposal.unless_isolated();
             }
             match proposal.send().await {
                 Ok(committed) => match committed.result {
-                    Ok(Outcome::HeapCommitted(made)) => {
-                        let made = HeapId::from_record(&made.heap_id)?.ok_or(Error::Record)?;
-                        if made == heap {
+                    Ok(Outcome::HeapCommitted(outcome)) => {
+                        let recorded =
+                            HeapId(RecordKey::Commit(&heap.0).id("heap_id", &outcome.heap_id)?);
+                        if recorded == heap {
                             self.committed.fetch_max(committed.index, Ordering::Relaxed);
-                            return Ok(HeapCommitOutcome::Mine(heap));
+                            return Ok(HeapCommitOutcome::Committed(heap));
                         }
                         // The earlier run's reply is read from the local state, so wait until that has caught up.
                         let applied = self.applied(committed.index).await;
                         applied.map_err(Error::after_commit)?;
-                        return Ok(HeapCommitOutcome::Before(made));
+                        return Ok(HeapCommitOutcome::Replayed(recorded));
                     }
                     Err(refused) => {
                         // An earlier attempt may have been committed before the session moved on. A heap id hashes
                         // everything that the run did, so if this heap exists, this run created it.
-                        if exposed {
+                        if may_be_committed {
                             let applied = self.applied(committed.index).await;
                             applied.map_err(Error::after_commit)?;
                             if self.cluster.state().commit(&heap.0).await?.is_some() {
-                                return Ok(HeapCommitOutcome::Mine(heap));
+                                return Ok(HeapCommitOutcome::Committed(heap));
                             }
                         }
                         return Err(match refused.reason() {
@@ -148,17 +153,19 @@ impl Inner {
                             _ => Error::refused(&refused, ""),
                         });
                     }
-                    _ => return Err(Error::Record),
+                    _ => return Err(BrokenInvariant("CommitHeap had an unexpected outcome").into()),
                 },
                 Err(ProposeError::Unknown) => {
-                    exposed = true;
-                    unknown();
+                    may_be_committed = true;
+                    on_unknown();
                 }
                 Err(error @ ProposeError::TooLarge { .. }) => return Err(error.into()),
                 Err(_) if may_release && self.cluster.is_isolated() => return Err(Error::Isolated),
                 // Freeing disk space takes outside action, so retrying soon would not help.
-                Err(error @ ProposeError::DiskFull) if !exposed => return Err(error.into()),
-                Err(error) if !exposed && started.elapsed() > SUBMIT_TIMEOUT => {
+                Err(error @ ProposeError::DiskFull) if !may_be_committed => {
+                    return Err(error.into());
+                }
+                Err(error) if !may_be_committed && started.elapsed() > SUBMIT_TIMEOUT => {
                     return Err(error.into());
                 }
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,
@@ -167,38 +174,40 @@ impl Inner {
     }
 
     /// Builds the commit command, after making every blob that it references durable.
-    async fn prepare(&self, wanted: PendingCommit<'_>) -> Result<(Kind, HeapId), Error> {
-        let heap = wanted.heap().await;
+    async fn prepare(&self, pending: PendingCommit<'_>) -> Result<(Kind, HeapId), Error> {
+        let heap = pending.heap().await;
         let deadline = Instant::now() + ATTEMPT_TIMEOUT * 6;
         let put = |bytes| async move {
             let put = self.blobs.put(bytes, deadline).await;
             Ok::<_, Error>(put.map_err(Error::not_durable)?.0.to_vec())
         };
-        let (delta, delta_blob) = match wanted.delta {
+        let (delta, delta_blob) = match pending.delta {
             (_, bytes) if bytes.len() <= DELTA_BYTES_MAX => (bytes.to_vec(), Vec::new()),
             (id, bytes) => {
                 let put = self.blobs.put_as(id, bytes, deadline).await;
                 (Vec::new(), put.map_err(Error::not_durable)?.0.to_vec())
             }
         };
-        let (code, mut reply) = (wanted.code, wanted.reply);
+        let code = pending.code;
+        let mut reply = pending.reply;
         let step = reply.step.take();
         let packs = reply.packs.iter().map(|id| id.0.to_vec()).collect();
         let fits = reply.bytes.len() <= REPLY_BYTES_MAX && code.len() <= CODE_BYTES_MAX;
         // A reply that fits in the command also serves as the task's report.
-        let finish_task = match wanted.task {
+        let finish_task = match pending.task {
             None => None,
             Some(task) => Some(FinishTask {
                 id: task.id.clone(),
-                fence: task.fence,
+                fence: task.fence.0,
                 failure: reply.end_of_task.failure.filter(|_| {
                     self.cluster
                         .state()
                         .all_members_support(ATTEMPT_HISTORY_LEVEL)
                 }),
-                report_blob: match fits {
-                    true => Vec::new(),
-                    false => put(reply.bytes.clone()).await?,
+                report_blob: if fits {
+                    Vec::new()
+                } else {
+                    put(reply.bytes.clone()).await?
                 },
                 ..reply.end_of_task
             }),
@@ -213,27 +222,28 @@ impl Inner {
             let json = serde_json::to_vec(&record).expect("two strings always serialize to JSON");
             (String::new(), Vec::new(), put(json).await?)
         };
-        let (session_id, fence) = wanted.session.unzip();
-        let (key, digest) = wanted.key.cloned().unzip();
+        let (key, digest) = pending.key.cloned().unzip();
         let command = CommitHeap {
-            session_id: session_id.map_or_else(Vec::new, |id| id.to_vec()),
-            fence: fence.unwrap_or(0),
+            session_id: pending
+                .claim
+                .map_or_else(Vec::new, |claim| claim.id.0.to_vec()),
+            fence: pending.claim.map_or(Fence::NONE, |claim| claim.fence).0,
             heap_id: heap.0.to_vec(),
-            parent: HeapId::to_record(wanted.parent),
-            engine_id: wanted.engine.0.to_vec(),
+            parent: HeapId::to_record(pending.parent),
+            engine_id: pending.engine.0.to_vec(),
             delta,
             delta_blob,
             reply,
             code,
-            language: language_name(wanted.language).to_owned(),
+            language: language_name(pending.language).to_owned(),
             idempotency_key: key.unwrap_or_default(),
             request_digest: digest.map_or_else(Vec::new, |digest| digest.to_vec()),
             record_blob,
             finish_task,
             packs,
             step,
-            contributors: wanted.contributors,
-            trimmed_runs: wanted.trimmed_runs,
+            contributors: pending.contributors,
+            trimmed_runs: pending.trimmed_runs,
         };
         Ok((Kind::CommitHeap(command), heap))
     }
@@ -248,14 +258,14 @@ impl Inner {
             return Ok(None);
         };
         let state = self.cluster.state();
-        let made = state.idempotency(&run.principal, run.owner.record(), scope.as_bytes(), key);
-        let record = made.await?;
-        match record {
+        let lookup = state.idempotency(&run.principal, run.owner.record(), scope.as_bytes(), key);
+        match lookup.await? {
             None => Ok(None),
             Some(record) if record.request_digest != digest => Err(Error::KeyReused),
-            Some(record) => HeapId::from_record(&record.made)?
-                .ok_or(Error::Record)
-                .map(Some),
+            Some(record) => {
+                let heap = RecordKey::Idempotency(key).id("made", &record.made)?;
+                Ok(Some(HeapId(heap)))
+            }
         }
     }
 }
@@ -278,5 +288,6 @@ pub(super) fn language_of(name: &str) -> Option<Language> {
         Language::TypeScript,
         Language::Bash,
     ];
-    all.into_iter().find(|it| language_name(*it) == name)
+    all.into_iter()
+        .find(|language| language_name(*language) == name)
 }

@@ -8,6 +8,7 @@ use common::erased::boxed;
 use common::util::error_chain::error_chain;
 
 use super::LongRecord;
+use crate::internal_error::RecordKey;
 use crate::sessions::{CLAIM_TIMEOUT, Error, HeapId, Inner};
 
 impl Inner {
@@ -34,7 +35,7 @@ impl Inner {
     ) -> Result<(String, Vec<u8>), Error> {
         if !commit.record_blob.is_empty() {
             let blob = self.blob(heap, &commit.record_blob).await?;
-            let record: LongRecord = serde_json::from_slice(&blob).map_err(|_| Error::Record)?;
+            let record: LongRecord = RecordKey::Commit(&heap.0).json("record_blob", &blob)?;
             Ok((record.code, record.reply.into_bytes()))
         } else if commit.is_packed() {
             let payload = self.unpack(heap, commit).await?;

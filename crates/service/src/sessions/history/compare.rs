@@ -87,7 +87,7 @@ impl Sessions {
             (None, None) => None,
         };
         let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.inner.comparisons.acquire()).await;
-        let _place = permit.map_err(|_| Error::QueueFull {
+        let _permit = permit.map_err(|_| Error::QueueFull {
             waiting_max: COMPARISONS_MAX,
         })?;
         let before = self.inner.globals(None, from, limits).await?;
@@ -187,7 +187,7 @@ fn excerpt(before: &Global, after: &Global) -> Option<Excerpt> {
     if before.text != after.text {
         return None;
     }
-    let [old, new] = [before, after].map(|it| format!("{}{}", it.text, it.rest));
+    let [old, new] = [before, after].map(|value| format!("{}{}", value.text, value.rest));
     let pairs = old.bytes().zip(new.bytes());
     let same_bytes = pairs.take_while(|(old, new)| old == new).count();
     let is_cut_there = |text: &str, global: &Global| {
@@ -248,10 +248,14 @@ mod tests {
         let found = differences(before, after);
         let listed: Vec<_> = found
             .iter()
-            .map(|it| {
+            .map(|difference| {
                 let text =
                     |shown: &Option<ValuePreview>| shown.as_ref().map(|shown| shown.text.clone());
-                (&it.name[..], text(&it.before), text(&it.after))
+                (
+                    &difference.name[..],
+                    text(&difference.before),
+                    text(&difference.after),
+                )
             })
             .collect();
         let some = |text: &str| Some(text.to_owned());

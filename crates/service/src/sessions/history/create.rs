@@ -11,6 +11,7 @@ use common::caller::Caller;
 use common::erased::boxed;
 
 use crate::allowlists::Allowlists;
+use crate::internal_error::BrokenInvariant;
 use crate::sessions::ownership::check_name;
 use crate::sessions::{CreationKey, Error, HeapId, Point, SessionInfo, Sessions};
 
@@ -185,7 +186,7 @@ impl Sessions {
         });
         let written = self.write_with_outcome(caller, create, &name, heap, deadline);
         let (_, Outcome::SessionClaimed(created)) = written.await? else {
-            return Err(Error::Record);
+            return Err(BrokenInvariant("CreateSession had an unexpected outcome").into());
         };
         self.describe_created(caller, &created.session_id, deadline)
             .await

@@ -94,8 +94,9 @@ impl Sessions {
         let (others, has_all_sessions) = self.scan_sessions(&caller.name("")).await?;
         candidates.extend(others);
         let mut seen: HashSet<_> = search.lineages.keys().cloned().collect();
-        candidates
-            .retain(|it| creation_order(it) > creation_order(&root) && seen.insert(it.id.to_vec()));
+        candidates.retain(|fork| {
+            creation_order(fork) > creation_order(&root) && seen.insert(fork.id.to_vec())
+        });
         for sessions in candidates.chunks(CONCURRENT_WALKS) {
             let mut walks = Vec::new();
             for session in sessions {
@@ -188,7 +189,9 @@ fn descendants(root: &SessionRecord, mut lineages: Vec<Lineage>) -> Vec<ForkNode
             nodes.push(ForkNode {
                 name: plain_name(&lineage.session),
                 commits: lineage.commits,
-                origin: lineage.origin.map(|(it, commit)| (plain_name(&it), commit)),
+                origin: lineage
+                    .origin
+                    .map(|(origin, commit)| (plain_name(&origin), commit)),
             });
         }
     }

@@ -8,6 +8,7 @@ use common::erased::TrackerExt as _;
 use worker_protocol::{Done, RunFileSettings};
 
 use super::Point;
+use crate::internal_error::RecordKey;
 use crate::sessions::{Error, HeapId, Inner, Sessions};
 use supervisor::session::SessionError;
 use supervisor::{EngineId, Language, Outcome, RunAction, RunLimits, RunRequest};
@@ -45,10 +46,10 @@ impl Sessions {
         &self,
         caller: &Caller,
         name: &str,
-        look: HeapInspection,
+        inspection: HeapInspection,
     ) -> Result<Option<String>, Error> {
         let done = self
-            .inspect_with(caller, name, Point::Head, look, None)
+            .inspect_with(caller, name, Point::Head, inspection, None)
             .await?;
         Ok(done.result_json.filter(|_| done.error.is_none()))
     }
@@ -62,7 +63,7 @@ impl Sessions {
         caller: &Caller,
         name: &str,
         point: Point,
-        look: HeapInspection,
+        inspection: HeapInspection,
         files: Option<RunFileSettings>,
     ) -> Result<Done, Error> {
         let record = self.record(caller, name).await?;
@@ -71,7 +72,7 @@ impl Sessions {
         let engine = (!matches!(point, Point::Heap(_))).then_some(&record.engine_id[..]);
         // A plain download never delays a run. A reader who follows the history would need a restore after each run.
         let lender = (point != Point::Head).then(|| caller.name(name));
-        self.inspect_borrowing(lender.as_ref(), engine, heap, look, files)
+        self.inspect_borrowing(lender.as_ref(), engine, heap, inspection, files)
             .await
     }
 
@@ -82,7 +83,7 @@ impl Sessions {
         name: &str,
     ) -> Result<(Vec<u8>, Option<HeapId>), Error> {
         let record = self.record(caller, name).await?;
-        let heap = HeapId::from_record(&record.heap_id)?;
+        let heap = HeapId::head_of(&record)?;
         Ok((record.engine_id, heap))
     }
 
@@ -91,10 +92,10 @@ impl Sessions {
         &self,
         engine: Option<&[u8]>,
         heap: Option<HeapId>,
-        look: HeapInspection,
+        inspection: HeapInspection,
         files: Option<RunFileSettings>,
     ) -> Result<Done, Error> {
-        self.inspect_borrowing(None, engine, heap, look, files)
+        self.inspect_borrowing(None, engine, heap, inspection, files)
             .await
     }
 
@@ -105,18 +106,18 @@ impl Sessions {
         lender: Option<&Name>,
         engine: Option<&[u8]>,
         heap: Option<HeapId>,
-        look: HeapInspection,
+        inspection: HeapInspection,
         files: Option<RunFileSettings>,
     ) -> Result<Done, Error> {
-        let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.inner.looks.acquire()).await;
+        let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.inner.inspections.acquire()).await;
         let _permit = permit.map_err(|_| Error::QueueFull {
             waiting_max: INSPECTIONS_MAX,
         })?;
         let request = RunRequest {
-            code: look.code.to_owned(),
+            code: inspection.code.to_owned(),
             language: Language::JavaScript,
-            input_json: Some(look.input_json),
-            limits: look.limits,
+            input_json: Some(inspection.input_json),
+            limits: inspection.limits,
             reproducible: None,
             ask: RunAction::Run,
             secret_names: Vec::new(),
@@ -145,16 +146,16 @@ impl Inner {
         request: &RunRequest,
     ) -> Option<Outcome> {
         let mut state = self.warm.lock_if_idle(lender?.as_stored())?;
-        let live = state
-            .live
+        let process = state
+            .process
             .as_mut()
-            .filter(|live| heap == Some(HeapId(live.session.state().0)))?;
+            .filter(|process| heap == Some(HeapId(process.session.state().0)))?;
         let mut request = request.clone();
-        request.limits = self.limits_in(live, request.limits);
+        request.limits = self.limits_in(process, request.limits);
         // The inspection must finish even if the caller disconnects. An abandoned fork could fail the session's next run.
         let task = self.tasks.spawn_boxed(async move {
-            let live = state.live.as_mut()?;
-            let finished = live.session.inspect(request).await.ok()?;
+            let process = state.process.as_mut()?;
+            let finished = process.session.inspect(request).await.ok()?;
             Some(finished.outcome)
         });
         task.await.ok().flatten()
@@ -174,7 +175,7 @@ impl Inner {
         if let Some(id) = engine_id
             && let Some(architecture) = self.foreign_architecture(&id).await?
         {
-            let id = EngineId(id.try_into().map_err(|_| Error::Record)?);
+            let id = EngineId(RecordKey::Engine(&id).id("id", &id)?);
             let done = Box::pin(self.inspect_on(architecture, id, heap, request)).await?;
             return Ok((id, Outcome::Done(done)));
         }
@@ -188,29 +189,29 @@ impl Inner {
         heap: Option<HeapId>,
         mut request: RunRequest,
     ) -> Result<(EngineId, Outcome), Error> {
-        let mut live = match heap.and_then(|heap| self.warm.take_branch(&heap)) {
-            Some(live) => live,
+        let mut process = match heap.and_then(|heap| self.warm.take_branch(&heap)) {
+            Some(process) => process,
             None => {
-                let mut live = self.open(engine, heap).await?;
-                live.inspected_heap = heap;
-                live
+                let mut process = self.open(engine, heap).await?;
+                process.inspected_heap = heap;
+                process
             }
         };
-        self.sync_with_template(&mut live).await?;
-        request.limits = self.limits_in(&live, request.limits);
-        let mut attempt = live.session.inspect(request.clone()).await;
+        self.sync_with_template(&mut process).await?;
+        request.limits = self.limits_in(&process, request.limits);
+        let mut attempt = process.session.inspect(request.clone()).await;
         if matches!(attempt, Err(SessionError::Gone)) {
             // A warm process may have died while idle.
-            live = self.open(engine, heap).await?;
-            attempt = live.session.inspect(request).await;
+            process = self.open(engine, heap).await?;
+            attempt = process.session.inspect(request).await;
         }
         let ended = attempt.map_err(|error| Error::Unavailable {
             reason: error.to_string().into(),
         })?;
-        let engine = live.session.engine().id();
+        let engine = process.session.engine().id();
         match heap {
-            Some(heap) => self.warm.put_branch(heap, live),
-            None => live.into_session().close().await,
+            Some(heap) => self.warm.put_branch(heap, process),
+            None => process.into_session().close().await,
         }
         Ok((engine, ended.outcome))
     }

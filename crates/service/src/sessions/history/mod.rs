@@ -1,4 +1,8 @@
 //! Operations that inspect or modify sessions without running code. All of them work on any node.
+//!
+//! * `create`: creates empty and forked sessions; `reflog`: the heads that sessions had before a move or deletion.
+//! * `reach`: decides which heaps an owner may use; `prefix`: resolves heap id prefixes.
+//! * `inspect`: read-only inspection of a heap; `compare`: compares the globals of two heaps.
 
 pub(super) mod compare;
 pub(super) mod create;
@@ -25,7 +29,8 @@ use common::util::hex;
 
 use self::create::hosts;
 use super::ownership::check_name;
-use super::{Error, HeapId, Sessions};
+use super::{Error, HeapId, SessionId, Sessions};
+use crate::internal_error::RecordKey;
 use crate::names::{NameRange, cursor};
 
 /// The description of a session that callers receive.
@@ -182,12 +187,13 @@ impl Sessions {
         while let Some(heap) = next {
             if let Some(image) = self.inner.cluster.state().image(&heap.0).await? {
                 bytes += image.size;
-                next = HeapId::from_record(&image.base_heap)?;
+                next =
+                    HeapId::from_record(RecordKey::Image(&heap.0), "base_heap", &image.base_heap)?;
                 continue;
             }
             let commit = self.commit_at(heap).await?;
             bytes += self.delta_bytes(&commit).await?;
-            next = HeapId::from_record(&commit.parent)?;
+            next = HeapId::parent_of(&commit)?;
         }
         Ok(bytes)
     }
@@ -197,7 +203,10 @@ impl Sessions {
             return Ok(commit.delta.len() as u64 + commit.packed_delta_bytes);
         }
         let blob = self.inner.cluster.state().blob(&commit.delta_blob).await?;
-        blob.map(|blob| blob.size).ok_or(Error::Record)
+        let blob = blob.ok_or_else(|| {
+            RecordKey::Commit(&commit.heap_id).invalid("delta_blob", "the blob is not registered")
+        })?;
+        Ok(blob.size)
     }
 
     /// Lists the sessions whose names start with `prefix`, continuing from the cursor `after`.
@@ -274,7 +283,11 @@ impl Sessions {
             && bytes < PAGE_BYTES_MAX
         {
             let commit = self.commit_at(heap).await?;
-            let parent = HeapId::from_record(commit.run_parent())?;
+            let parent = HeapId::from_record(
+                RecordKey::Commit(&commit.heap_id),
+                "parent",
+                commit.run_parent(),
+            )?;
             next = parent.filter(|_| !commit.is_trimmed());
             let (code, reply) = self.inner.record_of(heap, &commit).await?;
             bytes += code.len() + reply.len();
@@ -326,7 +339,7 @@ impl Sessions {
         record: &SessionRecord,
         point: Point,
     ) -> Result<Option<HeapId>, Error> {
-        let head = HeapId::from_record(&record.heap_id)?;
+        let head = HeapId::head_of(record)?;
         let number = match point {
             Point::Head => return Ok(head),
             Point::Heap(heap) => {
@@ -342,7 +355,11 @@ impl Sessions {
             last = last.max(commit.number);
             let commit = self.inner.cluster.state().ancestor(commit, number).await?;
             if commit.number == number {
-                return HeapId::from_record(&commit.heap_id);
+                return HeapId::from_record(
+                    RecordKey::Commit(&commit.heap_id),
+                    "heap_id",
+                    &commit.heap_id,
+                );
             }
             if commit.number < number {
                 break;
@@ -354,7 +371,7 @@ impl Sessions {
 
     async fn info_from_record(&self, record: SessionRecord) -> Result<SessionInfo, Error> {
         let inner = &self.inner;
-        let heap = HeapId::from_record(&record.heap_id)?;
+        let heap = HeapId::head_of(&record)?;
         let head = match heap {
             Some(heap) => Some(self.commit_at(heap).await?),
             None => None,
@@ -363,13 +380,13 @@ impl Sessions {
         let commits = head.map_or(0, |commit| commit.number);
         let owner = inner.cluster.state().known_node(record.owner_node);
         let owner = owner.filter(|node| node.alive && node.incarnation == record.owner_incarnation);
-        let id = <[u8; 16]>::try_from(&record.id[..]).map_err(|_| Error::Record)?;
+        let id = SessionId::of(&record)?;
         let warm = inner.is_own(&record).then(|| inner.warm.is_warm(&id));
         let name = Name::from_stored(&record.name);
         Ok(SessionInfo {
             name: name.plain().to_owned(),
             belongs_to: Owner::of_record(name.owner()),
-            id: hex::encode(&id),
+            id: id.to_string(),
             heap,
             commits,
             engine: hex::encode(&record.engine_id),
@@ -396,7 +413,7 @@ pub(crate) fn retained_parent(commit: &CommitRecord) -> Result<Option<HeapId>, E
             first: commit.number,
         });
     }
-    HeapId::from_record(&commit.parent)
+    HeapId::parent_of(commit)
 }
 
 pub(super) fn check_limit(limit: usize) -> Result<(), Error> {

@@ -7,6 +7,7 @@ use cluster::names::Name;
 use cluster::state::{PAGE_ROWS_MAX, StateReader};
 use common::caller::Owner;
 
+use crate::internal_error::RecordKey;
 use crate::sessions::{Error, HeapId, Sessions};
 
 /// Maximum number of heaps visited per search. A search only happens if the caller knows another owner's heap id.
@@ -52,7 +53,7 @@ impl Sessions {
         let found = self.inner.cluster.state().heaps(first, last, limit).await?;
         let mut own = Vec::new();
         for heap in found {
-            let heap = HeapId::from_bytes(&heap).ok_or(Error::Record)?;
+            let heap = HeapId(RecordKey::Commit(&heap).id("heap_id", &heap)?);
             if owner.is_admin() || self.is_accessible(owner, heap).await? {
                 own.push(heap);
             }
@@ -140,7 +141,10 @@ impl Search<'_> {
                 .last()
                 .map(|last| (last.created_ms, last.id.clone()));
             for task in page.rows {
-                let step = task.program.map(|it| it.heap_id).unwrap_or_default();
+                let step = task
+                    .program
+                    .map(|program| program.heap_id)
+                    .unwrap_or_default();
                 if self.is_in_history_of(step).await?
                     || self.is_in_history_of(task.heap_id).await?
                     || self.is_in_history_of(task.parent_heap).await?

@@ -5,6 +5,7 @@ use cluster::proto::LeftBy;
 use cluster::state::PREVIOUS_HEAPS_LEVEL;
 use common::caller::Caller;
 
+use crate::internal_error::RecordKey;
 use crate::sessions::{Error, HeapId, Sessions};
 
 /// A reflog entry: a heap that was a session's head until the session was moved or deleted.
@@ -44,11 +45,11 @@ impl Sessions {
             .last()
             .filter(|_| page.more)
             .map(|(index, _)| *index);
-        for (_, record) in page.rows {
+        for (index, record) in page.rows {
             // Skip heaps that were garbage collected, because they cannot be restored.
             if let Some(commit) = state.commit(&record.heap_id).await? {
                 left.push(SessionReflogEntry {
-                    heap: HeapId::from_record(&record.heap_id)?.ok_or(Error::Record)?,
+                    heap: HeapId(RecordKey::Reflog(index).id("heap_id", &record.heap_id)?),
                     commits: commit.number,
                     by: record.left_by(),
                     left_ms: record.left_ms,
@@ -65,7 +66,9 @@ impl Sessions {
         index: u64,
     ) -> Result<Option<HeapId>, Error> {
         match self.inner.cluster.state().left_heap(name, index).await? {
-            Some(record) => HeapId::from_record(&record.heap_id),
+            Some(record) => {
+                HeapId::from_record(RecordKey::Reflog(index), "heap_id", &record.heap_id)
+            }
             None => Ok(None),
         }
     }

@@ -12,6 +12,7 @@ use worker_protocol::{Done, Run};
 
 use super::inspect::{INSPECTIONS_MAX, PERMIT_TIMEOUT};
 use crate::forwarding::{CODE, MESSAGE_BYTES_MAX};
+use crate::internal_error::RecordKey;
 use crate::sessions::{Error, HeapId, Inner, Sessions};
 
 /// Time that the other node gets for queueing and restoring, in addition to the script's own limit.
@@ -50,7 +51,8 @@ impl Inner {
             let timeout = request.limits.timeout + RESTORE_TIMEOUT;
             match tokio::time::timeout(timeout, client.inspect(message.clone())).await {
                 Ok(Ok(reply)) => {
-                    return Done::decode(&reply.get_ref().done[..]).map_err(|_| Error::Record);
+                    return Done::decode(&reply.get_ref().done[..])
+                        .map_err(|cause| RecordKey::Inspection.invalid("done", cause).into());
                 }
                 Ok(Err(status)) if status.metadata().contains_key(CODE) => {
                     error = Error::Unavailable {
@@ -70,13 +72,14 @@ impl Sessions {
     /// # Errors
     /// Fails if the heap cannot be inspected, or the wait for other inspections times out.
     pub async fn inspect_for_peer(&self, message: InspectRequest) -> Result<InspectReply, Error> {
-        let run = Run::decode(&message.run[..]).map_err(|_| Error::Record)?;
+        let run = Run::decode(&message.run[..])
+            .map_err(|cause| RecordKey::Inspection.invalid("run", cause))?;
         let request = RunRequest {
             ask: run.ask(),
             code: run.code,
             language: Language::JavaScript,
             input_json: run.input_json,
-            limits: serde_json::from_slice(&message.limits_json).map_err(|_| Error::Record)?,
+            limits: RecordKey::Inspection.json("limits_json", &message.limits_json)?,
             reproducible: None,
             secret_names: Vec::new(),
             features_json: String::new(),
@@ -89,7 +92,7 @@ impl Sessions {
             waiting_max: INSPECTIONS_MAX,
         })?;
         self.refresh().await?;
-        let heap = HeapId::from_record(&message.heap_id)?;
+        let heap = HeapId::from_record(RecordKey::Inspection, "heap_id", &message.heap_id)?;
         match Box::pin(self.inner.run_in(Some(&message.engine_id), heap, request)).await? {
             (_, Outcome::Done(done)) => Ok(InspectReply {
                 done: done.encode_to_vec(),

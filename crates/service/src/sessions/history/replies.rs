@@ -2,6 +2,7 @@
 
 use common::caller::Caller;
 
+use crate::internal_error::RecordKey;
 use crate::sessions::{Error, HeapId, Sessions};
 
 impl Sessions {
@@ -19,7 +20,7 @@ impl Sessions {
         let Some(record) = record.await? else {
             return Ok(None);
         };
-        let heap = HeapId::from_record(&record.made)?.ok_or(Error::Record)?;
+        let heap = HeapId(RecordKey::Idempotency(key).id("made", &record.made)?);
         let commit = self.commit_at(heap).await?;
         let (_, reply) = self.inner.record_of(heap, &commit).await?;
         Ok(Some(reply))

@@ -50,7 +50,7 @@ impl Sessions {
     ) -> Result<Variables, Error> {
         let record = self.record(caller, name).await?;
         let heap = self.heap_at(caller, &record, point).await?;
-        let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.inner.looks.acquire()).await;
+        let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.inner.inspections.acquire()).await;
         let _permit = permit.map_err(|_| Error::QueueFull {
             waiting_max: INSPECTIONS_MAX,
         })?;

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 use super::{Kind, SessionLock};
 use crate::sessions::history::create::allowlists_of;
 use crate::sessions::warm::SlotState;
-use crate::sessions::{Error, HeapId, Sessions, Target};
+use crate::sessions::{Error, HeapId, SessionId, Sessions, Target};
 
 impl Sessions {
     /// Returns a lock for a durable program with private state, starting at its last step or from an empty heap.
@@ -25,7 +25,7 @@ impl Sessions {
         };
         Ok(SessionLock {
             sessions: self.clone(),
-            kind: Kind::Own(Box::new(state)),
+            kind: Kind::Private(Box::new(state)),
         })
     }
 
@@ -42,7 +42,7 @@ impl Sessions {
         };
         Ok(SessionLock {
             sessions: self.clone(),
-            kind: Kind::Own(Box::new(state)),
+            kind: Kind::Private(Box::new(state)),
         })
     }
 
@@ -110,7 +110,7 @@ impl Sessions {
                 {
                     return Err(Error::Moved);
                 }
-                let id = record.id[..].try_into().map_err(|_| Error::Record)?;
+                let id = SessionId::of(&record)?;
                 Kind::Session {
                     id,
                     name: name.plain().to_owned(),

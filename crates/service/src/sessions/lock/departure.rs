@@ -23,7 +23,7 @@ impl SessionLock {
 
     /// Whether the lock is held and its session has a warm process.
     pub(crate) fn is_warm(&self) -> bool {
-        matches!(&self.kind, Kind::Session { slot, .. } if slot.held().is_some_and(|state| state.live.is_some()))
+        matches!(&self.kind, Kind::Session { slot, .. } if slot.held().is_some_and(|state| state.process.is_some()))
     }
 
     /// Makes later runs fail with [`Error::Moved`] until the guard is dropped, so that they are routed again. Returns
@@ -31,7 +31,7 @@ impl SessionLock {
     pub(crate) fn close_queue(&self) -> Option<QueueClosure> {
         match &self.kind {
             Kind::Session { slot, .. } => self.sessions.inner.warm.close_queue(slot),
-            Kind::Heap(_) | Kind::Own(_) => None,
+            Kind::Heap(_) | Kind::Private(_) => None,
         }
     }
 
@@ -66,7 +66,7 @@ impl SessionLock {
             return Ok(false);
         };
         let inner = &self.sessions.inner;
-        let record = inner.cluster.state().session(&*id).await?;
+        let record = inner.cluster.state().session(&id.0).await?;
         let Some(record) = record.filter(|record| inner.is_own(record)) else {
             return Ok(false);
         };
@@ -93,8 +93,8 @@ impl SessionLock {
         let committed = proposal.unless_isolated().send().await?;
         inner.applied(committed.index).await?;
         let is_claimed = matches!(committed.result, Ok(Outcome::SessionClaimed(_)));
-        if is_claimed && let Some(live) = slot.state().await.live.take() {
-            inner.tasks.spawn_boxed(live.into_session().close());
+        if is_claimed && let Some(process) = slot.state().await.process.take() {
+            inner.tasks.spawn_boxed(process.into_session().close());
         }
         Ok(is_claimed)
     }

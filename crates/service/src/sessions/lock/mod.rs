@@ -16,9 +16,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use super::ownership::head_check::Start;
-use super::warm::{SessionId, SlotLock, SlotState, WarmProcess};
-use super::{Attempt, Error, HeapId, Inner, Position, Sessions, TaskFence};
+use super::warm::{SlotLock, SlotState, WarmProcess};
+use super::{
+    Attempt, Error, Fence, HeapId, Inner, Position, SessionClaim, SessionId, Sessions, TaskFence,
+};
 use crate::allowlists::Allowlists;
+use crate::internal_error::RecordKey;
 use crate::phases::{Phase, PhaseTimer};
 
 /// A request to run code in a session or heap.
@@ -35,7 +38,7 @@ pub struct StatefulRun {
     /// The task that the run belongs to. The run is committed only while the task's fence is current.
     pub task: Option<TaskFence>,
     /// Only look up the idempotency key and do not run, because an earlier attempt may have made external calls.
-    pub only_found: bool,
+    pub is_lookup_only: bool,
     /// The timer of the run's execution.
     pub phases: Arc<PhaseTimer>,
 }
@@ -56,14 +59,14 @@ enum Kind {
     },
     Heap(HeapId),
     /// State that is private to one durable program, or to the setup of a template.
-    Own(Box<SlotState>),
+    Private(Box<SlotState>),
 }
 
 /// The scope of an idempotency key. Sessions are identified by id, because a name can be reused later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Scope {
     /// A session, by its id.
-    Session([u8; 16]),
+    Session(SessionId),
     /// A heap.
     Heap(HeapId),
 }
@@ -72,7 +75,7 @@ impl Scope {
     /// The form that the replicated state uses.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         match self {
-            Self::Session(id) => id,
+            Self::Session(id) => &id.0,
             Self::Heap(heap) => &heap.0,
         }
     }
@@ -90,11 +93,13 @@ pub enum RunOutcome {
         position: Position,
     },
     /// An identical request was committed earlier.
-    Before(EarlierRun),
+    Replayed(EarlierRun),
 }
 
 /// The stored result of an earlier run of the same request.
 pub struct EarlierRun {
+    /// The heap that the earlier run produced.
+    pub heap: HeapId,
     /// The position that the earlier run produced.
     pub position: Position,
     /// The earlier run's reply.
@@ -107,7 +112,7 @@ impl SessionLock {
         match &self.kind {
             Kind::Session { id, .. } => Scope::Session(*id),
             Kind::Heap(heap) => Scope::Heap(*heap),
-            Kind::Own(state) => Scope::Heap(HeapId(HeapId::state(state.heap).0)),
+            Kind::Private(state) => Scope::Heap(HeapId(HeapId::state(state.heap).0)),
         }
     }
 
@@ -115,7 +120,7 @@ impl SessionLock {
     pub fn allow_net(&self) -> &[Vec<String>] {
         match &self.kind {
             Kind::Session { allowlists, .. } => &allowlists.net,
-            Kind::Heap(_) | Kind::Own(_) => &[],
+            Kind::Heap(_) | Kind::Private(_) => &[],
         }
     }
 
@@ -123,7 +128,7 @@ impl SessionLock {
     pub fn allowlists(&self) -> Allowlists {
         match &self.kind {
             Kind::Session { allowlists, .. } => allowlists.clone(),
-            Kind::Heap(_) | Kind::Own(_) => Allowlists::default(),
+            Kind::Heap(_) | Kind::Private(_) => Allowlists::default(),
         }
     }
 
@@ -154,7 +159,7 @@ impl SessionLock {
     pub async fn run(
         mut self,
         mut run: StatefulRun,
-        outside: &dyn RunHost,
+        host: &dyn RunHost,
         cancel: CancellationToken,
     ) -> Result<RunOutcome, Error> {
         let inner = Arc::clone(&self.sessions.inner);
@@ -162,41 +167,50 @@ impl SessionLock {
         if inner.cluster.disk_level() == DiskLevel::Full {
             return Err(ProposeError::DiskFull.into());
         }
-        let under_way = Arc::clone(&inner.under_way).acquire_owned();
-        let under_way = inner.unless_stalled(under_way).await?;
-        let under_way = under_way.expect("the semaphore is never closed");
+        let acquire = Arc::clone(&inner.run_permits).acquire_owned();
+        let permit = inner
+            .unless_stalled(acquire)
+            .await?
+            .expect("the semaphore is never closed");
+
         run.phases.enter(Phase::Restore);
         let mut state = self.take_state().await?;
         if let Some(heap) = inner.find_by_idempotency_key(&self.scope(), &run).await? {
-            let before = self.earlier_run(heap).await?;
+            let earlier = self.earlier_run(heap).await?;
             self.leave(state);
-            return Ok(RunOutcome::Before(before));
+            return Ok(RunOutcome::Replayed(earlier));
         }
-        if run.only_found {
+        if run.is_lookup_only {
             self.leave(state);
             return Err(Error::MayHaveCalled);
         }
-        let mut live = self.process(&mut state).await?;
+
+        let mut process = self.obtain_process(&mut state).await?;
         if let Some(heap) = state.heap
             && inner.blobs.has_losses()
             && let Err(error) = Box::pin(inner.require_restorable(heap)).await
         {
-            state.live = Some(live);
+            state.process = Some(process);
             self.leave(state);
             return Err(error);
         }
-        inner.sync_with_template(&mut live).await?;
-        run.request.limits = inner.limits_in(&live, run.request.limits);
+        inner.sync_with_template(&mut process).await?;
+        run.request.limits = inner.limits_in(&process, run.request.limits);
         if state.is_template_setup {
-            live.session.allow_setup(self.sessions.template_bytes_max());
+            process
+                .session
+                .allow_setup(self.sessions.template_bytes_max());
         }
-        let engine = live.session.engine().id();
+        let engine = process.session.engine().id();
         // Opening a process already rejects a retired engine, but a warm process may predate the retirement.
-        let runs = inner.engines.refuse_retired(engine).await;
-        runs.map_err(|error| Error::engine(engine, error))?;
-        let start = self.session(&state).map(|(id, fence)| Start {
-            id,
-            fence,
+        inner
+            .engines
+            .refuse_retired(engine)
+            .await
+            .map_err(|error| Error::engine(engine, error))?;
+
+        let start = self.claim(&state).map(|claim| Start {
+            claim,
             heap: state.heap,
         });
         // A durable program continues from its own steps.
@@ -204,22 +218,22 @@ impl SessionLock {
             && self
                 .heap()
                 .is_some_and(|heap| inner.warm.reuse.record_start(heap));
-        let mut is_new = false;
-        let (ran, stood) = loop {
+        let mut is_reopened = false;
+        let (detached, confirmed_head) = loop {
             run.phases.enter(Phase::Run);
-            live.session.set_pinned(is_pinned);
-            let ran = live
+            process.session.set_pinned(is_pinned);
+            let running = process
                 .session
-                .run(run.request.clone(), outside, cancel.clone());
-            let ran = ran.instrument(tracing::debug_span!("run"));
-            let (ran, stood) = inner.run_with_head_check(start, ran).await;
-            match ran {
-                Ok(ran) => break (ran.detach(), stood),
+                .run(run.request.clone(), host, cancel.clone())
+                .instrument(tracing::debug_span!("run"));
+            let (result, confirmed_head) = inner.run_with_head_check(start, running).await;
+            match result {
+                Ok(attempt) => break (attempt.detach(), confirmed_head),
                 // A warm process may have died while idle. Retry once with a new process.
-                Err(SessionError::Gone) if !is_new => {
+                Err(SessionError::Gone) if !is_reopened => {
                     run.phases.enter(Phase::Restore);
-                    live = inner.open(Some(&engine.0), state.heap).await?;
-                    is_new = true;
+                    process = inner.open(Some(&engine.0), state.heap).await?;
+                    is_reopened = true;
                 }
                 Err(error) => {
                     let reason = error.to_string().into();
@@ -227,8 +241,9 @@ impl SessionLock {
                 }
             }
         };
-        let ran = match ran {
-            Ok(ran) => ran,
+
+        let fork = match detached {
+            Ok(fork) => fork,
             Err(end) => {
                 inner.metrics.discarded();
                 let position = self.position(state.heap, None);
@@ -238,10 +253,10 @@ impl SessionLock {
                         signal: Some(libc::SIGBUS),
                         ..
                     } => {
-                        inner.warm.mapped.forget(&live.session);
-                        inner.tasks.spawn_boxed(live.into_session().close());
+                        inner.warm.mapped.forget(&process.session);
+                        inner.tasks.spawn_boxed(process.into_session().close());
                     }
-                    _ => state.live = Some(live),
+                    _ => state.process = Some(process),
                 }
                 self.leave(state);
                 return Ok(RunOutcome::Refused { end, position });
@@ -250,11 +265,11 @@ impl SessionLock {
         Ok(RunOutcome::Ended(Box::new(Attempt {
             lock: self,
             state,
-            live,
+            process,
             run,
-            ran,
-            stood,
-            _under_way: under_way,
+            fork,
+            confirmed_head,
+            _permit: permit,
         })))
     }
 
@@ -265,7 +280,7 @@ impl SessionLock {
                 let state = std::mem::take(slot.state().await);
                 self.sessions.inner.sync_with_claim(id, state).await
             }
-            Kind::Own(state) => Ok(std::mem::take(&mut **state)),
+            Kind::Private(state) => Ok(std::mem::take(&mut **state)),
             Kind::Heap(heap) => Ok(SlotState {
                 heap: Some(*heap),
                 ..SlotState::default()
@@ -274,10 +289,10 @@ impl SessionLock {
     }
 
     /// Returns a process that holds `state`, reusing a warm one if possible.
-    async fn process(&mut self, state: &mut SlotState) -> Result<WarmProcess, Error> {
+    async fn obtain_process(&mut self, state: &mut SlotState) -> Result<WarmProcess, Error> {
         let inner = &self.sessions.inner;
-        let live = match &self.kind {
-            Kind::Session { .. } | Kind::Own(_) => state.live.take(),
+        let process = match &self.kind {
+            Kind::Session { .. } | Kind::Private(_) => state.process.take(),
             // The processes of a reused heap may outlive its garbage collection.
             Kind::Heap(heap) => {
                 let is_missing = inner.warm.reuse.is_reused(*heap)
@@ -287,13 +302,14 @@ impl SessionLock {
         };
         // A heap determines its engine. The empty state has the same id in every engine, so compare engines too.
         let engine = Some(&state.engine[..]).filter(|engine| !engine.is_empty());
-        if let Some(live) = live
-            && live.session.state() == HeapId::state(state.heap)
-            && engine.is_none_or(|engine| live.session.engine().id().0[..] == *engine)
+        if let Some(process) = process
+            && process.session.state() == HeapId::state(state.heap)
+            && engine.is_none_or(|engine| process.session.engine().id().0[..] == *engine)
         {
-            return Ok(live);
+            return Ok(process);
         }
-        if matches!(self.kind, Kind::Own(_)) && state.heap.is_none() && !state.is_template_setup {
+        if matches!(self.kind, Kind::Private(_)) && state.heap.is_none() && !state.is_template_setup
+        {
             return inner.open_for_program(&state.engine).await;
         }
         match inner.open(engine, state.heap).await {
@@ -306,11 +322,14 @@ impl SessionLock {
         }
     }
 
-    /// Returns the session's id and the fence of its claim, or `None` if the run is not in a session.
-    pub(super) fn session(&self, state: &SlotState) -> Option<(SessionId, u64)> {
+    /// Returns the session's claim, or `None` if the run is not in a session.
+    pub(super) fn claim(&self, state: &SlotState) -> Option<SessionClaim> {
         match &self.kind {
-            Kind::Session { id, .. } => Some((*id, state.fence)),
-            Kind::Heap(_) | Kind::Own(_) => None,
+            Kind::Session { id, .. } => Some(SessionClaim {
+                id: *id,
+                fence: state.fence,
+            }),
+            Kind::Heap(_) | Kind::Private(_) => None,
         }
     }
 
@@ -318,14 +337,14 @@ impl SessionLock {
     pub(super) fn heap(&self) -> Option<HeapId> {
         match self.kind {
             Kind::Heap(heap) => Some(heap),
-            Kind::Session { .. } | Kind::Own(_) => None,
+            Kind::Session { .. } | Kind::Private(_) => None,
         }
     }
 
     pub(super) fn position(&self, heap: Option<HeapId>, parent: Option<HeapId>) -> Position {
         let session = match &self.kind {
             Kind::Session { name, .. } => Some(name.clone()),
-            Kind::Heap(_) | Kind::Own(_) => None,
+            Kind::Heap(_) | Kind::Private(_) => None,
         };
         Position {
             session,
@@ -343,9 +362,11 @@ impl SessionLock {
             Err(error @ Error::Unavailable { .. }) => return Err(error.after_commit()),
             read => read?,
         };
-        let parent = HeapId::from_record(commit.run_parent())?;
+        let parent =
+            HeapId::from_record(RecordKey::Commit(&heap.0), "parent", commit.run_parent())?;
         inner.metrics.replayed();
         Ok(EarlierRun {
+            heap,
             position: self.position(Some(heap), parent),
             reply,
         })
@@ -363,7 +384,7 @@ impl SessionLock {
 
     /// Stops the process of an idle durable program.
     pub fn close(mut self) {
-        if let Kind::Own(state) = &mut self.kind {
+        if let Kind::Private(state) = &mut self.kind {
             let state = std::mem::take(&mut **state);
             self.leave(state);
         }
@@ -371,17 +392,15 @@ impl SessionLock {
 
     /// Hands the process that reached a step over to the durable program. The session, if any, stays at `parent`.
     pub(super) fn branch_off(self, mut state: SlotState, parent: Option<HeapId>) -> Self {
-        let (heap, live) = (
-            std::mem::replace(&mut state.heap, parent),
-            state.live.take(),
-        );
+        let heap = std::mem::replace(&mut state.heap, parent);
+        let process = state.process.take();
         let sessions = self.sessions.clone();
         self.leave(state);
         Self {
             sessions,
-            kind: Kind::Own(Box::new(SlotState {
+            kind: Kind::Private(Box::new(SlotState {
                 heap,
-                live,
+                process,
                 ..SlotState::default()
             })),
         }
@@ -396,16 +415,17 @@ impl SessionLock {
                 Kind::Heap(_),
                 SlotState {
                     heap: Some(heap),
-                    live: Some(live),
+                    process: Some(process),
                     ..
                 },
-            ) => inner.warm.put_branch(heap, live),
+            ) => inner.warm.put_branch(heap, process),
             (
                 _,
                 SlotState {
-                    live: Some(live), ..
+                    process: Some(process),
+                    ..
                 },
-            ) => drop(inner.tasks.spawn_boxed(live.into_session().close())),
+            ) => drop(inner.tasks.spawn_boxed(process.into_session().close())),
             _ => {}
         }
         inner.evict_excess(0);
@@ -421,7 +441,7 @@ impl Inner {
     async fn unless_stalled<T>(&self, wait: impl Future<Output = T>) -> Result<T, Error> {
         tokio::select! {
             biased;
-            given = wait => Ok(given),
+            acquired = wait => Ok(acquired),
             () = self.cluster.disk_filled() => Err(ProposeError::DiskFull.into()),
             () = self.cluster.lease_lost() => Err(ProposeError::NoLeader.into()),
         }
@@ -434,17 +454,17 @@ impl Inner {
         mut state: SlotState,
     ) -> Result<SlotState, Error> {
         // The cached state may have just been evicted with its process, so wait until the last commit is applied.
-        if state.fence == 0 {
+        if state.fence == Fence::NONE {
             self.applied(self.committed.load(Ordering::Relaxed)).await?;
         }
         // Look up by id: a missing record means deletion, and a new session with the same name is unrelated.
-        let record = self.cluster.state().session(id).await?;
+        let record = self.cluster.state().session(&id.0).await?;
         let record = record.ok_or(Error::Deleted)?;
         if !self.is_own(&record) {
             return Err(Error::Moved);
         }
         // If the fence is unchanged, only this node has moved the head, so the cached state is the more recent one.
-        if state.fence != record.fence {
+        if state.fence != Fence(record.fence) {
             if self
                 .foreign_architecture(&record.engine_id)
                 .await?
@@ -452,8 +472,8 @@ impl Inner {
             {
                 return Err(Error::Moved);
             }
-            state.fence = record.fence;
-            state.heap = HeapId::from_record(&record.heap_id)?;
+            state.fence = Fence(record.fence);
+            state.heap = HeapId::head_of(&record)?;
             state.engine = record.engine_id;
         }
         Ok(state)

@@ -32,9 +32,10 @@ impl Inner {
         engine: &[u8],
     ) -> Result<Option<Architecture>, Error> {
         let state = self.cluster.state();
-        match state.has_mixed_architectures() {
-            true => Ok(state.engine_architecture(engine).await?),
-            false => Ok(None),
+        if state.has_mixed_architectures() {
+            Ok(state.engine_architecture(engine).await?)
+        } else {
+            Ok(None)
         }
     }
 
@@ -44,7 +45,7 @@ impl Inner {
         engine: &[u8],
     ) -> Result<Option<Architecture>, Error> {
         let required = self.required_architecture(engine).await?;
-        Ok(required.filter(|it| *it != self.engines.architecture()))
+        Ok(required.filter(|required| *required != self.engines.architecture()))
     }
 
     /// Returns a heap's engine, or `None` if all nodes have the same architecture.
@@ -67,7 +68,7 @@ impl Inner {
                 .commit(&heap.0)
                 .await?;
         }
-        Ok(commit.map(|it| it.engine_id))
+        Ok(commit.map(|commit| commit.engine_id))
     }
 
     pub(super) fn has_architecture(&self, node: u64, required: Option<Architecture>) -> bool {
@@ -76,15 +77,16 @@ impl Inner {
                 .cluster
                 .state()
                 .known_node(node)
-                .and_then(|it| it.architecture())
+                .and_then(|node| node.architecture())
                 == required
     }
 
     pub(in crate::sessions) fn nodes_of(&self, architecture: Architecture) -> Vec<u64> {
-        let fits =
-            |it: &NodeRecord| it.alive && !it.draining && it.architecture() == Some(architecture);
+        let fits = |node: &NodeRecord| {
+            node.alive && !node.draining && node.architecture() == Some(architecture)
+        };
         let nodes = self.cluster.state().known_nodes().into_iter();
-        let mut nodes: Vec<u64> = nodes.filter(fits).map(|it| it.id).collect();
+        let mut nodes: Vec<u64> = nodes.filter(fits).map(|node| node.id).collect();
         let first = getrandom::u32().unwrap_or_default() as usize % nodes.len().max(1);
         nodes.rotate_left(first);
         nodes

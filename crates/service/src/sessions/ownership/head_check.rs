@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 use cluster::proto::SessionRecord;
 use futures::future::{Either, select};
 
-use crate::sessions::warm::SessionId;
-use crate::sessions::{CLAIM_TIMEOUT, Error, HeapId, Inner};
+use crate::sessions::{CLAIM_TIMEOUT, Error, Fence, HeapId, Inner, SessionClaim, SessionId};
 
 /// A run that lasts this long verifies its session's head. This node may learn late of a change that preceded the run,
 /// and the run must then be retried after that change. A shorter run can always be treated as having started later.
@@ -18,9 +17,7 @@ const HEAD_CHECK_DELAY: Duration = Duration::from_millis(100);
 /// The session state that a run starts from.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::sessions) struct Start {
-    pub id: SessionId,
-    /// The fence of the claim that the run executes under.
-    pub fence: u64,
+    pub claim: SessionClaim,
     /// The starting heap, as far as this node knows.
     pub heap: Option<HeapId>,
 }
@@ -29,9 +26,10 @@ impl Start {
     /// Checks that the session is still at this starting point. The fence alone is not enough: this node may apply
     /// its own commits late, in which case the run started from an outdated heap.
     fn confirm(&self, record: &SessionRecord) -> Option<ConfirmedHead> {
-        let is_there = record.fence == self.fence && record.heap_id == HeapId::to_record(self.heap);
-        is_there.then_some(ConfirmedHead {
-            id: self.id,
+        let is_unchanged = Fence(record.fence) == self.claim.fence
+            && record.heap_id == HeapId::to_record(self.heap);
+        is_unchanged.then_some(ConfirmedHead {
+            id: self.claim.id,
             claimed_ms: record.claimed_ms,
         })
     }
@@ -53,10 +51,10 @@ impl Inner {
         start: Option<Start>,
         run: impl Future<Output = T>,
     ) -> (T, Option<ConfirmedHead>) {
-        let look = pin!(self.check_head(start));
-        match select(pin!(run), look).await {
-            Either::Left((ran, _)) => (ran, None),
-            Either::Right((stood, run)) => (run.await, stood),
+        let check = pin!(self.check_head(start));
+        match select(pin!(run), check).await {
+            Either::Left((output, _)) => (output, None),
+            Either::Right((confirmed_head, run)) => (run.await, confirmed_head),
         }
     }
 
@@ -69,20 +67,23 @@ impl Inner {
             let Ok(state) = Box::pin(self.cluster.linearizable(deadline)).await else {
                 continue;
             };
-            return start.confirm(&state.session(&start.id).await.ok()??);
+            return start.confirm(&state.session(&start.claim.id.0).await.ok()??);
         }
     }
 
     /// Determines why a run was rejected after its session changed: a deletion, a reset or a takeover.
-    pub(in crate::sessions) async fn rejection_cause(&self, stood: ConfirmedHead) -> Error {
+    pub(in crate::sessions) async fn rejection_cause(
+        &self,
+        confirmed_head: ConfirmedHead,
+    ) -> Error {
         let deadline = Instant::now() + CLAIM_TIMEOUT;
         let state = match self.cluster.linearizable(deadline).await {
             Ok(state) => state,
             Err(error) => return error.into(),
         };
-        match state.session(&stood.id).await {
+        match state.session(&confirmed_head.id.0).await {
             Ok(None) => Error::Deleted,
-            Ok(Some(record)) if record.claimed_ms == stood.claimed_ms => Error::Reset,
+            Ok(Some(record)) if record.claimed_ms == confirmed_head.claimed_ms => Error::Reset,
             Ok(Some(_)) => Error::Moved,
             Err(error) => error.into(),
         }
@@ -96,8 +97,10 @@ mod tests {
     #[test]
     fn stale_start_is_not_confirmed() {
         let start = Start {
-            id: [1; 16],
-            fence: 7,
+            claim: SessionClaim {
+                id: SessionId([1; 16]),
+                fence: Fence(7),
+            },
             heap: Some(HeapId([2; 32])),
         };
         let there = SessionRecord {
@@ -106,7 +109,12 @@ mod tests {
             claimed_ms: 5,
             ..SessionRecord::default()
         };
-        assert_eq!(start.confirm(&there).map(|stood| stood.claimed_ms), Some(5));
+        assert_eq!(
+            start
+                .confirm(&there)
+                .map(|confirmed_head| confirmed_head.claimed_ms),
+            Some(5)
+        );
 
         // This node's own last commit, which it had not applied when the run started.
         let ahead = SessionRecord {

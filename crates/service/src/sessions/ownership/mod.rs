@@ -1,5 +1,8 @@
 //! Decides which node runs a session. A claim is a replicated command whose fence determines whose commits are
 //! accepted. The choice of node affects only performance, never correctness.
+//!
+//! * `closed_ports`: the lapsed claims of dead nodes; `architecture`: which nodes can run a heap.
+//! * `head_check`: detects a reset or deletion during a run.
 
 mod architecture;
 pub(super) mod closed_ports;
@@ -18,8 +21,9 @@ use cluster::proto::{ClaimSession, ForwardRequest, IsWarm, Reason, SessionRecord
 use cluster::state::{LAPSED_CLAIMS_LEVEL, is_name};
 use supervisor::{EngineId, Workers};
 
-use super::{CLAIM_TIMEOUT, Error, Inner, SessionOwner, Sessions, Target};
+use super::{CLAIM_TIMEOUT, Error, Fence, Inner, SessionOwner, Sessions, Target};
 use crate::engines;
+use crate::internal_error::{BrokenInvariant, RecordKey};
 use crate::proposal::Proposal;
 
 /// Time limit for another node to report whether one of its sessions is warm.
@@ -69,14 +73,16 @@ impl Sessions {
             None => None,
         };
         // After a migration or a reset, the recorded owner may be unable to run the session.
-        match record.filter(|it| inner.has_architecture(it.owner_node, required)) {
+        match record.filter(|record| inner.has_architecture(record.owner_node, required)) {
             Some(record) if inner.is_own(&record) => return Ok(SessionOwner::Here),
             Some(record) if !take_over && inner.is_owner_available(&record) => {
                 return Ok(SessionOwner::There(record.owner_node));
             }
             _ => {}
         }
-        if let Some(required) = required.filter(|it| *it != inner.engines.architecture()) {
+        if let Some(required) =
+            required.filter(|required| *required != inner.engines.architecture())
+        {
             return Ok(SessionOwner::AnyOf(required));
         }
         let (owner, index) = inner.claim(name, principal, None, may_create).await?;
@@ -122,13 +128,16 @@ impl Inner {
         let state = self.cluster.state();
         // An active session's record is in memory but the name index is not, so try the cached id first.
         if let Some(id) = self.warm.id(name.as_stored())
-            && let Some(record) = state.session(&id).await?
+            && let Some(record) = state.session(&id.0).await?
             && record.name == name.as_stored()
         {
             return Ok(Some(record));
         }
         let record = state.session_by_name(name).await?;
-        if let Some(id) = record.as_ref().and_then(|it| it.id[..].try_into().ok()) {
+        if let Some(id) = record
+            .as_ref()
+            .and_then(|record| record.id[..].try_into().ok())
+        {
             self.warm.cache_id(name.as_stored(), id);
         }
         Ok(record)
@@ -147,7 +156,7 @@ impl Inner {
     }
 
     /// Returns the fence of the claim that blocked a takeover at log `index`, if the claiming node is dead.
-    async fn lapsed_fence(&self, name: &Name, index: u64) -> Result<Option<u64>, Error> {
+    async fn lapsed_fence(&self, name: &Name, index: u64) -> Result<Option<Fence>, Error> {
         let Some(record) = self.find(name).await? else {
             return Ok(None);
         };
@@ -160,7 +169,7 @@ impl Inner {
                 .is_port_closed(record.owner_node, PORT_PROBE_TIMEOUT)
                 .await
             && self.closed_ports.record_closed(&record, index);
-        Ok(has_lapsed.then_some(record.fence))
+        Ok(has_lapsed.then_some(Fence(record.fence)))
     }
 
     /// Proposes a claim. Returns the node that holds the session afterwards, and the claim's log index.
@@ -168,7 +177,7 @@ impl Inner {
         &self,
         name: &Name,
         principal: &str,
-        lapsed_fence: Option<u64>,
+        lapsed_fence: Option<Fence>,
         may_create: bool,
     ) -> Result<(SessionOwner, u64), Error> {
         self.register_engine().await?;
@@ -185,7 +194,7 @@ impl Inner {
             } else {
                 Vec::new()
             },
-            lapsed_fence: lapsed_fence.unwrap_or_default(),
+            lapsed_fence: lapsed_fence.unwrap_or(Fence::NONE).0,
         };
         let deadline = Instant::now() + CLAIM_TIMEOUT;
         let writer = Writer {
@@ -216,7 +225,7 @@ impl Inner {
                 }
                 _ => return Err(Error::refused(&refused, name.plain())),
             },
-            _ => return Err(Error::Record),
+            _ => return Err(BrokenInvariant("ClaimSession had an unexpected outcome").into()),
         };
         Ok((owner, committed.index))
     }
@@ -239,9 +248,10 @@ impl Inner {
     /// Waits until this node has applied the log entry at `index`.
     pub(super) async fn applied(&self, index: u64) -> Result<(), Error> {
         let deadline = Instant::now() + Duration::from_secs(5);
-        match self.cluster.state().wait_applied(index, deadline).await {
-            true => Ok(()),
-            false => Err(cluster::node::ReadError::Lagging.into()),
+        if self.cluster.state().wait_applied(index, deadline).await {
+            Ok(())
+        } else {
+            Err(cluster::node::ReadError::Lagging.into())
         }
     }
 
@@ -253,7 +263,7 @@ impl Inner {
 
     /// Returns the workers of a session's engine, starting the engine if necessary.
     pub(super) async fn workers(&self, engine: &[u8]) -> Result<Workers, Error> {
-        let id = EngineId(engine.try_into().map_err(|_| Error::Record)?);
+        let id = EngineId(RecordKey::Engine(engine).id("id", engine)?);
         loop {
             let error = match self.engines.workers(id).await {
                 Ok(workers) => return Ok(workers),
@@ -266,7 +276,7 @@ impl Inner {
                 .then(|| self.warm.take_oldest(is_other))
                 .flatten()
             {
-                Some(live) => Box::pin(live.into_session().close()).await,
+                Some(process) => Box::pin(process.into_session().close()).await,
                 None if is_crowded && self.templates.evict_oldest(is_other) => {}
                 None => return Err(Error::engine(id, error)),
             }
@@ -276,8 +286,9 @@ impl Inner {
 
 /// Checks that `name` is a valid session name.
 pub(super) fn check_name(name: &str) -> Result<(), Error> {
-    match is_name(name) {
-        true => Ok(()),
-        false => Err(Error::Name { bytes: name.len() }),
+    if is_name(name) {
+        Ok(())
+    } else {
+        Err(Error::Name { bytes: name.len() })
     }
 }

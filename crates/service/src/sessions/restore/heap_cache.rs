@@ -58,7 +58,7 @@ impl HeapCache {
         metrics: SessionMetrics,
     ) -> Arc<Self> {
         let kind = rustix::fs::statfs(&directory);
-        let is_disk = kind.is_ok_and(|it| it.f_type != libc::TMPFS_MAGIC);
+        let is_disk = kind.is_ok_and(|stats| stats.f_type != libc::TMPFS_MAGIC);
         let cache = Arc::new(Self {
             directory,
             bytes_max: if is_disk { bytes_max } else { 0 },
@@ -68,8 +68,8 @@ impl HeapCache {
             }),
             stop: CancellationToken::new(),
         });
-        let looks = disk_check_loop(Arc::downgrade(&cache), cluster, metrics);
-        erased::spawn(cache.stop.clone().run_until_cancelled_owned(looks));
+        let disk_checks = disk_check_loop(Arc::downgrade(&cache), cluster, metrics);
+        erased::spawn(cache.stop.clone().run_until_cancelled_owned(disk_checks));
         cache
     }
 
@@ -80,11 +80,11 @@ impl HeapCache {
 
     /// Returns a cached heap and a future that verifies its checksums. No code may run in the heap until that passes.
     pub fn get(&self, heap: HeapId) -> Option<(LocalHeap, impl Future<Output = bool>)> {
-        let kept = Arc::clone(self.state().files.get(&heap)?);
-        let found = kept.heap.copy();
+        let cached = Arc::clone(self.state().files.get(&heap)?);
+        let found = cached.heap.copy();
         let checked = spawn_blocking(move || {
-            let checksums = kept.heap.file.checksums();
-            checksums.is_ok_and(|it| it == kept.checksums)
+            let checksums = cached.heap.file.checksums();
+            checksums.is_ok_and(|checksums| checksums == cached.checksums)
         });
         let is_whole = async move {
             let is_whole = checked.await.unwrap_or(false);
@@ -113,9 +113,9 @@ impl HeapCache {
         state.next = Some(started + Duration::from_millis(bytes * 1000 / BYTES_PER_SECOND));
         match written {
             Ok(None) => {}
-            Ok(Some(kept)) => {
+            Ok(Some(cached)) => {
                 tracing::debug!(%heap, bytes, "cached a heap");
-                state.files.put(heap, Arc::new(kept));
+                state.files.put(heap, Arc::new(cached));
                 while state.bytes() > self.bytes_max || state.files.len() > FILES_MAX {
                     state.files.pop_lru();
                 }
@@ -127,7 +127,8 @@ impl HeapCache {
 
     fn begin(&self, heap: HeapId) -> bool {
         let mut state = self.state();
-        state.files.get(&heap).is_none() && state.next.take_if(|it| *it <= Instant::now()).is_some()
+        state.files.get(&heap).is_none()
+            && state.next.take_if(|due| *due <= Instant::now()).is_some()
     }
 
     async fn write(
@@ -139,8 +140,8 @@ impl HeapCache {
         let directory = self.directory.clone();
         let file = blocking(move || {
             let disk = rustix::fs::statvfs(&directory)?;
-            let has_room = disk.f_bavail * disk.f_frsize > FREE_SPACE_FACTOR * bytes;
-            has_room
+            let has_free_space = disk.f_bavail * disk.f_frsize > FREE_SPACE_FACTOR * bytes;
+            has_free_space
                 .then(|| tempfile::tempfile_in(directory))
                 .transpose()
         });
@@ -170,7 +171,10 @@ impl HeapCache {
 
 impl State {
     fn bytes(&self) -> u64 {
-        self.files.iter().map(|(_, it)| it.heap.file.bytes()).sum()
+        self.files
+            .iter()
+            .map(|(_, cached)| cached.heap.file.bytes())
+            .sum()
     }
 }
 

@@ -67,7 +67,7 @@ impl MappedHeaps {
         let (file, heap) = (session.file()?, HeapId(session.state().0));
         let mut files = lock(&self.files);
         let known = files.get(&heap).and_then(Weak::upgrade);
-        if let Some(known) = known.filter(|it| Arc::ptr_eq(&it.heap.file, file)) {
+        if let Some(known) = known.filter(|known| Arc::ptr_eq(&known.heap.file, file)) {
             return Some(known);
         }
         let shared = Arc::new(SharedHeapFile {
@@ -78,19 +78,19 @@ impl MappedHeaps {
                 chain: chain.branch(),
             },
         });
-        files.retain(|_, it| it.strong_count() > 0);
+        files.retain(|_, shared| shared.strong_count() > 0);
         files.insert(heap, Arc::downgrade(&shared));
         Some(shared)
     }
 
     /// Stops offering the file that `session` maps to other processes.
     pub fn forget(&self, session: &Session) {
-        let is_its = |it: Arc<SharedHeapFile>| {
+        let is_same_file = |shared: Arc<SharedHeapFile>| {
             session
                 .file()
-                .is_some_and(|file| Arc::ptr_eq(file, &it.heap.file))
+                .is_some_and(|file| Arc::ptr_eq(file, &shared.heap.file))
         };
-        lock(&self.files).retain(|_, it| !it.upgrade().is_some_and(is_its));
+        lock(&self.files).retain(|_, shared| !shared.upgrade().is_some_and(is_same_file));
     }
 
     /// Waits for other restores of the same heap to finish, because they leave a file that can be reused.
@@ -101,14 +101,14 @@ impl MappedHeaps {
 
 impl HeapLocks {
     pub async fn lock(&self, heap: HeapId) -> OwnedMutexGuard<()> {
-        let turn = {
+        let restore_lock = {
             let mut making = lock(&self.0);
-            making.retain(|_, it| it.strong_count() > 0);
-            let turn = making.get(&heap).and_then(Weak::upgrade);
-            let turn = turn.unwrap_or_default();
-            making.insert(heap, Arc::downgrade(&turn));
-            turn
+            making.retain(|_, lock| lock.strong_count() > 0);
+            let restore_lock = making.get(&heap).and_then(Weak::upgrade);
+            let restore_lock = restore_lock.unwrap_or_default();
+            making.insert(heap, Arc::downgrade(&restore_lock));
+            restore_lock
         };
-        turn.lock_owned().await
+        restore_lock.lock_owned().await
     }
 }

@@ -1,6 +1,10 @@
 //! Restores a heap into a process from the nearest image and the deltas after it. An image is stored as a single delta
 //! from the engine's base image, so the memory that all sessions have in common is stored only once. The image
 //! of a heap that descends from a template is a delta from the template's heap.
+//!
+//! * `mapped`, `heap_cache`: heaps in local files, which open without reading deltas.
+//! * `renewals`: remaps heaps that have grown, between runs.
+//! * `memory_budget`: the memory that concurrent restores share.
 
 pub(super) mod heap_cache;
 pub(super) mod mapped;
@@ -28,6 +32,7 @@ use supervisor::{Engine, EngineId};
 use self::memory_budget::HeapSizeLimit;
 use super::warm::{Chain, WarmProcess};
 use super::{Error, HeapId, Inner, Sessions};
+use crate::internal_error::{BrokenInvariant, RecordKey};
 use crate::proposal::Proposal;
 
 /// Limits for decoding a committed delta. The committing node enforced its own, so these only contain corruption.
@@ -67,18 +72,18 @@ impl Inner {
     ) -> Result<WarmProcess, Error> {
         self.evict_excess(1);
         let started = Instant::now();
-        if let Some(live) = Box::pin(self.open_file(engine, heap, started)).await {
-            return Ok(live);
+        if let Some(process) = Box::pin(self.open_file(engine, heap, started)).await {
+            return Ok(process);
         }
-        let (made_in, links, chain) = self.chain(heap).await?;
-        let mut _turn = None;
+        let (heap_engine, links, chain) = self.chain(heap).await?;
+        let mut _restore_lock = None;
         if let Some(large) = heap.filter(|_| largest_bytes(&links) >= SHARED_RESTORE_BYTES_MIN) {
-            _turn = Some(self.warm.mapped.lock_restore(large).await);
-            if let Some(live) = Box::pin(self.open_file(engine, heap, started)).await {
-                return Ok(live);
+            _restore_lock = Some(self.warm.mapped.lock_restore(large).await);
+            if let Some(process) = Box::pin(self.open_file(engine, heap, started)).await {
+                return Ok(process);
             }
         }
-        let workers = self.workers(engine.unwrap_or(&made_in)).await?;
+        let workers = self.workers(engine.unwrap_or(&heap_engine)).await?;
         let origin = if links.is_empty() {
             Origin::Base
         } else {
@@ -95,7 +100,7 @@ impl Inner {
             took_ms = started.elapsed().as_millis(),
             "opened a session process"
         );
-        Ok(self.warm.live(session, chain))
+        Ok(self.warm.track(session, chain))
     }
 
     /// Like [`Self::open`] without a heap, for a durable program. Most programs finish without a step.
@@ -107,7 +112,7 @@ impl Inner {
         let opened = Session::open_shared(&workers, self.limits).await;
         let session = opened.map_err(|error| unavailable(&error))?;
         self.metrics.restored(started.elapsed());
-        Ok(self.warm.live(session, Chain::default()))
+        Ok(self.warm.track(session, Chain::default()))
     }
 
     /// Opens a process from a local heap file. Returns `None` on any failure, because the blobs remain as a fallback.
@@ -140,9 +145,9 @@ impl Inner {
             session.close().await;
             return None;
         }
-        let live = self.warm.live(session, found.chain);
+        let process = self.warm.track(session, found.chain);
         self.metrics.restored_from_file(started.elapsed());
-        Some(live)
+        Some(process)
     }
 
     /// Evicts the least recently used processes until `more` new ones fit. They are stopped in the background.
@@ -182,7 +187,11 @@ impl Inner {
                             chain.image.bytes.store(bytes, Ordering::Relaxed);
                         }
                         links.push(Link { heap, encoded });
-                        next = HeapId::from_record(&image.base_heap)?;
+                        next = HeapId::from_record(
+                            RecordKey::Image(&heap.0),
+                            "base_heap",
+                            &image.base_heap,
+                        )?;
                         continue;
                     }
                     // The deltas lead to the same state, only more slowly.
@@ -195,17 +204,17 @@ impl Inner {
             let mut commits = state.commits_since_image(&heap.0, COMMITS_AT_ONCE).await?;
             let oldest = commits.last().ok_or(Error::HeapNotFound { heap })?;
             engine.clone_from(&oldest.engine_id);
-            next = HeapId::from_record(&oldest.parent)?;
+            next = HeapId::parent_of(oldest)?;
             if let Some(position) = commits.iter().position(CommitRecord::requires_image) {
                 if let Some(error) = image_error.filter(|_| position == 0) {
                     return Err(error);
                 }
                 // The history was trimmed during this walk, so the image exists now.
-                next = HeapId::from_record(&commits[position].heap_id)?;
+                next = Some(HeapId::of_commit(&commits[position])?);
                 commits.truncate(position);
             }
             let read = stream::iter(commits).map(|record| async move {
-                let heap = HeapId::from_record(&record.heap_id)?.ok_or(Error::Record)?;
+                let heap = HeapId::of_commit(&record)?;
                 let encoded = self.delta(heap, record).await?;
                 Ok::<_, Error>(Link { heap, encoded })
             });
@@ -225,7 +234,8 @@ impl Inner {
 
     /// Reads a blob that the commit of `heap` references.
     pub(super) async fn blob(&self, heap: HeapId, blob: &[u8]) -> Result<bytes::Bytes, Error> {
-        let id = BlobId::try_from(blob).map_err(|_| Error::Record)?;
+        let id = BlobId::try_from(blob)
+            .map_err(|cause| RecordKey::Commit(&heap.0).invalid("blob", cause))?;
         let read = self.blobs.get(id).await;
         read.map_err(|error| match error.is_loss() {
             true => damaged(heap, &error),
@@ -284,9 +294,9 @@ impl Inner {
         links: Vec<Link>,
     ) -> Result<(EngineId, Vec<u8>), Error> {
         let engine = Arc::clone(self.workers(engine).await?.engine());
-        let (id, capacity) = (engine.id(), self.room.largest);
-        let _place = self
-            .room
+        let (id, capacity) = (engine.id(), self.restore_budget.largest);
+        let _budget = self
+            .restore_budget
             .take(memory_bytes(&base).saturating_add(memory_bytes(&links)))
             .await;
         let scratch = self.scratch.clone();
@@ -305,7 +315,13 @@ impl Inner {
             .image(&heap.0)
             .await?
             .ok_or(Error::HeapNotFound { heap })?;
-        let (_, mut links, _) = self.chain(HeapId::from_record(&image.base_heap)?).await?;
+        let (_, mut links, _) = self
+            .chain(HeapId::from_record(
+                RecordKey::Image(&heap.0),
+                "base_heap",
+                &image.base_heap,
+            )?)
+            .await?;
         let encoded = self.blob(heap, &image.blob).await?;
         links.push(Link { heap, encoded });
         let engine = Arc::clone(self.workers(&image.engine_id).await?.engine());
@@ -315,8 +331,8 @@ impl Inner {
     /// Applies `links` to the engine's base image, within the memory budget of restores.
     async fn fold(&self, engine: Arc<Engine>, links: Vec<Link>) -> Result<FoldedState, Error> {
         let scratch = self.scratch.clone();
-        let capacity = self.room.largest;
-        let _budget = self.room.take(memory_bytes(&links)).await;
+        let capacity = self.restore_budget.largest;
+        let _budget = self.restore_budget.take(memory_bytes(&links)).await;
         let folded = spawn_blocking(move || restore_to_file(&engine, &links, capacity, &scratch));
         folded.await.expect("folding does not panic")
     }
@@ -328,7 +344,7 @@ impl Inner {
         let template = self
             .template_base(Some(heap))
             .await?
-            .filter(|it| *it != heap);
+            .filter(|base| *base != heap);
         let (engine, mut base, _) = self.chain(Some(heap)).await?;
         let template_at = base.iter().position(|link| Some(link.heap) == template);
         let links = base.split_off(template_at.map_or(0, |at| at + 1));
@@ -417,7 +433,10 @@ fn squash_links(
         let added = folding.add(HeapId::state(Some(heap)), delta);
         added.map_err(|error| fold_error(heap, error))?;
     }
-    Ok(folding.squash().map_err(|it| unavailable(&it))?.encode())
+    Ok(folding
+        .squash()
+        .map_err(|error| unavailable(&error))?
+        .encode())
 }
 
 /// Applies `links` and writes the resulting heap to a private, unnamed file.
@@ -446,7 +465,10 @@ fn restore_to_file(
         let added = restoring.add(HeapId::state(Some(link.heap)), &link.encoded, &DELTA_LIMITS);
         added.map_err(|error| fold_error(link.heap, error))?;
     }
-    let heap = links.last().ok_or(Error::Record)?.heap;
+    let heap = links
+        .last()
+        .ok_or(BrokenInvariant("a restore has no deltas"))?
+        .heap;
     restoring
         .write(file, extents)
         .map_err(|error| fold_error(heap, error))
@@ -497,16 +519,19 @@ mod tests {
     #[test]
     fn images_take_a_few_kib_for_each_run() {
         for image_bytes in [MIB, 100 * MIB, 10_000 * MIB] {
-            let (mut kept, mut since) = (image_bytes, 0);
+            let (mut stored, mut since) = (image_bytes, 0);
             const RUNS: u64 = 3_000_000;
             for _ in 0..RUNS {
                 since += 1;
                 if is_image_due(since, since * 100, image_bytes) {
-                    kept += image_bytes;
+                    stored += image_bytes;
                     since = 0;
                 }
             }
-            assert!(kept - image_bytes <= RUNS * IMAGE_BYTES_PER_DELTA, "{kept}");
+            assert!(
+                stored - image_bytes <= RUNS * IMAGE_BYTES_PER_DELTA,
+                "{stored}"
+            );
         }
     }
 }

@@ -26,8 +26,8 @@ const REQUESTS_MAX: usize = 256;
 /// The queue of sessions to remap, and the background task that processes it.
 #[derive(Default)]
 pub struct Renewals {
-    asked: Mutex<Vec<RenewalRequest>>,
-    news: Arc<Notify>,
+    requests: Mutex<Vec<RenewalRequest>>,
+    wakeup: Arc<Notify>,
     stop: CancellationToken,
     task: Mutex<Option<JoinHandle<()>>>,
 }
@@ -46,8 +46,8 @@ impl Renewals {
     /// Starts the background task, which stops with the session service.
     pub(in crate::sessions) fn start(inner: &Arc<Inner>) {
         let renewals = &inner.warm.renewals;
-        let (news, stop) = (Arc::clone(&renewals.news), renewals.stop.clone());
-        let task = stop.run_until_cancelled_owned(renew_loop(Arc::downgrade(inner), news));
+        let (wakeup, stop) = (Arc::clone(&renewals.wakeup), renewals.stop.clone());
+        let task = stop.run_until_cancelled_owned(renew_loop(Arc::downgrade(inner), wakeup));
         *lock(&renewals.task) = Some(erased::spawn(async {
             task.await;
         }));
@@ -56,11 +56,11 @@ impl Renewals {
     /// Queues a session whose run has just ended.
     pub fn request(&self, slot: &Arc<Slot>, due: RemapUrgency) {
         let (used, slot) = (slot.used.load(Ordering::Relaxed), Arc::downgrade(slot));
-        let mut asked = lock(&self.asked);
-        asked.retain(|it| !it.slot.ptr_eq(&slot));
-        if asked.len() < REQUESTS_MAX {
-            asked.push(RenewalRequest { slot, used, due });
-            self.news.notify_one();
+        let mut requests = lock(&self.requests);
+        requests.retain(|request| !request.slot.ptr_eq(&slot));
+        if requests.len() < REQUESTS_MAX {
+            requests.push(RenewalRequest { slot, used, due });
+            self.wakeup.notify_one();
         }
     }
 
@@ -80,13 +80,13 @@ impl Drop for Renewals {
     }
 }
 
-async fn renew_loop(sessions: Weak<Inner>, news: Arc<Notify>) {
+async fn renew_loop(sessions: Weak<Inner>, wakeup: Arc<Notify>) {
     loop {
-        news.notified().await;
+        wakeup.notified().await;
         let Some(inner) = sessions.upgrade() else {
             return;
         };
-        let request = std::mem::take(&mut *lock(&inner.warm.renewals.asked));
+        let request = std::mem::take(&mut *lock(&inner.warm.renewals.requests));
         tokio::time::sleep(PAUSE).await;
         for request in request {
             Box::pin(inner.renew(request)).await;
@@ -101,7 +101,7 @@ impl Inner {
         state: StateSource,
         heap: HeapId,
     ) -> Option<Arc<HeapFile>> {
-        let _budget = self.room.try_take(state.pages() * PAGE as u64)?;
+        let _budget = self.restore_budget.try_take(state.pages() * PAGE as u64)?;
         let file = state.into_file(StateId(heap.0)).await;
         file.inspect_err(|error| {
             tracing::warn!(error = error_chain(error), "failed to copy a heap")
@@ -112,12 +112,12 @@ impl Inner {
     /// Replaces a session's process with one that maps `file`. After a failure, the session keeps its process.
     pub(in crate::sessions) async fn move_to_file(
         &self,
-        live: &mut WarmProcess,
+        process: &mut WarmProcess,
         file: Arc<HeapFile>,
     ) {
-        match live.session.move_to(file).await {
+        match process.session.move_to(file).await {
             Ok(previous) => {
-                self.warm.opened(live);
+                self.warm.opened(process);
                 self.tasks.spawn_boxed(previous.close());
             }
             Err(error) => tracing::warn!(error = error_chain(&error), "failed to remap a heap"),
@@ -127,7 +127,7 @@ impl Inner {
     /// Remaps a session's heap if that is still due and memory is available. Returns `None` if it was not remapped.
     async fn renew(&self, request: RenewalRequest) -> Option<()> {
         let slot = request.slot.upgrade()?;
-        let turn = Arc::clone(&slot.state).lock_owned();
+        let acquire = Arc::clone(&slot.state).lock_owned();
         let stop = self.warm.renewals.stop.clone();
         let is_wanted = move |due| {
             let is_idle = slot.is_idle() && slot.used.load(Ordering::Relaxed) == request.used;
@@ -136,21 +136,24 @@ impl Inner {
         if !is_wanted(request.due) {
             return None;
         }
-        let mut state = tokio::time::timeout(PAUSE, turn).await.ok()?;
-        let live = state.live.as_mut()?;
-        let due = live.session.remap_due().filter(|due| is_wanted(*due))?;
+        let mut state = tokio::time::timeout(PAUSE, acquire).await.ok()?;
+        let process = state.process.as_mut()?;
+        let due = process.session.remap_due().filter(|due| is_wanted(*due))?;
         let is_wanted = move || is_wanted(due);
-        let pages = live.session.pages();
-        let _place = self.room.try_take(pages * PAGE as u64)?;
-        let renewed = live.session.remap(Extents::LARGE, is_wanted.clone()).await;
+        let pages = process.session.pages();
+        let _budget = self.restore_budget.try_take(pages * PAGE as u64)?;
+        let renewed = process
+            .session
+            .remap(Extents::LARGE, is_wanted.clone())
+            .await;
         match &renewed {
             Ok(_) => {
                 tracing::debug!(pages, "remapped a heap");
-                self.warm.opened(live);
+                self.warm.opened(process);
             }
             Err(error) if is_wanted() => {
                 tracing::warn!(error = error_chain(error), "failed to remap a heap");
-                live.session.postpone_remap();
+                process.session.postpone_remap();
             }
             Err(_) => {}
         }

@@ -11,6 +11,7 @@ use common::erased::{boxed, spawn_blocking};
 use process_image::Delta;
 use storage::BlobId;
 
+use crate::internal_error::RecordKey;
 use crate::sessions::types::HeapIdInputs;
 use crate::sessions::{Error, HeapId, Sessions};
 
@@ -47,7 +48,7 @@ impl HistoryReader {
         let mut next = head;
         while let Some(heap) = next {
             let mut commit = sessions.commit_at(heap).await?;
-            next = HeapId::from_record(&commit.parent)?;
+            next = HeapId::parent_of(&commit)?;
             let mut image = None;
             if commit.requires_image() {
                 let record = sessions.inner.cluster.state().image(&heap.0).await?;
@@ -124,7 +125,7 @@ impl HistoryReader {
             })?;
             delta = bytes;
             let inputs = HeapIdInputs {
-                engine: record.engine_id[..].try_into().map_err(|_| Error::Record)?,
+                engine: RecordKey::Commit(&heap.0).id("engine_id", &record.engine_id)?,
                 parent: self.parent,
                 delta: hash,
                 reply: &reply,

@@ -34,6 +34,7 @@ use super::{Error, HeapId, Reply, SessionInfo, Sessions};
 use crate::allowlists::Allowlists;
 use crate::blobs::{CollectionPin, Pack};
 use crate::engines::Parts;
+use crate::internal_error::RecordKey;
 
 /// Maximum number of concurrent imports. Further imports wait.
 pub(super) const IMPORTS_MAX: usize = 2;
@@ -113,8 +114,7 @@ impl Sessions {
     ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + use<>, Error> {
         let deadline = caller.deadline();
         let record = self.record(caller, name).await?;
-        let history =
-            HistoryReader::new(self.clone(), HeapId::from_record(&record.heap_id)?).await?;
+        let history = HistoryReader::new(self.clone(), HeapId::head_of(&record)?).await?;
         let header = SessionFileHeader {
             persist_tmp: record.persist_tmp,
             labels: record.labels.clone(),
@@ -133,7 +133,7 @@ impl Sessions {
                     .into(),
             })?;
             position = Some(free.expect("the semaphore is never closed"));
-            let id = EngineId(record.engine_id[..].try_into().map_err(|_| Error::Record)?);
+            let id = EngineId(RecordKey::Session(&record.id).id("engine_id", &record.engine_id)?);
             let parts = self.inner.engines.parts(id).await;
             let parts = parts.map_err(|error| Error::engine(id, error))?;
             first.push(encoder.record(Record::Engine(SessionFileEngine {
@@ -185,7 +185,7 @@ impl Sessions {
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
         let inner = &self.inner;
-        let _place = inner
+        let _permit = inner
             .imports
             .acquire()
             .await
@@ -287,17 +287,17 @@ impl Sessions {
         if matches!(opened, Err(Error::Architecture { .. })) {
             return Ok(());
         }
-        let live = opened.map_err(|error| match error {
+        let process = opened.map_err(|error| match error {
             Error::Damaged { heap, reason } => Error::Unfit { heap, reason },
             error => error,
         })?;
-        live.into_session().close().await;
+        process.into_session().close().await;
         Ok(())
     }
 
     async fn import_engine(&self, id: EngineId, engine: SessionFileEngine) -> Result<(), Error> {
-        let brought = self.inner.engines.import(id, parts_of(engine)).await;
-        brought.map_err(|error| Error::engine(id, error))
+        let imported = self.inner.engines.import(id, parts_of(engine)).await;
+        imported.map_err(|error| Error::engine(id, error))
     }
 
     async fn import_commit(
@@ -314,9 +314,9 @@ impl Sessions {
         contributors.include(commit.contributors.as_ref());
         let is_recorded = !contributors.is_empty()
             && self.inner.cluster.state().all_members_support(CONTRIBUTORS);
-        let wanted = PendingCommit {
+        let pending = PendingCommit {
             engine,
-            session: None,
+            claim: None,
             parent,
             delta: BlobId::of_large(commit.delta.into()).await,
             reply: Reply {
@@ -326,7 +326,7 @@ impl Sessions {
                 packs: commit
                     .packs
                     .iter()
-                    .flat_map(|it| BlobId::try_from(&it[..]))
+                    .flat_map(|pack| BlobId::try_from(&pack[..]))
                     .collect(),
             },
             code: &commit.code,
@@ -338,7 +338,7 @@ impl Sessions {
             key: None,
             task: None,
         };
-        let heap = wanted.heap().await;
+        let heap = pending.heap().await;
         if heap.0[..] != commit.heap_id {
             return Err(FileError::Damaged.into());
         }
@@ -346,8 +346,8 @@ impl Sessions {
         if self.inner.cluster.state().commit(&heap.0).await?.is_some() {
             return Ok(heap);
         }
-        match self.inner.commit(wanted, &mut || {}).await? {
-            HeapCommitOutcome::Mine(heap) | HeapCommitOutcome::Before(heap) => Ok(heap),
+        match self.inner.commit(pending, &mut || {}).await? {
+            HeapCommitOutcome::Committed(heap) | HeapCommitOutcome::Replayed(heap) => Ok(heap),
         }
     }
 }

@@ -3,6 +3,7 @@
 use cluster::proto::CommitRecord;
 use cluster::state::StateReader;
 
+use crate::internal_error::RecordKey;
 use crate::sessions::{Error, HeapId};
 
 /// Maximum number of commits per read. Most walks are short, so the first reads are smaller.
@@ -28,7 +29,8 @@ impl<'a> Ancestors<'a> {
 
     /// Returns the next commit. A missing commit is an error, so that a partial walk never counts as complete.
     pub async fn next(&mut self) -> Result<Option<CommitRecord>, Error> {
-        let Some(heap) = HeapId::from_record(&self.next)? else {
+        let Some(heap) = HeapId::from_record(RecordKey::Commit(&self.next), "heap_id", &self.next)?
+        else {
             return Ok(None);
         };
         if self.batch.as_slice().is_empty() {

@@ -89,7 +89,7 @@ impl Inner {
             return Ok(None);
         };
         let (packs, contributors) = self.inherited_by(&first).await?;
-        let heap = HeapId::from_bytes(&first.heap_id).ok_or(Error::Record)?;
+        let heap = HeapId::of_commit(&first)?;
         Box::pin(self.ensure_image(heap)).await?;
         Ok(Some(TrimHistory {
             session_id: candidate.session.id.clone(),

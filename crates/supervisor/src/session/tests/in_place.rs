@@ -35,7 +35,7 @@ async fn step(session: &mut Session, code: &str) -> Option<String> {
         .successor
         .as_ref()
         .expect("the delta matches the memory")
-        .living;
+        .parked;
     while Arc::strong_count(process) > 1 {
         tokio::task::yield_now().await;
     }
@@ -62,7 +62,7 @@ async fn deltas_are_exact_with_an_outdated_parent() {
     run_and_commit(&mut session, setup).await;
     let (mut result, mut steps_in_place) = (step(&mut session, PROGRAM).await, 0);
     while result.is_none() {
-        steps_in_place += u32::from(session.living.is_outdated);
+        steps_in_place += u32::from(session.parked.is_outdated);
         result = step(&mut session, "").await;
     }
     assert_eq!(result.as_deref(), Some("5"));
@@ -79,7 +79,7 @@ async fn outdated_parent_is_neither_saved_nor_forked() {
     let workers = workers().await;
     let mut session = open(&workers).await;
     step(&mut session, "for (let n = 0; n < 50; n++) await sleep(5)").await;
-    while !session.living.is_outdated {
+    while !session.parked.is_outdated {
         assert_eq!(step(&mut session, "").await, None);
     }
     let file = || tempfile::tempfile().expect("open a file");

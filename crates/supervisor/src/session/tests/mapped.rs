@@ -37,12 +37,12 @@ async fn rule_21_freed_pages_do_not_revert_to_the_file() {
     let workers = workers().await;
     let mut session = open(&workers).await;
     let marked = |session: &Session| {
-        let (living, mut count) = (&session.living, 0);
+        let (parked, mut count) = (&session.parked, 0);
         let deadline = Instant::now() + Duration::from_secs(60);
         let each = |_, bytes: &[u8; 4096]| count += usize::from(*bytes == [0xa7; 4096]);
-        living
+        parked
             .memory
-            .read(&living.present, deadline, each)
+            .read(&parked.present, deadline, each)
             .expect("read succeeds");
         count
     };
@@ -64,8 +64,8 @@ async fn rule_23_mapped_file_is_immutable() {
     run_and_commit(&mut session, "var b = new Uint8Array(1 << 20).fill(1); 0").await;
     let (engine, file) = (session.engine(), Engine::heap_file().expect("open a file"));
     let folded = FoldedState::of_process(
-        session.living.as_parent(session.state()),
-        (engine.id(), session.living.as_base.clone()),
+        session.parked.as_parent(session.state()),
+        (engine.id(), session.parked.as_base.clone()),
         (file.try_clone().expect("open a file"), EVERYTHING),
         Instant::now() + Duration::from_secs(60),
         || true,
@@ -85,7 +85,7 @@ async fn mapped_heap_is_not_resident_after_a_full_read() {
     let mut session = open(&workers).await;
     (session.shadow, session.limits.verify) = (None, false);
     let mb = |session: &Session| {
-        memory::resident_bytes(session.living.line.process().pid()).expect("the process is alive")
+        memory::resident_bytes(session.parked.line.process().pid()).expect("the process is alive")
             >> 20
     };
     run_and_commit(&mut session, "var b = new Uint8Array(64 << 20).fill(1); 0").await;

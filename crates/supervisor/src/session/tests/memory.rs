@@ -45,19 +45,19 @@ async fn read_only_file_pages_do_not_count() {
     overwrite(&mut session).await;
     let attempt = session.run(request("b.indexOf(2)"), &NullHost, CancellationToken::new());
     let attempt = attempt.await.expect("a worker is available");
-    let living = &attempt
+    let parked = &attempt
         .successor
         .as_ref()
         .expect("the run is committable")
-        .living;
+        .parked;
     assert!(
-        living
+        parked
             .memory
             .file_pages_read_alone()
             .expect("the process is alive")
             > 4096
     );
-    let own = memory::private_memory(living.line.process().pid());
+    let own = memory::private_memory(parked.line.process().pid());
     assert!(own.dirty_bytes < 4 << 20, "{own:?}");
     attempt.abort();
     session.close().await;

@@ -163,7 +163,7 @@ pub const EVERYTHING: Extents = Extents {
 pub async fn remap_heap(session: &mut Session) {
     let before = session.remap(EVERYTHING, || true).await;
     before.expect("remap the heap").close().await;
-    assert!(!session.living.backing.mapped.is_empty());
+    assert!(!session.parked.backing.mapped.is_empty());
 }
 
 /// Saves the session as an image and reopens it in a new process.
@@ -316,7 +316,7 @@ async fn session_is_gone_if_its_fork_dies_early() {
     let (_dead, channel) = PendingChild::pair().expect("create a channel");
     let (_sockets, [handoff, orders]) = ControlSockets::pair().expect("create the sockets");
     let descriptors = [channel.as_fd(), handoff.as_fd(), orders.as_fd()];
-    let line = session.living.line.get();
+    let line = session.parked.line.get();
     line.send_descriptors(Role::Line, &descriptors, &PageSet::new())
         .expect("send the descriptors");
     drop(ready);

@@ -60,7 +60,7 @@ async fn rule_03_and_06_nothing_is_written_between_scan_and_fork() {
             .expect("a worker is available");
         attempt.abort();
         let shadow = session.shadow.as_ref().expect("verification is enabled");
-        let (memory, table) = (&session.living.memory, &session.living.table);
+        let (memory, table) = (&session.parked.memory, &session.parked.table);
         let deadline = Instant::now() + Duration::from_secs(60);
         let different = shadow
             .differences(None, memory, None, table, deadline)
@@ -199,7 +199,7 @@ async fn words_that_point_outside() -> BTreeMap<u64, u64> {
     let variables = session.engine().bounds().segments[0].clone();
     let deadline = Instant::now() + Duration::from_secs(60);
     let mut found = BTreeMap::new();
-    let living = &session.living;
+    let parked = &session.parked;
     let each = |page: u64, bytes: &[u8; 4096]| {
         for (index, word) in bytes.as_chunks::<8>().0.iter().enumerate() {
             let word = u64::from_le_bytes(*word);
@@ -214,9 +214,9 @@ async fn words_that_point_outside() -> BTreeMap<u64, u64> {
             }
         }
     };
-    living
+    parked
         .memory
-        .read(&living.present, deadline, each)
+        .read(&parked.present, deadline, each)
         .expect("read succeeds");
     session.close().await;
     workers.shutdown().await;
@@ -321,7 +321,7 @@ async fn rule_13_entry_leaves_nothing_behind() {
     let moved = move_to_fresh(session, &workers).await;
     let maps =
         fs::read_to_string(format!("/proc/{}/maps", moved.pid())).expect("the process is alive");
-    let table = moved.living.table.pages();
+    let table = moved.parked.table.pages();
     let (program_end, above) = (table[0].end * 4096, 0x7000_0000_0000);
     for line in maps.lines() {
         let (start, rest) = line.split_once('-').expect("parse the address range");
@@ -459,10 +459,10 @@ async fn rule_19_the_frame_is_wiped() {
     attempt.commit(StateId([1; 32])).expect("commit the run");
     let deadline = Instant::now() + Duration::from_secs(60);
     let mut found = Vec::new();
-    let living = &session.living;
-    living
+    let parked = &session.parked;
+    parked
         .memory
-        .read(&living.present, deadline, |page, bytes| {
+        .read(&parked.present, deadline, |page, bytes| {
             if memchr::memmem::find(bytes, b"hunter2-hunter2-").is_some() {
                 found.push(format!("{:#x}", page * 4096));
             }
@@ -481,7 +481,7 @@ async fn rule_18_unauthorized_process_is_killed() {
     run_and_commit(&mut session, "var n = 1").await;
     // Simulate an unauthorized fork by ordering one that the node never tracks.
     let rogue = session
-        .living
+        .parked
         .line
         .get()
         .fork_parkable(&PageSet::new())

@@ -75,7 +75,7 @@ async fn dead_shared_process_is_reported_and_replaced() {
     let workers = workers().await;
     let mut session = open_shared(&workers).await;
     let shared_pid = session.pid();
-    session.living.line.process().kill();
+    session.parked.line.process().kill();
     let attempt = session.run(request("1"), &NullHost, CancellationToken::new());
     assert!(matches!(attempt.await.err(), Some(SessionError::Gone)));
     session.close().await;

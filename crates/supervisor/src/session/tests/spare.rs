@@ -28,7 +28,7 @@ fn skip_without_spares() -> bool {
 /// Runs trivial code until the next run would use a spare, and returns the spare's process id.
 async fn until_spare(session: &mut Session) -> Pid {
     for _ in 0..20 {
-        let before = session.living.line.process().pid();
+        let before = session.parked.line.process().pid();
         run_and_commit(session, "0").await;
         let ready = session.take_ready().await.expect("a worker is available");
         let next = ready.child.process().pid();
@@ -103,7 +103,7 @@ async fn spare_can_be_aborted_or_killed() {
 
     // Kill the previous process before it becomes a spare.
     until_spare(&mut session).await;
-    let before = session.living.line.process().pid();
+    let before = session.parked.line.process().pid();
     let attempt = session.run(request("++n"), &NullHost, CancellationToken::new());
     let attempt = attempt.await.expect("a worker is available");
     kill_process(before, Signal::KILL).expect("the process is alive");
@@ -247,7 +247,7 @@ async fn rule_26_code_is_never_written_to_a_spare() {
     let mut session = open(&workers).await;
     for round in 0..8 {
         until_spare(&mut session).await;
-        let before = session.living.line.process().pid();
+        let before = session.parked.line.process().pid();
         // V8 compiles a regular expression to machine code when it runs for the second time.
         let code = format!("var re = /a+b{round}/; re.test('a'); re.test('b'); re.test('c')");
         run_and_commit(&mut session, &code).await;

@@ -32,7 +32,7 @@ async fn template_survives_the_death_of_its_processes() {
 async fn group_with_an_unordered_fork_is_killed() {
     let workers = workers().await;
     let session = open(&workers).await;
-    let parent = session.living.line.get();
+    let parent = session.parked.line.get();
     let fork = parent.fork_parkable(&PageSet::new()).unwrap();
     fork.wait_until_ready().await;
     workers

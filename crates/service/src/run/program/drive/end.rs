@@ -5,14 +5,14 @@ use std::sync::Arc;
 use cluster::node::ProposeError;
 use futures::FutureExt as _;
 
-use super::{Program, set_output};
+use super::{Program, UNEXPECTED_REPLAY, set_output};
 use crate::run;
 use crate::run::drive::FinishGuard;
 use crate::run::program::history::collect_output;
 use crate::run::program::step::Step;
 use crate::run::record::ExecutionEnd;
 use crate::run::{RunInputs, StoredReply, outcome};
-use crate::sessions::{Attempt, AttemptOutcome, Error, Reply};
+use crate::sessions::{Attempt, AttemptOutcome, Error};
 use crate::workspace::Workspace;
 
 impl Program<'_> {
@@ -26,14 +26,14 @@ impl Program<'_> {
         let FinishGuard { inner, record, .. } = self.guard;
         reply.warnings.extend(self.delivery.discarded().warnings());
         reply.timeline = self.pending_calls.table().timeline.take_last(self.steps);
-        if self.told_before.is_some() {
+        if self.last_output_step.is_some() {
             let last = (
                 std::mem::take(&mut reply.output),
                 std::mem::take(&mut reply.calls),
             );
             let (output, calls, _) = collect_output(
                 &self.sessions,
-                self.told_before,
+                self.last_output_step,
                 last,
                 self.limits.output_bytes_max,
                 None,
@@ -52,37 +52,35 @@ impl Program<'_> {
             is_last: true,
             ..Step::default()
         };
-        let kept = StoredReply {
-            given: RunInputs {
+        let stored = StoredReply {
+            inputs: RunInputs {
                 journal: self
                     .call_context
                     .journal
                     .as_ref()
-                    .and_then(|it| it.encode()),
-                brought: workspace.file_inputs(),
-                ..self.given.clone()
+                    .and_then(|journal| journal.encode()),
+                files: workspace.file_inputs(),
+                ..self.inputs.clone()
             },
-            step: self.terms.resumes.then(|| Arc::new(last)),
+            step: self.settings.resumes.then(|| Arc::new(last)),
             ..reply.clone()
         };
-        let kept = Reply {
-            bytes: kept.encode(),
-            end_of_task: kept.to_finish_task(),
-            packs,
-            step: None,
-        };
-        let mut unknown = || {
+        let mut on_unknown = || {
             inner.finish(
                 record,
                 run::Error::from(Error::Propose(ProposeError::Unknown)),
             )
         };
-        match attempt.commit(kept, &mut unknown).boxed().await? {
-            AttemptOutcome::Now(position) => Ok(ExecutionEnd {
+        match attempt
+            .commit(stored.to_commit(packs), &mut on_unknown)
+            .boxed()
+            .await?
+        {
+            AttemptOutcome::Committed(position) => Ok(ExecutionEnd {
                 position: Some(position),
                 ..outcome::with_commit_hint(reply, true).into()
             }),
-            AttemptOutcome::Before(_) => Err(Error::Record),
+            AttemptOutcome::Replayed(_) => Err(UNEXPECTED_REPLAY.into()),
         }
     }
 }

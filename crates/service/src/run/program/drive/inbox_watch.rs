@@ -11,6 +11,7 @@ use worker_protocol::to_worker::Frame;
 use worker_protocol::{Answer, Pause};
 
 use super::Program;
+use crate::internal_error::RecordKey;
 use crate::run::program::delivery;
 use crate::run::program::schema::Matcher;
 use crate::run::program::signal_request;
@@ -38,7 +39,7 @@ impl Program<'_> {
                 Ok(()) = changes.changed(), if awaits_client => {}
                 () = tokio::time::sleep(INBOX_POLL_PERIOD) => {}
             }
-            let news = self.news_seen.load(Ordering::Relaxed);
+            let version_before = self.inbox_version.load(Ordering::Relaxed);
             if let Err(error) = self.poll_inbox().await {
                 return error;
             }
@@ -51,7 +52,7 @@ impl Program<'_> {
             let is_waiting = table.is_idle() && (table.awaits_approval() || table.awaits_client());
             // While results keep arriving, only the slice's timeout calls for a pause.
             let is_being_served = awaits_client
-                && self.news_seen.load(Ordering::Relaxed) != news
+                && self.inbox_version.load(Ordering::Relaxed) != version_before
                 && started.elapsed() < self.limits.run.timeout / 4;
             if !is_waiting || is_being_served {
                 idle_since = Instant::now();
@@ -67,7 +68,7 @@ impl Program<'_> {
         self.deliver_inbox(
             &self
                 .inbox
-                .record_at(now_ms().max(self.terms.woken_ms))
+                .record_at(now_ms().max(self.settings.woken_ms))
                 .await?,
         )
         .await
@@ -75,10 +76,13 @@ impl Program<'_> {
 
     /// Delivers new inbox messages and a cancellation request from the task's record to the pending calls.
     pub(super) async fn deliver_inbox(&self, task: &TaskRecord) -> Result<(), Error> {
-        let program = task.program.as_deref().ok_or(Error::Record)?;
+        let program = task
+            .program
+            .as_deref()
+            .ok_or_else(|| RecordKey::Task(&task.id).missing("program"))?;
         // Sort by event time: a timeout is committed when a node notices it, which may be long after it was due.
-        let mut letters: Vec<_> = program.letters.iter().collect();
-        letters.sort_by_key(|letter| letter.time_ms);
+        let mut messages: Vec<_> = program.letters.iter().collect();
+        messages.sort_by_key(|message| message.time_ms);
         let matcher = Matcher {
             runs: &self.guard.inner,
             owner: &self.guard.record.owner,
@@ -86,33 +90,34 @@ impl Program<'_> {
             timeout: delivery::MATCH_TIMEOUT,
         };
         let mut vacant = Vec::new();
-        for letter in letters {
-            let Some(call) = self.pending_calls.table().awaiting_message(letter.call) else {
+        for message in messages {
+            let Some(call) = self.pending_calls.table().awaiting_message(message.call) else {
                 continue;
             };
             if self.delivery.is_vacated(call.id) {
                 continue;
             }
-            let message = self.inbox.read_message(letter).await?;
-            match (letter.kind(), &call.stage) {
+            let content = self.inbox.read_message(message).await?;
+            match (message.kind(), &call.stage) {
                 (LetterKind::Reply, _) => {
-                    let answer = Answer::decode(message).map_err(|_| Error::Record)?;
+                    let answer = Answer::decode(content)
+                        .map_err(|cause| RecordKey::Task(&task.id).invalid("letters", cause))?;
                     self.pending_calls.table().deliver_message(
                         call.id,
-                        letter.time_ms,
+                        message.time_ms,
                         Frame::Answer(answer),
                     );
                 }
                 (_, Stage::Signal) => {
-                    let ask =
-                        signal_request::read(call.id, &call.request).map_err(|_| Error::Record)?;
+                    let ask = signal_request::read(call.id, &call.request)
+                        .map_err(|cause| RecordKey::Task(&task.id).invalid("asks", cause))?;
                     self.delivery
                         .deliver(
                             &self.pending_calls,
                             &matcher,
                             ask,
-                            letter,
-                            &message,
+                            message,
+                            &content,
                             &mut vacant,
                         )
                         .boxed()
@@ -128,7 +133,7 @@ impl Program<'_> {
         if program.cancelling {
             self.pending_calls.table().cancel();
         }
-        self.news_seen.store(program.news, Ordering::Relaxed);
+        self.inbox_version.store(program.news, Ordering::Relaxed);
         Ok(())
     }
 }

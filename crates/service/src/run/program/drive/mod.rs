@@ -1,19 +1,22 @@
 //! Runs a durable program slice by slice, committing a step after each slice.
+//!
+//! * `inbox_watch`: passes inbox messages to the running slice.
+//! * `checkpoint`: commits a step after a slice that paused; `end`: finishes the program after its last slice.
 
+mod checkpoint;
 mod end;
 mod inbox_watch;
 
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cluster::state::APPROVALS;
 use common::util::clock::now_ms;
 use egress::{CallContext, CallFactory};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use worker_protocol::{Paused, SliceSettings};
+use worker_protocol::SliceSettings;
 
 use super::delivery::Delivery;
 use super::history::load_step;
@@ -21,23 +24,20 @@ use super::inbox::TaskInbox;
 use super::pending_calls::PendingCalls;
 use super::recover::Recovery;
 use super::slice::SliceHost;
-use super::step::{ProgramStart, Step};
-use crate::run;
+use super::step::ProgramStart;
+use crate::internal_error::{BrokenInvariant, RecordKey};
 use crate::run::context::CallMode;
 use crate::run::drive::FinishGuard;
 use crate::run::limits::Limits;
 use crate::run::output::Output;
 use crate::run::record::ExecutionEnd;
 use crate::run::{RunInputs, Status, StoredReply, outcome};
-use crate::sessions::{
-    Attempt, Error, HeapId, Reply, RunOutcome, SessionLock, Sessions, StatefulRun,
-};
-use crate::workspace::Workspace;
+use crate::sessions::{Error, HeapId, RunOutcome, SessionLock, Sessions, StatefulRun};
 use supervisor::Outcome;
 
-/// How long before its timer a program is woken; it waits out the remainder in its process. This is roughly the time
-/// that waking takes on a busy node.
-const WAKE_AHEAD_MS: u64 = 30;
+/// The run of a durable program has no idempotency key, so no earlier run can answer for it.
+const UNEXPECTED_REPLAY: BrokenInvariant =
+    BrokenInvariant("a slice of a durable program was answered by an earlier run");
 
 /// How long a slice runs on before the node first asks it to pause, if it has only calls that await approval. The worker
 /// takes these for calls in flight, so it would never pause by itself.
@@ -56,13 +56,15 @@ struct Program<'a> {
     delivery: Delivery,
     call_context: CallContext,
     run: StatefulRun,
-    given: RunInputs,
+    inputs: RunInputs,
     limits: Limits,
-    terms: SliceSettings,
-    /// The number of steps that the task has taken. `told_before` is the latest step with output or calls.
+    settings: SliceSettings,
+    /// The number of steps that the task has taken.
     steps: u64,
-    told_before: Option<HeapId>,
-    news_seen: AtomicU64,
+    /// The latest step with output or calls.
+    last_output_step: Option<HeapId>,
+    /// The inbox's change counter at the last delivery. A step reports it, so that a later change wakes the program.
+    inbox_version: AtomicU64,
     cpu: Duration,
     /// The current value of [`APPROVAL_PAUSE_DELAY`]. It doubles while short timers keep the program from parking.
     approval_pause_delay: Duration,
@@ -78,38 +80,41 @@ pub(in crate::run) fn drive(
     guard: &FinishGuard,
     lock: SessionLock,
     run: StatefulRun,
-    given: RunInputs,
+    inputs: RunInputs,
     limits: Limits,
-    begins: ProgramStart,
+    start: ProgramStart,
 ) -> BoxFuture<'_, Result<ExecutionEnd, Error>> {
     Box::pin(async move {
         let FinishGuard { inner, record, .. } = guard;
         let (Some(cluster), Some(task), CallMode::Open(egress, call_context)) =
             (&inner.cluster, &run.task, &record.context.calls)
         else {
-            return Err(Error::Record);
+            return Err(
+                BrokenInvariant("a durable program lacks a cluster, a task or egress").into(),
+            );
         };
-        let (sessions, config) = (lock.sessions().clone(), inner.config.programs);
+        let sessions = lock.sessions().clone();
+        let config = inner.config.programs;
         let inbox = TaskInbox {
             cluster: cluster.clone(),
             blobs: sessions.blobs().clone(),
             task: task.clone(),
         };
-        let terms = SliceSettings {
-            park_ms: if begins.stays {
+        let settings = SliceSettings {
+            park_ms: if start.stays {
                 u64::MAX
             } else {
                 config.park_ms
             },
             request_bytes_max: config.request_bytes_max as u32,
-            has_turn: lock.is_of_session() && begins.step.is_none(),
-            is_end_kept: begins.is_end_kept,
+            has_turn: lock.is_of_session() && start.step.is_none(),
+            is_end_kept: start.is_end_kept,
             ..SliceSettings::default()
         };
         // A migration can use the call journal only if the program finishes while it holds the session lock.
         let call_context = CallContext {
             before_calls: None,
-            journal: call_context.journal.clone().filter(|_| terms.has_turn),
+            journal: call_context.journal.clone().filter(|_| settings.has_turn),
             ..call_context.clone()
         };
         let mut program = Program {
@@ -124,12 +129,12 @@ pub(in crate::run) fn drive(
             inbox,
             call_context,
             run,
-            given,
+            inputs,
             limits,
-            terms,
+            settings,
             steps: 0,
-            told_before: None,
-            news_seen: AtomicU64::new(0),
+            last_output_step: None,
+            inbox_version: AtomicU64::new(0),
             cpu: Duration::ZERO,
             approval_pause_delay: APPROVAL_PAUSE_DELAY,
             client_pause_delay: Duration::from_millis(config.park_ms / CLIENT_PAUSE_DIVISOR),
@@ -138,7 +143,7 @@ pub(in crate::run) fn drive(
         if let Some(client) = &record.context.client {
             program.pending_calls.table().client_validator = Some(Arc::clone(&client.validator));
         }
-        if let Some(step) = begins.step {
+        if let Some(step) = start.step {
             match record
                 .cancel
                 .run_until_cancelled(program.restore_step(step).boxed())
@@ -174,25 +179,36 @@ impl Program<'_> {
     /// Prepares to resume from a step. Returns false if the program has to keep waiting.
     async fn restore_step(&mut self, heap: HeapId) -> Result<bool, Error> {
         self.guard.record.slot_holder.leave();
-        let taken = load_step(&self.sessions, heap).await?;
-        let step = taken.reply.step.as_deref().ok_or(Error::Record)?;
+        let committed = load_step(&self.sessions, heap).await?;
+        let step = committed
+            .reply
+            .step
+            .as_deref()
+            .ok_or_else(|| RecordKey::Commit(&heap.0).missing("step"))?;
         self.prepare_resume();
         self.pending_calls.table().load(step);
         if step.task == self.inbox.task.id {
-            (self.steps, self.told_before) = (step.number, taken.last_with_output());
+            self.steps = step.number;
+            self.last_output_step = committed.last_with_output();
             self.delivery.restore(step.discarded_signals.clone());
             let task = self.inbox.record().await?;
-            self.terms.woken_ms = task.run_at_ms.min(task.changed_ms);
-            let program = task.program.as_deref().ok_or(Error::Record)?;
+            self.settings.woken_ms = task.run_at_ms.min(task.changed_ms);
+            let program = task
+                .program
+                .as_deref()
+                .ok_or_else(|| RecordKey::Task(&task.id).missing("program"))?;
             self.pending_calls.table().secrets = program.secrets.iter().cloned().collect();
-            self.pending_calls.table().timeline.restore(&taken, program);
+            self.pending_calls
+                .table()
+                .timeline
+                .restore(&committed, program);
             let recovery = Recovery {
                 pending_calls: &self.pending_calls,
                 inbox: &self.inbox,
                 program,
                 reply_bytes_max: self.guard.inner.config.programs.reply_bytes_max,
                 timeout: self.limits.run.timeout,
-                time_ms: now_ms().max(self.terms.woken_ms),
+                time_ms: now_ms().max(self.settings.woken_ms),
             };
             if !recovery.settle().await? {
                 return Ok(false);
@@ -205,23 +221,23 @@ impl Program<'_> {
 
     /// Makes the next slice a resumption: it evaluates no code, and the byte counters of its calls are reset.
     fn prepare_resume(&mut self) {
-        (self.terms.resumes, self.terms.has_turn) = (true, false);
+        self.settings.resumes = true;
+        self.settings.has_turn = false;
         self.run.request.code = format!("// task {} goes on", self.inbox.task.id);
-        (
-            self.run.request.input_json,
-            self.given.input,
-            self.call_context.journal,
-        ) = (None, None, None);
+        self.run.request.input_json = None;
+        self.inputs.input = None;
+        self.call_context.journal = None;
         self.pending_calls.table().call_factory =
             CallFactory::new(self.guard.inner.egress.clone(), self.call_context.clone());
     }
 
+    /// Runs the program until it pauses or ends. Returns the lock for the next slice, or the end of the execution.
     async fn run_slice(
         &mut self,
         lock: SessionLock,
     ) -> Result<ControlFlow<ExecutionEnd, SessionLock>, Error> {
         let FinishGuard { inner, record, .. } = self.guard;
-        if self.terms.resumes {
+        if self.settings.resumes {
             let run_slot = match inner.admission.admit(&record.owner, true) {
                 Ok(admitted) => self.guard.acquire_slot(admitted).await,
                 Err(error) => return Ok(ControlFlow::Break(error.into())),
@@ -231,7 +247,7 @@ impl Program<'_> {
         let slice = SliceHost {
             record,
             pending_calls: &self.pending_calls,
-            workspace: self.guard.workspace.for_slice(self.terms.resumes),
+            workspace: self.guard.workspace.for_slice(self.settings.resumes),
             call_context: CallContext {
                 call_log: Arc::default(),
                 before_calls: inner.before_calls(Some(&self.inbox.task)),
@@ -242,24 +258,25 @@ impl Program<'_> {
             has_called: AtomicBool::new(false),
         };
         let mut run = self.run.clone();
-        let mut files = slice.workspace.terms(true).await;
-        files.is_temporary = !self.terms.is_end_kept;
+        let mut files = slice.workspace.file_settings(true).await;
+        files.is_temporary = !self.settings.is_end_kept;
         run.request.files = Some(files);
         let mail = self.pending_calls.table().take_queued_frames();
         run.request.program = Some(Box::new(SliceSettings {
             mail,
-            ..self.terms.clone()
+            ..self.settings.clone()
         }));
-        let ran = tokio::select! {
-            ran = lock.run(run, &slice, record.cancel.clone()).boxed() => ran,
+        let run_outcome = tokio::select! {
+            run_outcome = lock.run(run, &slice, record.cancel.clone()).boxed() => run_outcome,
             error = self.watch().boxed() => Err(error),
         };
         record.slot_holder.leave();
         self.pending_calls.table().connect(None);
-        let (ended, attempt) = match ran? {
+
+        let (ended, attempt) = match run_outcome? {
             RunOutcome::Ended(attempt) => (attempt.ended().clone(), Ok(attempt)),
             RunOutcome::Refused { end, .. } => (end.0, Err(end.1)),
-            RunOutcome::Before(_) => return Err(Error::Record),
+            RunOutcome::Replayed(_) => return Err(UNEXPECTED_REPLAY.into()),
         };
         self.cpu += ended.cpu;
         record.record_cpu(self.cpu);
@@ -303,6 +320,7 @@ impl Program<'_> {
         ]
         .concat();
         reply.called_out = call_context.call_log.called_out();
+
         match (attempt, paused) {
             (Ok(attempt), Some(paused)) => {
                 self.step(*attempt, reply, paused, &workspace).boxed().await
@@ -316,134 +334,10 @@ impl Program<'_> {
             }
         }
     }
-
-    /// Commits a step, then sends the calls that were waiting for it.
-    async fn step(
-        &mut self,
-        attempt: Attempt,
-        mut reply: StoredReply,
-        paused: Paused,
-        workspace: &Arc<Workspace>,
-    ) -> Result<ControlFlow<ExecutionEnd, SessionLock>, Error> {
-        let FinishGuard { inner, record, .. } = self.guard;
-        let (packs, _references) = workspace.store_packs().await?;
-        self.pending_calls
-            .admit_client_calls(self.call_context.may_call.clone())
-            .boxed()
-            .await;
-        let vacated = self.delivery.take_vacated(&self.pending_calls);
-        let (released, saved, waits) = {
-            let mut table = self.pending_calls.table();
-            // A node that is shutting down sends no new calls, because it might miss their responses.
-            let moves = table.should_leave_node(inner.draining());
-            let released = if moves { Vec::new() } else { table.release() };
-            table.offer_client_calls();
-            let mut waits = table.to_task_step(self.news_seen.load(Ordering::Relaxed));
-            // A withdrawn call stays unread: a signal that reached it before this step is still delivered.
-            let withdrawn = &paused.withdrawn_signals;
-            waits.asks.retain(|it| !withdrawn.contains(&it.call));
-            waits.unread.retain(|call| !vacated.contains(call));
-            let time_outs = waits.asks.iter().map(|it| it.until_ms).filter(|ms| *ms > 0);
-            let is_timer_far = paused
-                .timer_ms
-                .is_none_or(|ms| ms.saturating_sub(now_ms()) >= self.terms.park_ms);
-            let is_client_slow = self.is_client_slow.swap(false, Ordering::Relaxed);
-            self.client_pause_delay = if is_client_slow {
-                self.client_pause_delay.saturating_mul(2)
-            } else {
-                Duration::from_millis(inner.config.programs.park_ms / CLIENT_PAUSE_DIVISOR)
-            };
-            let may_park = table.awaits_approval() || (is_client_slow && table.awaits_client());
-            let is_idle = paused.is_idle || (may_park && is_timer_far && !paused.has_local_work);
-            if !table.called_servers.is_empty()
-                && self.inbox.cluster.state().all_members_support(APPROVALS)
-            {
-                waits.requires = run::Runs {
-                    inner: Arc::clone(inner),
-                }
-                .capabilities();
-                waits
-                    .requires
-                    .retain(|it| table.called_servers.contains(it));
-            }
-            self.approval_pause_delay = match table.awaits_approval() && table.is_idle() {
-                true => (self.approval_pause_delay * 2).min(self.limits.run.timeout / 4),
-                false => APPROVAL_PAUSE_DELAY,
-            };
-            waits.wake_ms = match is_idle && table.is_idle() {
-                true => Some(time_outs.chain(paused.timer_ms).min().unwrap_or(u64::MAX)),
-                false => moves.then(now_ms),
-            };
-            // Do not wake early while a signal wait is open: the log must decide whether signal or timer came first.
-            if waits.asks.is_empty()
-                && waits.approvals.is_empty()
-                && waits.client_calls.is_empty()
-                && paused.timer_ms.is_some()
-                && waits.wake_ms == paused.timer_ms
-            {
-                waits.ahead_ms = WAKE_AHEAD_MS.min(inner.config.programs.park_ms / 4) as u32;
-            }
-            waits.calls_out = !released.is_empty();
-            let timer_ms = waits.wake_ms.and(paused.timer_ms).filter(|_| !moves);
-            table.timeline.end_approvals(&waits.approvals);
-            let segment = table
-                .timeline
-                .take_step(self.steps + 1, &released, timer_ms);
-            reply.timeline = Some(Arc::new(segment));
-            (released, table.to_step(), waits)
-        };
-        self.steps += 1;
-        if !paused.has_result {
-            reply.result_text = None;
-        }
-        (reply.status, reply.given) = (Status::Running, self.given.clone());
-        reply.step = Some(Arc::new(Step {
-            number: self.steps,
-            timer_ms: paused.timer_ms,
-            printed_bytes: record.output_bytes_total(),
-            told_before: self.told_before,
-            withdrawn_signals: (saved.open.iter().map(|it| it.id))
-                .filter(|id| paused.withdrawn_signals.contains(id))
-                .collect(),
-            discarded_signals: self.delivery.discarded(),
-            ..saved
-        }));
-        let leaves = waits.wake_ms.is_some();
-        let kept = Reply {
-            bytes: reply.encode(),
-            end_of_task: Default::default(),
-            packs,
-            step: Some(Box::new(waits)),
-        };
-        // If the final heap is retained, it needs its full history, like any session.
-        let steps_kept = inner.config.programs.steps_kept;
-        let is_cut = !self.terms.is_end_kept
-            && self.steps > 1
-            && (self.steps - 1).is_multiple_of(steps_kept);
-        let lock = attempt.step(kept, is_cut).boxed().await?;
-        if leaves {
-            lock.close();
-            return Ok(ControlFlow::Break(suspended_end()));
-        }
-        // The commit may have taken so long that the task was reassigned to another node.
-        let task = self.inbox.record().await?;
-        if record.cancel.is_cancelled() || !self.inbox.cluster.holds_lease() {
-            return Ok(ControlFlow::Break(outcome::cancelled().into()));
-        }
-        self.prepare_resume();
-        self.pending_calls.table().send(&released);
-        if !reply.output.is_empty() || !reply.calls.is_empty() {
-            self.told_before = task
-                .program
-                .as_ref()
-                .and_then(|it| HeapId::from_bytes(&it.heap_id));
-        }
-        self.deliver_inbox(&task).await?;
-        Ok(ControlFlow::Continue(lock))
-    }
 }
 
 fn set_output(reply: &mut StoredReply, output: &Output) {
-    (reply.output, reply.output_bytes) = (output.render(), output.bytes_total());
+    reply.output = output.render();
+    reply.output_bytes = output.bytes_total();
     reply.output_truncated = Some(output.bytes_dropped() > 0);
 }

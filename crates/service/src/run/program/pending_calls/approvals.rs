@@ -62,7 +62,9 @@ impl OpenCall {
         let key = (self.id, self.stage != Stage::Due);
         let digest = self.approval.as_ref()?.digest;
         let mut approvals = approvals.iter();
-        let approval = approvals.find(|it| (it.call, it.in_doubt) == key && it.digest == digest);
+        let approval = approvals.find(|approval| {
+            (approval.call, approval.in_doubt) == key && approval.digest == digest
+        });
         approval?.decision.as_ref()
     }
 }
@@ -76,7 +78,7 @@ impl PendingCallEntry {
 impl PendingCallTable {
     /// Builds the question for a call from the request that will be sent, if this node's rules require approval.
     pub(super) fn approval_request(&self, call: &OpenCall) -> Option<ApprovalRequest> {
-        let body = call.body.as_ref().map_or(&[][..], |it| &it.0);
+        let body = call.body.as_ref().map_or(&[][..], |body| &body.0);
         let mut subject = self
             .call_factory
             .approval(call.operation, &call.request, body)?;
@@ -99,7 +101,7 @@ impl PendingCallTable {
         if let Some(request) = self.approval_request(&self.open[&id].call) {
             self.open
                 .entry(id)
-                .and_modify(|it| it.call.require_approval(request));
+                .and_modify(|entry| entry.call.require_approval(request));
         }
     }
 
@@ -118,7 +120,9 @@ impl PendingCallTable {
             return false;
         }
         let request = self.approval_request(call);
-        request.map(|it| call.require_approval(it)).is_some()
+        request
+            .map(|request| call.require_approval(request))
+            .is_some()
     }
 
     /// Why a call cannot wait for approval in this cluster, if there is a reason.
@@ -148,8 +152,9 @@ impl PendingCallTable {
     pub fn apply_decisions(&mut self, approvals: &[TaskApproval]) {
         self.timeline.set_approvals(approvals);
         let waiting = self.open.values();
-        let waiting = waiting.filter(|it| it.awaits_approval() && !it.is_reported);
-        let decided = waiting.filter_map(|it| Some((it.call.id, it.call.decision(approvals)?)));
+        let waiting = waiting.filter(|entry| entry.awaits_approval() && !entry.is_reported);
+        let decided =
+            waiting.filter_map(|entry| Some((entry.call.id, entry.call.decision(approvals)?)));
         let mut decided: Vec<_> = decided.collect();
         decided.sort_by_key(|(_, decision)| decision.time_ms);
         for (id, decision) in decided {
@@ -166,7 +171,9 @@ impl PendingCallTable {
 
     /// Lets the call pass the egress's approval check. The caller must have found the decision in the task's record.
     pub fn approve(&mut self, id: u32) {
-        self.open.entry(id).and_modify(|it| it.is_approved = true);
+        self.open
+            .entry(id)
+            .and_modify(|entry| entry.is_approved = true);
     }
 }
 

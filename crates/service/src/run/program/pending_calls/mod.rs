@@ -101,7 +101,7 @@ impl PendingCalls {
             .iter()
             .find(|node| Some(node.id) == inbox.cluster.node());
         let node_name = node.map(|node| node.name.clone()).unwrap_or_default();
-        let timeline = TimelineRecorder::new(node_name, inbox.task.fence);
+        let timeline = TimelineRecorder::new(node_name, inbox.task.fence.0);
         Self(Arc::new_cyclic(|itself| {
             Mutex::new(PendingCallTable {
                 itself: itself.clone(),
@@ -161,7 +161,7 @@ impl CallHandler for PendingCalls {
             CallMessage::Piece(ref chunk) => chunk.id,
             CallMessage::Want(ref want) => want.id,
         };
-        let carried = table.open.get(&id).and_then(|it| it.carried.as_ref());
+        let carried = table.open.get(&id).and_then(|entry| entry.carried.as_ref());
         match carried.map(|(sender, _)| sender.try_send(message)) {
             Some(Err(mpsc::error::TrySendError::Full(_))) => {
                 Err(ProtocolViolation("sent more data than was requested"))
@@ -241,7 +241,7 @@ impl PendingCallTable {
         let is_signal = call.operation() == Operation::Signal;
         let alike = || {
             self.calls()
-                .filter(|it| (it.stage == Stage::Signal) == is_signal)
+                .filter(|open| (open.stage == Stage::Signal) == is_signal)
         };
         let (kind, count_max, bytes_max) = match is_signal {
             true => ("signals", OPEN_MAX, ASKS_BYTES_MAX),
@@ -262,14 +262,14 @@ impl PendingCallTable {
         }
         if is_signal {
             let message = signal_request::read(call.id, &call.request)
-                .and_then(|it| signal_request::check_schema(&it.schema).map(|_| it));
+                .and_then(|wait| signal_request::check_schema(&wait.schema).map(|_| wait));
             let message =
                 message.map_err(|why| (FailureCode::InvalidRequest, format!("signal: {why}")))?;
             return Ok((Stage::Signal, format!("signal {}", message.name)));
         }
         // A call that the rules deny is never sent, so it needs no checkpoint.
         let effect = self.call_factory.effect(call.operation, &call.request);
-        Ok(match effect.filter(|it| it.is_allowed) {
+        Ok(match effect.filter(|effect| effect.is_allowed) {
             Some(effect) => (Stage::Due, effect.what),
             None => (Stage::Safe, String::new()),
         })
@@ -298,16 +298,16 @@ impl PendingCallTable {
             .open
             .remove(&id)
             .filter(|_| self.ended.len() < REPORTED_CALLS_MAX);
-        self.ended.extend(ended.map(|it| it.call_log));
+        self.ended.extend(ended.map(|entry| entry.call_log));
     }
 
     pub fn calls(&self) -> impl Iterator<Item = &OpenCall> {
-        self.open.values().map(|it| &it.call)
+        self.open.values().map(|entry| &entry.call)
     }
 
     fn sent(&self) -> impl Iterator<Item = &OpenCall> {
         self.calls()
-            .filter(|it| matches!(it.stage, Stage::Sent { .. }))
+            .filter(|call| matches!(call.stage, Stage::Sent { .. }))
     }
 
     /// Prepares a pending call for sending.
@@ -328,7 +328,7 @@ impl PendingCallTable {
         let single = self.prepare_call(id, sends_pieces);
         let is_alone = self
             .sent()
-            .any(|it| it.id == id)
+            .any(|call| call.id == id)
             .then(|| self.sent().count() == 1);
         self.spawn_call_task(id, move |carrier| carrier.perform(single, is_alone));
     }
@@ -350,7 +350,7 @@ impl PendingCallTable {
         let task = AbortOnDropHandle::new(erased::spawn(work(carrier).in_current_span()));
         self.open
             .entry(id)
-            .and_modify(|it| it.carried = Some((sender, task)));
+            .and_modify(|entry| entry.carried = Some((sender, task)));
     }
 
     /// Stores the complete body of a streamed request and asks the worker to pause for a step.
@@ -390,7 +390,10 @@ impl PendingCallTable {
         match frame {
             Frame::Answer(answer)
                 if answer.reply.starts_with(r#"{"error""#)
-                    || answer.piece.as_ref().is_some_and(|it| it.end.is_some()) =>
+                    || answer
+                        .piece
+                        .as_ref()
+                        .is_some_and(|chunk| chunk.end.is_some()) =>
             {
                 self.end(answer.id)
             }
@@ -451,13 +454,15 @@ impl PendingCallTable {
         let open = self
             .open
             .get(&id)
-            .filter(|it| !it.is_reported && it.carried.is_none());
-        open.map(|it| it.call.clone())
+            .filter(|entry| !entry.is_reported && entry.carried.is_none());
+        open.map(|entry| entry.call.clone())
     }
 
     /// Delivers the inbox message of a call and marks it as read.
     pub fn deliver_message(&mut self, id: u32, time_ms: u64, frame: Frame) {
-        self.open.entry(id).and_modify(|it| it.is_reported = true);
+        self.open
+            .entry(id)
+            .and_modify(|entry| entry.is_reported = true);
         self.deliver_at(time_ms, frame);
     }
 

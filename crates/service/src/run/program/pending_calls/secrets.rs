@@ -28,7 +28,7 @@ impl PendingCallTable {
         if call.client.is_some() || matches!(call.stage, Stage::Signal | Stage::Live { .. }) {
             return false;
         }
-        let body = call.body.as_ref().map_or(&[][..], |it| &it.0);
+        let body = call.body.as_ref().map_or(&[][..], |body| &body.0);
         let mut lacks = false;
         for name in CallFactory::secrets_of(&call.request, body) {
             let is_here = self.call_factory.secrets.contains(&name);
@@ -37,13 +37,15 @@ impl PendingCallTable {
         // A stream in progress cannot move to another node, and may never end.
         let is_bound = self
             .calls()
-            .any(|it| matches!(it.stage, Stage::Live { .. }));
+            .any(|call| matches!(call.stage, Stage::Live { .. }));
         if lacks && !is_bound {
             self.moves = Relocation::Wanted;
         }
         // Hold back later calls too, because they may use the same secret.
         let is_held = self.moves != Relocation::No;
-        self.open.entry(id).and_modify(|it| it.is_held = is_held);
+        self.open
+            .entry(id)
+            .and_modify(|entry| entry.is_held = is_held);
         self.deliver_due_control();
         is_held
     }

@@ -34,9 +34,9 @@ impl PendingCallTable {
 
     /// Whether another node could resume the program without losing a call.
     pub fn may_move(&self) -> bool {
-        self.calls().all(|it| {
+        self.calls().all(|call| {
             matches!(
-                it.stage,
+                call.stage,
                 Stage::Safe | Stage::Due | Stage::Offered { .. } | Stage::Signal
             )
         })
@@ -49,7 +49,9 @@ impl PendingCallTable {
         let mut due = self
             .open
             .values_mut()
-            .filter(|it| it.call.stage == Stage::Due && !it.is_held && !self.is_cancel_wanted)
+            .filter(|entry| {
+                entry.call.stage == Stage::Due && !entry.is_held && !self.is_cancel_wanted
+            })
             .filter(|entry| !entry.awaits_approval() && entry.call.client.is_none());
         let released = due
             .by_ref()
@@ -58,10 +60,11 @@ impl PendingCallTable {
                 let key = self
                     .call_factory
                     .effect(call.operation, &call.request)
-                    .and_then(|it| CallIdempotencyKey::of(&it, at_ms));
-                call.stage = match call.is_connection() {
-                    true => Stage::Live { is_answered: false },
-                    false => Stage::Sent { at_ms, key },
+                    .and_then(|effect| CallIdempotencyKey::of(&effect, at_ms));
+                call.stage = if call.is_connection() {
+                    Stage::Live { is_answered: false }
+                } else {
+                    Stage::Sent { at_ms, key }
                 };
                 call.id
             });
@@ -81,7 +84,7 @@ impl PendingCallTable {
     pub fn to_step(&self) -> Step {
         Step {
             task: self.inbox.task.id.clone(),
-            fence: self.inbox.task.fence,
+            fence: self.inbox.task.fence.0,
             open: self.calls().cloned().collect(),
             is_cancelled: self.is_cancelled,
             abandoned: self.abandoned.clone(),
@@ -90,11 +93,11 @@ impl PendingCallTable {
     }
 
     /// Builds the command that tells the cluster what the program is waiting for.
-    pub fn to_task_step(&self, news_seen: u64) -> TaskStep {
-        let signals = self.calls().filter(|it| it.stage == Stage::Signal);
-        let sent = self.sent().map(|it| TaskCall {
-            call: it.id,
-            what: it.what.clone(),
+    pub fn to_task_step(&self, inbox_version: u64) -> TaskStep {
+        let signals = self.calls().filter(|call| call.stage == Stage::Signal);
+        let sent = self.sent().map(|call| TaskCall {
+            call: call.id,
+            what: call.what.clone(),
         });
         let abandoned = self.abandoned.iter().map(|what| TaskCall {
             call: 0,
@@ -102,19 +105,19 @@ impl PendingCallTable {
         });
         TaskStep {
             id: self.inbox.task.id.clone(),
-            fence: self.inbox.task.fence,
+            fence: self.inbox.task.fence.0,
             asks: signals
-                .flat_map(|it| signal_request::read(it.id, &it.request))
+                .flat_map(|call| signal_request::read(call.id, &call.request))
                 .collect(),
             unread: self
                 .calls()
-                .filter(|it| !matches!(it.stage, Stage::Live { .. }))
-                .map(|it| it.id)
+                .filter(|call| !matches!(call.stage, Stage::Live { .. }))
+                .map(|call| call.id)
                 .collect(),
             under_way: sent.chain(abandoned).collect(),
             approvals: self.to_task_approvals(),
             client_calls: self.calls().filter_map(OpenCall::to_client_call).collect(),
-            news_seen,
+            news_seen: inbox_version,
             secrets: self.secrets.iter().cloned().collect(),
             losses_max: LOSSES_MAX,
             ..TaskStep::default()
@@ -127,11 +130,11 @@ impl PendingCallTable {
             .open
             .values()
             .filter(|_| all)
-            .map(|it| Arc::clone(&it.call_log));
+            .map(|entry| Arc::clone(&entry.call_log));
         self.ended
             .drain(..)
             .chain(open)
-            .flat_map(|it| it.records())
+            .flat_map(|log| log.records())
             .collect()
     }
 
@@ -171,7 +174,10 @@ impl PendingCallTable {
 
     /// Resumes the restored calls: repeats safe ones and fails interrupted streams. Sent calls are left to recovery.
     pub fn resume(&mut self) {
-        let stages: Vec<_> = self.calls().map(|it| (it.id, it.stage.clone())).collect();
+        let stages: Vec<_> = self
+            .calls()
+            .map(|call| (call.id, call.stage.clone()))
+            .collect();
         for (id, stage) in stages {
             match stage {
                 Stage::Safe => self.start_call(id, false),

@@ -5,7 +5,8 @@ use serde_json::Number;
 /// Whether `number` is a decimal multiple of `divisor` even though their floating-point quotient is not an integer.
 pub(super) fn is_missed_multiple(number: &Number, divisor: &Number) -> bool {
     let quotient = number.as_f64().zip(divisor.as_f64()).map(|(a, b)| a / b);
-    quotient.is_some_and(|it| it.fract() != 0.0) && is_multiple(number, divisor) == Some(true)
+    quotient.is_some_and(|quotient| quotient.fract() != 0.0)
+        && is_multiple(number, divisor) == Some(true)
 }
 
 fn is_multiple(number: &Number, divisor: &Number) -> Option<bool> {

@@ -163,12 +163,17 @@ fn accept_decimal_multiples(
     let Some(Value::Number(divisor)) = keywords.get("multipleOf") else {
         return 0;
     };
-    let numbers = instances.iter().filter_map(|it| it.value()?.as_number());
+    let numbers = instances
+        .iter()
+        .filter_map(|instance| instance.value()?.as_number());
     let missed: Vec<_> = numbers
         .filter(|number| decimal::is_missed_multiple(number, divisor))
         .collect();
     // Older drafts reject an `enum` with duplicates.
-    let missed: BTreeMap<_, _> = missed.into_iter().map(|it| (it.to_string(), it)).collect();
+    let missed: BTreeMap<_, _> = missed
+        .into_iter()
+        .map(|number| (number.to_string(), number))
+        .collect();
     if missed.is_empty() {
         return 0;
     }

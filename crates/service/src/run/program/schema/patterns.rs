@@ -49,11 +49,14 @@ fn javascript_flags(pattern: &str) -> Option<&'static str> {
 }
 
 fn texts<'v>(instances: &[Instance<'v>]) -> BTreeSet<&'v str> {
-    instances.iter().filter_map(|it| it.text()).collect()
+    instances
+        .iter()
+        .filter_map(|instance| instance.text())
+        .collect()
 }
 
 fn property_names<'v>(instances: &[Instance<'v>]) -> BTreeSet<&'v str> {
-    let properties = instances.iter().flat_map(|it| it.properties());
+    let properties = instances.iter().flat_map(|instance| instance.properties());
     properties.map(|(name, _)| name.as_str()).collect()
 }
 
@@ -69,7 +72,7 @@ impl Queries {
             let Some(flags) = javascript_flags(pattern).filter(|_| !texts.is_empty()) else {
                 return;
             };
-            let sizes = texts.iter().map(|it| it.len() + TEXT_OVERHEAD_BYTES);
+            let sizes = texts.iter().map(|text| text.len() + TEXT_OVERHEAD_BYTES);
             bytes += sizes.sum::<usize>();
             if bytes <= TEXT_BYTES_MAX {
                 let query = queries.0.entry(pattern.to_owned()).or_default();
@@ -135,7 +138,11 @@ impl Matches {
     fn listing(&self, pattern: &str, candidates: &BTreeSet<&str>) -> String {
         const EVERYTHING: &str = "";
         const NOTHING: &str = "a^";
-        let is_match = |text: &&str| self.0.get(pattern).is_some_and(|it| it.contains(*text));
+        let is_match = |text: &&str| {
+            self.0
+                .get(pattern)
+                .is_some_and(|matches| matches.contains(*text))
+        };
         let matching: Vec<_> = candidates.iter().copied().filter(is_match).collect();
         if matching.len() == candidates.len() {
             return EVERYTHING.to_owned();
@@ -185,7 +192,9 @@ impl Matcher<'_> {
         let unavailable = |reason: String| Error::Unavailable {
             reason: reason.into(),
         };
-        let ended = ended.await.map_err(|it| unavailable(it.to_string()))?;
+        let ended = ended
+            .await
+            .map_err(|error| unavailable(error.to_string()))?;
         let done = match ended.outcome {
             Outcome::Done(done) => done,
             Outcome::TimedOut(_) | Outcome::OutOfMemory(OomCause::Heap | OomCause::Memory) => {

@@ -45,12 +45,16 @@ pub(super) fn for_each_subschema<'v>(
     };
     let declared = keywords.get("properties").and_then(Value::as_object);
     let declared: Vec<String> = declared.into_iter().flat_map(Map::keys).cloned().collect();
-    let properties = || instances.iter().flat_map(|it| it.properties());
+    let properties = || instances.iter().flat_map(|instance| instance.properties());
     let values_where = |is_included: &dyn Fn(&String) -> bool| -> Vec<_> {
         let included = properties().filter(|(name, _)| is_included(name));
         included.map(|(_, value)| Instance::Value(value)).collect()
     };
-    let arrays = || instances.iter().filter_map(|it| it.value()?.as_array());
+    let arrays = || {
+        instances
+            .iter()
+            .filter_map(|instance| instance.value()?.as_array())
+    };
     for (keyword, child) in keywords.iter_mut() {
         let mut descend = |child: &mut Value, instances: &[Instance<'v>]| {
             for_each_subschema(child, instances, call_context);
@@ -58,22 +62,28 @@ pub(super) fn for_each_subschema<'v>(
         match (keyword.as_str(), child) {
             ("not" | "if" | "then" | "else", child) => descend(child, instances),
             ("allOf" | "anyOf" | "oneOf", Value::Array(children)) => {
-                children.iter_mut().for_each(|it| descend(it, instances));
+                children
+                    .iter_mut()
+                    .for_each(|child| descend(child, instances));
             }
             ("dependentSchemas" | "dependencies", Value::Object(children)) => {
-                children.values_mut().for_each(|it| descend(it, instances));
+                children
+                    .values_mut()
+                    .for_each(|child| descend(child, instances));
             }
             ("properties", Value::Object(children)) => {
                 for (name, child) in children {
-                    descend(child, &values_where(&|it| it == name));
+                    descend(child, &values_where(&|key| key == name));
                 }
             }
             ("patternProperties", Value::Object(children)) => {
                 let values = values_where(&|_| true);
-                children.values_mut().for_each(|it| descend(it, &values));
+                children
+                    .values_mut()
+                    .for_each(|child| descend(child, &values));
             }
             ("additionalProperties" | "unevaluatedProperties", child) => {
-                descend(child, &values_where(&|it| !declared.contains(it)));
+                descend(child, &values_where(&|key| !declared.contains(key)));
             }
             ("propertyNames", child) => {
                 let names = properties().map(|(name, _)| Instance::PropertyName(name));
@@ -81,7 +91,7 @@ pub(super) fn for_each_subschema<'v>(
             }
             ("prefixItems" | "items", Value::Array(children)) => {
                 for (index, child) in children.iter_mut().enumerate() {
-                    let items = arrays().filter_map(|it| it.get(index));
+                    let items = arrays().filter_map(|array| array.get(index));
                     descend(child, &items.map(Instance::Value).collect::<Vec<_>>());
                 }
             }
@@ -92,7 +102,7 @@ pub(super) fn for_each_subschema<'v>(
             // These apply to nothing, but the validator checks their syntax.
             ("contentSchema", child) => descend(child, &[]),
             ("$defs" | "definitions", Value::Object(children)) => {
-                children.values_mut().for_each(|it| descend(it, &[]));
+                children.values_mut().for_each(|child| descend(child, &[]));
             }
             _ => {}
         }

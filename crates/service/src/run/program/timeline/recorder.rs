@@ -70,11 +70,11 @@ impl TimelineRecorder {
                 continue;
             };
             event.in_doubt = true;
-            for letter in &program.letters {
-                if letter.call == call && letter.kind() == LetterKind::Signal {
+            for message in &program.letters {
+                if message.call == call && message.kind() == LetterKind::Signal {
                     let mut question = event.outcome_question(program.steps);
-                    question.detail = excerpt(&String::from_utf8_lossy(&letter.value));
-                    question.finish(TimelineEventState::Succeeded, letter.time_ms);
+                    question.detail = excerpt(&String::from_utf8_lossy(&message.value));
+                    question.finish(TimelineEventState::Succeeded, message.time_ms);
                     self.finished.push(question);
                 }
             }

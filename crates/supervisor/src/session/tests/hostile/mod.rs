@@ -122,7 +122,7 @@ async fn run_with_payload(
 
 /// Counts the processes, dead or alive, in the session's process group.
 fn group_size(session: &Session) -> usize {
-    let group = rustix::process::getpgid(Some(session.living.line.process().pid()));
+    let group = rustix::process::getpgid(Some(session.parked.line.process().pid()));
     let group = group
         .expect("the process is alive")
         .as_raw_nonzero()

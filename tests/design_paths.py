@@ -1,13 +1,19 @@
 #!/usr/bin/env python3
-"""Checks that the files and Rust paths in the design documents exist: tests/design_paths.py
+"""Checks the design documents and the maps of the code against the tree: tests/design_paths.py
 
-A path in backticks may omit leading directories or modules. Paths into dependencies are not checked.
+* The files and Rust paths in the design documents exist. A path in backticks may omit leading directories or modules.
+  Paths into dependencies are not checked.
+* The names in a module map exist below that module. A map is a list in the `//!` comment of a file that declares
+  modules, with entries of the form "`name`: description", or a table whose first column holds the names. A name that
+  stands alone in parentheses there may refer to any module or item.
+* The code map in ARCHITECTURE.md has a row for every top-level directory, crate and service.
 """
 
 import re
 import subprocess
 import sys
 import tomllib
+from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -15,6 +21,11 @@ DOCUMENTS = {"ARCHITECTURE.md", "CONTRIBUTING.md", "DESIGN.md"}
 RUST_PATH = re.compile(r"[a-z_][a-z_0-9]*(::\w+)+")
 FILE_PATH = re.compile(r"\.?\w[\w./-]*")
 SOURCE_SUFFIXES = (".rs", ".proto", ".py", ".js")
+MODULE_DECLARATION = re.compile(r"^(?:pub\S* )?mod (\w+);", re.MULTILINE)
+MAP_NAME = r"\[?`[a-z_][a-z_0-9:]*`\]?"
+MAP_NAMES = rf"{MAP_NAME}(?:(?:, |,? and ){MAP_NAME})*"
+# An entry starts a list item or a table row. Further entries follow a semicolon or a full stop, or start a line.
+MAP_ENTRY = re.compile(rf"^//! +[*|-] {MAP_NAMES}|(?:^//! +|[;.] ){MAP_NAMES}:")
 
 
 class Repository:
@@ -58,16 +69,50 @@ def module_path(file: Path) -> list[str]:
     return [part.replace("-", "_") for part in file.with_suffix("").parts if part not in ("crates", "src", "mod", "lib", "main")]
 
 
+def stale_document_paths(repository: Repository) -> Iterator[str]:
+    for file in repository.files:
+        if file.name not in DOCUMENTS:
+            continue
+        for number, line in enumerate((ROOT / file).read_text().splitlines(), 1):
+            for text in re.findall(r"`([^`]+)`", line):
+                if repository.is_stale(text):
+                    yield f"{file}:{number}: `{text}` does not exist"
+
+
+def stale_map_entries(repository: Repository) -> Iterator[str]:
+    modules = {tuple(module) for module, _ in repository.modules}
+    for module, file in repository.modules:
+        source = (ROOT / file).read_text()
+        children = MODULE_DECLARATION.findall(source)
+        if set(children) <= {"tests"}:
+            continue
+        for number, line in enumerate(source.splitlines(), 1):
+            if not line.startswith("//!"):
+                continue
+            for name in re.findall(r"`([^`]+)`", " ".join(MAP_ENTRY.findall(line))):
+                if name not in children and (*module, *name.split("::")) not in modules and not repository.declares(file, name):
+                    yield f"{file}:{number}: the module map lists `{name}`, which is not in this module"
+            for name in re.findall(r"\(`([a-z_][a-z_0-9:]*)`\)", line):
+                if not repository.has_item(name.split("::")) and not repository.declares(file, name):
+                    yield f"{file}:{number}: `{name}` does not exist"
+
+
+def code_map_omissions(repository: Repository) -> Iterator[str]:
+    code_map = (ROOT / "ARCHITECTURE.md").read_text().partition("\n## Code map\n")[2].partition("\n#")[0]
+    first_column = re.findall(r"^\|([^|]*)", code_map, re.MULTILINE)
+    listed = set(re.findall(r"`([^`]+)`", " ".join(first_column)))
+    required = {f"service::{name}" for name in MODULE_DECLARATION.findall((ROOT / "crates/service/src/lib.rs").read_text())}
+    for file in repository.files:
+        depth = 2 if file.parts[0] in ("crates", "src") else 1
+        if len(file.parts) > depth:
+            required.add("/".join(file.parts[:depth]) + "/")
+    for name in sorted(required - listed):
+        yield f"ARCHITECTURE.md: the code map has no row for `{name}`"
+
+
 def main() -> None:
     repository = Repository()
-    errors = [
-        f"{file}:{number}: `{text}` does not exist"
-        for file in repository.files
-        if file.name in DOCUMENTS
-        for number, line in enumerate((ROOT / file).read_text().splitlines(), 1)
-        for text in re.findall(r"`([^`]+)`", line)
-        if repository.is_stale(text)
-    ]
+    errors = [*stale_document_paths(repository), *stale_map_entries(repository), *code_map_omissions(repository)]
     sys.exit("\n".join(errors) or 0)
 
 

@@ -5,10 +5,10 @@
 //! other side of the socket.
 //!
 //! * `fork_pool`: the loop that owns the zygote and keeps a pool of pre-forked processes.
-//! * `child`: one forked process and its channel.
+//! * `process::child`: one forked process and its channel.
 //! * [`session`]: chains of processes that carry JavaScript state from one run to the next.
 //! * [`namespaces`]: starts the sandbox of a shell command, which needs `unsafe`.
-//! * `priority`: CPU scheduling of workers and node threads.
+//! * `process::priority`: CPU scheduling of workers and node threads.
 //! * `host`: the host interface available to a run; `call_router`: routes host calls and their replies.
 //! * `run`: drives a run from request frame to outcome, and enforces its deadline and memory limit.
 //! * `template`: a zygote and fork pool for stateless runs that start from a saved heap.

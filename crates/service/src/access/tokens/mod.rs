@@ -1,7 +1,7 @@
 //! Authenticates callers by JWT (RFC 7519), signed either with the operator's shared secret or by an issuer.
 //!
-//! * [`Tokens`]: turns a token into an [`Identity`]. Results are cached (`seen`).
-//! * `terms`: checks the issuer, audience and validity period. `person`: reads the user, role and team.
+//! * [`Tokens`]: turns a token into an [`Identity`]. Results are cached (`cache`).
+//! * `validation`: checks the issuer, audience and validity period. `person`: reads the user, role and team.
 //! * `keys`: the verification keys and their algorithms.
 //! * `issuer`: fetches and refreshes an issuer's keys; `discovery`: finds their URL; `web`: downloads documents.
 //! * [`TokenError`]: why a token is rejected. The sender learns the reason only if the token is authentic.

@@ -19,8 +19,8 @@ use crate::proto::{TaskRecord, TaskState};
 /// A node id and one of its incarnations.
 pub(crate) type NodeIncarnation = (u64, u64);
 
-/// A task's position in the global queue order, assigned on arrival.
-type QueuePosition = u64;
+/// A task's position in the global queue order, assigned on arrival. Negative positions precede all arrivals.
+type QueuePosition = i64;
 
 /// A task that is ready to be assigned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -234,7 +234,13 @@ impl Tasks {
         });
         // A task that is requeued without having failed keeps its position.
         let returns = before.filter(|before| before.failures == record.failures);
-        let turn = returns.and_then(|before| before.turn);
+        let was_running = returns.as_ref().is_some_and(|before| before.life.is_some());
+        let mut turn = returns.and_then(|before| before.turn);
+        // A rebuilt index does not know that position, but a task that was assigned must have been at the head.
+        if turn.is_none() && (was_running || (record.fence > 0 && record.failures == 0)) {
+            self.turns += 1;
+            turn = Some(-self.turns);
+        }
         let known = TrackedTask {
             session: session.clone(),
             turn,
@@ -251,7 +257,11 @@ impl Tasks {
                 None if !at_once => {
                     self.later.insert((record.run_at_ms, id));
                 }
-                _ => self.queue(&id),
+                None => {
+                    self.queue_due_before(record.created_ms);
+                    self.queue(&id);
+                }
+                Some(_) => self.queue(&id),
             }
             return;
         };
@@ -260,6 +270,24 @@ impl Tasks {
         if let Some(session) = session {
             self.lines.entry(Arc::clone(&session)).or_default().running += 1;
             self.update_session_head(&session);
+        }
+    }
+
+    /// Enqueues the tasks that became due before a new one arrived, which `advance` does not do while the index is
+    /// rebuilt or the log is replayed. They keep their due times, because `time_ms` is from another node's clock.
+    fn queue_due_before(&mut self, time_ms: u64) {
+        while self
+            .later
+            .first()
+            .is_some_and(|(due_ms, _)| *due_ms <= time_ms)
+        {
+            let Some((due_ms, id)) = self.later.pop_first() else {
+                return;
+            };
+            self.queue(&id);
+            if let Some(task) = self.known.get_mut(&id) {
+                task.due_ms = due_ms;
+            }
         }
     }
 
@@ -458,6 +486,6 @@ mod tests {
         fixture.put("behind", "s", at(50));
         assert_eq!(fixture.next(100), ["ahead"]);
         assert_eq!(fixture.0.next(499, 100).next_ms, Some(500));
-        assert_eq!(fixture.next(500), ["ahead", "later"]);
+        assert_eq!(fixture.next(500), ["later", "ahead"]);
     }
 }

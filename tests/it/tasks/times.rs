@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{create, get, wait_for_task_end};
 use crate::cluster::fleet::{Fleet, PATIENCE};
 use crate::server::wait_until;
+use crate::support::web_server::WebServer;
 
 const CREATED: StatusCode = StatusCode::CREATED;
 
@@ -135,5 +136,39 @@ async fn schedule_fires_once_per_due_time_across_leader_changes() {
         after,
         tasks.len(),
         "a cancelled schedule must create no more tasks"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn session_tasks_keep_their_order_across_a_restart() {
+    let web = WebServer::start().await;
+    let mut fleet = Fleet::new();
+    let allow_net = format!("--allow-net={}", web.host());
+    fleet.add("alone", &["--drain-timeout-secs=0", &allow_net]);
+    fleet.start(0).await;
+    let url = fleet.members[0].url("");
+    let code = "await fetch(input); var order = ['interrupted']";
+    let first =
+        json!({"code": code, "input": web.url("/held"), "session": "s", "timeout_ms": 200_000});
+    create(&url, &first, CREATED).await;
+    wait_until("the first task to start", PATIENCE, async || {
+        web.held() == 1
+    })
+    .await;
+    let delayed = json!({"code": "order.push('delayed')", "session": "s", "delay_ms": 100});
+    create(&url, &delayed, CREATED).await;
+    // Once this task has run, the previous one is due.
+    let timer = json!({"code": "1", "delay_ms": 100});
+    wait_for_task_end(&url, &create(&url, &timer, CREATED).await).await;
+    let last = create(&url, &json!({"code": "order", "session": "s"}), CREATED).await;
+
+    fleet.stop(0).await;
+    web.release();
+    fleet.start(0).await;
+    let last = wait_for_task_end(&url, &last).await;
+    assert_eq!(
+        last["report"]["result"],
+        json!(["interrupted", "delayed"]),
+        "{last}"
     );
 }

@@ -16,6 +16,8 @@ const LOST_RETRY_MS: u64 = 1000;
 const LOST_DOUBLINGS_MAX: u32 = 6;
 /// Delay before retrying a durable program that could not be resumed, in milliseconds.
 const BLOCKED_RETRY_MS: u64 = 5000;
+/// Maximum delay before retrying a task whose owner is over a quota, in milliseconds. The quota may be raised meanwhile.
+const QUOTA_RETRY_MS_MAX: u64 = 60_000;
 
 /// Builds the command that reports a finished execution to its task.
 pub(super) fn finish_command(
@@ -174,6 +176,19 @@ pub(super) fn never_started(end: &FinishTask) -> bool {
 pub(super) fn not_run(task: &TaskRecord, error: &Error) -> FinishTask {
     let code = error.code();
     let failure = task_failure(code, &error.to_string());
+    if code == ErrorCode::QuotaExceeded {
+        let delay_ms = error.retry_after_ms().unwrap_or(BLOCKED_RETRY_MS);
+        let retry_at_ms = now_ms() + delay_ms.clamp(LOST_RETRY_MS, QUOTA_RETRY_MS_MAX);
+        let deadline_ms = if task.ends_ms == 0 {
+            u64::MAX
+        } else {
+            task.ends_ms
+        };
+        return FinishTask {
+            retry_at_ms: retry_at_ms.min(deadline_ms),
+            ..blocked_attempt(task, failure)
+        };
+    }
     if task.program.is_some() && !is_transient(code) {
         return blocked_attempt(task, failure);
     }

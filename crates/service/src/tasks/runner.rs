@@ -40,6 +40,9 @@ const QUEUE_FULL_DELAY: Duration = Duration::from_millis(250);
 /// How long a task that could not start stays on this node before it is released. Each reassignment costs two log
 /// entries.
 const NOT_STARTED_DELAY: Duration = Duration::from_secs(1);
+/// The same for a task whose next attempt is further away. Such tasks keep their queue positions, so a few of them
+/// would otherwise occupy all task slots in turn.
+const POSTPONED_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time to wait for a cancelled run to stop.
 const CANCEL_MAX: Duration = Duration::from_secs(5);
 
@@ -256,9 +259,15 @@ async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: Canc
         Err(end) => *end,
     };
     if never_started(&end) {
+        let until_retry = Duration::from_millis(end.retry_at_ms.saturating_sub(now_ms()));
+        let delay = if until_retry > NOT_STARTED_DELAY {
+            POSTPONED_DELAY
+        } else {
+            NOT_STARTED_DELAY
+        };
         tokio::select! {
             () = stop.cancelled() => {}
-            () = tokio::time::sleep(NOT_STARTED_DELAY) => {}
+            () = tokio::time::sleep(delay) => {}
         }
     }
     inner

@@ -139,6 +139,7 @@ async fn history_branches_and_refreshes_agree_with_git() {
     }
     let fixture = Fixture::start().await;
     Box::pin(git_sees_each_kind_of_checkout_as_on_the_host(&fixture)).await;
+    Box::pin(a_branch_has_only_the_changed_line(&fixture)).await;
     Box::pin(the_result_becomes_a_branch_even_after_the_project_drops_its_history(&fixture)).await;
     fixture.host("", SHOP).await;
     Box::pin(a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff(
@@ -203,6 +204,42 @@ async fn git_sees_each_kind_of_checkout_as_on_the_host(fixture: &Fixture) {
             format!("Starting state {tree}")
         );
     }
+}
+
+async fn a_branch_has_only_the_changed_line(fixture: &Fixture) {
+    let layouts = "git clone -q shop crlf; cd crlf; git config -f .git/more core.autocrlf true; git config include.path more
+        rm a b; git checkout -q .; git worktree add -q trees/x; git clone -q ../shop vendor; cd ..
+        git clone -q shop attributes; cd attributes; echo '[ab] text eol=crlf' >.git/info/attributes
+        echo 'x filter=lfs' >d/.gitattributes; git add d; git commit -qm filter; rm a b; git checkout -q .; cd ..
+        git -C crlf config uploadpack.allowFilter true; git clone -q --filter=blob:none --sparse file://$PWD/crlf partial
+        git clone -q --bare shop bare/.bare; cd bare; echo 'gitdir: .bare' >.git; git worktree add -q main";
+    fixture.host("", layouts).await;
+    for (project, is_limited) in [("crlf", false), ("attributes", true), ("partial", true)] {
+        let agent = fixture.agent(project).await;
+        let warnings = fixture.api.get(&agent).await["warnings"].to_string();
+        assert_eq!(
+            warnings.contains("git_history_limited"),
+            is_limited,
+            "{project}: {warnings}"
+        );
+        inside(
+            &fixture.api,
+            &agent,
+            "sed -i s/3/three/ a; git add -A; git commit -qm mine",
+        )
+        .await;
+        let arguments = format!("apply --branch fix --repository ../{project}");
+        fixture.cli(&agent, &arguments).await.expect(project);
+        let changes = fixture.host(project, "git diff --numstat main fix").await;
+        assert_eq!(changes, "1\t1\ta\n", "{project}");
+    }
+    let agent = fixture.agent("bare").await;
+    let warnings = fixture.api.get(&agent).await["warnings"].to_string();
+    assert!(warnings.contains("is bare"), "{warnings}");
+    assert_eq!(
+        inside(&fixture.api, &agent, "git status -s; ls -A").await,
+        ".git\nmain\n"
+    );
 }
 
 async fn the_result_becomes_a_branch_even_after_the_project_drops_its_history(fixture: &Fixture) {

@@ -92,15 +92,15 @@ impl Agents {
             may_copy_ignored,
         ))
         .await?;
-        settings.excluded = copy.excluded;
-        for message in copy.warnings {
+        settings.excluded = copy.excluded.clone();
+        for message in std::mem::take(&mut copy.warnings) {
             settings.warn(AgentWarning::new("copy_incomplete", message));
         }
         if self.may_run_commands(caller) {
-            copy.notes.push(
-                self.create_repository(caller, project, session, settings)
-                    .await?,
-            );
+            let note = self
+                .create_repository(caller, project, session, &copy, settings)
+                .await?;
+            copy.notes.push(note);
         }
         Ok(copy.notes)
     }

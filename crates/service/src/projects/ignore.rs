@@ -91,6 +91,8 @@ pub(super) struct PathFilter<'a> {
     project: Option<&'a ProjectDirectory>,
     workspace: WorkspaceRules,
     root: PathBuf,
+    /// The project's git directory, relative to the root, if it lies inside. It may have another name than `.git`.
+    inner_git_directory: Option<PathBuf>,
     scopes: HashMap<PathBuf, Rc<Scope>>,
 }
 
@@ -106,10 +108,15 @@ impl<'a> PathFilter<'a> {
                 .map_err(|error| Error::io(".", error))?,
             None => PathBuf::from("/"),
         };
+        let inner_git_directory = project
+            .and_then(|_| repository::git_directory(&root)?.canonicalize().ok())
+            .and_then(|directory| directory.strip_prefix(&root).ok().map(Path::to_owned))
+            .filter(|directory| !directory.as_os_str().is_empty());
         let mut filter = Self {
             project,
             workspace,
             root: root.clone(),
+            inner_git_directory,
             scopes: HashMap::new(),
         };
         // A project may be a directory of a larger repository, unless that one ignores it.
@@ -128,6 +135,13 @@ impl<'a> PathFilter<'a> {
 
     /// Whether a file belongs to the project, or a directory may hold such files. The path is relative and normalized.
     pub fn includes(&mut self, path: &Path, is_directory: bool) -> Result<bool, Error> {
+        if self
+            .inner_git_directory
+            .as_ref()
+            .is_some_and(|directory| path.starts_with(directory))
+        {
+            return Ok(false);
+        }
         if self.workspace.tracked.contains(path) {
             return Ok(true);
         }
@@ -140,6 +154,13 @@ impl<'a> PathFilter<'a> {
     pub fn has_indexed_files(&mut self, directory: &Path) -> Result<bool, Error> {
         let directory = self.root.join(directory);
         Ok(self.scope(&directory)?.is_indexed(&directory, true))
+    }
+
+    /// Whether a directory is the working tree of another repository, and not a submodule.
+    pub fn is_nested_repository(&mut self, directory: &Path) -> Result<bool, Error> {
+        let directory = self.root.join(directory);
+        let parent = self.scope(directory.parent().expect("the path is below the root"))?;
+        Ok(self.scope(&directory)?.parent.is_none() && !parent.is_indexed(&directory, true))
     }
 
     fn git_directory(&self, tree: &Path) -> Option<PathBuf> {

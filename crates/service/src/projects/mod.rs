@@ -33,8 +33,8 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use self::copy::Copies;
-pub(crate) use self::copy::ExcludedPaths;
 pub use self::copy::{CopyPreview, preview_copy};
+pub(crate) use self::copy::{ExcludedPaths, ProjectCopy};
 use self::directory::ProjectDirectory;
 pub(crate) use self::editor::{ApplyId, ChangedPaths, ProjectEditor};
 pub use self::error::Error;

@@ -108,18 +108,9 @@ impl Repository {
             let relative = read_optional(&directory.join("commondir"));
             directory.join(OsStr::from_bytes(relative.trim_ascii()))
         });
-        let home = variable("HOME");
-        let paths = interpolate::Context {
-            home_dir: home.as_deref(),
-            ..Default::default()
-        };
-        let config = configuration(git_directory, common.as_deref(), paths)?;
-        let user_excludes = match config.path("core.excludesFile") {
-            Some(path) => path.interpolate(paths).ok().map(|path| tree.join(path)),
-            None => variable("XDG_CONFIG_HOME")
-                .or_else(|| Some(home.as_ref()?.join(".config")))
-                .map(|directory| directory.join("git/ignore")),
-        };
+        let config = configuration(git_directory, common.as_deref())?;
+        let user_excludes =
+            user_file(&config, "core.excludesFile", "git/ignore").map(|path| tree.join(path));
         let excludes = [
             user_excludes,
             common.map(|common| common.join("info/exclude")),
@@ -152,11 +143,65 @@ impl Repository {
     }
 }
 
+/// Locates the file that a setting names, or else its default in the user's configuration directory.
+fn user_file(config: &gix_config::File, key: &str, default: &str) -> Option<PathBuf> {
+    let home = variable("HOME");
+    match config.path(key) {
+        Some(path) => path.interpolate(path_context(home.as_deref())).ok(),
+        None => variable("XDG_CONFIG_HOME")
+            .or_else(|| Some(home?.join(".config")))
+            .map(|directory| directory.join(default)),
+    }
+}
+
+/// Reads the global attributes of the node's user. A repository's `core.attributesFile` could name any file on the host.
+pub(super) fn user_attributes() -> Vec<u8> {
+    let config = configuration(None, None).unwrap_or_default();
+    user_file(&config, "core.attributesFile", "git/attributes")
+        .filter(|path| path.is_absolute())
+        .map(|path| read_optional(&path))
+        .unwrap_or_default()
+}
+
+/// Returns a repository's effective settings for line endings, as a section of a configuration file. They may come from
+/// any included file, so only known values are returned.
+pub(super) fn line_ending_settings(git_directory: &Path, common: &Path) -> io::Result<String> {
+    // The parser's message could quote a credential.
+    let config = configuration(Some(git_directory), Some(common))
+        .map_err(|_| io::Error::other("git's configuration is invalid"))?;
+    let has_value = |key: &str, expected: &[u8]| {
+        config
+            .string(key)
+            .is_some_and(|value| value.eq_ignore_ascii_case(expected))
+    };
+    let autocrlf = if has_value("core.autocrlf", b"input") {
+        "input"
+    } else if matches!(config.boolean("core.autocrlf"), Ok(Some(true))) {
+        "true"
+    } else {
+        "false"
+    };
+    let eol = if has_value("core.eol", b"crlf") {
+        "crlf"
+    } else {
+        "native"
+    };
+    Ok(format!("[core]\n\tautocrlf = {autocrlf}\n\teol = {eol}\n"))
+}
+
+fn path_context(home: Option<&Path>) -> interpolate::Context<'_> {
+    interpolate::Context {
+        home_dir: home,
+        ..Default::default()
+    }
+}
+
 fn configuration(
     git_directory: Option<&Path>,
     common: Option<&Path>,
-    paths: interpolate::Context<'_>,
 ) -> io::Result<gix_config::File> {
+    let home = variable("HOME");
+    let paths = path_context(home.as_deref());
     let locate = |source: Source| source.storage_location(&mut |name| std::env::var_os(name));
     // The library may run git to find the system's file.
     let system = variable("GIT_CONFIG_SYSTEM").unwrap_or_else(|| "/etc/gitconfig".into());

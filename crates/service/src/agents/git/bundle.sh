@@ -37,7 +37,8 @@ fi
 export GIT_INDEX_FILE=$PWD/$work/index
 head=$(git rev-parse -q --verify HEAD) || true
 git read-tree "${head:---empty}"
-old_tree=$(git write-tree)
+# A partial clone lacks the contents of the files that are not checked out.
+old_tree=$(git write-tree --missing-ok)
 mapfile -d '' submodules < <(git ls-files -sz | sed -zn 's/^160000 [^\t]*\t//p')
 
 # A file that was committed and then restored is not in the diff. All other uncommitted changes are the person's.
@@ -57,7 +58,7 @@ while IFS= read -rd '' path; do
 done <"$work/changed" 3>"$work/present" 4>"$work/absent"
 git update-index --force-remove -z --stdin <"$work/absent"
 git update-index --add --replace -z --stdin <"$work/present"
-tree=$(git write-tree)
+tree=$(git write-tree --missing-ok)
 if [[ $tree != "$old_tree" ]]; then
     head=$(git commit-tree --no-gpg-sign ${head:+-p "$head"} -m "$message" "$tree")
     git update-ref --no-deref HEAD "$head"

@@ -13,7 +13,7 @@ pub use self::refresh::{ConflictHandling, RefreshedWorkspace};
 use super::record::{AgentSettings, excerpt};
 use super::{AgentWarning, Agents, Error};
 use crate::internal_error::BrokenInvariant;
-use crate::projects::{HistoryPolicy, HistoryWarning};
+use crate::projects::{HistoryPolicy, HistoryWarning, ProjectCopy};
 use crate::run::{ExecutionRequest, Language};
 use crate::sessions::{HeapId, Target};
 use crate::workspace::{FileInputs, RunFileRequest};
@@ -89,10 +89,10 @@ impl Agents {
         caller: &Caller,
         project: &str,
         session: &str,
+        files: &ProjectCopy,
         settings: &mut AgentSettings,
     ) -> Result<String, Error> {
         let policy = self.history_policy(caller);
-        let patterns = settings.excluded.patterns();
         let copy = self
             .0
             .projects
@@ -102,7 +102,7 @@ impl Agents {
                 session,
                 &policy,
                 settings.template_heap,
-                patterns,
+                files,
             )
             .await?;
         let mut note = if copy.has_history {

@@ -114,6 +114,8 @@ impl Copies {
 /// The result of a copy.
 pub(crate) struct ProjectCopy {
     pub excluded: ExcludedPaths,
+    /// The working trees of other repositories, except submodules.
+    pub nested_repositories: Vec<String>,
     /// Sentences for the model.
     pub notes: Vec<String>,
     /// Sentences for the caller.
@@ -203,6 +205,7 @@ impl Projects {
             notes: plan.notes(),
             warnings: plan.warnings(&settings),
             excluded: plan.excluded,
+            nested_repositories: plan.nested_repositories,
         })
     }
 

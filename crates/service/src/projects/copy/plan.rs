@@ -24,6 +24,8 @@ pub(super) struct CopyPlan {
     pub environment: Vec<ProjectEntry>,
     pub tracked: Vec<ProjectEntry>,
     pub excluded: ExcludedPaths,
+    /// The working trees of other repositories, except submodules.
+    pub nested_repositories: Vec<String>,
     /// The outermost ignored paths that are copied.
     pub copied: Vec<String>,
     /// The dependency directories whose packages are links to the project.
@@ -74,6 +76,7 @@ impl CopyPlan {
         let mut plan = planner.plan;
         let roots: BTreeSet<String> = plan.copied.iter().chain(&plan.linked).cloned().collect();
         plan.tracked = listing.tracked;
+        plan.nested_repositories = listing.nested_repositories;
         // A directory that ignores its own contents is in both lists.
         plan.tracked.retain(|entry| !roots.contains(&entry.path));
         plan.excluded = ExcludedPaths::new(roots, &plan.tracked)?;

@@ -121,7 +121,7 @@ pub(super) fn list(
     Ok(entries)
 }
 
-/// A project as git sees it. Both lists are ordered by path.
+/// A project as git sees it. The entries are ordered by path.
 #[derive(Default)]
 pub(super) struct ProjectListing {
     /// The entries that are not ignored or are in git's index.
@@ -129,6 +129,8 @@ pub(super) struct ProjectListing {
     /// The outermost ignored entries.
     pub ignored: Vec<ProjectEntry>,
     pub tracked_bytes: u64,
+    /// The working trees of other repositories, except submodules.
+    pub nested_repositories: Vec<String>,
 }
 
 impl ProjectListing {
@@ -169,6 +171,9 @@ impl ProjectListing {
                 }
                 if entry.is_directory() {
                     directories.push(entry.path.clone());
+                    if filter.is_nested_repository(Path::new(&entry.path))? {
+                        listing.nested_repositories.push(entry.path.clone());
+                    }
                 }
                 listing.tracked.push(entry);
             }

@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use super::{HistoryCopy, HistoryPolicy, initial, read_history};
 use crate::diff::Listing;
 use crate::files::{self, FileBatch, FileSource, StoredBatches};
-use crate::projects::copy::{escape, tracked_paths};
+use crate::projects::copy::{ProjectCopy, escape, tracked_paths};
 use crate::projects::directory::{ProjectDirectory, is_git_path, parents};
 use crate::projects::{Error, Projects, blocking};
 use crate::sessions::{HeapId, Point};
@@ -33,7 +33,8 @@ fn ignore_rules(
 }
 
 impl Projects {
-    /// Adds a repository to a session that holds a project's files. Git will ignore `patterns` and the template's files.
+    /// Adds a repository to a session that holds a project's files. Git will ignore the excluded paths and the template's
+    /// files.
     #[boxed]
     pub(crate) async fn copy_history(
         &self,
@@ -42,8 +43,15 @@ impl Projects {
         session: &str,
         policy: &HistoryPolicy,
         template: Option<HeapId>,
-        patterns: Vec<String>,
+        project_copy: &ProjectCopy,
     ) -> Result<HistoryCopy, Error> {
+        let patterns = project_copy.excluded.patterns();
+        // The copy of a nested repository has no `.git`, so `git add` would take its files for the project's.
+        let nested_rules: String = project_copy
+            .nested_repositories
+            .iter()
+            .map(|path| escape(&format!("/{path}/")) + "\n")
+            .collect();
         let project = Arc::new(self.open(project).await?);
         let sessions = self.files.sessions()?;
         let parent = Box::pin(sessions.info(caller, session))
@@ -51,7 +59,7 @@ impl Projects {
             .map_err(files::Error::from)?
             .heap;
         let origin = format!(
-            "git {:?} {:?} {patterns:?}",
+            "git {:?} {:?} {patterns:?} {nested_rules:?}",
             caller.owner,
             HeapId::to_record(parent)
         );
@@ -87,7 +95,7 @@ impl Projects {
         let opened = Arc::clone(&project);
         let rules = blocking(move || ignore_rules(&opened, &template, patterns)).await;
         let mut copy = self
-            .store_history(&project, policy, &Listing::new(), &rules)
+            .store_history(&project, policy, &Listing::new(), &(nested_rules + &rules))
             .await?;
         let (mut inputs, _references) = match copy.stored.take() {
             Some(stored) => stored,

@@ -17,9 +17,7 @@ use crate::projects::directory::{Occupant, ProjectDirectory, is_plain_path};
 use crate::projects::repository::{self, RULES_BYTES_MAX, Repository};
 
 /// The settings without which git would misread the copied files. None of them names a program, a path or a host.
-const FORMAT_SETTINGS: [(&str, &str); 8] = [
-    ("core", "autocrlf"),
-    ("core", "eol"),
+const FORMAT_SETTINGS: [(&str, &str); 6] = [
     ("core", "fileMode"),
     ("core", "symlinks"),
     ("core", "sparseCheckout"),
@@ -28,6 +26,8 @@ const FORMAT_SETTINGS: [(&str, &str); 8] = [
     ("extensions", "objectFormat"),
 ];
 const SUBMODULES_MAX: usize = 500;
+/// The copy of the user's global attributes, in the new git directory.
+const USER_ATTRIBUTES: &str = "mcp-v8/attributes";
 
 /// One repository of a project.
 pub(super) struct SourceRepository {
@@ -190,13 +190,18 @@ impl SourceRepository {
         {
             return Err(HistoryProblem::Reftable);
         }
+        if private.path == common.path && matches!(settings.boolean("core.bare"), Ok(Some(true))) {
+            return Err(HistoryProblem::Bare);
+        }
         let mut files = Vec::new();
+        let mut attribute_files = BTreeSet::from([".gitattributes".to_owned()]);
         let mut submodules = BTreeSet::new();
         for name in private.names(".")? {
             if name == "index" || name.starts_with("sharedindex.") {
                 let mut index = private.read(&name)?;
                 let state = parse_index(&index, &settings)?;
                 submodules.extend(gitlinks(&state));
+                attribute_files.extend(nested_attribute_files(&state));
                 // The diff does not read a large index in version 4 from a workspace.
                 if name == "index"
                     && state.version() == gix_index::Version::V4
@@ -222,10 +227,31 @@ impl SourceRepository {
             configuration.push_str("[remote \"origin\"]\n\tpromisor = true\n");
             limitations.push(HistoryProblem::PartialClone);
         }
-        if let Occupant::File(file) =
-            project.read(&format!("{prefix}.gitattributes"), RULES_BYTES_MAX)?
-            && memchr::memmem::find(&file.bytes, b"filter=").is_some()
-        {
+        configuration.push_str(&repository::line_ending_settings(
+            &private.path,
+            &common.path,
+        )?);
+        let _ = writeln!(
+            configuration,
+            "[core]\n\tattributesFile = .git/{USER_ATTRIBUTES}"
+        );
+        let mut has_filters = attribute_files.iter().any(|path| {
+            let found = project.read(&format!("{prefix}{path}"), RULES_BYTES_MAX);
+            matches!(found, Ok(Occupant::File(file)) if names_filter(&file.bytes))
+        });
+        for (name, rules) in [
+            (USER_ATTRIBUTES, Bytes::from(repository::user_attributes())),
+            (
+                "info/attributes",
+                common.read("info/attributes").unwrap_or_default(),
+            ),
+        ] {
+            has_filters |= names_filter(&rules);
+            if !rules.is_empty() {
+                files.push((name.to_owned(), rules));
+            }
+        }
+        if has_filters {
             // Git then trusts the copied sizes and times. Without the filter, a comparison would find every file changed.
             configuration.push_str("[core]\n\tcheckStat = minimal\n\ttrustctime = false\n");
             limitations.push(HistoryProblem::Filters);
@@ -284,6 +310,20 @@ fn gitlinks(index: &gix_index::State) -> Vec<String> {
         .filter(|entry| entry.mode.is_submodule());
     let paths = entries.map(|entry| entry.path(index).to_string());
     paths.filter(|path| is_plain_path(path)).collect()
+}
+
+/// The paths of the `.gitattributes` files in the subdirectories of an index.
+fn nested_attribute_files(index: &gix_index::State) -> Vec<String> {
+    let paths = index.entries().iter().map(|entry| entry.path(index));
+    paths
+        .filter(|path| path.ends_with(b"/.gitattributes"))
+        .map(|path| path.to_string())
+        .filter(|path| is_plain_path(path))
+        .collect()
+}
+
+fn names_filter(attributes: &[u8]) -> bool {
+    memchr::memmem::find(attributes, b"filter=").is_some()
 }
 
 fn uncompressed_index(index: gix_index::State) -> io::Result<Bytes> {

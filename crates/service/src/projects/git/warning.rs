@@ -22,6 +22,8 @@ pub(super) enum HistoryProblem {
         "the reftable format is not supported: run `git refs migrate --ref-format=files` in the project"
     )]
     Reftable,
+    #[error("the repository is bare: use one of its worktrees as the project")]
+    Bare,
     #[error(transparent)]
     Unreadable(#[from] io::Error),
     #[error("it is a partial clone, and the workspace cannot fetch the missing objects")]

@@ -221,6 +221,11 @@ pub(super) fn run_js_description(config: &RunConfig, features: Features<'_>) -> 
     let tools = tool_access(features);
     let mounts = mount_access(features.mounts);
     let packages = package_access(features.packages);
+    let processes = if features.commands.is_some() {
+        "There is no DOM or canvas. node:child_process works."
+    } else {
+        "There is no DOM, canvas or child process."
+    };
     let memory = match features.has_sessions {
         true => "Variables and files are discarded after the run unless you pass `session`.",
         false => "Variables and files are discarded after the run.",
@@ -232,7 +237,7 @@ pub(super) fn run_js_description(config: &RunConfig, features: Features<'_>) -> 
          Network: {network}. A run can reach its own node:http servers at localhost.{secrets}\n\
          Modules: `import` and `require` load Node.js built-in modules, including node:sqlite and node:test (run test \
          files with `run({{files}})`); {packages}. Web APIs such as streams, crypto.subtle, WebAssembly and Intl are \
-         available. There is no DOM, canvas or child process.\n\
+         available. {processes}\n\
          Results: long text is truncated, so filter in the code. Return image bytes or SVG \
          text to display an image. To hand over a file, return `new File([data], name)` or use `return_files`.\n\
          The default limits are {} and {} MB of memory (`timeout_ms`, `heap_mb`).",

@@ -125,7 +125,7 @@ with_run_options! {
         /// Delay before a retry in milliseconds, doubled each time. Default: 1000.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub backoff_ms: Option<u64>,
-        /// Maximum retry delay in milliseconds. Default: 60000.
+        /// Limit of the doubling in milliseconds. Default: 60000.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub backoff_ms_max: Option<u64>,
         /// Up to 16 key-value pairs for filtering.

@@ -65,6 +65,38 @@ test("an abort cancels the run", async () => {
   equal((await session.run("typeof a")).result, "undefined");
 });
 
+test("an abort during a function or before the first event commits nothing", async () => {
+  for (const moment of ["call", "response"]) {
+    const controller = new AbortController();
+    let stream;
+    let wasClosed;
+    async function observe(url, options) {
+      if (url.pathname.endsWith("/cancel")) wasClosed = stream.aborted;
+      const response = await fetch(url, options);
+      if (url.pathname === "/api/exec") {
+        stream = options.signal;
+        if (moment === "response") controller.abort();
+      }
+      return response;
+    }
+    const slow = () => new Promise(() => controller.abort());
+    const session = await connect(env.NODE_URL, { key: env.KEY, fetch: observe }).session(undefined, { tools: { slow } });
+    await rejects(session.run("var a = 1; await tools.slow()", { signal: controller.signal }), { name: "AbortError" });
+    equal([(await session.run("typeof a")).result, wasClosed], ["undefined", false]);
+  }
+});
+
+test("values are converted or refused", async () => {
+  const files = { buffer: binary.buffer, view: new DataView(new Uint8Array([1, 255, 0]).buffer, 1) };
+  equal((await js.run("1", { files, return_files: ["."] })).files, { buffer: binary, view: binary });
+  await rejects(async () => js.run("1", { files: { a: new Blob(["a"]) } }), /but got Blob/);
+  await rejects((await js.session()).files.write("a", { a: 1 }), /but got Object/);
+  for (const value of [new Response("a"), new Blob(["a"]), new Headers({ a: "a" }), new Error("a"), /a/, [1].values()]) {
+    await rejects(js.run("await tools.f()", { tools: { f: () => ({ value }) } }), /no JSON form/);
+  }
+  await rejects(js.run("await tools.f()", { tools: { f: () => Promise.reject({ code: "E1", message: "no" }) } }), /E1: no/);
+});
+
 test("sessions and templates", async () => {
   await js.putTemplate("counter", { code: "let n = 0" });
   const session = await js.session(`ts/?é% ${crypto.randomUUID()}`, { template: "counter" });
@@ -164,7 +196,7 @@ test("an unreachable node is skipped", async () => {
 });
 
 test("lost responses", async () => {
-  const labels = { test: crypto.randomUUID() };
+  const labels = { test: `lost, ${crypto.randomUUID()}` };
   let calls = 0;
   const session = await lossy(() => js.session(undefined, { labels }));
   equal((await lossy(() => session.run("var n = (n ?? 0) + 1; n", { safe: true }))).result, 1);

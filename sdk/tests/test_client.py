@@ -79,6 +79,12 @@ def test_tool_failure_reaches_the_code(node, function, message):
         assert message in js.run("await tools.f().catch(error => error.message)", tools=[mcp_v8.Tool(function, name="f")]).result
 
 
+def test_result_limit_counts_utf8_bytes(node):
+    tool = mcp_v8.Tool(lambda: "é" * 1_500_000, name="f")
+    with mcp_v8.connect(node.url, key=node.key) as js:
+        assert js.run("(await tools.f()).length", tools=[tool]).result == 1_500_000
+
+
 def test_blocking_client_runs_tools_on_the_calling_thread(js):
     database = sqlite3.connect(":memory:")
 
@@ -155,6 +161,12 @@ def test_sessions(js):
     session.reset(runs[4].heap)
     assert js.get_session(session.name).info().commits == 5
     assert [info.session_id for info in js.sessions(prefix="a/", labels={"test": "sessions"})] == [session.id]
+
+
+def test_label_filter_with_separators(js):
+    for labels in {"user": "Doe, Jane"}, {"a=b": "c"}:
+        session = js.session(labels=labels)
+        assert [info.session_id for info in js.sessions(labels=labels)] == [session.id]
 
 
 def test_stale_handle_does_not_reach_a_new_session(js):

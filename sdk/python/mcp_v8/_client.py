@@ -1,5 +1,6 @@
 """The client, and the functions that create one."""
 
+import json
 import os
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any, Self, Unpack
@@ -173,7 +174,11 @@ def _authorization(key: str | None) -> dict[str, str]:
 
 
 def _selector(labels: Mapping[str, str] | None) -> str | None:
-    return ",".join(f"{name}={value}" for name, value in labels.items()) if labels else None
+    pairs = [f"{name}={value}" for name, value in (labels or {}).items()]
+    # A 0.4.0 node rejects the JSON form, so it is used only for labels that the list cannot express.
+    if labels and (any("=" in name for name in labels) or any("," in pair for pair in pairs)):
+        return json.dumps(dict(labels))
+    return ",".join(pairs) or None
 
 
 def _check_allowlists(info: Mapping[str, Any], options: Mapping[str, Any]) -> None:

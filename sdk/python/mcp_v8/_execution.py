@@ -9,11 +9,13 @@ import httpx
 
 from ._modes import Spawn
 from ._tools import Tool, answer, declarations
-from ._transport import POLL_SECS, POLL_TIMEOUT, Transport, with_key
+from ._transport import POLL_SECS, POLL_TIMEOUT, Deadline, Transport, with_key
 from .errors import ApiError, Error, OutcomeUnknownError, RunError, UnavailableError, from_problem, outcome_unknown
 from .models import Run
 
-CANCEL_TIMEOUT = httpx.Timeout(2)
+# How long a cancellation waits for the run's id, and then for the server's confirmation.
+CANCEL_SECS_MAX = 2
+START_POLL_SECS = 0.01
 UNFINISHED = ("queued", "running")
 OnOutput = Callable[[str], object] | None
 
@@ -25,24 +27,35 @@ class Execution:
         self.tools = tools
         self.on_output = on_output
         self.path = ""
+        self.cancelled_path = ""
         self.has_called = False
         self.has_ended = False
+        self.is_starting = False
+        self.is_cancelled = False
 
     async def run(self, *, check: bool, safe: bool) -> Run:
-        try:
-            async with self.transport.mode.jobs(cancel_at_exit=True) as spawn:
-                outcome = await self.transport.retry(lambda: self._attempt(spawn, safe), repeatable=safe)
-                run = Run(**(outcome or await self._recover()))
-        except BaseException:
-            # A run that has an idempotency key outlives its connection.
-            await self.transport.mode.shield(self._cancel)
-            raise
+        mode = self.transport.mode
+        async with mode.jobs(cancel_at_exit=True) as spawn:
+            run = Run(**await mode.run_or_stop(lambda: self._outcome(spawn, safe), self._cancel))
         if check and not run.ok:
             raise RunError(run)
         return run
 
+    async def _outcome(self, spawn: Spawn, safe: bool) -> Any:
+        try:
+            outcome = await self.transport.retry(lambda: self._attempt(spawn, safe), repeatable=safe)
+            return outcome if outcome or self.is_cancelled else await self._recover()
+        except ApiError:
+            # The caller must get its cancellation, and not a failure that followed it.
+            if self.is_cancelled:
+                return None
+            raise
+
     async def _attempt(self, spawn: Spawn, safe: bool) -> Any:
         """Returns the outcome, or None if it is unknown and the run must not be sent again."""
+        if self.is_cancelled:
+            return None
+        self.is_starting = True
         try:
             return await self._follow(spawn, safe)
         except (UnavailableError, OutcomeUnknownError):
@@ -50,28 +63,44 @@ class Execution:
             if self.has_called or (self.path and not safe):
                 return None
             raise
+        finally:
+            self.is_starting = False
 
     async def _follow(self, spawn: Spawn, safe: bool) -> Any:
         headers = {"Accept": "text/event-stream", "Idempotency-Repeat": "allow" if safe else "deny"}
         outcome = None
-        async with self.transport.open("POST", "/api/exec", self.body, headers=headers, timeout=POLL_TIMEOUT) as response:
-            # Reading past the last event lets the connection be reused.
-            async for name, data in self.transport.events(response):
-                match name:
-                    case "start":
-                        self.path = f"/api/executions/{data['execution_id']}"
-                    case "line" if self.on_output:
-                        self.on_output(data["text"])
-                    case "call" if not self.has_ended:
-                        self.has_called = True
-                        await spawn(functools.partial(self._answer, self.path, data))
-                    case "end":
-                        outcome = data
-                    case "error":
+        with contextlib.ExitStack() as until_start:
+            until_start.enter_context(self.transport.mode.defer_interrupt(CANCEL_SECS_MAX))
+            async with self.transport.open("POST", "/api/exec", self.body, headers=headers, timeout=POLL_TIMEOUT) as response:
+                # Reading past the last event lets the connection be reused.
+                async for name, data in self.transport.events(response):
+                    if name == "error":
                         raise from_problem(data)
+                    try:
+                        if name == "start":
+                            self.path = f"/api/executions/{data['execution_id']}"
+                            self.is_starting = False
+                            until_start.close()
+                        elif name == "end":
+                            outcome = data
+                        elif not self.is_cancelled:
+                            await self._dispatch(spawn, name, data)
+                    except (UnavailableError, OutcomeUnknownError):
+                        raise
+                    except BaseException:
+                        await self.transport.mode.shield(self._send_cancel)
+                        raise
         if outcome is None:
             raise outcome_unknown("the event stream ended before the run")
         return outcome
+
+    async def _dispatch(self, spawn: Spawn, name: str, data: Any) -> None:
+        """Passes an event to the application."""
+        if name == "line" and self.on_output:
+            await self.transport.mode.resolve(self.on_output(data["text"]))
+        elif name == "call" and not self.has_ended:
+            self.has_called = True
+            await spawn(functools.partial(self._answer, self.path, data))
 
     async def _answer(self, path: str, call: Mapping[str, Any]) -> None:
         try:
@@ -90,7 +119,15 @@ class Execution:
         return outcome
 
     async def _cancel(self) -> None:
-        if self.path:
+        self.is_cancelled = True
+        deadline = Deadline(CANCEL_SECS_MAX)
+        while self.is_starting and not deadline.has_passed():
+            await self.transport.mode.sleep(START_POLL_SECS)
+        await self._send_cancel()
+
+    async def _send_cancel(self) -> None:
+        """Must precede closing the stream, which only fails the open calls: the code would continue, and be committed."""
+        if self.path and self.path != self.cancelled_path:
             with contextlib.suppress(Error):
-                async with self.transport.open("POST", f"{self.path}/cancel", timeout=CANCEL_TIMEOUT):
-                    pass
+                async with self.transport.open("POST", f"{self.path}/cancel", timeout=httpx.Timeout(CANCEL_SECS_MAX)):
+                    self.cancelled_path = self.path

@@ -14,8 +14,12 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, overload
 
 import anyio
+import anyio.lowlevel
 import httpx
 from typing_extensions import TypeVar
+
+from ._connections import Connections
+from ._interrupts import defer_interrupt
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -37,11 +41,11 @@ class Sync:
     """Blocking I/O. Jobs and tools run one at a time, on the calling thread."""
 
     def __init__(self, **options: Any) -> None:
-        self.http = httpx.Client(**options)
+        self.connections = Connections(httpx.Client, options)
 
     @contextlib.asynccontextmanager
     async def send(self, method: str, url: str, **options: Any) -> AsyncIterator[httpx.Response]:
-        with self.http.stream(method, url, **options) as response:
+        with self.connections.client().stream(method, url, **options) as response:
             yield response
 
     async def read(self, response: httpx.Response) -> bytes:
@@ -55,11 +59,25 @@ class Sync:
         time.sleep(secs)
 
     async def call(self, function: Callable[[], Any]) -> Any:
-        value = function()
+        return await self.resolve(function())
+
+    async def resolve(self, value: Any) -> Any:
+        """Runs the coroutine that an application's callback has returned, if any."""
         return anyio.run(lambda: value) if inspect.iscoroutine(value) else value
 
     async def shield(self, job: Job) -> None:
         await job()
+
+    def defer_interrupt(self, secs_max: float) -> contextlib.AbstractContextManager[None]:
+        return defer_interrupt(secs_max)
+
+    async def run_or_stop(self, job: Callable[[], Awaitable[T]], stop: Job) -> T:
+        """Runs `job`, and `stop` if the job fails or is interrupted."""
+        try:
+            return await job()
+        except BaseException:
+            await stop()
+            raise
 
     @contextlib.asynccontextmanager
     async def jobs(self, *, cancel_at_exit: bool) -> AsyncIterator[Spawn]:
@@ -80,17 +98,18 @@ class Sync:
             stopped.set()
 
     async def close(self) -> None:
-        self.http.close()
+        if not self.connections.is_inherited():
+            self.connections.client().close()
 
 
 class Async:
     """Asynchronous I/O. Jobs run concurrently, and blocking tools run in worker threads."""
 
     def __init__(self, **options: Any) -> None:
-        self.http = httpx.AsyncClient(**options)
+        self.connections = Connections(httpx.AsyncClient, options)
 
     def send(self, method: str, url: str, **options: Any) -> contextlib.AbstractAsyncContextManager[httpx.Response]:
-        return self.http.stream(method, url, **options)
+        return self.connections.client().stream(method, url, **options)
 
     async def read(self, response: httpx.Response) -> bytes:
         return await response.aread()
@@ -105,9 +124,40 @@ class Async:
         value = function() if inspect.iscoroutinefunction(function) else await anyio.to_thread.run_sync(function)
         return await value if inspect.isawaitable(value) else value
 
+    async def resolve(self, value: Any) -> Any:
+        return await value if inspect.iscoroutine(value) else value
+
     async def shield(self, job: Job) -> None:
         with anyio.CancelScope(shield=True):
             await job()
+
+    def defer_interrupt(self, _secs_max: float) -> contextlib.AbstractContextManager[None]:
+        # The event loop turns Ctrl-C into a cancellation, which `run_or_stop` defers.
+        return contextlib.nullcontext()
+
+    async def run_or_stop(self, job: Callable[[], Awaitable[T]], stop: Job) -> T:
+        """Runs `job`, and `stop` if the job fails or the caller is cancelled. The job continues until `stop` returns."""
+        results = []
+        succeeded = anyio.Event()
+        scope = anyio.CancelScope(shield=True)
+
+        # A shield in the caller's own task would not hold against asyncio's `Task.cancel`.
+        async def shielded_job() -> None:
+            with scope:
+                results.append(await job())
+                succeeded.set()
+
+        await anyio.lowlevel.checkpoint()
+        async with self.jobs(cancel_at_exit=False) as spawn:
+            await spawn(shielded_job)
+            try:
+                await succeeded.wait()
+            except BaseException:
+                await self.shield(stop)
+                raise
+            finally:
+                scope.cancel()
+        return results[0]
 
     @contextlib.asynccontextmanager
     async def jobs(self, *, cancel_at_exit: bool) -> AsyncIterator[Spawn]:
@@ -136,7 +186,8 @@ class Async:
             yield
 
     async def close(self) -> None:
-        await self.http.aclose()
+        if not self.connections.is_inherited():
+            await self.connections.client().aclose()
 
 
 Mode = TypeVar("Mode", bound=Sync | Async, default=Sync, covariant=True)

@@ -31,12 +31,14 @@ class Tool:
         safe: bool = False,
         needs_approval: bool = False,
     ) -> None:
-        original = function.func if isinstance(function, functools.partial) else function
+        original = function
+        while isinstance(original, functools.partial):
+            original = original.func
         self.function = function
         self.name = name or str(getattr(original, "__name__", type(original).__name__))
         signature = inspect.signature(function, eval_str=True)
         # Code must not override what the application has bound, such as the current user.
-        bound = function.keywords if isinstance(function, functools.partial) else {}
+        bound = _bound_names(function)
         self._parameters = [parameter for parameter in signature.parameters.values() if parameter.name not in bound]
         # Numbered fields allow parameter names that pydantic reserves, such as `schema`.
         fields: dict[str, Any] = {f"p{index}": self._field(parameter) for index, parameter in enumerate(self._parameters)}
@@ -63,6 +65,18 @@ class Tool:
         """Converts JSON arguments to the parameters' types."""
         values = self._arguments.model_validate_json(encode(arguments))
         return functools.partial(self.function, **{self._names[field]: value for field, value in values})
+
+
+def _bound_names(function: Callable[..., Any]) -> set[str]:
+    """Returns the parameters that `functools.partial` has bound, also beneath decorators and other partials."""
+    inner = inspect.unwrap(function, stop=lambda wrapper: isinstance(wrapper, functools.partial))
+    if not isinstance(inner, functools.partial):
+        return set()
+    bound = _bound_names(inner.func)
+    # After `functools.update_wrapper`, the signature still lists the arguments that were bound by position.
+    parameters = inspect.signature(inner.func).parameters.values()
+    positional = [parameter.name for parameter in parameters if parameter.kind < parameter.VAR_POSITIONAL and parameter.name not in bound]
+    return bound | set(inner.keywords) | set(positional[: len(inner.args)])
 
 
 Tools = Sequence[Tool | Callable[..., Any]]

@@ -44,7 +44,9 @@ def key_header() -> dict[str, str]:
 
 
 def encode(value: Any) -> bytes:
-    return json.dumps(value, default=to_jsonable_python, allow_nan=False, separators=(",", ":")).encode()
+    text = json.dumps(value, default=to_jsonable_python, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
+    # Escapes would count towards the size limits, so only lone surrogates get one.
+    return text.encode(errors="backslashreplace")
 
 
 def encode_fields(fields: Mapping[str, Any]) -> bytes:

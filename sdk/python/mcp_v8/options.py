@@ -43,6 +43,7 @@ class CommandOptions(RunOptions, total=False):
 
 
 class TaskOptions(CommandOptions, total=False):
+    name: str
     labels: dict[str, str]
     run_at: datetime | str
     delay_ms: int

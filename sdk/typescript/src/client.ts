@@ -85,6 +85,8 @@ export class Client extends Runner {
 
 function selector(labels: Labels = {}): string | undefined {
   const pairs = Object.entries(labels).map(([name, value]) => `${name}=${value}`);
+  // A 0.4.0 node rejects the JSON form, so it is used only for labels that the list cannot express.
+  if (Object.keys(labels).some((name) => name.includes("=")) || pairs.some((pair) => pair.includes(","))) return JSON.stringify(labels);
   return pairs.join(",") || undefined;
 }
 

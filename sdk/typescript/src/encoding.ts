@@ -22,10 +22,31 @@ export function keyHeader(): Record<string, string> {
 /** Like `JSON.stringify`, but rejects the values that it would silently replace with `null` or `{}`. */
 export function stringify(value: unknown): string {
   return JSON.stringify(value, (_key, item) => {
-    const isLost = item instanceof Map || item instanceof Set || item instanceof Promise || item instanceof ArrayBuffer;
-    if (isLost || (typeof item === "number" && !Number.isFinite(item))) throw new TypeError(`${item} has no JSON form`);
+    if (isLostInJson(item)) throw new TypeError(`${typeof item === "number" ? item : typeName(item)} has no JSON form`);
     return item;
   });
+}
+
+function typeName(value: unknown): string {
+  return value?.constructor?.name || Object.prototype.toString.call(value);
+}
+
+function isLostInJson(value: unknown): boolean {
+  if (typeof value === "number") return !Number.isFinite(value);
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
+  if (value instanceof Map || value instanceof Set || value instanceof Promise || value instanceof Response) return true;
+  // Other built-in objects, such as errors, blobs and iterators, also keep their contents in internal slots.
+  const isBuiltIn = Object.prototype.toString.call(value) !== "[object Object]";
+  return isBuiltIn && Object.keys(value).length === 0 && typeof value.valueOf?.() === "object";
+}
+
+/** Checks the contents of a file. Callers in JavaScript can pass any value. */
+export function checkContents(data: unknown): Contents {
+  if (typeof data === "string") return data;
+  if (data instanceof ArrayBuffer) return new Uint8Array(data);
+  if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
+  if (Array.isArray(data) && data.every((byte) => byte === (byte & 0xff))) return Uint8Array.from(data);
+  throw new TypeError(`expected a string or a Uint8Array, but got ${typeName(data)}`);
 }
 
 export function encodeOptions({ stdin, files, ...fields }: CommandOptions): Record<string, unknown> {
@@ -39,7 +60,8 @@ export function decodeRun(run: Run): Run {
   return run;
 }
 
-function encode(data: Contents): EncodedContents {
+function encode(contents: Contents): EncodedContents {
+  const data = checkContents(contents);
   return typeof data === "string" ? data : { base64: btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join("")) };
 }
 

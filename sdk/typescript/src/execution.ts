@@ -4,7 +4,9 @@ import { answer, type Call, declarations, type Tools } from "./tools.ts";
 import { buffer, events, POLL_SECS, POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
 import type { Problem, Run } from "./types.ts";
 
+/** How long a cancellation waits for the run's id, and then for the server's confirmation. */
 const CANCEL_TIMEOUT_MS = 2000;
+const START_POLL_MS = 10;
 
 export interface RunControls {
   /** Receives each line of output while the code runs. */
@@ -27,26 +29,40 @@ type RunEvent =
 /** Follows one run: forwards its output, answers its calls, and recovers from a lost connection. */
 export async function execute(transport: Transport, fields: Record<string, unknown>, tools: Tools, controls: RunControls): Promise<Run> {
   const json = withKey({ ...fields, tools: declarations(tools) });
-  const undelivered = new AbortController();
-  const signal = controls.signal ? AbortSignal.any([undelivered.signal, controls.signal]) : undelivered.signal;
+  const failure = new AbortController();
+  const signal = controls.signal ? AbortSignal.any([failure.signal, controls.signal]) : failure.signal;
+  const stream = new AbortController();
   const repeatable = controls.safe ?? false;
   let path = "";
   let hasCalled = false;
+  let isStarting = false;
+
+  function forwardOutput(text: string): void {
+    try {
+      controls.on_output?.(text);
+    } catch (error) {
+      failure.abort(error);
+    }
+  }
 
   async function follow(): Promise<Run> {
     const headers = { Accept: "text/event-stream", "Idempotency-Repeat": repeatable ? "allow" : "deny" };
-    const reply = await transport.open("POST", "/api/exec", { json, headers, signal, timeoutMs: POLL_TIMEOUT_MS });
+    const reply = await transport.open("POST", "/api/exec", { json, headers, signal: stream.signal, timeoutMs: POLL_TIMEOUT_MS });
     let outcome: Run | undefined;
     // Reading past the last event lets the connection be reused.
     for await (const { name, data } of events<RunEvent>(reply)) {
-      if (name === "start") path = `/api/executions/${data.execution_id}`;
-      if (name === "line") controls.on_output?.(data.text);
+      if (name === "start") {
+        path = `/api/executions/${data.execution_id}`;
+        isStarting = false;
+      }
+      if (signal.aborted) continue;
+      if (name === "line") forwardOutput(data.text);
       if (name === "end") outcome = data;
       if (name === "error") throw fromProblem(data);
       if (name === "call") {
         hasCalled = true;
         answer(transport, tools, path, data).catch((cause) => {
-          undelivered.abort(outcomeUnknown(`${data.tool} ran, but its result was not delivered`, cause));
+          failure.abort(outcomeUnknown(`${data.tool} ran, but its result was not delivered`, cause));
         });
       }
     }
@@ -56,12 +72,16 @@ export async function execute(transport: Transport, fields: Record<string, unkno
 
   /** Returns nothing if the outcome is unknown and the run must not be sent again. */
   async function attempt(): Promise<Run | undefined> {
+    signal.throwIfAborted();
+    isStarting = true;
     try {
       return await follow();
     } catch (error) {
       // On a 0.4.0 node, an idempotency key does not protect the side effects of a run that was not committed.
       if (isTransient(error) && (hasCalled || (path && !repeatable))) return undefined;
       throw error;
+    } finally {
+      isStarting = false;
     }
   }
 
@@ -78,17 +98,32 @@ export async function execute(transport: Transport, fields: Record<string, unkno
   }
 
   async function cancel(): Promise<void> {
+    const deadline = performance.now() + CANCEL_TIMEOUT_MS;
+    while (isStarting && performance.now() < deadline) await new Promise((resolve) => setTimeout(resolve, START_POLL_MS));
     if (path) await buffer(await transport.open("POST", `${path}/cancel`, { timeoutMs: CANCEL_TIMEOUT_MS }));
   }
 
   let run: Run;
   try {
-    run = decodeRun((await transport.retry(attempt, { repeatable, signal })) ?? (await recover()));
+    run = decodeRun((await unlessAborted(() => transport.retry(attempt, { repeatable, signal }), signal)) ?? (await recover()));
   } catch (error) {
-    // A run that has an idempotency key outlives its connection.
+    // Closing the stream first would only fail the open calls: the code would continue, and be committed.
     await cancel().catch(() => {});
+    stream.abort();
     throw error;
   }
   if (controls.check && run.status !== "completed") throw new RunError(run);
   return run;
+}
+
+/** Rejects as soon as the signal aborts, while the job continues. */
+function unlessAborted<T>(job: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const onAbort = () => reject(signal.reason);
+    signal.addEventListener("abort", onAbort);
+    job()
+      .then(resolve, reject)
+      .finally(() => signal.removeEventListener("abort", onAbort));
+  });
 }

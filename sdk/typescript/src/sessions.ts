@@ -1,4 +1,4 @@
-import { keyHeader, segment, withKey } from "./encoding.ts";
+import { checkContents, keyHeader, segment, withKey } from "./encoding.ts";
 import { ConflictError } from "./errors.ts";
 import { Runner } from "./runner.ts";
 import type { Tools } from "./tools.ts";
@@ -94,11 +94,13 @@ export class Files {
     await this.#request("PUT", directory, { format: "tar" }, archive);
   }
 
-  #request(method: string, path: string, query?: Query, body?: Contents): Promise<Response> {
+  #request(method: string, path: string, query?: Query, data?: Contents | Blob): Promise<Response> {
     if (!path) throw new TypeError("the path is empty");
     const absolute = path.startsWith("/") ? path : `${WORKSPACE}/${path}`;
     const names = absolute.split("/").filter((name) => name !== "" && name !== ".");
     const route = `${this.#route}/${segment(`/${names.join("/")}`)}`;
+    // `fetch` would send any other value as text, such as "[object Object]".
+    const body = method === "PUT" && !(data instanceof Blob) ? checkContents(data) : data;
     const headers = method === "GET" ? {} : keyHeader();
     return this.#transport.request(method, route, { body, headers, query: { session_id: this.#sessionId, ...query } });
   }

@@ -31,6 +31,14 @@ export function declarations(tools: Tools): object[] {
   return Object.entries(tools).map(([name, tool]) => (typeof tool === "function" ? { name } : { ...tool, name, execute: undefined }));
 }
 
+/** Describes a thrown value. Some libraries throw plain objects, whose other fields may hold credentials. */
+function describe(error: unknown): string {
+  if (typeof error !== "object" || error === null || error instanceof Error) return String(error);
+  const { name, code, message } = error as Record<string, unknown>;
+  if (typeof message === "string") return `${name ?? code ?? "Error"}: ${message}`;
+  return error.toString?.() ?? "Error";
+}
+
 /** Runs one call of the execution or task at the path `parent`, and posts its result. */
 export async function answer(transport: Transport, tools: Tools, parent: string, call: Call, claim?: string): Promise<unknown> {
   const path = `${parent}/calls/${call.call_id}/result`;
@@ -41,7 +49,7 @@ export async function answer(transport: Transport, tools: Tools, parent: string,
   try {
     result = await (typeof tool === "function" ? tool(call.arguments) : tool.execute(call.arguments));
   } catch (error) {
-    return postError(String(error));
+    return postError(describe(error));
   }
   try {
     return await post({ result });

@@ -28,7 +28,7 @@ export type Query = Record<string, string | number | boolean | undefined>;
 
 export interface RequestOptions {
   json?: unknown;
-  body?: string | Uint8Array;
+  body?: string | Uint8Array | Blob;
   query?: Query;
   headers?: Record<string, string>;
   signal?: AbortSignal;

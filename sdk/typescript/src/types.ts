@@ -40,6 +40,7 @@ export interface CommandOptions extends RunOptions {
 }
 
 export interface TaskOptions extends CommandOptions {
+  name?: string;
   labels?: Labels;
   run_at?: string;
   delay_ms?: number;

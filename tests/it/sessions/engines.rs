@@ -10,7 +10,7 @@ use tokio::sync::OnceCell;
 use super::{delete, get, node_in, post, run};
 use crate::cluster::fleet::{Fleet, PATIENCE};
 use crate::server::wait_until;
-use crate::support::{program, run as run_program};
+use crate::support::{Node, program, run as run_program};
 
 const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
 
@@ -56,6 +56,50 @@ fn listed<'a>(engines: &'a Value, id: &str) -> &'a Value {
         all.find(|engine| engine["id"] == id)
     });
     found.unwrap_or(&Value::Null)
+}
+
+/// Forbids the engine of the session `old`, whose first run made `heap`. The session `new` is in another engine.
+async fn assert_forbidden_engine_cannot_spread(
+    node: &Node,
+    directory: &Path,
+    engine: &str,
+    heap: &Value,
+) {
+    let put_template = async |name: &str| {
+        let request = reqwest::Client::new().put(node.url(&format!("/api/templates/{name}")));
+        request
+            .json(&json!({"heap": heap}))
+            .send()
+            .await
+            .expect("a response")
+            .status()
+    };
+    assert_eq!(put_template("existing").await, 200);
+    let (code, _, errors) = admin(directory, &["engines", "forbid", engine]).await;
+    assert_eq!(code, Some(0), "{errors}");
+    for (path, body) in [
+        ("/api/sessions", json!({"from": "old"})),
+        ("/api/sessions", json!({"heap": heap})),
+        ("/api/sessions", json!({"template": "existing"})),
+        (
+            "/api/exec",
+            json!({"code": "1", "session": "copy", "template": "existing"}),
+        ),
+        ("/api/sessions/new/reset", json!({"heap": heap})),
+    ] {
+        let (_, problem) = post(node, path, body.clone()).await;
+        assert_eq!(problem["code"], "engine_unavailable", "{body}: {problem}");
+    }
+    assert_eq!(put_template("another").await, 409);
+    assert_eq!(put_template("existing").await, 200);
+    assert_eq!(delete(node, "/api/templates/existing").await, 204);
+    // The existing session can be reset, leave the engine and return to it.
+    let (_, new) = get(node, "/api/sessions/new").await;
+    for target in [heap, &new["heap"], heap] {
+        let (status, reply) = post(node, "/api/sessions/old/reset", json!({"heap": target})).await;
+        assert_eq!(status, 200, "{reply}");
+    }
+    assert_eq!(run(node, "old", INCREMENT).await["result"], 2);
 }
 
 #[tokio::test]
@@ -107,6 +151,7 @@ async fn upgraded_node_runs_old_sessions_on_old_engine() {
     assert_eq!(listed(&engines, &own)["sessions"], 1, "{engines}");
     assert_eq!(listed(&engines, &own)["nodes"], json!([]), "{engines}");
     assert_eq!(listed(&engines, &other)["sessions"], 1, "{engines}");
+    assert_forbidden_engine_cannot_spread(&node, path, &own, heap).await;
     // Forbidding the node's own engine blocks new sessions, but existing ones continue.
     let (code, _, told) = admin(path, &["engines", "forbid", &other[..12]]).await;
     assert_eq!(code, Some(0), "{told}");

@@ -1,6 +1,7 @@
 //! Operator commands that list engines and change their state.
 
 use std::collections::BTreeMap;
+use std::sync::PoisonError;
 use std::time::Instant;
 
 use cluster::names::Name;
@@ -98,8 +99,15 @@ impl Engines {
         };
         let kind = Kind::SetEngineState(set);
         Proposal::internal(&self.0.cluster, kind, deadline)
+            .applied_locally()
             .commit(Error::refused)
             .await?;
+        // This node's next run must not rely on a cached check.
+        self.0
+            .seen
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clear();
         Ok(hex::encode(&record.id))
     }
 }

@@ -186,6 +186,10 @@ impl Templates {
             });
         }
         let previous = self.replaceable(caller, name, &options).await?;
+        if previous.heap_id != heap.0 {
+            let engine_id = sessions.commit_at(heap).await?.engine_id;
+            sessions.require_allowed_engine(&engine_id).await?;
+        }
         let same_heap_preload = (previous.heap_id == heap.0).then_some(previous.preload);
         let put = Kind::PutTemplate(PutTemplate {
             name: caller.name(name).as_stored().to_owned(),

@@ -160,6 +160,9 @@ impl Sessions {
             options,
         } = begins;
         options.check()?;
+        if heap.is_some() {
+            self.require_allowed_engine(&engine_id).await?;
+        }
         // Earlier releases ignore the Idempotency-Key header here, so it must not cause failures during an upgrade.
         let stores_keys = self
             .inner

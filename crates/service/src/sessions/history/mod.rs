@@ -1,11 +1,13 @@
 //! Operations that inspect or modify sessions without running code. All of them work on any node.
 //!
 //! * `create`: creates empty and forked sessions; `reflog`: the heads that sessions had before a move or deletion.
+//! * `engine_policy`: keeps new sessions out of forbidden engines.
 //! * `reach`: decides which heaps an owner may use; `prefix`: resolves heap id prefixes.
 //! * `inspect`: read-only inspection of a heap; `compare`: compares the globals of two heaps.
 
 pub(super) mod compare;
 pub(super) mod create;
+mod engine_policy;
 pub(super) mod forks;
 pub(super) mod inspect;
 mod modify;

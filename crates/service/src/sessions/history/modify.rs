@@ -42,6 +42,9 @@ impl Sessions {
         if engine_id == record.engine_id {
             engine_id.clear();
         }
+        if !engine_id.is_empty() {
+            self.require_may_enter_engine(&record, &engine_id).await?;
+        }
         let reset = Kind::MoveSession(MoveSession {
             session_id: record.id,
             heap_id: HeapId::to_record(heap),

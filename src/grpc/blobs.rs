@@ -75,8 +75,11 @@ impl blobs_server::Blobs for BlobsService {
     }
 
     async fn holds(&self, request: Request<HoldsRequest>) -> Result<Response<HoldsReply>, Status> {
-        let hashes = request.into_inner().hashes;
-        if hashes.len() > CENSUS_BLOBS_MAX {
+        let HoldsRequest {
+            hashes,
+            lost_hashes,
+        } = request.into_inner();
+        if hashes.len().max(lost_hashes.len()) > CENSUS_BLOBS_MAX {
             return Err(Status::out_of_range(format!(
                 "ask for at most {CENSUS_BLOBS_MAX} blobs at once"
             )));
@@ -85,6 +88,9 @@ impl blobs_server::Blobs for BlobsService {
             .iter()
             .map(|hash| id(hash))
             .collect::<Result<_, _>>()?;
+        for hash in &lost_hashes {
+            self.blobs.verify_loss(id(hash)?);
+        }
         let held = self.blobs.holds(ids).await;
         Ok(Response::new(HoldsReply { held }))
     }

@@ -98,18 +98,7 @@ async fn a_warm_session_accepts_no_run_that_a_restart_would_lose() {
         ),
     )
     .await;
-    let directories = fs::read_dir(fleet.members[0].directory.join("blobs")).expect("the blobs");
-    for directory in directories
-        .flatten()
-        .filter(|entry| entry.file_name().len() == 2)
-    {
-        for blob in fs::read_dir(directory.path())
-            .expect("a directory")
-            .flatten()
-        {
-            fs::remove_file(blob.path()).expect("delete a blob");
-        }
-    }
+    delete_blobs(&fleet.members[0].directory);
     wait_until("the session to be named", PATIENCE, async || {
         wait_for_problem(&fleet, "blobs_lost")
             .await
@@ -129,5 +118,49 @@ async fn a_warm_session_accepts_no_run_that_a_restart_would_lose() {
         )
         .await;
         assert_eq!(reply["result"], count);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_compute_node_learns_that_a_warm_session_needs_a_lost_blob() {
+    let mut fleet = single_node();
+    fleet.start_all().await;
+    let voter = fleet.members[0].endpoint();
+    let compute = fleet.add("c1", &["--compute", "--join", &voter]);
+    fleet.start(compute).await;
+    let large =
+        json!({"session": "s", "code": "var large = new Float64Array(60000).map(Math.random)"});
+    post(&fleet, compute, "/api/exec", large).await;
+    delete_blobs(&fleet.members[compute].directory);
+    delete_blobs(&fleet.members[0].directory);
+    wait_for_problem(&fleet, "blobs_lost").await;
+    wait_until("the compute node to find the loss", PATIENCE, async || {
+        fleet.members[compute].log().contains("a blob is lost")
+    })
+    .await;
+    wait_until("the session to be refused", PATIENCE, async || {
+        let request = fleet.client.post(fleet.members[compute].url("/api/exec"));
+        let response = request
+            .json(&json!({"session": "s", "code": "1"}))
+            .send()
+            .await;
+        let reply: Value = response.expect("a response").json().await.expect("JSON");
+        reply["code"] == "heap_damaged"
+    })
+    .await;
+}
+
+fn delete_blobs(data_directory: &Path) {
+    let directories = fs::read_dir(data_directory.join("blobs")).expect("the blobs");
+    for directory in directories
+        .flatten()
+        .filter(|entry| entry.file_name().len() == 2)
+    {
+        for blob in fs::read_dir(directory.path())
+            .expect("a directory")
+            .flatten()
+        {
+            fs::remove_file(blob.path()).expect("delete a blob");
+        }
     }
 }

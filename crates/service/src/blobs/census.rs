@@ -34,6 +34,14 @@ impl Blobs {
         censuses
     }
 
+    /// Schedules a check of a blob that a peer has found to be lost. A node that neither holds nor reads the blob would
+    /// not notice the loss, and would keep committing runs of a warm session on top of it.
+    pub fn verify_loss(&self, id: BlobId) {
+        if !self.is_lost(&id.0) {
+            self.0.inventory.suspect(id);
+        }
+    }
+
     async fn ask(&self, node: u64, ids: &[BlobId]) -> Result<Vec<bool>, RemoteError> {
         let cluster = &self.0.cluster;
         if cluster.node() == Some(node) {
@@ -43,9 +51,12 @@ impl Blobs {
             return Err(RemoteError::Unreachable);
         }
         let mut client = remote::client(cluster, node)?;
-        let hashes = ids.iter().map(|id| id.0.to_vec()).collect();
-        let reply =
-            tokio::time::timeout(ANSWER_TIMEOUT, client.holds(HoldsRequest { hashes })).await;
+        let hashes = ids.iter().map(|id| id.0.to_vec());
+        let request = HoldsRequest {
+            lost_hashes: hashes.clone().filter(|hash| self.is_lost(hash)).collect(),
+            hashes: hashes.collect(),
+        };
+        let reply = tokio::time::timeout(ANSWER_TIMEOUT, client.holds(request)).await;
         match reply.map_err(|_| RemoteError::Silent)? {
             Ok(reply) => Ok(reply.into_inner().held),
             Err(status) if status.code() == Code::Unimplemented => {

@@ -37,15 +37,22 @@ pub(super) fn is_safe(line: &[u8], is_repeated: bool, may_have_called_out: bool)
     let Some(Params { name, arguments }) = request.params else {
         return false;
     };
-    let has_key = arguments.contains_key("idempotency_key");
+    let has_key = has_argument(&arguments, "idempotency_key");
     match name.as_str() {
         // A run without a session changes no stored state.
         "run_js" | "bash" | "execution_start" => {
-            !is_repeated && !may_have_called_out && (has_key || !arguments.contains_key("session"))
+            !is_repeated
+                && !may_have_called_out
+                && (has_key || !has_argument(&arguments, "session"))
         }
         "task_create" | "agent_start" | "agent_send" => has_key,
         name => tools::is_read_only(name),
     }
+}
+
+/// Whether a call sets an argument. Models often send `null` for an optional one, which the tools treat as absent.
+fn has_argument(arguments: &JsonObject, name: &str) -> bool {
+    arguments.get(name).is_some_and(|value| !value.is_null())
 }
 
 /// The `outcome_unknown` response for a request that is not safe to repeat.
@@ -93,7 +100,7 @@ pub(super) fn interruption(line: &[u8]) -> Option<Interruption> {
 pub(super) fn refuses_keyed_write(request: &[u8], reply: &[u8]) -> bool {
     let request = json_text::parse::<Request>(&String::from_utf8_lossy(request)).ok();
     let params = request.and_then(|request| request.params);
-    params.is_some_and(|params| params.arguments.contains_key("idempotency_key"))
+    params.is_some_and(|params| has_argument(&params.arguments, "idempotency_key"))
         && error_code(reply).is_some_and(|code| code.retryable() || code == ErrorCode::DiskFull)
 }
 
@@ -154,6 +161,17 @@ mod tests {
                 true,
             ),
             ("task_create", json!({"code": "1"}), false),
+            ("run_js", json!({"code": "1", "session": null}), true),
+            (
+                "run_js",
+                json!({"code": "1", "session": "a", "idempotency_key": null}),
+                false,
+            ),
+            (
+                "task_create",
+                json!({"code": "1", "idempotency_key": null}),
+                false,
+            ),
             ("session_log", json!({"session": "a"}), true),
             ("session_delete", json!({"session": "a"}), false),
             ("tag_put", json!({"name": "a"}), false),

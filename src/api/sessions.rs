@@ -66,7 +66,7 @@ pub struct ListQuery {
     /// List only sessions whose name or labels contain all of these words, ignoring case.
     #[serde(default)]
     search: String,
-    /// List only sessions that have all of these labels, as `name=value,name=value`.
+    /// List only sessions that have all of these labels, as `name=value,name=value` or as a JSON object.
     labels: Option<String>,
     /// Sort by `name` (the default), or by last use with the most `recent` first.
     #[param(inline)]

@@ -58,7 +58,7 @@ pub struct ListQuery {
     status: Option<TaskStatus>,
     /// Return only tasks in this session.
     session: Option<String>,
-    /// Return only tasks with these labels, given as comma-separated `name=value` pairs.
+    /// Return only tasks with these labels, given as comma-separated `name=value` pairs or as a JSON object.
     labels: Option<String>,
     /// Return only tasks created by the `cron` task with this id.
     parent: Option<String>,
@@ -90,6 +90,9 @@ pub(super) fn task_id(text: &str) -> Result<TaskId, Problem> {
 }
 
 pub(super) fn labels(text: &str) -> Result<BTreeMap<String, String>, Problem> {
+    if let Ok(labels) = serde_json::from_str(text) {
+        return Ok(labels);
+    }
     let label = |part: &str| {
         let (name, value) = part.split_once('=')?;
         (!name.is_empty()).then(|| (name.to_owned(), value.to_owned()))
@@ -98,7 +101,7 @@ pub(super) fn labels(text: &str) -> Result<BTreeMap<String, String>, Problem> {
     labels.ok_or_else(|| {
         Problem::invalid(
             "labels",
-            "labels must have the form `name=value,name=value`",
+            "labels must have the form `name=value,name=value`, or be a JSON object of strings",
         )
     })
 }

@@ -225,11 +225,7 @@ impl Tasks {
         limit: usize,
     ) -> anyhow::Result<Exit> {
         let mut filter = String::new();
-        let labels: Vec<_> = labels
-            .into_iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        let labels = (!labels.is_empty()).then(|| labels.join(","));
+        let labels = (!labels.is_empty()).then(|| label_filter(labels));
         for (name, value) in filters.into_iter().chain([("labels", labels)]) {
             if let Some(value) = value {
                 filter.push_str(&format!("&{name}={}", percent_encode(&value)));
@@ -331,5 +327,21 @@ impl Tasks {
             write_details(task, out)?;
             writeln!(out, "console   {address}")
         })
+    }
+}
+
+/// Formats the `labels` parameter. Releases before 0.5.0 reject JSON, so only labels with a comma use it.
+fn label_filter(labels: Vec<(String, String)>) -> String {
+    let pairs: Vec<_> = labels
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
+    if pairs.iter().any(|pair| pair.contains(',')) {
+        labels
+            .into_iter()
+            .collect::<serde_json::Value>()
+            .to_string()
+    } else {
+        pairs.join(",")
     }
 }

@@ -190,3 +190,14 @@ async fn cursors_page_through_lists() {
         assert_eq!(query, None, "{path}");
     }
 }
+
+#[tokio::test]
+async fn labels_with_separators_can_be_filtered() {
+    let node = Node::start(&[]).await;
+    let labels = json!({"user": "Doe, Jane", "a=b": "c"});
+    create(&node, json!({"name": "labelled", "labels": labels})).await;
+    create(&node, json!({"name": "another"})).await;
+    let (_, page) = get(&node, &format!("/api/sessions?labels={labels}")).await;
+    assert_eq!(page["sessions"].as_array().map(Vec::len), Some(1), "{page}");
+    assert_eq!(page["sessions"][0]["labels"], labels);
+}

@@ -175,7 +175,7 @@ fn run_properties(config: &RunConfig, has_sessions: bool) -> Value {
         },
         "session": {
             "type": "string",
-            "description": "Runs with this name share state. A run keeps its changes if it throws, but not if it exceeds a limit",
+            "description": "Runs with this name share state. A run keeps its changes if it throws, but not if a limit kills it",
         },
         "heap": {
             "type": "string",

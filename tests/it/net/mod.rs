@@ -6,6 +6,7 @@ mod markers;
 mod payments;
 mod phases;
 mod queue;
+mod retries;
 mod secrets;
 mod sessions;
 mod waiting;

@@ -6,7 +6,8 @@
 //! | any with a known key | returns the stored id, or KEY_REUSED if the request differs |
 //! | MarkRun in a session of another node | FENCED |
 //! | MarkRun with a marker that it does not replace | EXISTS, or KEY_REUSED if the request differs |
-//! | MarkRun otherwise | stores the marker |
+//! | MarkRun with no marker, but an alias that it does not replace | EXISTS |
+//! | MarkRun otherwise | stores the marker, and a copy as its alias |
 //! | ExpireIdempotencyKeys | deletes keys older than the cutoff, at most 1,000 per command |
 
 use super::{
@@ -81,6 +82,7 @@ pub(super) fn mark_run<V: View>(
 ) -> Result<Outcome, Abort> {
     let mut marker = command.marker.unwrap_or_default();
     let is_valid = command.scope.len() <= limits::ID_BYTES_MAX
+        && command.alias_scope.len() <= limits::ID_BYTES_MAX
         && !command.idempotency_key.is_empty()
         && limits::text(&command.idempotency_key)
         && limits::digest(&command.request_digest)
@@ -95,37 +97,49 @@ pub(super) fn mark_run<V: View>(
             && session.owner_incarnation == command.session_incarnation;
         require(is_owner, Reason::Fenced)?;
     }
-    let key = table::run_marker(
-        context.principal,
-        context.owner,
-        &command.scope,
-        &command.idempotency_key,
-    );
-    let previous: Option<IdempotencyRecord> = rows.record(&key)?;
-    marker.is_repeat = previous.is_some();
-    if let Some(record) = previous {
+    let key_in = |scope: &[u8]| {
+        table::run_marker(
+            context.principal,
+            context.owner,
+            scope,
+            &command.idempotency_key,
+        )
+    };
+    let mut keys = vec![key_in(&command.scope)];
+    if !command.alias_scope.is_empty() {
+        keys.push(key_in(&command.alias_scope));
+    }
+    marker.is_repeat = false;
+    for key in &keys {
+        let Some(record) = rows.record::<IdempotencyRecord>(key)? else {
+            continue;
+        };
         let previous = record.marker.unwrap_or_default();
-        if previous.execution_id != command.replaces {
+        // Only the first row decides: a session's own marker takes precedence over an alias.
+        if !marker.is_repeat && previous.execution_id != command.replaces {
             require(
                 record.request_digest == command.request_digest,
                 Reason::KeyReused,
             )?;
             return refuse(Reason::Exists);
         }
-        rows.delete(&marker_age(record.created_ms, &previous, &key))?;
+        marker.is_repeat = true;
+        rows.delete(&marker_age(record.created_ms, &previous, key))?;
     }
-    rows.put_bytes(
-        marker_age(context.time_ms, &marker, &key),
-        bytes::Bytes::new(),
-    )?;
     let record = IdempotencyRecord {
         request_digest: command.request_digest,
         made: Vec::new(),
         created_ms: context.time_ms,
         principal: context.principal.to_owned(),
-        marker: Some(marker),
+        marker: Some(marker.clone()),
     };
-    rows.put(key, &record)?;
+    for key in keys {
+        rows.put_bytes(
+            marker_age(context.time_ms, &marker, &key),
+            bytes::Bytes::new(),
+        )?;
+        rows.put(key, &record)?;
+    }
     Ok(done())
 }
 

@@ -26,6 +26,7 @@ fn mark(execution: &str, replaces: &str, session_node: u64) -> proto::MarkRun {
         replaces: replaces.to_owned(),
         session_node,
         session_incarnation: claim(0, session_node).incarnation,
+        alias_scope: Vec::new(),
     }
 }
 

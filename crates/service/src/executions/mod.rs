@@ -190,12 +190,32 @@ impl Executions {
         }
     }
 
-    /// Cancels an execution, waits up to `at_most` for it to end, and returns its status.
+    /// Cancels an execution, waits up to `at_most` for it to end, and returns its status. As in [`Self::get`], a
+    /// superseded execution stands for the one that has its idempotency key.
     ///
     /// # Errors
     /// Fails in the same cases as [`Self::get`].
     #[boxed]
     pub async fn cancel(
+        &self,
+        caller: &Caller,
+        id: &ExecutionId,
+        at_most: Duration,
+    ) -> Result<Status, Error> {
+        let status = self.cancel_exact(caller, id, at_most).await?;
+        // A superseded execution has this status, like every run that was discarded.
+        if status == Status::Crashed
+            && let Some(winner) = self
+                .get_exact(caller, id, Duration::ZERO)
+                .await?
+                .superseded_by
+        {
+            return self.cancel_exact(caller, &winner, at_most).await;
+        }
+        Ok(status)
+    }
+
+    async fn cancel_exact(
         &self,
         caller: &Caller,
         id: &ExecutionId,

@@ -43,10 +43,35 @@ impl Executions {
         let Some(key) = Key::of(request, scope).filter(|key| !self.runs.has_key(key)) else {
             return Ok(None);
         };
-        match Marker::find(&self.cluster, key).await? {
-            Some(marker) => Box::pin(self.answer_from_marker(marker, request, routing, wait)).await,
-            None => Ok(None),
+        // Both rows are written together. In this order, an alias without a marker belongs to another session.
+        let alias = Marker::find_alias(&self.cluster, &key, request).await?;
+        if let Some(marker) = Marker::find(&self.cluster, key).await? {
+            return Box::pin(self.answer_from_marker(marker, request, routing, wait)).await;
         }
+        if let Some(alias) = alias {
+            Box::pin(self.require_repeatable(&alias, request)).await?;
+            routing.replaces_marker = Some(alias.execution);
+        }
+        Ok(None)
+    }
+
+    /// Refuses a request that had side effects in an earlier session of the same name. That run's result is not
+    /// replayed, because it would report changes that this session does not have.
+    async fn require_repeatable(
+        &self,
+        alias: &Marker,
+        request: &ExecutionRequest,
+    ) -> Result<(), Error> {
+        if request.allows_repeat
+            || alias.has_expired(u64::MAX, self.cluster.expiry_time_ms())
+            || self.is_committed(&alias.key).await?
+        {
+            return Ok(());
+        }
+        Err(Error::RanInEarlierSession {
+            id: alias.execution,
+            call: alias.details.call.as_str().into(),
+        })
     }
 
     async fn answer_from_marker(

@@ -156,8 +156,10 @@ pub enum Error {
         errno: Option<&'static str>,
     },
     /// The run was not committed, and is not retried because it made an external call.
-    #[error("{lost}; {NOT_REPEATED}")]
+    #[error("{lost}; execution {id} lists the calls; {NOT_REPEATED}")]
     CalledOut {
+        /// The execution, which has the call log.
+        id: ExecutionId,
         /// Why the run was not committed.
         lost: sessions::Error,
     },
@@ -167,6 +169,17 @@ pub enum Error {
          call `{call}` and any later ones may have taken effect, so the code was not run again"
     )]
     Interrupted {
+        /// The earlier execution.
+        id: ExecutionId,
+        /// Its first call with side effects.
+        call: std::sync::Arc<str>,
+    },
+    /// A retry reached a new session, because the session of the earlier run was deleted or renamed.
+    #[error(
+        "a run with this idempotency key ({id}) was made in an earlier session of this name. Its call `{call}` and any \
+         later ones may have taken effect, so the code was not run again"
+    )]
+    RanInEarlierSession {
         /// The earlier execution.
         id: ExecutionId,
         /// Its first call with side effects.
@@ -204,9 +217,9 @@ pub enum Error {
 impl Error {
     /// Wraps the reason why a session run was not committed. If the run made an external call, the resulting error is
     /// not retryable.
-    pub(super) fn not_committed(error: sessions::Error, called_out: bool) -> Self {
+    pub(super) fn not_committed(id: ExecutionId, error: sessions::Error, called_out: bool) -> Self {
         match called_out {
-            true => Self::CalledOut { lost: error },
+            true => Self::CalledOut { id, lost: error },
             false => Self::Session(error),
         }
     }
@@ -241,16 +254,19 @@ impl CallerError for Error {
             Self::Unavailable { .. }
             | Self::MarkerNotCommitted { .. }
             | Self::Superseded { .. } => ErrorCode::Unavailable,
-            Self::Interrupted { .. } => ErrorCode::RunInterrupted,
+            Self::Interrupted { .. } | Self::RanInEarlierSession { .. } => {
+                ErrorCode::RunInterrupted
+            }
             Self::OverQuota(error) => error.code(),
             Self::Session(error) => error.code(),
             Self::Commands(error) => error.code(),
             Self::Files(error) => error.code(),
             Self::Journal(_) => ErrorCode::Internal,
             Self::Remote { code, .. } => *code,
-            // The key was deleted with its session, so the retry that `outcome_unknown` invites would repeat the calls.
+            // The retry that `outcome_unknown` invites would create a new session, and could not learn the outcome.
             Self::CalledOut {
                 lost: sessions::Error::Deleted,
+                ..
             } => ErrorCode::SessionNotFound,
             Self::CalledOut { .. } | Self::BrokeOff { .. } => ErrorCode::OutcomeUnknown,
         }
@@ -345,7 +361,9 @@ impl CallerError for Error {
             Self::CalledOut { .. } => {
                 "check the effects of its external calls and the state of the session before running it again"
             }
-            Self::Interrupted { .. } => return sessions::hint(ErrorCode::RunInterrupted),
+            Self::Interrupted { .. } | Self::RanInEarlierSession { .. } => {
+                return sessions::hint(ErrorCode::RunInterrupted);
+            }
             Self::MarkerNotCommitted { .. } | Self::Superseded { .. } => {
                 "nothing was sent: retry with the same key"
             }
@@ -360,12 +378,13 @@ mod tests {
 
     #[test]
     fn run_with_external_call_is_not_retryable() {
+        let id = ExecutionId::new(1, 1);
         let moved = || sessions::Error::Moved;
         assert_eq!(
-            Error::not_committed(moved(), false).code(),
+            Error::not_committed(id, moved(), false).code(),
             ErrorCode::SessionMoved
         );
-        let error = Error::not_committed(moved(), true);
+        let error = Error::not_committed(id, moved(), true);
         assert_eq!(error.code(), ErrorCode::OutcomeUnknown);
         assert!(!error.code().retryable() && error.retry_after_ms().is_none());
         assert!(error.to_string().ends_with(NOT_REPEATED), "{error}");

@@ -120,6 +120,10 @@ pub(crate) fn request_digest(request: &ExecutionRequest) -> Digest {
         hash.update(b"script");
         hash.update(serde_json::to_vec(script).expect("plain data serializes to JSON"));
     }
+    if let Some(journal) = &request.replay_journal {
+        hash.update(b"replay_journal");
+        hash.update(journal.as_bytes());
+    }
     hash.finalize().into()
 }
 

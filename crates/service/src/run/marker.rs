@@ -12,17 +12,18 @@ use cluster::state::{KEY_TTL_MS, RUN_MARKERS};
 use common::erased;
 use egress::{BeforeCalls, CallRecord, Failure, FailureCode};
 use futures::FutureExt as _;
+use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::context::RunContext;
-use super::key::{Digest, Key};
+use super::key::{Digest, Key, request_digest};
 use super::runs::Inner;
 use super::{Error, ExecutionId, ExecutionRequest, RoutingState};
 use crate::internal_error::RecordKey;
 use crate::phases::{Phase, PhaseTimer};
 use crate::proposal::Proposal;
-use crate::sessions::{self, Scope};
+use crate::sessions::{self, Scope, Target};
 
 /// Time limit for committing a marker.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,12 +43,29 @@ pub(crate) struct Marker {
 impl Marker {
     /// Looks up a key's marker in the local state, which may be stale.
     pub async fn find(cluster: &Cluster, key: Key) -> Result<Option<Self>, sessions::Error> {
-        let found = cluster.state().run_marker(
-            &key.principal,
-            key.owner.record(),
-            key.scope_bytes(),
-            &key.key,
-        );
+        Self::find_in(cluster, &key, key.scope_bytes()).await
+    }
+
+    /// Looks up the marker that the same request left in any session of its name.
+    pub async fn find_alias(
+        cluster: &Cluster,
+        key: &Key,
+        request: &ExecutionRequest,
+    ) -> Result<Option<Self>, sessions::Error> {
+        let Some(name) = reusable_name(request) else {
+            return Ok(None);
+        };
+        Self::find_in(cluster, key, &alias_scope(name, &request_digest(request))).await
+    }
+
+    async fn find_in(
+        cluster: &Cluster,
+        key: &Key,
+        scope: &[u8],
+    ) -> Result<Option<Self>, sessions::Error> {
+        let found = cluster
+            .state()
+            .run_marker(&key.principal, key.owner.record(), scope, &key.key);
         let Some(record) = found.await? else {
             return Ok(None);
         };
@@ -58,7 +76,7 @@ impl Marker {
             .parse::<ExecutionId>()
             .map_err(|cause| record_key.invalid("execution_id", cause))?;
         Ok(Some(Self {
-            key,
+            key: key.clone(),
             execution,
             request_digest: record.request_digest,
             created_ms: record.created_ms,
@@ -80,6 +98,7 @@ pub(super) struct MarkerWriter {
     execution: ExecutionId,
     key: Key,
     digest: Digest,
+    alias_scope: Option<Vec<u8>>,
     replaces: Option<ExecutionId>,
     is_required: bool,
     timeout_ms: u64,
@@ -107,6 +126,7 @@ impl MarkerWriter {
             execution,
             key: key.clone(),
             digest: *digest,
+            alias_scope: reusable_name(request).map(|name| alias_scope(name, digest)),
             replaces: routing.replaces_marker,
             is_required: routing.requires_marker,
             timeout_ms: context.limits.run.timeout.as_millis() as u64,
@@ -192,6 +212,7 @@ impl MarkerWriter {
                 0
             },
             session_incarnation: self.execution.incarnation,
+            alias_scope: self.alias_scope.clone().unwrap_or_default(),
         });
         let writer = Writer {
             principal: &self.key.principal,
@@ -232,6 +253,22 @@ impl MarkerWriter {
             _ => not_recorded(sessions::Error::refused(&refused, "").to_string()),
         })
     }
+}
+
+/// The name of the request's session, if a retry could reach another session under that name.
+fn reusable_name(request: &ExecutionRequest) -> Option<&str> {
+    let name = request.target.as_ref().and_then(Target::session);
+    name.filter(|_| request.session_id.is_none())
+}
+
+/// The scope of a marker's alias. It covers the request, so that a later session can use the key for other requests.
+fn alias_scope(session_name: &str, request_digest: &Digest) -> Vec<u8> {
+    Sha256::new()
+        .chain_update(b"marker alias")
+        .chain_update(request_digest)
+        .chain_update(session_name)
+        .finalize()
+        .to_vec()
 }
 
 /// Describes a call within the limits of a replicated text. The record has no path or query, which may hold secrets.

@@ -63,7 +63,7 @@ pub(super) async fn run_stateful(
         record,
         end.unwrap_or_else(|error| {
             tracing::debug!(execution_id = %record.id, %error, "execution was not committed");
-            Error::not_committed(error, record.called_out()).into()
+            Error::not_committed(record.id, error, record.called_out()).into()
         }),
     );
 }
@@ -148,7 +148,7 @@ async fn commit_run(
     };
 
     record.context.phases.enter(Phase::Commit);
-    let (packs, _references) = workspace.store_packs().await?;
+    let (packs, _references) = workspace.store_packs(&record.owner).await?;
     let progress = record.view().reply;
     let stored = StoredReply {
         output: progress.output,
@@ -165,7 +165,10 @@ async fn commit_run(
     };
     let mut on_unknown = || {
         let error = sessions::Error::Propose(ProposeError::Unknown);
-        inner.finish(record, Error::not_committed(error, record.called_out()));
+        inner.finish(
+            record,
+            Error::not_committed(record.id, error, record.called_out()),
+        );
     };
     let committed = Box::pin(attempt.commit(stored.to_commit(packs), &mut on_unknown)).await?;
     record.is_committed.store(true, Ordering::Relaxed);

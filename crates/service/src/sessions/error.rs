@@ -82,6 +82,15 @@ pub enum Error {
         /// The heap.
         heap: HeapId,
     },
+    /// A retry found its idempotency key, but the commit that held the reply no longer exists.
+    #[error(
+        "a run with this idempotency key was committed as heap {heap}, which has since been garbage collected with \
+         its result; the code was not run again"
+    )]
+    ResultCollected {
+        /// The heap that the earlier run produced.
+        heap: HeapId,
+    },
     /// No heap id starts with the prefix.
     #[error("there is no heap that begins with {digits}; it may have been garbage collected")]
     NoneBegins {
@@ -366,6 +375,7 @@ impl CallerError for Error {
             Self::Isolated | Self::LeaseExpired => ErrorCode::NoLeader,
             Self::TaskOver => ErrorCode::Cancelled,
             Self::HeldByAgent | Self::BeforeRefresh => ErrorCode::AgentState,
+            Self::ResultCollected { .. } => ErrorCode::RunInterrupted,
             Self::MayHaveCalled => ErrorCode::OutcomeUnknown,
             Self::QueueFull { .. } => ErrorCode::QueueFull,
             Self::OverQuota(error) => error.code(),
@@ -393,6 +403,10 @@ impl CallerError for Error {
             Self::Trimmed { .. } => {
                 Some("use a later run; a tag protects a heap from the limit in the [history] table")
             }
+            Self::EngineClosed => Some(
+                "`mcp-v8 admin engines list` shows the engines' states; `mcp-v8 session migrate` and `mcp-v8 template \
+                 rebuild` move a session or template to the current engine",
+            ),
             Self::MayHaveCalled => Some(
                 "check the session and the effects of any external calls before you retry with a new idempotency key",
             ),
@@ -427,7 +441,7 @@ pub const QUOTA_HINT: &str = Hint::ShowQuotas.http();
 
 /// The hint for a full disk.
 pub const DISK_FULL_HINT: &str = "an operator must free disk space or lower --disk-free-min-mb; to free space, \
-    delete sessions, tasks or tags and then run `mcp-v8 admin reclaim`";
+    delete sessions, tasks or tags and then run `mcp-v8 admin reclaim`; if deletions fail too, run it first";
 
 /// Returns the hint for a session error code, worded for HTTP callers. [`common::hint`] adapts it for MCP and the CLI.
 pub fn hint(code: ErrorCode) -> Option<&'static str> {

@@ -357,7 +357,7 @@ impl SessionLock {
     pub(super) async fn earlier_run(&mut self, heap: HeapId) -> Result<EarlierRun, Error> {
         let inner = &self.sessions.inner;
         let commit = inner.cluster.state().commit(&heap.0).await?;
-        let commit = commit.ok_or(Error::HeapNotFound { heap })?;
+        let commit = commit.ok_or(Error::ResultCollected { heap })?;
         let (_, reply) = match inner.record_of(heap, &commit).await {
             Err(error @ Error::Unavailable { .. }) => return Err(error.after_commit()),
             read => read?,

@@ -55,7 +55,7 @@ fn failed(error: &Error) -> Status {
     match error {
         Error::Unreachable { .. } => Status::failed_precondition(error.to_string()),
         Error::Blobs(cause) if cause.is_loss() => Status::data_loss(error.to_string()),
-        Error::NotMember | Error::Collected { .. } | Error::Blobs(_) => {
+        Error::NotMember | Error::EnginesPending | Error::Collected { .. } | Error::Blobs(_) => {
             Status::unavailable(error.to_string())
         }
         _ => Status::internal(error.to_string()),

@@ -126,6 +126,9 @@ impl Node {
             schedule.close().await;
         }
         services.mcp_servers.close().await;
+        if services.kept_in.is_some() || self.archive.is_some() {
+            services.engines.store_before_shutdown().await;
+        }
         services.engines.close().await;
         if let Some(archive) = self.archive {
             archive.close().await;

@@ -201,6 +201,7 @@ impl Services {
             backups: Backups::new(
                 cluster.clone(),
                 blobs.clone(),
+                engines.clone(),
                 config.backup.as_ref().map(|backup| backup.period),
             ),
             holdings: Holdings::new(cluster.clone(), quotas),

@@ -16,7 +16,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 use service::backup;
 use service::backup::{BucketRepository, Repository, Summary, Target};
-use storage::{BlobId, ObjectUrl};
+use storage::{BlobError, BlobId, ObjectUrl};
 use tonic::Status;
 
 use super::args::OutputFormat;
@@ -132,14 +132,23 @@ async fn save_into_bucket(
 ) -> Result<Exit, AdminError> {
     let repository = BucketRepository::open(url.clone()).await;
     let repository = repository.map_err(|error| to_admin_error(&error))?;
-    let have = repository
-        .stored_blobs()
-        .await
-        .map_err(|error| to_admin_error(&error))?;
-    let taken = stream_backup(connection, &have, async |chunks| {
-        repository.store(chunks).await
-    });
-    verify(form, &BackupLocation::Bucket(taken.await?)).await
+    let save = async |have: Result<BTreeSet<BlobId>, backup::Error>| {
+        let have = have.map_err(|error| to_admin_error(&error))?;
+        let stored = stream_backup(connection, &have, async |chunks| {
+            repository.store(chunks).await
+        });
+        stored.await.map(BackupLocation::Bucket)
+    };
+    let location = save(repository.stored_blobs().await).await?;
+    match read_summary(&location).await {
+        Ok(summary) => report(form, &location, summary),
+        // Downloading every blob of the prefix is expensive, so that waits until one is known to be damaged.
+        Err(backup::Error::Storage(error @ BlobError::DamagedInBucket { .. })) => {
+            eprintln!("mcp-v8: warning: {error}; copying the damaged blobs again");
+            verify(form, &save(repository.intact_blobs().await).await?).await
+        }
+        Err(error) => Err(to_admin_error(&error)),
+    }
 }
 
 async fn save_into_directory(
@@ -153,7 +162,7 @@ async fn save_into_directory(
     let repository = opened.expect("opening a directory does not panic");
     let repository = repository.map_err(|error| to_admin_error(&error))?;
     let have = repository
-        .stored_blobs()
+        .intact_blobs()
         .await
         .map_err(|error| to_admin_error(&error))?;
     let taken = stream_backup(connection, &have, async |chunks| {
@@ -291,14 +300,18 @@ pub async fn save(
 
 /// Reads and verifies a whole backup, and prints its summary.
 pub async fn verify(form: OutputFormat, location: &BackupLocation) -> Result<Exit, AdminError> {
-    let source = location
-        .source()
-        .await
-        .map_err(|error| to_admin_error(&error))?;
+    let summary = read_summary(location).await;
+    report(
+        form,
+        location,
+        summary.map_err(|error| to_admin_error(&error))?,
+    )
+}
+
+async fn read_summary(location: &BackupLocation) -> Result<Summary, backup::Error> {
+    let source = location.source().await?;
     let verified = spawn_blocking(move || backup::verify(&source)).await;
-    let summary = verified.expect("verifying does not panic");
-    let summary = summary.map_err(|error| to_admin_error(&error))?;
-    report(form, location, summary)
+    verified.expect("verifying does not panic")
 }
 
 /// Restores a backup into `directory`, as the data directory of a new cluster's first node.

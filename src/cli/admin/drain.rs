@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::proto::{AdminMember, NodeStatusReply, SetDrainingRequest};
+use cluster::proto::{
+    AdminEngine, AdminMember, ListEnginesRequest, NodeStatusReply, SetDrainingRequest,
+};
 
 use super::args::OutputFormat;
 use super::connection::{Connection, member};
@@ -29,7 +31,34 @@ pub(super) async fn set_draining(
     set.await.map(|_| ())
 }
 
+/// Waits until the other members no longer depend on a drained node.
 pub(super) async fn wait_idle(connection: &Connection, name: &str) -> Result<(), AdminError> {
+    wait_for_runs(connection, name).await?;
+    wait_for_stored_engine(connection, name).await
+}
+
+/// The node's binary may be the last one with the engine of some sessions, and may be about to be replaced.
+async fn wait_for_stored_engine(connection: &Connection, name: &str) -> Result<(), AdminError> {
+    let waiting = "the node's engine is not stored yet (see `mcp-v8 admin engines`), so do not upgrade the node";
+    let stored = connection.wait(waiting, async |status| {
+        let Some(drained) = member(status, name).filter(|member| member.alive) else {
+            return Some(Ok(()));
+        };
+        let is_pending = |engine: &AdminEngine| {
+            !engine.kept && engine.state != "retired" && engine.nodes.contains(&drained.name)
+        };
+        let listed = connection.call(ListEnginesRequest {}, async |mut client, request| {
+            client.list_engines(request).await
+        });
+        match listed.await {
+            Ok(reply) if reply.engines.iter().any(is_pending) => None,
+            listed => Some(listed.map(drop)),
+        }
+    });
+    stored.await?
+}
+
+async fn wait_for_runs(connection: &Connection, name: &str) -> Result<(), AdminError> {
     connection
         .wait("the node is still running code or agents", async |status| {
             if member(status, name).is_none_or(|member| !member.alive) {

@@ -59,6 +59,8 @@ catalog! {
         "start all voters and run `mcp-v8 admin blobs check`; stop or replace no node until then";
     COPIES_PAUSED: "copies_paused", "a voter has too little space to fetch its copies of blobs",
         "free up space on NODE, or set `copies` to `majority` in [blobs]";
+    BACKUP_PENDING: "backup_pending", "the cluster's first scheduled backup is not written yet",
+        "wait for it; the leader logs when it has completed";
     BACKUP_OVERDUE: "backup_overdue", "the last complete backup is older than two intervals",
         "check the leader's log, and that every voter has a writable --backup-dir";
     BACKUP_FAILED: "backup_failed", "the last scheduled backup failed or is partial",

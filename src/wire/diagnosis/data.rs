@@ -14,6 +14,7 @@ pub(super) fn problems(report: &ClusterReport<'_>, hashes: &[StateHash]) -> Vec<
     let found = [
         lost_blobs(report),
         scarce_blobs(report),
+        pending_backup(report),
         overdue_backup(report),
         failed_backup(report),
         report
@@ -107,6 +108,12 @@ fn backup_health<'a>(report: &ClusterReport<'a>) -> Option<&'a cluster::proto::B
         .max_by_key(|status| status.applied_index)?
         .backups
         .as_ref()
+}
+
+/// Only the leader's report counts, because a leader of an earlier release does not record its backups.
+fn pending_backup(report: &ClusterReport<'_>) -> Option<ClusterProblem> {
+    let backups = report.leader()?.backups.as_ref()?;
+    (backups.awaits_first && backups.failure.is_empty()).then(|| BACKUP_PENDING.in_general())
 }
 
 fn overdue_backup(report: &ClusterReport<'_>) -> Option<ClusterProblem> {

@@ -6,6 +6,7 @@ use std::path::Path;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
+use super::blob_fixtures::{create_session, expect_exit, flip_bit};
 use super::fleet::{Fleet, PATIENCE};
 use crate::server::wait_until;
 use crate::sessions::exec_with_retries;
@@ -256,9 +257,7 @@ async fn backups_in_one_directory_share_their_blobs() {
     std::fs::write(new, &spoilt).expect("the file can be written");
     let told = run_offline_backup_command(&["verify", &file]).await;
     assert_eq!(told.code, Some(1), "{told:?}");
-    // `backup save` detects the corrupt blob and fails; the next save copies the blob again.
-    let arguments = ["backup", "save", "--into", text(&into)];
-    assert_eq!(fleet.admin(&arguments).await.code, Some(1));
+    // The next save copies the blob again.
     save(&[]).await;
     assert_eq!(
         std::fs::read(new).expect("the blob was copied again"),
@@ -343,6 +342,24 @@ async fn backups_in_a_bucket_share_their_blobs() {
         let told = admin(&["verify", wrong]).await;
         assert_eq!(told.code, Some(1), "{told:?}");
     }
+    // The next save copies the blob again, which also repairs the earlier backup.
+    save().await;
+    expect_exit(0, &admin(&["verify", &file]).await);
+
+    let blob = create_session(&fleet, "victim").await;
+    flip_bit(&fleet.members[0].directory, &blob);
+    let partial = expect_exit(1, &admin(&["save", "--into", &url]).await);
+    assert_eq!(partial["affected_sessions"], json!(["victim"]));
+    let target = fleet.path("partial");
+    let restore = [
+        "restore",
+        partial["file"].as_str().expect("a URL"),
+        &target,
+        "--allow-partial",
+    ];
+    expect_exit(1, &admin(&restore[..3]).await);
+    expect_exit(0, &admin(&restore).await);
+
     let told = admin(&["save", "--into", &url, "--keep", "1"]).await;
     assert_eq!(told.code, Some(1), "{told:?}");
     let told = admin(&["save", "--into", "s3://nowhere"]).await;

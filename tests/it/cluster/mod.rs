@@ -7,6 +7,7 @@ mod blob_fixtures;
 mod bootstrap;
 mod certificates;
 mod disk;
+mod engine_storage;
 pub mod faults;
 pub mod fleet;
 mod forwarding;

@@ -115,3 +115,21 @@ async fn a_backup_is_overdue_until_one_succeeds() {
     std::fs::remove_file(&directory).expect("delete the file");
     wait_until_healthy(&fleet).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_backup_is_pending_until_it_is_written() {
+    let mut fleet = single_node();
+    let directory = fleet.path("backups");
+    let other_writer =
+        service::backup::Repository::open(directory.as_ref()).expect("lock the directory");
+    fleet.add_flags(&["--backup-dir", &directory, "--backup-incremental"]);
+    fleet.start_all().await;
+    wait_for_problem(&fleet, "backup_pending").await;
+    drop(other_writer);
+    wait_until_healthy(&fleet).await;
+    assert!(
+        fleet.members[0]
+            .log()
+            .contains("scheduled backup completed")
+    );
+}

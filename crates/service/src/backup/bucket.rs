@@ -57,6 +57,22 @@ impl BucketRepository {
         Ok(listed.into_iter().map(|blob| blob.id).collect())
     }
 
+    /// Like [`Self::stored_blobs`], but downloads the blobs and leaves out the damaged ones.
+    ///
+    /// # Errors
+    /// Listing or reading the bucket fails.
+    pub async fn intact_blobs(&self) -> Result<BTreeSet<BlobId>, Error> {
+        let mut intact = BTreeSet::new();
+        for id in self.stored_blobs().await? {
+            match self.blobs.get(id).await {
+                Ok(found) => intact.extend(found.map(|_| id)),
+                Err(BlobError::DamagedInBucket { .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(intact)
+    }
+
     /// Streams a backup into the bucket, without using the disk, and returns its URL.
     ///
     /// # Errors

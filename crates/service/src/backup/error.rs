@@ -54,6 +54,9 @@ pub enum Error {
         /// The blob.
         id: BlobId,
     },
+    /// The backup would lack an engine.
+    #[error("an engine is not stored in the cluster yet (see `mcp-v8 admin engines`); retry")]
+    EnginesPending,
     /// The backup is partial, and the caller did not allow that.
     #[error("{}; restore a complete backup, or pass --allow-partial to restore the rest", describe_losses(.0))]
     Partial(BackupLosses),
@@ -127,8 +130,14 @@ pub fn describe_losses(losses: &BackupLosses) -> String {
         0 => names.join(", "),
         more => format!("{} and {more} more", names.join(", ")),
     };
+    let engines = match losses.engines {
+        0 => String::new(),
+        count => format!(
+            "engines that are not stored, whose sessions open only in their own version: {count}; "
+        ),
+    };
     format!(
-        "the backup is partial (lost blobs: {}; affected sessions: {sessions})",
+        "the backup is partial (lost blobs: {}; {engines}affected sessions: {sessions})",
         losses.blobs
     )
 }

@@ -6,6 +6,7 @@
 
 mod bucket;
 mod directory;
+mod engines;
 mod error;
 mod file;
 mod names;
@@ -42,6 +43,7 @@ pub use self::restore::{Target, restore};
 pub use self::schedule::Schedule;
 pub use self::source::Source;
 use super::blobs::Blobs;
+use super::engines::Engines;
 
 /// The directory of shared blobs, next to the backup files.
 const BLOBS: &str = "blobs";
@@ -53,6 +55,7 @@ const CHUNKS_BUFFERED: usize = 4;
 pub struct Backups {
     cluster: Cluster,
     blobs: Blobs,
+    engines: Engines,
     /// Allows one backup at a time, because each makes a copy of the state on this node's disk.
     taking: Arc<Mutex<()>>,
     progress: Arc<ScheduleProgress>,
@@ -60,10 +63,11 @@ pub struct Backups {
 
 impl Backups {
     /// Creates the backup service for a node's cluster. `period` is the interval of its scheduled backups.
-    pub fn new(cluster: Cluster, blobs: Blobs, period: Option<Duration>) -> Self {
+    pub fn new(cluster: Cluster, blobs: Blobs, engines: Engines, period: Option<Duration>) -> Self {
         Self {
             cluster,
             blobs,
+            engines,
             taking: Arc::default(),
             progress: Arc::new(ScheduleProgress::new(period)),
         }

@@ -123,9 +123,11 @@ impl Backups {
             interval_secs: self.progress.period?.as_secs(),
             age_secs: self.progress.started.elapsed().as_secs(),
             failure: String::new(),
+            awaits_first: true,
         };
         if let Some(record) = self.schedule_record().await {
             health.age_secs = now_ms().saturating_sub(record.complete_ms) / 1000;
+            health.awaits_first = record.written_ms == 0;
             health.failure = record.failure;
         }
         Some(health)

@@ -52,17 +52,16 @@ impl Repository {
         })
     }
 
-    /// Lists the stored blobs, which a new backup can omit.
-    ///
-    /// # Errors
-    /// The blob directory cannot be read.
-    pub async fn stored_blobs(&self) -> Result<BTreeSet<BlobId>, Error> {
+    async fn stored_blobs(&self) -> Result<BTreeSet<BlobId>, Error> {
         let listed = self.blobs.list().await?;
         Ok(listed.into_iter().map(|blob| blob.id).collect())
     }
 
-    /// Like [`Self::stored_blobs`], but reads the blobs and deletes the damaged ones.
-    pub(super) async fn intact_blobs(&self) -> Result<BTreeSet<BlobId>, Error> {
+    /// Lists the intact blobs, which a new backup can omit, and deletes the damaged ones.
+    ///
+    /// # Errors
+    /// The blob directory cannot be read.
+    pub async fn intact_blobs(&self) -> Result<BTreeSet<BlobId>, Error> {
         let mut intact = BTreeSet::new();
         for id in self.stored_blobs().await? {
             match self.blobs.get(id).await {

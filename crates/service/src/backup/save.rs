@@ -15,6 +15,7 @@ use storage::BlobId;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::mpsc;
 
+use super::engines::{MissingEngines, export_state};
 use super::file::{CHUNK_BYTES, MAGIC};
 use super::{Backups, Error};
 use crate::blobs::{self, AffectedSessions, CollectionPin};
@@ -38,8 +39,11 @@ pub(super) async fn save(
     let cluster_id = backups.cluster.cluster_id().ok_or(Error::NotMember)?;
     let mut pin = CollectionPin::for_backup(backups.cluster.clone());
     renew(backups, &mut pin).await;
-    backups.blobs.catch_up(CATCH_UP_TIMEOUT).await;
-    let (index, file) = backups.cluster.state().export().await?;
+    let has_quorum = backups.blobs.catch_up(CATCH_UP_TIMEOUT).await;
+    let (index, file, missing_engines) = Box::pin(export_state(backups, has_quorum)).await?;
+    if !allow_partial && !missing_engines.ids.is_empty() {
+        return Err(Error::EnginesPending);
+    }
     let read = file.clone();
     let contents = spawn_blocking(move || SnapshotSummary::of(&read)).await;
     let contents = contents.expect("reading a snapshot should not panic")?;
@@ -115,9 +119,11 @@ pub(super) async fn save(
             }
         }
     }
-    if !lost.is_empty() {
+    if !lost.is_empty() || !missing_engines.ids.is_empty() {
         writer
-            .write(Record::Losses(losses(backups, &lost).await?))
+            .write(Record::Losses(
+                losses(backups, &lost, missing_engines).await?,
+            ))
             .await;
     }
     let sha256 = writer.encoder.sha256();
@@ -141,14 +147,26 @@ async fn require_lost(backups: &Backups, id: BlobId, error: blobs::Error) -> Res
     }
 }
 
-async fn losses(backups: &Backups, lost: &BTreeSet<BlobId>) -> Result<BackupLosses, Error> {
+async fn losses(
+    backups: &Backups,
+    lost: &BTreeSet<BlobId>,
+    engines: MissingEngines,
+) -> Result<BackupLosses, Error> {
     let mut sessions = AffectedSessions::find(backups.cluster.state(), lost)
         .await?
         .into_names();
+    let named: BTreeSet<String> = sessions.iter().cloned().collect();
+    sessions.extend(
+        engines
+            .sessions
+            .into_iter()
+            .filter(|name| !named.contains(name)),
+    );
     let session_count = sessions.len() as u64;
     sessions.truncate(SESSIONS_NAMED_MAX);
     Ok(BackupLosses {
         blobs: lost.len() as u64,
+        engines: engines.ids.len() as u64,
         session_count,
         sessions,
     })

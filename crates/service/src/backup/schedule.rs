@@ -63,8 +63,14 @@ async fn take_loop(backups: &Backups, config: &BackupConfig) {
         if let Some(record) = &record {
             backups.replicate_record(record).await;
             let has_lost_blobs = !backups.blobs.watch_lost().borrow().is_empty();
-            if Instant::now() < retry_at || !is_due(record, config.period, now_ms(), has_lost_blobs)
-            {
+            let has_losses = has_lost_blobs
+                || record.is_partial
+                    && backups
+                        .engines
+                        .unstored()
+                        .await
+                        .is_ok_and(|ids| !ids.is_empty());
+            if Instant::now() < retry_at || !is_due(record, config.period, now_ms(), has_losses) {
                 continue;
             }
         }
@@ -83,11 +89,11 @@ async fn take_loop(backups: &Backups, config: &BackupConfig) {
     }
 }
 
-fn is_due(record: &ScheduleRecord, period: Duration, now_ms: u64, has_lost_blobs: bool) -> bool {
+fn is_due(record: &ScheduleRecord, period: Duration, now_ms: u64, has_losses: bool) -> bool {
     let age = Duration::from_millis(now_ms.saturating_sub(record.written_ms));
     age >= period
         || record.written_ms > now_ms + CLOCK_TOLERANCE_MS
-        || record.is_partial && !has_lost_blobs
+        || record.is_partial && !has_losses
 }
 
 /// Takes a backup and records the outcome. Returns whether it is complete.

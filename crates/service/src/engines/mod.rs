@@ -139,7 +139,7 @@ impl Engines {
                     .await?;
             }
             store::begin(self);
-            if self.is_only_on_compute_nodes() {
+            if self.has_member_with_other_engine() {
                 self.require_stored(id).await?;
             }
             Ok(())
@@ -232,7 +232,19 @@ impl Engines {
         workers.await.cloned()
     }
 
-    async fn load(&self, id: EngineId, record: Option<EngineRecord>) -> Result<Arc<Engine>, Error> {
+    async fn load(
+        &self,
+        id: EngineId,
+        mut record: Option<EngineRecord>,
+    ) -> Result<Arc<Engine>, Error> {
+        // A node of an earlier release commits sessions some seconds before it stores their engine.
+        if record
+            .as_ref()
+            .is_some_and(|record| record.worker_blob.is_empty())
+        {
+            Box::pin(self.try_complete_storing(id)).await;
+            record = self.0.cluster.state().engine(&id.0).await?;
+        }
         let parts = self.fetch(record).await?;
         let loaded = spawn_blocking(move || {
             let (program, base_image) = parts.unpacked()?;

@@ -21,7 +21,7 @@ target node. A command returns once its change has taken effect, and is safe
 to repeat.
 
 The exit code is 0 on success, 1 if the cluster rejects the command or is
-unhealthy, 2 for a usage error, 3 if no endpoint responds, and 124 if the
+unhealthy, 2 for a usage error, 3 if no endpoint can serve it, and 124 if the
 change did not take effect in time (it may still take effect later).")]
 pub struct AdminArgs {
     #[command(flatten)]
@@ -345,7 +345,7 @@ pub enum MembersCommand {
 /// The `admin backup` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Back up a running cluster; the exit code is 1 if the backup is partial because blobs are lost
+    /// Back up a running cluster; the exit code is 1 if the backup is partial because blobs or engines are missing
     Save {
         #[arg(value_name = "FILE", required_unless_present = "into")]
         file: Option<PathBuf>,

@@ -1,5 +1,6 @@
 //! The admin client's connection to the cluster, through whichever endpoint responds.
 
+use std::error::Error as _;
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -10,7 +11,7 @@ use cluster::proto::{AdminMember, NodeStatusReply, NodeStatusRequest, Target};
 use common::config::{CredentialSource, default_directory, is_own_directory};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use super::args::ConnectionArgs;
 use super::error::{AdminError, RetryDecision, retry_decision};
@@ -24,6 +25,8 @@ const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum hops when looking for the leader: from a node to the leader it knows, then to a newer one.
 const HOPS_MAX: usize = 2;
+/// A member counts as down after this many consecutive status requests have failed.
+const PROBE_FAILURES_MAX: u32 = 5;
 /// Delay between retries and between polls.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long a call retries silently before it reports what it is waiting for.
@@ -99,6 +102,8 @@ impl Connection {
         Q: Clone,
     {
         let mut may_have_run = false;
+        // The last failure at an endpoint that is known to respond.
+        let mut reported: Option<String> = None;
         let mut notice_at = Some(Instant::now() + SILENT_WAIT);
         loop {
             let mut last = None;
@@ -117,6 +122,10 @@ impl Connection {
                         RetryDecision::Again => {
                             may_have_run |= may_have_taken_effect(&status);
                             last = Some(status.message().to_owned());
+                            // Only a status from a failed connection has a source.
+                            if status.code() == Code::Unavailable && status.source().is_none() {
+                                reported.clone_from(&last);
+                            }
                         }
                     },
                     Err(_) => {
@@ -125,19 +134,33 @@ impl Connection {
                     }
                 }
             }
-            if Instant::now() >= self.deadline() {
-                let mut last = last.unwrap_or_default();
-                if may_have_run {
-                    last.push_str("; an attempt got no reply and may have taken effect");
-                }
-                return Err(self.no_answer(last));
+            let is_late = Instant::now() >= self.deadline();
+            if is_late && reported.is_none() && Box::pin(self.any_status()).await.is_ok() {
+                reported.clone_from(&last);
+            }
+            let to_error = |suffix: &str| match &reported {
+                Some(reason) => AdminError::Unavailable {
+                    reason: format!("{reason}{suffix}"),
+                },
+                None => self.no_answer(format!("{}{suffix}", last.as_deref().unwrap_or_default())),
+            };
+            if is_late {
+                return Err(to_error(if may_have_run {
+                    "; an attempt got no reply and may have taken effect"
+                } else {
+                    ""
+                }));
             }
             if notice_at.take_if(|at| Instant::now() >= *at).is_some() {
+                let advice = if reported.is_some() {
+                    ""
+                } else {
+                    ". If the server is not running, start it; if it runs elsewhere, pass --directory-path or --endpoints"
+                };
+                let secs = self.timeout.as_secs();
                 eprintln!(
-                    "mcp-v8: {}; retrying for up to {} s. If the server is not running, start it; if it runs \
-                     elsewhere, pass --directory-path or --endpoints",
-                    self.no_answer(last.unwrap_or_default()),
-                    self.timeout.as_secs()
+                    "mcp-v8: {}; retrying for up to {secs} s{advice}",
+                    to_error("")
                 );
             }
             tokio::time::sleep(RETRY_DELAY).await;
@@ -242,11 +265,12 @@ impl Connection {
     ) -> Vec<(String, Result<T, AdminError>)> {
         let mut answers = Vec::with_capacity(members.len());
         for member in members {
-            let answer = match member.alive {
-                true => ask(self, target(&member.name)).await,
-                false => Err(AdminError::Refused {
+            let answer = tokio::select! {
+                biased;
+                () = self.wait_until_down(member) => Err(AdminError::Refused {
                     message: "the node is down".to_owned(),
                 }),
+                answer = ask(self, target(&member.name)) => answer,
             };
             answers.push((member.name.clone(), answer));
         }
@@ -258,6 +282,20 @@ impl Connection {
             answers.retain(|(name, answer)| answer.is_ok() || is_member(name));
         }
         answers
+    }
+
+    /// Completes when a member does not respond. `alive` lags by a lease, and never changes without a quorum.
+    async fn wait_until_down(&self, member: &AdminMember) {
+        let mut failures = 0;
+        while member.alive && failures < PROBE_FAILURES_MAX {
+            tokio::time::sleep(RETRY_DELAY).await;
+            if self.first_status_of(&member.name).await.is_some() {
+                failures = 0;
+                tokio::time::sleep(STATUS_TIMEOUT).await;
+            } else {
+                failures += 1;
+            }
+        }
     }
 
     /// Returns the status of the member endpoint that has applied the most of the log.

@@ -25,6 +25,12 @@ pub enum AdminError {
         /// The last error.
         last: String,
     },
+    /// An endpoint responded, but could not complete the request in time, for example for lack of a leader.
+    #[error("the cluster did not complete the request: {reason}; see `mcp-v8 admin status`")]
+    Unavailable {
+        /// The endpoint's error message.
+        reason: String,
+    },
     /// The cluster rejected the request.
     #[error("{message}")]
     Refused {
@@ -98,9 +104,11 @@ impl AdminError {
             | Self::OutcomeUnknown { .. }
             | Self::NotYet { .. }
             | Self::Unauthenticated { .. } => Exit::Failed,
-            Self::NoAnswer { .. } | Self::Output(_) | Self::File { .. } | Self::Unread { .. } => {
-                Exit::CouldNotRun
-            }
+            Self::NoAnswer { .. }
+            | Self::Unavailable { .. }
+            | Self::Output(_)
+            | Self::File { .. }
+            | Self::Unread { .. } => Exit::CouldNotRun,
             Self::TimedOut { .. } => Exit::TimedOut,
         }
     }

@@ -210,6 +210,13 @@ async fn a_lost_quorum_is_diagnosed() {
         .admin(&["transfer-leader", "--timeout-secs", "2"])
         .await;
     assert_eq!(refused.code, Some(3), "{} {}", refused.out, refused.err);
+    assert!(!refused.err.contains("endpoint"), "{refused:?}");
+    let blobs = fleet.admin(&["blobs"]).await;
+    assert_eq!(
+        blobs.out.matches("the node is down").count(),
+        2,
+        "{blobs:?}"
+    );
     // Stateless runs still work.
     let request = fleet.client.post(fleet.members[left].url("/api/exec"));
     let reply = request

@@ -104,6 +104,7 @@ impl Blobs {
         for (id, census) in ids.iter().zip(&censuses) {
             repairs.push(self.repair_blob(node, *id, census, &budget));
         }
+        let mut failures = Vec::new();
         for (id, result) in ids.iter().zip(join_all(repairs).await) {
             let is_retry = self
                 .0
@@ -112,11 +113,18 @@ impl Blobs {
                 .pending
                 .get(id)
                 .is_some_and(|blob| blob.finding.is_some());
-            if let Err(error) = result
-                && !is_retry
-            {
-                tracing::warn!(%error, blob = %id, "failed to repair a blob; will retry");
+            match result {
+                // This is normal while a new voter starts. If it lasts, the problem `blobs_scarce` reports it.
+                Err(Error::NotDurable { .. }) if self.0.bucket.is_none() => {
+                    tracing::debug!(blob = %id, "too few voters accepted a blob; will retry");
+                }
+                Err(error) if !is_retry => failures.push((id, error)),
+                _ => {}
             }
+        }
+        if let Some((id, error)) = failures.first() {
+            let count = failures.len();
+            tracing::warn!(count, first = %id, %error, "failed to repair blobs; will retry");
         }
     }
 

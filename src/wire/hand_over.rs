@@ -1,5 +1,6 @@
 //! The JSON body for transferring a session, task or tag to another owner.
 
+use common::audit::AuditNote;
 use common::caller::Owner;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,11 +18,12 @@ pub struct HandOverBody {
 }
 
 impl HandOverBody {
-    /// Parses the new owner.
+    /// Parses the new owner, and names it in the request's audit entry.
     ///
     /// # Errors
     /// Returns [`ValidationError::Owner`] if the owner name is malformed.
     pub fn owner(&self) -> Result<Owner, ValidationError> {
+        AuditNote::update_current(|entry| entry.target.new_owner = Some(self.owner.clone()));
         Ok(self.owner.parse()?)
     }
 }

@@ -26,6 +26,8 @@ use cluster::proto::{
     DiskUsageReply, DiskUsageRequest, Reason, SetTasksPausedReply, SetTasksPausedRequest,
 };
 use cluster::state::task_pause_command;
+use common::audit::AuditNote;
+use common::util::hex;
 use service::access::{KeyError, Keys};
 use service::blobs::CENSUS_BLOBS_MAX;
 use service::{Services, blobs, engines};
@@ -121,6 +123,7 @@ impl Admin for AdminService {
     }
 
     async fn add_member(&self, request: Request<AddMemberRequest>) -> Reply<AddMemberReply> {
+        audit_member(&request.get_ref().address);
         here_or_relay!(self, request, Destination::Leader, add_member);
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let members = self.services.cluster.members();
@@ -135,6 +138,7 @@ impl Admin for AdminService {
         &self,
         request: Request<ChangeMemberRequest>,
     ) -> Reply<ChangeMemberReply> {
+        audit_member(&request.get_ref().member);
         here_or_relay!(self, request, Destination::Leader, change_member);
         let node = self.relay.find(&request.member)?;
         let deadline = Instant::now() + CHANGE_TIMEOUT;
@@ -157,6 +161,7 @@ impl Admin for AdminService {
     }
 
     async fn transfer_leader(&self, request: Request<MoveLeadRequest>) -> Reply<MoveLeadReply> {
+        audit_member(&request.get_ref().to);
         here_or_relay!(self, request, Destination::Leader, transfer_leader);
         let to = match request.to.as_str() {
             "" => None,
@@ -173,6 +178,7 @@ impl Admin for AdminService {
     }
 
     async fn set_draining(&self, request: Request<SetDrainingRequest>) -> Reply<SetDrainingReply> {
+        audit_member(&request.get_ref().member);
         let request = request.into_inner();
         let node = self.relay.find(&request.member)?;
         let kind = Kind::SetNodeDraining(SetNodeDraining {
@@ -376,6 +382,7 @@ impl Admin for AdminService {
 
     async fn add_engine(&self, request: Request<AddEngineRequest>) -> Reply<AddEngineReply> {
         let request = request.into_inner();
+        AuditNote::update_current(|entry| entry.target.engine = Some(hex::encode(&request.id)));
         let id = request.id[..].try_into();
         let id = id.map_err(|_| Status::invalid_argument("the engine id must be 32 bytes"))?;
         let facts = EngineMetadata {
@@ -391,6 +398,7 @@ impl Admin for AdminService {
 
     async fn set_engine(&self, request: Request<SetEngineRequest>) -> Reply<SetEngineReply> {
         let request = request.into_inner();
+        AuditNote::update_current(|entry| entry.target.engine = Some(request.id.clone()));
         let state = convert::engine_state(&request.state)?;
         let set = self.services.engines.set_state(&request.id, state).await;
         let id = set.map_err(|error| engine_failed(&error))?;
@@ -457,6 +465,11 @@ impl Admin for AdminService {
     async fn create_key(&self, request: Request<CreateKeyRequest>) -> Reply<CreateKeyReply> {
         let caller = deadline::caller(request.metadata());
         let new = convert::new_key(request.into_inner())?;
+        AuditNote::update_current(|entry| {
+            entry.target.key = Some(new.name.clone());
+            entry.target.role = Some(new.role.as_str().to_owned());
+            entry.target.belongs_to = Some(new.owner.clone());
+        });
         let created = self.keys().create(&caller, new).await;
         created.map_err(|error| key_failed(&error))?;
         Ok(Response::new(CreateKeyReply {}))
@@ -472,6 +485,7 @@ impl Admin for AdminService {
     async fn revoke_key(&self, request: Request<RevokeKeyRequest>) -> Reply<RevokeKeyReply> {
         let caller = deadline::caller(request.metadata());
         let name = request.into_inner().name;
+        AuditNote::update_current(|entry| entry.target.key = Some(name.clone()));
         let revoked = self.keys().revoke(&caller, name).await;
         revoked.map_err(|error| key_failed(&error))?;
         Ok(Response::new(RevokeKeyReply {}))
@@ -481,6 +495,13 @@ impl Admin for AdminService {
 impl AdminService {
     fn keys(&self) -> Keys {
         Keys::new(self.services.cluster.clone())
+    }
+}
+
+/// Names a member in the call's audit entry.
+fn audit_member(member: &str) {
+    if !member.is_empty() {
+        AuditNote::update_current(|entry| entry.target.member = Some(member.to_owned()));
     }
 }
 

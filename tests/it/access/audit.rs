@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::AuthNode;
 use super::person::Person;
-use crate::support::wait_until;
+use crate::support::{program, run, wait_until};
 
 const CODE: &str = "'what nobody else is to read'";
 
@@ -169,4 +169,50 @@ async fn supports_code_logging_and_rotation() {
     .await;
     server.stop().await;
     assert!(!lines(&moved).is_empty() && !lines(&file).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changes_of_rights_name_their_targets() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let server = AuthNode::start(&[
+        "--audit-log",
+        file.path().to_str().expect("text"),
+        "--node-id",
+        "n1",
+    ])
+    .await;
+    let root = server.person("root", &["--role", "admin"]).await;
+    root.succeeds("PUT /api/tags/plan", json!({"value": 1}))
+        .await;
+    root.succeeds("POST /api/tags/plan/chown", json!({"owner": "ana"}))
+        .await;
+    for command in [
+        "key revoke root",
+        "admin undrain n1",
+        "admin engines forbid abc",
+    ] {
+        run(program()
+            .args(command.split(' '))
+            .arg("--directory-path")
+            .arg(server.directory.path()))
+        .await;
+    }
+    server.stop().await;
+    let lines = lines(file.path());
+    for (action, target) in [
+        (
+            "Admin.CreateKey",
+            json!({"key": "root", "role": "admin", "belongs_to": "admin"}),
+        ),
+        ("Admin.RevokeKey", json!({"key": "root"})),
+        ("Admin.SetDraining", json!({"member": "n1"})),
+        ("Admin.SetEngine", json!({"engine": "abc"})),
+        (
+            "handOverTag",
+            json!({"tag": "plan", "belongs_to": "admin", "new_owner": "ana"}),
+        ),
+    ] {
+        let line = lines.iter().find(|line| line["action"] == action);
+        assert_eq!(line.expect(action)["target"], target);
+    }
 }

@@ -95,6 +95,21 @@ pub struct Target {
     /// The MCP server of a login or logout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server: Option<String>,
+    /// The name of the API key that is created or revoked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The role of a new API key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
+    /// The owner to whom an object is transferred.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub new_owner: Option<String>,
+    /// The name, id or address of a cluster member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
+    /// The engine's id, or a prefix of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub engine: Option<String>,
     /// The approval that the request decides.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approval: Option<String>,
@@ -109,7 +124,7 @@ impl Target {
         *self == Self::default()
     }
 
-    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 10] {
+    pub(super) fn names_mut(&mut self) -> [&mut Option<String>; 15] {
         let Self {
             belongs_to: _,
             session,
@@ -121,11 +136,17 @@ impl Target {
             agent,
             project,
             server,
+            key,
+            role,
+            new_owner,
+            member,
+            engine,
             approval,
             decision: _,
         } = self;
         [
-            session, tag, template, task, execution, heap, agent, project, server, approval,
+            session, tag, template, task, execution, heap, agent, project, server, key, role,
+            new_owner, member, engine, approval,
         ]
     }
 }

@@ -1,6 +1,6 @@
 //! Authentication middleware: identifies the [`Caller`] before any handler runs, and serves the OAuth metadata.
 
-use axum::extract::{Request, State};
+use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -34,6 +34,8 @@ pub fn routes() -> OpenApiRouter<Services> {
 const METADATA: &str = "/.well-known/oauth-protected-resource";
 /// Clients probe this prefix for OAuth metadata. A 401 in place of a 404 would hide that there is none.
 const WELL_KNOWN: &str = "/.well-known/";
+/// The only long poll that is not a GET request.
+const CLAIM_ROUTE: &str = "/api/tasks/{id}/calls/claim";
 /// Health routes. They need no authentication, because they reveal only whether the node is up.
 pub const HEALTH_PATHS: [&str; 3] = ["/livez", "/readyz", "/health"];
 /// The MCP routes. MCP sends reads by POST too, so the caller's role is checked per tool instead of per method.
@@ -81,7 +83,19 @@ async fn authorize_and_run(
     }
     request.extensions_mut().insert(caller);
     request.extensions_mut().insert(known.clone());
-    let mut response = next.run(request).await;
+    // Long polls end with their key. Other writes get their responses, so that the caller knows their outcomes.
+    let may_poll = only_reads
+        || request
+            .extensions()
+            .get::<MatchedPath>()
+            .is_some_and(|route| route.as_str() == CLAIM_ROUTE);
+    let mut response = tokio::select! {
+        biased;
+        response = next.run(request) => response,
+        () = async { access.revoked(&known).await }, if may_poll => {
+            return refuse(access, &Uri::default(), &HeaderMap::new(), &Denied::UnknownKey);
+        }
+    };
     if !is_stream(&response) {
         return response;
     }

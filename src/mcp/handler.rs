@@ -21,6 +21,7 @@ use rmcp::model::{
 use rmcp::service::RequestContext;
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 use service::Services;
+use service::access::{AuthenticatedCaller, Denied};
 use service::tasks::{NewTask, Tasks};
 
 use super::approvals::WaitingRun;
@@ -167,12 +168,12 @@ impl McpHandler {
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
         let Some(audit) = self.shared.services.audit.clone() else {
-            return self.dispatch_tool_call(caller, request, context).await;
+            return self.call_until_revoked(caller, request, context).await;
         };
         let session = session_of(&context).ok().flatten();
         let entry = RequestAudit::of_tool_call(&audit, &caller, &context, &request, session);
         entry
-            .record(Box::pin(self.dispatch_tool_call(caller, request, context)))
+            .record(Box::pin(self.call_until_revoked(caller, request, context)))
             .await
     }
 
@@ -222,6 +223,29 @@ impl McpHandler {
             crate::api::base_url(&self.shared.services.access, &parts.headers)
         });
         versions::adapt_result(result, context.protocol_version().as_ref()).into()
+    }
+
+    /// Calls a tool. A read-only tool may be a long poll, so it ends when the caller's key is revoked.
+    async fn call_until_revoked(
+        &self,
+        caller: Caller,
+        request: CallToolRequestParams,
+        context: RequestContext<RoleServer>,
+    ) -> Result<CallToolResponse, ErrorData> {
+        let parts = context.extensions.get::<axum::http::request::Parts>();
+        let known = parts.and_then(|parts| parts.extensions.get::<AuthenticatedCaller>());
+        let known = known
+            .filter(|_| tools::is_read_only(&request.name))
+            .cloned();
+        let call = Box::pin(self.dispatch_tool_call(caller, request, context));
+        let Some(known) = known else {
+            return call.await;
+        };
+        tokio::select! {
+            biased;
+            response = call => response,
+            () = self.shared.services.access.revoked(&known) => Err(error_data(&Denied::UnknownKey)),
+        }
     }
 
     async fn dispatch_tool_call(

@@ -13,7 +13,7 @@ use tonic::service::Routes;
 
 use super::cluster::{Cluster, ClusterInner};
 use super::core::{Core, MemberParts};
-use super::disk::{Disk, full_below, release_reserve_if_full};
+use super::disk::{Disk, full_without_reserve_below, release_reserve_if_full};
 use super::error::StartError;
 use super::health::clocks::ClockMonitor;
 use super::health::connectivity::Connectivity;
@@ -74,7 +74,7 @@ impl Cluster {
         let (directory, name) = (options.directory.clone(), options.name.clone());
         let segment_bytes = options.log_segment_bytes;
         let free_min = options.disk_free_min;
-        let snapshots_leave = full_below(free_min, segment_bytes);
+        let snapshots_leave = full_without_reserve_below(free_min, segment_bytes);
         let on_thread_start = options.on_log_thread_start;
         // Raft's first histogram fills large shared tables. Do that while the data directory waits for the disk.
         drop(spawn_blocking(base2histogram::Histogram::<()>::new));

@@ -297,3 +297,30 @@ async fn keys_survive_restart_and_restore() {
     let directory = other.directory.path().to_str().expect("text");
     make_key(&["--directory-path", directory], &["alice"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn revocation_ends_long_polls() {
+    let server = AuthNode::start(&[]).await;
+    let alice = server.person("alice", &[]).await;
+    let task = json!({"code": "1", "delay_ms": 3_600_000, "tools": [{"name": "pay"}]});
+    let task = alice.succeeds("POST /api/tasks", task).await;
+    let id = task["task_id"].as_str().expect("an id");
+    let read = format!("GET /api/tasks/{id}?wait=50");
+    let claim = format!("POST /api/tasks/{id}/calls/claim");
+    let (read, claim, tool, revoked) = tokio::join!(
+        alice.ask(&read, Value::Null),
+        alice.ask(
+            &claim,
+            json!({"claim": "a-random-token", "wait_ms": 50_000})
+        ),
+        alice.call("task_get", json!({"task_id": id, "wait_ms": 20_000})),
+        async {
+            // A shorter poll gives the others time to begin.
+            alice.get(&format!("/api/tasks/{id}?wait=1")).await;
+            key(server.directory.path(), &["revoke", "alice"]).await
+        },
+    );
+    assert_eq!(revoked.code, Some(0), "{revoked:?}");
+    assert_eq!((read.0, claim.0), (401, 401), "{read:?} {claim:?}");
+    assert_eq!(tool.1["error"]["data"]["code"], "unauthorized", "{tool:?}");
+}

@@ -115,7 +115,7 @@ async fn auth_fleet() -> Fleet {
 }
 
 /// Returns a client of the first node, with a key that all nodes have received.
-async fn member_of(fleet: &Fleet, arguments: &[&str]) -> Person {
+pub async fn member_of(fleet: &Fleet, arguments: &[&str]) -> Person {
     let endpoint = fleet.members[0].endpoint();
     let key = make_key(&["--endpoints", &endpoint], arguments).await;
     let person = Person::at(fleet.members[0].url("")).with(&key);

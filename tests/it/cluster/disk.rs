@@ -13,6 +13,8 @@ use serde_json::{Value, json};
 
 use super::faults::Unmount;
 use super::fleet::{Fleet, PATIENCE};
+use crate::access::member_of;
+use crate::maintenance::key_command;
 use crate::server::wait_until;
 use crate::support::skip;
 
@@ -478,4 +480,52 @@ async fn cluster_recovers_after_all_disks_fill_up() {
     }
     drop(fleet);
     drop(unmount);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_starts_far_below_its_threshold_deletes_and_reclaims() {
+    for has_reserve in [true, false] {
+        let mut fleet = fleet();
+        fleet.add("alone", &[]);
+        fleet.start(0).await;
+        assert_eq!(put(&fleet, 0, "old").await.0, StatusCode::OK);
+        let reserve = fleet.members[0].directory.join("reserve");
+        wait_until("the reserve", PATIENCE, async || reserve.exists()).await;
+        fleet.kill(0);
+        if !has_reserve {
+            std::fs::remove_file(reserve).expect("the file exists");
+        }
+        fleet.members[0].flags.extend(flags(9 * free_disk_bytes()));
+        fleet.start(0).await;
+        assert_eq!(put(&fleet, 0, "new").await.0, FULL);
+        let delete = fleet.client.delete(fleet.members[0].url("/api/tags/old"));
+        assert_eq!(delete.send().await.expect("a response").status(), 200);
+        fleet.admin_ok(&["reclaim"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_follower_rejects_a_revoked_key() {
+    let mut fleet = Fleet::three_nodes_unstarted();
+    let Some(_unmount) = mount_tmpfs(&fleet.members[2].directory) else {
+        return;
+    };
+    fleet.members[2].flags.extend(flags(100 << 20));
+    fleet.add_flags(&["--auth", "keys"]);
+    fleet.start_all().await;
+    let url = fleet.members[2].url("");
+    let leaked = member_of(&fleet, &["leaked"]).await.moved_to(url.clone());
+    let valid = member_of(&fleet, &["valid"]).await.moved_to(url);
+    let _filler = fill_file_system(&fleet.members[2].directory);
+    wait_until("a full follower", PATIENCE, async || {
+        disk_level(&fleet, "n3").await == "full" && fleet.leader().await != 2
+    })
+    .await;
+    key_command(&fleet, &["revoke", "leaked"]).await;
+    wait_until("the key to be rejected", PATIENCE, async || {
+        leaked.ask("GET /api/me", Value::Null).await.0 == 401
+    })
+    .await;
+    valid.get("/api/me").await;
+    fleet.kill(2);
 }

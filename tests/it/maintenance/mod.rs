@@ -92,7 +92,7 @@ async fn fired_times(fleet: &Fleet, index: usize, schedule: &Value) -> Vec<u64> 
 }
 
 /// Runs `mcp-v8 key`, which must succeed.
-async fn key_command(fleet: &Fleet, arguments: &[&str]) -> Value {
+pub async fn key_command(fleet: &Fleet, arguments: &[&str]) -> Value {
     let mut command = crate::support::program();
     command.arg("key").args(arguments);
     command.args(["--json", "--endpoints", &fleet.members[0].endpoint()]);

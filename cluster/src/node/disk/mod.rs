@@ -84,10 +84,15 @@ impl DiskLevel {
 }
 
 /// The free space, in bytes, below which a disk is full.
-pub(super) fn full_below(free_min: u64, log_segment_bytes: u64) -> u64 {
+fn full_below(free_min: u64, log_segment_bytes: u64) -> u64 {
     (free_min / 4)
         .max(pending_write_bytes(log_segment_bytes))
         .min(free_min)
+}
+
+/// The free space, in bytes, that even the operations which free space must leave.
+pub(super) fn full_without_reserve_below(free_min: u64, log_segment_bytes: u64) -> u64 {
+    pending_write_bytes(log_segment_bytes).min(free_min)
 }
 
 /// Upper bound on the space that already accepted data still needs, in bytes.
@@ -101,9 +106,9 @@ pub(super) fn reserve(directory: &Path, log_segment_bytes: u64) -> Reserve {
     Reserve::new(directory, bytes)
 }
 
-/// Releases the reserve if the disk is too full for the node to start. Must run before anything is written.
+/// Releases the reserve if the disk is full, because a start needs writes. Must run before anything is written.
 pub(super) fn release_reserve_if_full(directory: &Path, free_min: u64, log_segment_bytes: u64) {
-    let wanted = pending_write_bytes(log_segment_bytes).min(free_min);
+    let wanted = full_below(free_min, log_segment_bytes);
     match reserve(directory, log_segment_bytes).release_below(wanted) {
         Ok(0) => {}
         Ok(bytes) => tracing::warn!(
@@ -140,7 +145,7 @@ impl Disk {
             reserve: reserve(&directory, log_segment_bytes),
             directory,
             bounds: (free_min, full),
-            full_on_reserve: pending_write_bytes(log_segment_bytes).min(full),
+            full_on_reserve: full_without_reserve_below(free_min, log_segment_bytes),
             free: AtomicU64::new(u64::MAX),
             level: AtomicU8::new(0),
             majority_full: AtomicBool::new(false),

@@ -45,11 +45,11 @@ impl Reserve {
     pub fn release(&self) -> io::Result<u64> {
         let length = match fs::metadata(&self.path) {
             Ok(file) => file.len(),
-            // The reserve was never allocated.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+            // The reserve was never allocated. The empty file still lets the node accept the writes that free space.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
             Err(error) => return Err(error),
         };
-        File::options().write(true).open(&self.path)?.set_len(0)?;
+        File::create(&self.path)?;
         self.given_back.store(true, Ordering::Relaxed);
         Ok(length)
     }
@@ -68,9 +68,14 @@ impl Reserve {
         if length >= self.bytes {
             return Ok(true);
         }
-        let has_room = free >= free_min.saturating_add(self.bytes);
+        if free < free_min.saturating_add(self.bytes) {
+            return Ok(false);
+        }
         // On an in-memory file system the reserve would take memory from other processes.
-        if !has_room || is_in_memory(&File::open(&self.directory)?)? {
+        if is_in_memory(&File::open(&self.directory)?)? {
+            if self.given_back.swap(false, Ordering::Relaxed) {
+                fs::remove_file(&self.path)?;
+            }
             return Ok(false);
         }
         let file = File::options()

@@ -4,6 +4,7 @@ mod denied;
 mod expiry;
 mod key;
 mod keys;
+mod leader_keys;
 pub mod tokens;
 
 use std::sync::Arc;
@@ -22,6 +23,7 @@ pub use self::denied::Denied;
 pub use self::expiry::OnExpiry;
 pub use self::key::{Key, KeyHash};
 pub use self::keys::{KeyError, KeyInfo, Keys, NewKey};
+use self::leader_keys::{LeaderKeys, REFRESH_PERIOD};
 use crate::access::tokens::{StartError, Tokens};
 
 /// Authenticates requests. Cheap to clone.
@@ -31,6 +33,7 @@ pub struct Access(Arc<Inner>);
 struct Inner {
     /// `None` if keys are not accepted.
     keys: Option<watch::Receiver<Arc<CallerKeys>>>,
+    leader_keys: LeaderKeys,
     tokens: Option<Tokens>,
     issuer: Option<String>,
     scopes: Vec<String>,
@@ -80,6 +83,7 @@ impl Access {
         let tokens = config.tokens.as_ref();
         Ok(Self(Arc::new(Inner {
             keys: config.keys.then(|| cluster.state().watch_keys()),
+            leader_keys: LeaderKeys::new(cluster.clone()),
             issuer: tokens.and_then(|tokens| tokens.issuer.clone()),
             tokens: tokens.map(Tokens::new).transpose()?,
             scopes: tokens
@@ -130,7 +134,13 @@ impl Access {
         }
         let shown = bearer(headers)?;
         match (Key::parse(shown), &self.0.keys, &self.0.tokens) {
-            (Some(key), Some(keys), _) => authenticate_key(&keys.borrow(), key.hash()),
+            (Some(key), Some(keys), _) => {
+                let hash = key.hash();
+                if self.0.leader_keys.is_revoked(&hash).await {
+                    return Err(Denied::UnknownKey);
+                }
+                authenticate_key(&keys.borrow(), hash)
+            }
             (None, _, Some(tokens)) => {
                 let identified = tokens.identify(shown).await.map_err(Denied::Token)?;
                 Ok(AuthenticatedCaller {
@@ -156,19 +166,28 @@ impl Access {
                 None => std::future::pending().await,
             }
         };
-        let revoked = async {
-            match (&known.proof, &self.0.keys) {
-                (CredentialKind::Key(hash), Some(keys)) => {
-                    let mut keys = keys.clone();
-                    // The sender is dropped only when the node shuts down.
-                    let _ = keys.wait_for(|keys| keys.get(hash.bytes()).is_none()).await;
-                }
-                _ => std::future::pending().await,
-            }
-        };
         tokio::select! {
             () = expires => {}
-            () = revoked => {}
+            () = self.revoked(known) => {}
+        }
+    }
+
+    /// Completes when the caller's key is revoked.
+    #[boxed]
+    pub async fn revoked(&self, known: &AuthenticatedCaller) {
+        let (CredentialKind::Key(hash), Some(keys)) = (&known.proof, &self.0.keys) else {
+            return std::future::pending().await;
+        };
+        let mut keys = keys.clone();
+        loop {
+            let is_deleted = keys.borrow_and_update().get(hash.bytes()).is_none();
+            if is_deleted || self.0.leader_keys.is_revoked(hash).await {
+                return;
+            }
+            // The sender is dropped only when the node shuts down.
+            if let Ok(Err(_)) = tokio::time::timeout(REFRESH_PERIOD, keys.changed()).await {
+                return;
+            }
         }
     }
 }

@@ -18,6 +18,7 @@ use crate::ids::{ClusterId, NodeName};
 use crate::log::{LogError, LogMetrics};
 use crate::membership::Members;
 use crate::peers::{Listeners, Peers};
+use crate::proto::Quota;
 use crate::proto::command::Kind;
 use crate::state::StateReader;
 
@@ -114,6 +115,16 @@ impl Cluster {
     /// Sets the quota lookup. Every later write carries its owner's quota, which the state machine enforces.
     pub fn set_quota_lookup(&self, quotas: Quotas) {
         self.0.core.proposer.set_quota_lookup(quotas);
+    }
+
+    /// The quota that an owner's writes carry.
+    pub fn quota_of(&self, owner: &str) -> Option<Quota> {
+        self.0.core.proposer.quota_of(owner)
+    }
+
+    /// Whether a caller's write is acknowledged only after it is archived outside the nodes.
+    pub fn waits_for_archive(&self) -> bool {
+        self.0.core.options.outside.is_some()
     }
 
     /// This node's own state, which may lag behind.

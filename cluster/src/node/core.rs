@@ -194,9 +194,10 @@ impl Core {
         if let Some(node) = self.state.member_below(level) {
             return Err(ProposeError::OlderMember { node });
         }
-        let preferred = crate::state::preferred_level(&kind, writer.principal);
-        if preferred > level && self.state.all_members_support(preferred) {
-            level = preferred;
+        for &preferred in crate::state::preferred_levels(&kind, writer.principal) {
+            if preferred > level && self.state.all_members_support(preferred) {
+                level = preferred;
+            }
         }
         let give_up = pin!(give_up);
         (self

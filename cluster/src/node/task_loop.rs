@@ -10,9 +10,9 @@ use super::core::Core;
 use super::writes::propose::Writer;
 use crate::clock::now_ms;
 use crate::leader::{Assignments, schedules};
-use crate::proto::TaskState;
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
+use crate::proto::{FireTask, Reason, TaskState};
 use crate::state::{PAGE_ROWS_MAX, StoreError};
 
 /// Timeout for one proposal, after which the loop reevaluates the assignments.
@@ -113,15 +113,55 @@ async fn rewind_schedules(core: &Core) -> Result<(), StoreError> {
 }
 
 async fn propose(core: &Core, kind: Kind) {
+    match kind {
+        Kind::FireTask(occurrence) => Box::pin(fire(core, occurrence)).await,
+        kind => {
+            propose_for(core, kind, "").await;
+        }
+    }
+}
+
+/// Fires an occurrence within the quota of the schedule's owner, or else skips it.
+async fn fire(core: &Core, mut occurrence: FireTask) {
+    let Ok(Some(schedule)) = core.state.task(&occurrence.id).await else {
+        return;
+    };
+    let owner = schedule.owner;
+    // A node can lead before it has finished starting.
+    if !owner.is_empty() && !core.proposer.knows_quotas() {
+        return;
+    }
+    let refusal = propose_for(core, Kind::FireTask(occurrence.clone()), &owner).await;
+    if refusal == Some(Reason::Quota) {
+        tracing::warn!(
+            schedule = occurrence.id,
+            owner,
+            "skipped an occurrence: its owner is over quota"
+        );
+        occurrence.task_id.clear();
+        propose_for(core, Kind::FireTask(occurrence), "").await;
+    }
+}
+
+/// Proposes a command with the quota of `owner`, and returns the reason if the state machine refuses it.
+async fn propose_for(core: &Core, kind: Kind, owner: &str) -> Option<Reason> {
+    let writer = Writer {
+        owner,
+        ..Writer::default()
+    };
     let proposed = core
-        .propose(kind, Writer::default(), Instant::now() + PROPOSAL_TIMEOUT)
+        .propose(kind, writer, Instant::now() + PROPOSAL_TIMEOUT)
         .await;
     match proposed.map(|committed| committed.reply.outcome) {
-        // The task was cancelled or has finished in the meantime.
+        // Usually, the task was cancelled or has finished in the meantime.
         Ok(Some(Outcome::Refused(refused))) => {
             tracing::debug!(reason = refused.reason, "task assignment was rejected");
+            Some(refused.reason())
         }
-        Ok(_) => {}
-        Err(error) => tracing::debug!(%error, "task assignment failed; will retry"),
+        Ok(_) => None,
+        Err(error) => {
+            tracing::debug!(%error, "task assignment failed; will retry");
+            None
+        }
     }
 }

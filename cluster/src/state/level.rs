@@ -114,19 +114,21 @@ pub const CLIENT_TOOLS: u32 = 10;
 /// First level at which a run with an idempotency key commits a marker before its first side effect.
 pub const RUN_MARKERS: u32 = 11;
 
-/// Returns the level at which a command records more than it does at its required level, or 0. The command carries
-/// this level once all members support it.
-pub(crate) fn preferred_level(kind: &Kind, principal: &str) -> u32 {
+/// First level at which buffered signals count towards their owner's stored bytes.
+pub(super) const SIGNAL_CHARGES: u32 = 11;
+
+/// Returns the levels at which a command records more than it does at its required level, highest first. The command
+/// carries the first one that all members support.
+pub(crate) fn preferred_levels(kind: &Kind, principal: &str) -> &'static [u32] {
     match kind {
         Kind::HandOver(proto::HandOver {
             what: Some(proto::hand_over::What::TaskId(_)),
             ..
-        }) => TRANSFERRED_TASKS,
-        Kind::MoveSession(_) => SESSION_IDENTITY,
-        _ if principal.is_empty() => 0,
-        Kind::CommitHeap(_) | Kind::TellTask(_) | Kind::CreateAgent(_) | Kind::MessageAgent(_) => {
-            CONTRIBUTORS
-        }
-        _ => 0,
+        }) => &[TRANSFERRED_TASKS],
+        Kind::MoveSession(_) => &[SESSION_IDENTITY],
+        _ if principal.is_empty() => &[],
+        Kind::TellTask(_) => &[SIGNAL_CHARGES, CONTRIBUTORS],
+        Kind::CommitHeap(_) | Kind::CreateAgent(_) | Kind::MessageAgent(_) => &[CONTRIBUTORS],
+        _ => &[],
     }
 }

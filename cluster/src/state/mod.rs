@@ -51,7 +51,7 @@ pub use self::level::{
     AGENT_NOTIFICATIONS, AGENT_RESOURCES, AGENTS, CLIENT_TOOLS, CONTRIBUTORS, TEMPLATES,
     TRANSFERRED_TASKS,
 };
-pub(crate) use self::level::{ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, preferred_level};
+pub(crate) use self::level::{ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, preferred_levels};
 pub use self::level::{HISTORY_PACKS, RUN_MARKERS, SESSION_IDENTITY};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;

@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use cluster::node::{Cluster, ProposeError, Writer};
-use cluster::proto::Refused;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
+use cluster::proto::{DeleteTag, Refused};
 use common::caller::Caller;
 use futures::future::BoxFuture;
 
@@ -27,6 +27,17 @@ pub struct Verdict {
     pub index: u64,
     /// The outcome, which is never [`Outcome::Refused`].
     pub result: Result<Outcome, Refused>,
+}
+
+/// Waits until the writes in the local state may be acknowledged. Call this before answering a retry from that state:
+/// under `--s3-durability commit`, a write is applied before it is in the bucket.
+pub async fn confirm_durable(cluster: &Cluster, deadline: Instant) -> Result<(), ProposeError> {
+    if cluster.waits_for_archive() {
+        // No tag has an empty name, so every release refuses this, but only once the log up to it is archived.
+        let barrier = Proposal::internal(cluster, Kind::DeleteTag(DeleteTag::default()), deadline);
+        barrier.send().await.map_err(|_| ProposeError::Unknown)?;
+    }
+    Ok(())
 }
 
 impl<'a> Proposal<'a> {

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::AuthNode;
 use super::person::Person;
+use crate::sessions::engines::admin;
 use crate::support::wait_until;
 
 /// Asserts that a request was rejected for `quota`. Returns `Retry-After` in seconds, if waiting helps.
@@ -164,4 +165,129 @@ async fn each_request_through_a_commands_proxy_counts_as_a_call() {
             .contains("external calls per hour"),
         "{reply}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_schedule_skips_occurrences_over_the_task_quota() {
+    let server = AuthNode::start(&["--quota-tasks", "2"]).await;
+    let alice = server.person("alice", &[]).await;
+    let blocker = create_task(&alice, json!({"code": "1", "delay_ms": 3_600_000})).await;
+    let schedule = create_task(&alice, json!({"code": "1", "cron": "* * * * * *"})).await;
+    let count_tasks = async || {
+        alice.get("/api/tasks").await["tasks"]
+            .as_array()
+            .expect("a list")
+            .len()
+    };
+    let first = alice.get(&schedule).await["run_at"].clone();
+    wait_until("an occurrence to pass", async || {
+        alice.get(&schedule).await["run_at"] != first
+    })
+    .await;
+    assert_eq!(count_tasks().await, 2);
+    alice
+        .succeeds(&format!("POST {blocker}/cancel"), Value::Null)
+        .await;
+    wait_until("an occurrence to fire", async || count_tasks().await > 2).await;
+}
+
+/// Creates a task, and returns its path.
+async fn create_task(person: &Person, body: Value) -> String {
+    let task = person.succeeds("POST /api/tasks", body).await;
+    format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn buffered_signals_count_as_stored_data() {
+    let server = AuthNode::start(&["--quota-stored-mb", "1"]).await;
+    let alice = server.person("alice", &[]).await;
+    // The second round shows that deleting the task refunds its signals.
+    for _ in 0..2 {
+        let task = create_task(&alice, json!({"code": "1", "delay_ms": 3_600_000})).await;
+        let signal = format!("POST {task}/signals/data");
+        let value = json!("x".repeat(60_000));
+        for _ in 0..17 {
+            alice.succeeds(&signal, value.clone()).await;
+        }
+        let reply = alice.request(&signal).json(&value).send().await;
+        assert_over_quota(reply.expect("a response"), "stored-mb").await;
+        alice
+            .succeeds(&format!("POST {task}/cancel"), Value::Null)
+            .await;
+        alice.succeeds(&format!("DELETE {task}"), Value::Null).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_over_the_storage_quota_is_not_written() {
+    let server = AuthNode::start(&["--quota-stored-mb", "2"]).await;
+    let alice = server.person("alice", &[]).await;
+    let upload = async |key: &str, bytes: usize| {
+        let hashes = (0..bytes / 32)
+            .flat_map(|index| storage::BlobId::of(format!("{key}{index}").as_bytes()).0);
+        let request = alice
+            .request("PUT /api/sessions/s/files/data")
+            .header("idempotency-key", key);
+        request
+            .body(hashes.collect::<Vec<u8>>())
+            .send()
+            .await
+            .expect("a response")
+    };
+    // The retry succeeds although a second copy would not fit.
+    for _ in 0..2 {
+        assert!(upload("fits", 1 << 20).await.status().is_success());
+    }
+    let directory = server.directory.path();
+    wait_until("the engine to be stored", async || {
+        admin(directory, &["engines"]).await.1["engines"][0]["kept"] == true
+    })
+    .await;
+    let blob_bytes = async || {
+        admin(directory, &["blobs"]).await.1["bytes"]
+            .as_u64()
+            .expect("a number")
+    };
+    let before = blob_bytes().await;
+    assert_over_quota(upload("exceeds", 3 << 20).await, "stored-mb").await;
+    let random = "new Uint32Array(1 << 20).map(() => Math.random() * 2 ** 32)";
+    for code in [
+        format!("var data = {random}"),
+        format!("(await import('node:fs')).writeFileSync('more', {random})"),
+    ] {
+        let (_, reply) = alice
+            .ask("POST /api/exec", json!({"code": code, "session": "s"}))
+            .await;
+        assert!(reply.to_string().contains("quota_exceeded"), "{reply}");
+    }
+    assert!(blob_bytes().await < before + (1 << 20));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasks_over_the_cpu_quota_leave_the_slots_to_others() {
+    let server = AuthNode::start(&["--tasks-running-max", "1", "--quota-cpu-secs", "1"]).await;
+    let alice = server.person("alice", &[]).await;
+    let bob = server.person("bob", &[]).await;
+    wait_until("the CPU quota to be used up", async || {
+        let run = json!({"code": "for (;;);", "timeout_ms": 1200});
+        alice.ask("POST /api/exec", run).await.0 == 429
+    })
+    .await;
+    for _ in 0..4 {
+        alice
+            .succeeds("POST /api/tasks", json!({"code": "1"}))
+            .await;
+    }
+    let overdue = alice
+        .succeeds("POST /api/tasks", json!({"code": "1", "deadline": "2s"}))
+        .await;
+    let other = bob.succeeds("POST /api/tasks", json!({"code": "1"})).await;
+    let path = |task: &Value| {
+        format!(
+            "/api/tasks/{}?wait=40",
+            task["task_id"].as_str().expect("an id")
+        )
+    };
+    assert_eq!(bob.get(&path(&other)).await["status"], "succeeded");
+    assert_eq!(alice.get(&path(&overdue)).await["status"], "failed");
 }

@@ -102,3 +102,32 @@ async fn a_low_disk_allows_replacing_a_key_and_deleting_an_agent() {
     assert_eq!(deleted.expect("a response").status(), 204);
     assert_eq!(fleet.get(0, "/api/sessions").await.1["sessions"], json!([]));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_with_a_key_waits_for_the_bucket() {
+    let objects = tempfile::tempdir().expect("a directory");
+    let server = S3Server::start(objects.path()).await;
+    let mut fleet = single_node();
+    fleet.environment.extend(server.environment());
+    fleet.add_flags(&["--s3-bucket", BUCKET, "--s3-durability", "commit"]);
+    fleet.start_all().await;
+    post(&fleet, 0, "/api/sessions", json!({"name": "first"})).await;
+    let create = async || {
+        let request = fleet.client.post(fleet.members[0].url("/api/sessions"));
+        let request = request
+            .header("idempotency-key", "key")
+            .json(&json!({"name": "second"}));
+        let reply = request.send().await.expect("a response");
+        assert!(reply.status().is_success(), "{reply:?}");
+        reply.json::<Value>().await.expect("JSON")
+    };
+    server.hold(Some("/archive/"));
+    let applied = wait_until("the creation to be applied", PATIENCE, async || {
+        fleet.get(0, "/api/sessions/second").await.0 == 200
+    });
+    tokio::select! {
+        reply = create() => panic!("acknowledged without the bucket: {reply}"),
+        () = applied => {}
+    }
+    assert_waits(&server, create()).await;
+}

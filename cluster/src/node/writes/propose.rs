@@ -103,6 +103,19 @@ impl Proposer {
         assert!(set.is_ok(), "quotas are set only once");
     }
 
+    /// Whether [`Self::set_quota_lookup`] has been called.
+    pub fn knows_quotas(&self) -> bool {
+        self.0.quotas.get().is_some()
+    }
+
+    /// The quota that an owner's writes carry.
+    pub fn quota_of(&self, owner: &str) -> Option<proto::Quota> {
+        if owner.is_empty() {
+            return None;
+        }
+        self.0.quotas.get().and_then(|quotas| quotas(owner))
+    }
+
     /// Starts accepting writes. Called once, when the node becomes a member.
     pub fn begin(&self, raft: Raft, leader: LeaderWatch, node: u64, incarnation: u64) {
         let proposals = Proposals::new(node, incarnation, OPEN_MAX);
@@ -149,10 +162,7 @@ impl Proposer {
             origin: Some(ticket.origin()),
             level,
             owner: writer.owner.to_owned(),
-            quota: match writer.owner {
-                "" => None,
-                owner => self.0.quotas.get().and_then(|quotas| quotas(owner)),
-            },
+            quota: self.quota_of(writer.owner),
             kind: Some(kind),
         });
         let bytes = command.bytes().len();

@@ -9,17 +9,18 @@
 //! | | the task has finished or is a schedule | WRONG_STATE |
 //! | signal for an ask | the ask is open and not expired / otherwise | adds it and wakes the program / CONFLICT |
 //! | signal without an ask | an ask is waiting under its name, or a question was asked under it | CONFLICT |
-//! | | otherwise | buffers the signal; FULL if 100 are buffered |
+//! | | otherwise | buffers the signal; FULL if 100 are buffered, QUOTA if the owner cannot store it |
 
 use super::task_rows::is_live;
 use super::tasks::require_task;
 use super::{
     Abort, Context, Outcome, StoreError, Transaction, View, blobs, contributors, done, idempotency,
-    limits, programs, refuse, require,
+    limits, owners, programs, refuse, require,
 };
 use crate::proto::{
     self, ClosedAsk, LetterKind, Reason, TaskAsk, TaskLetter, TaskProgram, TaskState,
 };
+use crate::state::level::SIGNAL_CHARGES;
 
 /// Maximum number of signals buffered until a program asks for them.
 const SIGNALS_MAX: usize = 100;
@@ -71,7 +72,7 @@ fn signal<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,
     command: &proto::TellTask,
-    letter: TaskLetter,
+    mut letter: TaskLetter,
 ) -> Result<Outcome, Abort> {
     let before = require_task(rows, &command.id)?;
     require(!before.is_agent_loop(), Reason::HeldByAgent)?;
@@ -100,6 +101,16 @@ fn signal<V: View>(
         });
         require(!is_asked, Reason::Conflict)?;
         require(task.signals.len() < SIGNALS_MAX, Reason::Full)?;
+        if context.level >= SIGNAL_CHARGES && !task.owner.is_empty() {
+            letter.charged_bytes =
+                letter.value.len() as u64 + owners::blob_bytes(rows, &letter.blob)?;
+            owners::require_quota(
+                rows,
+                context,
+                &task.owner,
+                owners::Charge::bytes(letter.charged_bytes),
+            )?;
+        }
         task.signals.push(letter);
         return programs::write(rows, context, &before, task);
     }

@@ -91,6 +91,17 @@ pub(super) fn charge<V: View>(
     Ok(rows.put(key, &record)?)
 }
 
+/// Rejects the command if `share` would exceed the quota, but leaves the charge to [`replace_charge`].
+pub(super) fn require_quota<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    owner: &str,
+    share: Charge,
+) -> Result<(), Abort> {
+    charge(rows, context, owner, share)?;
+    Ok(refund(rows, owner, share)?)
+}
+
 /// Replaces one charge with another. The quota is not checked, because the change has already happened.
 pub(super) fn replace_charge<V: View>(
     rows: &mut Transaction<V>,

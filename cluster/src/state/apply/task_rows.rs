@@ -58,7 +58,9 @@ fn stored_bytes<V: View>(
         record.options.len(),
         record.report.len(),
     ];
+    let signals = record.signals.iter().map(|signal| signal.charged_bytes);
     Ok(inline.iter().sum::<usize>() as u64
+        + signals.sum::<u64>()
         + owners::blob_bytes(rows, &record.request_blob)?
         + owners::blob_bytes(rows, &record.report_blob)?)
 }

@@ -20,6 +20,7 @@ use super::{
 };
 use crate::internal_error::BrokenInvariant;
 use crate::projects::ExcludedPaths;
+use crate::proposal::confirm_durable;
 use crate::run::ExecutionRequest;
 use crate::sessions::Point;
 use crate::tasks::{NewTask, TaskId};
@@ -184,10 +185,13 @@ impl Agents {
         match known.await? {
             None => Ok(None),
             Some(known) if known.request_digest != key.digest => Err(Error::KeyReused),
-            Some(known) => Ok(Some(CreatedAgent {
-                agent: self.local(&String::from_utf8_lossy(&known.made)).await?,
-                replayed: true,
-            })),
+            Some(known) => {
+                confirm_durable(&self.0.parts.cluster, caller.deadline()).await?;
+                Ok(Some(CreatedAgent {
+                    agent: self.local(&String::from_utf8_lossy(&known.made)).await?,
+                    replayed: true,
+                }))
+            }
         }
     }
 

@@ -104,7 +104,9 @@ impl LoopHost {
         match write.target {
             WriteTarget::Session { path, root_link } => {
                 let files = &self.agents.0.parts.files;
-                let (inputs, _references) = files.stage(path, root_link, write.contents).await?;
+                let (inputs, _references) = files
+                    .stage(&self.caller.owner, path, root_link, write.contents)
+                    .await?;
                 self.commit_write(&write.path, inputs, output, key).await
             }
             // A mount is not part of the commit. Using up the key first prevents a second write after a crash, and

@@ -237,7 +237,7 @@ impl Files {
         })?;
         let form = upload.form;
         let (uploaded, _references) =
-            Box::pin(upload.store(self.workspaces(), target.path.clone())).await?;
+            Box::pin(upload.store(self.workspaces(), &caller.owner, target.path.clone())).await?;
         drop(turn);
         let (verb, tag) = match (form, uploaded.changes.first().map(|it| &it.kind)) {
             (UploadFormat::File, Some(ChangeKind::File { tag, .. })) => {

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use common::caller::Owner;
 use common::erased::spawn_blocking;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
@@ -17,9 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Error, archive};
 use crate::blobs::ReferenceGuard;
-use crate::gzip;
 use crate::gzip::GzipReader;
 use crate::workspace::{FileInputs, FilePath, Packer, Workspaces};
+use crate::{gzip, sessions};
 
 /// An upload is aborted if no data arrives for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -50,6 +51,7 @@ impl Upload {
     pub(super) async fn store(
         self,
         all: &Workspaces,
+        owner: &Owner,
         path: FilePath,
     ) -> Result<(FileInputs, ReferenceGuard), Error> {
         let bytes_max = all.bytes_max();
@@ -76,7 +78,14 @@ impl Upload {
             }
             Ok(packer.finish()?)
         });
-        let references = all.store_packs(ReceiverStream::new(packs).map(Ok)).await?;
+        let mut packs = ReceiverStream::new(packs);
+        let admitted = all.within_quota(owner, packs.by_ref().map(Ok).boxed());
+        let stored = all.store_packs(admitted).await;
+        if matches!(stored, Err(sessions::Error::OverQuota(_))) {
+            // A client that is still sending would see a broken connection instead of the error.
+            while packs.next().await.is_some() {}
+        }
+        let references = stored?;
         Ok((packing.await.expect("packing does not panic")?, references))
     }
 }

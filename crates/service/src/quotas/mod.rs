@@ -4,9 +4,10 @@
 //! each node: its reports to the leader carry its own counts, and the replies carry the total of all other nodes. An
 //! owner can therefore exceed a quota by at most what the nodes do between two reports.
 //!
-//! * `account`: one owner's usage; `hour`: a sliding one-hour counter.
+//! * `account`: one owner's usage; `hour`: a sliding one-hour counter; `budget`: the storage quota of new blobs.
 
 mod account;
+mod budget;
 mod error;
 pub mod holdings;
 mod hour;
@@ -25,6 +26,7 @@ use common::config::{OwnerQuota, QuotasConfig};
 use rustix::time::{ClockId, clock_gettime};
 
 use self::account::Account;
+pub(crate) use self::budget::StorageBudget;
 pub use self::error::{Quota, QuotaError};
 use self::holdings::QuotaUse;
 

@@ -12,6 +12,7 @@ use common::util::hex;
 use sha2::{Digest as _, Sha256};
 
 use super::{Error, SessionInfo, Sessions};
+use crate::proposal::confirm_durable;
 
 /// The idempotency key of a request that creates a session.
 #[derive(Clone, Debug, Default)]
@@ -125,6 +126,7 @@ impl Sessions {
         if creation.request_digest != key.request_digest {
             return Err(Error::KeyReused);
         }
+        confirm_durable(&self.inner.cluster, deadline).await?;
         self.describe_created(caller, &creation.made, deadline)
             .await
             .map(Some)

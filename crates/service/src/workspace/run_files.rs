@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
+use common::caller::Owner;
 use common::config::ProjectAccess;
 use common::erased::spawn_blocking;
 use egress::CallContext;
@@ -342,6 +343,7 @@ impl Workspace {
     /// Fails if a pack cannot be stored durably, or if the run failed to read a temporarily unreachable pack.
     pub async fn store_packs(
         self: &Arc<Self>,
+        owner: &Owner,
     ) -> Result<(Vec<BlobId>, Option<ReferenceGuard>), sessions::Error> {
         // The code saw an I/O error that a retry would not see, so the run is discarded and the caller may retry.
         if let Some(failure) = self.outage.get() {
@@ -365,7 +367,13 @@ impl Workspace {
         });
         Ok((
             named,
-            Some(Box::pin(self.all.store_packs(packs.boxed())).await?),
+            Some(
+                Box::pin(
+                    self.all
+                        .store_packs(self.all.within_quota(owner, packs.boxed())),
+                )
+                .await?,
+            ),
         ))
     }
 

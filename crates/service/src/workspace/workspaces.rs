@@ -8,14 +8,17 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cluster::node::{Cluster, DiskLevel, ProposeError};
 use cluster::state::PACKS;
+use common::caller::Owner;
 use common::config::WorkspaceConfig;
-use futures::{Stream, TryStreamExt as _};
+use futures::stream::{self, BoxStream};
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use lru::LruCache;
 use storage::BlobId;
 
 use super::mounts::Mounts;
 use super::{Entry, Failure, PackageSource};
 use crate::blobs::{Blobs, Pack, ReferenceGuard};
+use crate::quotas::StorageBudget;
 use crate::sessions;
 
 /// Size of the cache of recently used packs. A read of one part of a pack is usually followed by a read of the next.
@@ -25,6 +28,8 @@ const RECENT_MAX: usize = 4096;
 const STORE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of packs of one run or upload that are stored concurrently.
 const CONCURRENT_STORES_MAX: usize = 3;
+
+type PackStream<'a> = BoxStream<'a, Result<Pack, sessions::Error>>;
 
 /// File state shared by all runs of a node. Cheap to clone.
 #[derive(Clone)]
@@ -81,6 +86,22 @@ impl Workspaces {
             Some(node) => Err(ProposeError::OlderMember { node }.into()),
             None => Ok(()),
         }
+    }
+
+    /// Makes a stream of packs fail before the first pack that exceeds the storage quota of `owner`.
+    pub(crate) fn within_quota<'a>(&self, owner: &Owner, packs: PackStream<'a>) -> PackStream<'a> {
+        let Some((cluster, _)) = &self.0.node else {
+            return packs;
+        };
+        let budget = StorageBudget::new(cluster, owner);
+        let admitted = stream::try_unfold((packs, budget), |(mut packs, mut budget)| async move {
+            let Some(pack) = packs.next().await.transpose()? else {
+                return Ok::<_, sessions::Error>(None);
+            };
+            budget.admit(pack.id(), pack.blob().len()).await?;
+            Ok(Some((pack, (packs, budget))))
+        });
+        admitted.boxed()
     }
 
     /// Stores packs durably. They are protected from garbage collection while the returned [`ReferenceGuard`] is held.

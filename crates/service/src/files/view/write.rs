@@ -1,6 +1,7 @@
 //! Prepares a write to any path of a view.
 
 use bytes::Bytes;
+use common::caller::Owner;
 use futures::{StreamExt as _, stream};
 
 use super::{FileView, Inode, ResolvedPath, ViewError, below};
@@ -63,6 +64,7 @@ impl Files {
     /// guard that protects the new blobs until then.
     pub(crate) async fn stage(
         &self,
+        owner: &Owner,
         path: FilePath,
         root_link: Option<FilePath>,
         contents: Bytes,
@@ -73,7 +75,8 @@ impl Files {
             is_gzip_encoded: false,
             body: stream::iter([Ok(contents)]).boxed(),
         };
-        let (mut inputs, references) = Box::pin(upload.store(self.workspaces(), path)).await?;
+        let (mut inputs, references) =
+            Box::pin(upload.store(self.workspaces(), owner, path)).await?;
         if let Some(path) = root_link {
             let kind = ChangeKind::Link {
                 target: "/".to_owned(),

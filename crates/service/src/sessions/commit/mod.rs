@@ -25,7 +25,8 @@ use supervisor::{EngineId, Language};
 use super::types::HeapIdInputs;
 use super::{Error, Fence, HeapId, Inner, Reply, Scope, SessionClaim, StatefulRun, TaskFence};
 use crate::internal_error::{BrokenInvariant, RecordKey};
-use crate::proposal::Proposal;
+use crate::proposal::{Proposal, confirm_durable};
+use crate::quotas::StorageBudget;
 
 /// Time limit for one commit attempt. A retry proposes the same commit, so at most one attempt takes effect.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -184,6 +185,9 @@ impl Inner {
         let (delta, delta_blob) = match pending.delta {
             (_, bytes) if bytes.len() <= DELTA_BYTES_MAX => (bytes.to_vec(), Vec::new()),
             (id, bytes) => {
+                StorageBudget::new(&self.cluster, pending.owner)
+                    .admit(id, bytes.len())
+                    .await?;
                 let put = self.blobs.put_as(id, bytes, deadline).await;
                 (Vec::new(), put.map_err(Error::not_durable)?.0.to_vec())
             }
@@ -263,6 +267,11 @@ impl Inner {
             None => Ok(None),
             Some(record) if record.request_digest != digest => Err(Error::KeyReused),
             Some(record) => {
+                Box::pin(confirm_durable(
+                    &self.cluster,
+                    Instant::now() + ATTEMPT_TIMEOUT,
+                ))
+                .await?;
                 let heap = RecordKey::Idempotency(key).id("made", &record.made)?;
                 Ok(Some(HeapId(heap)))
             }

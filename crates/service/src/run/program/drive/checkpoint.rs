@@ -44,7 +44,7 @@ impl Program<'_> {
         paused: Paused,
         workspace: &Arc<Workspace>,
     ) -> Result<ControlFlow<ExecutionEnd, SessionLock>, Error> {
-        let (packs, _references) = workspace.store_packs().await?;
+        let (packs, _references) = workspace.store_packs(&self.guard.record.owner).await?;
         self.pending_calls
             .admit_client_calls(self.call_context.may_call.clone())
             .boxed()

@@ -46,7 +46,7 @@ impl Program<'_> {
         let Some(attempt) = attempt else {
             return Ok(reply.into());
         };
-        let (packs, _references) = workspace.store_packs().await?;
+        let (packs, _references) = workspace.store_packs(&record.owner).await?;
         let last = Step {
             task: self.inbox.task.id.clone(),
             is_last: true,

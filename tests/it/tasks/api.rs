@@ -211,6 +211,26 @@ async fn idempotency_key_creates_one_task() {
     wait_for_task_end(&url, &first).await;
     let again = create(&url, &body, StatusCode::OK).await;
     assert_eq!(again["status"], "succeeded");
+
+    let session = Client::new()
+        .post(node.url("/api/sessions"))
+        .json(&json!({"name": "s"}));
+    let session: Value = session
+        .send()
+        .await
+        .expect("a response")
+        .json()
+        .await
+        .expect("JSON");
+    let body = json!({"code": "1", "session": "s", "session_id": session["session_id"], "idempotency_key": "s"});
+    let first = wait_for_task_end(&url, &create(&url, &body, CREATED).await).await;
+    assert_eq!(delete(&node, "/api/sessions/s").await, 204);
+    let again = create(&url, &body, StatusCode::OK).await;
+    assert_eq!(first["task_id"], again["task_id"]);
+    let path = format!("/api/tasks/{}", first["task_id"].as_str().expect("an id"));
+    assert_eq!(delete(&node, &path).await, 204);
+    let problem = create(&url, &body, StatusCode::NOT_FOUND).await;
+    assert_eq!(problem["code"], "task_not_found");
 }
 
 #[tokio::test]

@@ -21,6 +21,8 @@ use crate::run::program::LOSSES_MAX;
 use crate::sessions;
 use crate::sessions::{HeapId, Target};
 
+/// The scope under which the state machine stores the idempotency keys of new tasks.
+const KEY_SCOPE: &[u8] = b"task";
 /// Maximum length of an idempotency key, in bytes.
 const KEY_BYTES_MAX: usize = 255;
 /// Maximum length of a task's name, in bytes.
@@ -58,30 +60,18 @@ impl Tasks {
         let deadline = caller.deadline();
         self.check(&new)?;
         let inner = &*self.inner;
-        inner.require_approval_support(&new.request)?;
-        if let Some(Target::Heap(heap)) = new.request.target {
-            inner.executions.require_heap_access(caller, heap).await?;
-        }
-        if let (Some(Target::Session(name)), Some(id)) =
-            (&new.request.target, &new.request.session_id)
-        {
-            inner.executions.sessions()?.require_id(name, id).await?;
-        }
-        // The name is resolved again when the task starts, so a schedule follows a template that is replaced.
-        if new.request.template.is_some() {
-            Box::pin(inner.executions.template_of(&new.request)).await?;
-        }
-        if !inner.pace.take(Instant::now()) {
-            return Err(Error::TooFast {
-                per_second: inner.config.per_second_max,
-            });
-        }
-        inner.require_valid_syntax(&new).await?;
         let id = TaskId::random();
         let digest = match new.request.idempotency_key {
             Some(_) => digest(&new).to_vec(),
             None => Vec::new(),
         };
+        if let Err(error) = Box::pin(self.admit(caller, &new)).await {
+            // A retry gets its task even if, for example, its template has been deleted since.
+            let key = new.request.idempotency_key.as_deref();
+            if !self.is_retry(caller, KEY_SCOPE, key, &digest).await? {
+                return Err(error);
+            }
+        }
         let when = new.when.clone();
         let needs = inner.needs_of(&new.request);
         let (mut command, long) = record::command(&id, new);
@@ -130,6 +120,48 @@ impl Tasks {
             task: self.load_local(&id).await.map_err(Error::after_commit)?,
             replayed: made.replayed,
         })
+    }
+
+    /// Makes the checks whose result can change between a request and its retry.
+    async fn admit(&self, caller: &Caller, new: &NewTask) -> Result<(), Error> {
+        let inner = &*self.inner;
+        inner.require_approval_support(&new.request)?;
+        if let Some(Target::Heap(heap)) = new.request.target {
+            inner.executions.require_heap_access(caller, heap).await?;
+        }
+        if let (Some(Target::Session(name)), Some(id)) =
+            (&new.request.target, &new.request.session_id)
+        {
+            inner.executions.sessions()?.require_id(name, id).await?;
+        }
+        // The name is resolved again when the task starts, so a schedule follows a template that is replaced.
+        if new.request.template.is_some() {
+            Box::pin(inner.executions.template_of(&new.request)).await?;
+        }
+        if !inner.pace.take(Instant::now()) {
+            return Err(Error::TooFast {
+                per_second: inner.config.per_second_max,
+            });
+        }
+        inner.require_valid_syntax(new).await
+    }
+
+    /// Whether the same request was already committed with this key. Proposing it again then changes nothing.
+    #[boxed]
+    pub(super) async fn is_retry(
+        &self,
+        caller: &Caller,
+        scope: &[u8],
+        key: Option<&str>,
+        digest: &[u8],
+    ) -> Result<bool, Error> {
+        let Some(key) = key else { return Ok(false) };
+        let state = self.inner.cluster.linearizable(caller.deadline()).await?;
+        let writer = caller.writer();
+        let record = state
+            .idempotency(writer.principal, writer.owner, scope, key)
+            .await?;
+        Ok(record.is_some_and(|record| record.request_digest == digest))
     }
 
     fn check(&self, new: &NewTask) -> Result<(), Error> {

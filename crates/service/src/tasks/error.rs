@@ -141,6 +141,10 @@ impl Error {
     /// Converts an error that occurred after a write was committed, such as a failure to read its result. The original
     /// error would tell the caller that nothing was done.
     pub(super) fn after_commit(self) -> Self {
+        // The task has been deleted, which no retry changes.
+        if matches!(self, Self::NotFound { .. }) {
+            return self;
+        }
         tracing::warn!(error = %self, "cannot read the result of a committed write");
         ProposeError::Unknown.into()
     }

@@ -66,6 +66,8 @@ impl Tasks {
             if let Some((ask, value)) = ask.zip(signal.value.as_ref())
                 && let Some(why) =
                     Box::pin(runs.signal_mismatch(&caller.owner, &ask.schema, value)).await?
+                // The question that a retry has already answered may have had another schema.
+                && !self.is_retry(caller, id.as_str().as_bytes(), signal.key.as_deref(), &digest[..]).await?
             {
                 let reason = format!("the signal does not fit its schema: {why}");
                 return Err(Error::Field {

@@ -1,8 +1,12 @@
 //! Sleeps and signals, and the events that end them.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::ProgramFixture;
+use crate::cluster::fleet::Fleet;
+use crate::support::s3_server::{BUCKET, S3Server};
 use crate::support::wait_until;
 
 #[tokio::test]
@@ -239,4 +243,61 @@ async fn early_wakeup_adds_no_step_and_timer_never_fires_early() {
         .await;
     assert_eq!(scene.result(&id).await, true);
     assert_eq!(scene.wait_until_finished(&id).await["steps"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retried_signal_is_delivered_once() {
+    let fixture = ProgramFixture::single_node().await;
+    let code = "const ask = type => signal('a', { question: type, schema: { type } });
+        [await ask('number'), await ask('string')]";
+    let id = fixture.start_task(code).await;
+    let url = fixture.fleet.members[0].url(&format!("/api/tasks/{id}/signals/a"));
+    for question in ["number", "string"] {
+        fixture
+            .wait_for_task(&id, |task| {
+                task["waiting"]["signals"][0]["question"] == question
+            })
+            .await;
+        let request = fixture
+            .fleet
+            .client
+            .post(&url)
+            .header("Idempotency-Key", "k");
+        let response = request.json(&1).send().await.expect("a response");
+        assert_eq!(response.status(), 200, "{question}");
+    }
+    fixture.signal(&id, "a", json!("two")).await;
+    assert_eq!(fixture.result(&id).await, json!([1, "two"]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeated_decision_waits_for_the_bucket() {
+    let objects = tempfile::tempdir().expect("a directory");
+    let bucket = S3Server::start(objects.path()).await;
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &["--s3-bucket", BUCKET, "--s3-durability=commit"]);
+    fleet.environment.extend(bucket.environment());
+    let fixture = ProgramFixture::start(fleet).await;
+    let tools = json!([{"name": "pay", "needs_approval": true}]);
+    let id = fixture
+        .create(json!({"code": "await tools.pay()", "tools": tools}))
+        .await;
+    let task = fixture.wait_until_parked(&id).await;
+    let approval = task["waiting"]["approvals"][0]["approval_id"]
+        .as_str()
+        .expect("an id");
+    let path = format!("/api/tasks/{id}/approvals/{approval}");
+    let deny = || fixture.post(&path, json!({"approve": false}));
+
+    bucket.hold(Some("/archive/"));
+    let repeat = async {
+        fixture
+            .wait_for_task(&id, |task| task["waiting"]["approvals"][0].is_null())
+            .await;
+        let early = tokio::time::timeout(Duration::from_millis(700), deny()).await;
+        assert!(early.is_err(), "acknowledged without the bucket: {early:?}");
+        bucket.hold(None);
+    };
+    tokio::join!(deny(), repeat);
+    assert_eq!(deny().await.0, 200);
 }

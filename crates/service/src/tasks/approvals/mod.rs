@@ -25,7 +25,7 @@ pub use self::types::{
     Approval, ApprovalError, ApprovalId, ApprovalKind, Decision, MalformedApprovalId,
 };
 use super::{Error, SCANNED_MAX, TaskId, Tasks, steps};
-use crate::proposal::Proposal;
+use crate::proposal::{Proposal, confirm_durable};
 use crate::run::program::{Step, load_step};
 
 /// A page ends once the arguments on it exceed this size.
@@ -273,6 +273,7 @@ impl Approvals {
         let earlier = known.find(|it| ApprovalId::of(it) == id);
         match earlier.and_then(|it| it.decision) {
             Some(it) if it.approved == decision.approve && it.principal == *caller.principal => {
+                confirm_durable(cluster, deadline).await?;
                 Ok(it)
             }
             Some(ApprovalDecision {

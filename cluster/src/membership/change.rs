@@ -261,7 +261,7 @@ impl Members {
         {
             return Ok(());
         }
-        self.check_quorum_without(&metrics, node, force)?;
+        self.check_quorum_without(&metrics, node, force).await?;
         if node == member.node {
             return self.hand_over(deadline).await;
         }
@@ -389,7 +389,7 @@ impl Members {
     }
 
     /// Checks that the remaining voters would have a live majority.
-    fn check_quorum_without(
+    async fn check_quorum_without(
         &self,
         metrics: &RaftMetrics,
         node: u64,
@@ -405,11 +405,20 @@ impl Members {
                 name: self.name_of(node),
             });
         }
-        let answers = |voter: &&u64| {
-            **voter == metrics.id || self.0.state.known_node(**voter).is_some_and(|it| it.alive)
-        };
-        let alive = rest.iter().filter(answers).count();
-        if alive <= rest.len() / 2 && !force {
+        if force {
+            return Ok(());
+        }
+        let mut alive = 0;
+        for &voter in &rest {
+            let record = self.0.state.known_node(voter);
+            let has_lease = record.is_some_and(|record| record.alive);
+            // A voter that has just died still has its lease.
+            let contact = Box::pin(self.require_candidate(metrics, voter));
+            if voter == metrics.id || (has_lease && contact.await.is_ok()) {
+                alive += 1;
+            }
+        }
+        if alive <= rest.len() / 2 {
             return Err(ChangeError::WouldLoseQuorum {
                 name: self.name_of(node),
                 alive,

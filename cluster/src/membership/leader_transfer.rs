@@ -71,8 +71,12 @@ impl Members {
             .ok_or_else(failed)
     }
 
-    /// Checks that the target of a transfer is a reachable voter.
-    async fn require_candidate(&self, metrics: &RaftMetrics, node: u64) -> Result<(), ChangeError> {
+    /// Checks that a node is a reachable voter.
+    pub(super) async fn require_candidate(
+        &self,
+        metrics: &RaftMetrics,
+        node: u64,
+    ) -> Result<(), ChangeError> {
         let name = self.name_of(node);
         self.require_member(metrics, node)?;
         if metrics.membership_config.voter_ids().all(|it| it != node) {

@@ -52,6 +52,9 @@ async fn rejects_changes_that_would_lose_quorum() {
     let ran = ran["execution_id"].as_str().expect("an id").to_owned();
     fleet.kill(dead);
     let name = fleet.members[dead].name.clone();
+    let refused = fleet.admin(&["members", "demote", &other]).await;
+    assert_eq!(refused.code, Some(1), "{refused:?}");
+    assert!(refused.err.contains("force"), "{refused:?}");
     // The transfer is rejected even while the cluster still considers the node alive.
     let refused = fleet.admin(&["transfer-leader", &name]).await;
     assert_eq!(refused.code, Some(1), "{} {}", refused.out, refused.err);

@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use rustix::process::Signal;
 use serde_json::json;
 
 use crate::support::{Node, program, run};
@@ -114,4 +115,16 @@ async fn reports_port_in_use() {
         "{}",
         ended.err
     );
+}
+
+#[tokio::test]
+async fn warns_of_an_asterisk_in_a_rule_path() {
+    let mut file = tempfile::NamedTempFile::new().expect("a file");
+    let rule = "\nhosts = ['example.com']\npaths = ['/pay*', '/refunds']\n";
+    file.write_all(rule.as_bytes()).expect("write the file");
+    let node = Node::start(&["--config", file.path().to_str().expect("UTF-8")]).await;
+    node.signal(Signal::TERM);
+    let (_, log) = node.wait_for_exit().await;
+    assert_eq!(log.matches("has no wildcards").count(), 1, "{log}");
+    assert!(log.contains("/pay*"), "{log}");
 }

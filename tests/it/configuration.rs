@@ -120,7 +120,7 @@ async fn reports_port_in_use() {
 #[tokio::test]
 async fn warns_of_an_asterisk_in_a_rule_path() {
     let mut file = tempfile::NamedTempFile::new().expect("a file");
-    let rule = "\nhosts = ['example.com']\npaths = ['/pay*', '/refunds']\n";
+    let rule = "[net.pay]\nhosts = ['example.com']\npaths = ['/pay*', '/refunds']\n";
     file.write_all(rule.as_bytes()).expect("write the file");
     let node = Node::start(&["--config", file.path().to_str().expect("UTF-8")]).await;
     node.signal(Signal::TERM);

@@ -12,7 +12,8 @@ pub struct StateOptions {
     pub directory: PathBuf,
     /// The `snapshots/` subdirectory of the data directory.
     pub snapshots: PathBuf,
-    /// Minimum disk space that must remain free after a snapshot is written, in bytes.
+    /// Minimum disk space that must remain free after a snapshot is written, in bytes. Below it, changes stay in
+    /// memory unless a caller waits for them.
     pub disk_free_min: u64,
     /// Maximum size of the changes buffered in memory, in bytes. Above it, `apply` waits for the disk.
     pub overlay_bytes_max: usize,

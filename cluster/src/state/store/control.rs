@@ -102,6 +102,18 @@ impl Control {
         MergeAction::LookAgain
     }
 
+    /// Gives a batch that is due another delay instead of writing it. Returns false if a thread waits for it.
+    pub fn try_postpone(&self) -> bool {
+        let mut state = self.lock();
+        if state.urgent > 0 {
+            return false;
+        }
+        state.writing = false;
+        state.since = Some(Instant::now());
+        self.changed.notify_all();
+        true
+    }
+
     /// Signals that a batch is durable.
     pub fn written(&self) {
         self.lock().writing = false;

@@ -26,6 +26,12 @@ impl MergeThread {
             let next = self.control.next(self.delay);
             let done = match (next, self.store.upgrade()) {
                 (MergeAction::Stop, _) | (_, None) => return,
+                // A failed write would stop the node, and the log already has these changes.
+                (MergeAction::Write, Some(store))
+                    if is_disk_full(&store) && self.control.try_postpone() =>
+                {
+                    Ok(())
+                }
                 (MergeAction::Write, Some(store)) => merge(&store).map(|()| self.control.written()),
                 (MergeAction::LookAgain, Some(store)) => load_filter_keys(&store),
             };
@@ -38,6 +44,13 @@ impl MergeThread {
             }
         }
     }
+}
+
+fn is_disk_full(store: &Store) -> bool {
+    matches!(
+        store.snapshots.require_free_space(0),
+        Err(StoreError::NoRoom { .. })
+    )
 }
 
 fn load_filter_keys(store: &Store) -> Result<(), StoreError> {

@@ -33,4 +33,6 @@ def run_tests(directory: Path, arguments: list[str]) -> None:
     """Runs the files `test_*.py` with unittest's arguments, such as `-k PATTERN`, and exits. Selecting no test is a failure."""
     argv = [sys.argv[0], "discover", "--verbose", "--start-directory", str(directory), *arguments]
     result = unittest.main(module=None, argv=argv, testRunner=Runner, exit=False).result
-    sys.exit(0 if result.testsRun and result.wasSuccessful() else 1)
+    if not result.testsRun:
+        sys.exit("no test matches the filters")
+    sys.exit(0 if result.wasSuccessful() else 1)

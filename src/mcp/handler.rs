@@ -22,7 +22,7 @@ use rmcp::service::RequestContext;
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 use service::Services;
 use service::access::{AuthenticatedCaller, Denied};
-use service::tasks::{NewTask, Tasks};
+use service::tasks::{EarlierAttempt, NewTask, Tasks};
 
 use super::approvals::WaitingRun;
 use super::audit::{RequestAudit, resource_target, task_target};
@@ -248,6 +248,30 @@ impl McpHandler {
         }
     }
 
+    /// Whether a call is a run_js that becomes a task. A retry follows its first attempt, even if the approval rules or
+    /// the client's capabilities have changed since.
+    async fn runs_as_task(
+        &self,
+        caller: &Caller,
+        request: &CallToolRequestParams,
+        session: Option<&str>,
+        context: &RequestContext<RoleServer>,
+    ) -> Result<bool, ToolError> {
+        if request.name != "run_js" || self.shared.tools.get("run_js").is_none() {
+            return Ok(false);
+        }
+        let services = &self.shared.services;
+        let arguments = request.arguments.as_ref();
+        if arguments.is_some_and(|arguments| arguments.contains_key("idempotency_key")) {
+            let (task, _) = Tools::as_task(caller, arguments.cloned(), session)?;
+            if let Some(attempt) = services.tasks.earlier_attempt(caller, &task).await? {
+                return Ok(attempt == EarlierAttempt::Task);
+            }
+        }
+        Ok(services.approvals.are_in_use()
+            || (client_supports_tasks(context) && Tools::has_no_files(arguments)))
+    }
+
     async fn dispatch_tool_call(
         &self,
         caller: Caller,
@@ -273,12 +297,14 @@ impl McpHandler {
         let session = session_of(&context)?;
         let services = &self.shared.services;
         let note = new_session::note(services, &caller, &request).await;
-        if request.name == "run_js"
-            && self.shared.tools.get("run_js").is_some()
-            && (services.approvals.are_in_use()
-                || (client_supports_tasks(&context)
-                    && Tools::has_no_files(request.arguments.as_ref())))
+        let is_task = match self
+            .runs_as_task(&caller, &request, session.as_deref(), &context)
+            .await
         {
+            Ok(is_task) => is_task,
+            Err(error) => return Ok(CallToolResult::from(error).into()),
+        };
+        if is_task {
             let (task, wait) = match Tools::as_task(&caller, request.arguments, session.as_deref())
             {
                 Ok(wanted) => wanted,

@@ -16,6 +16,9 @@ use super::store::{Store, StoreError};
 use super::table::{self, Table};
 use crate::proto::{TaskRecord, TaskState};
 
+/// How long a durable program may run before its next step lets the session's other tasks start.
+const SESSION_HOLD_MS_MAX: u64 = 30_000;
+
 /// A node id and one of its incarnations.
 pub(crate) type NodeIncarnation = (u64, u64);
 
@@ -204,6 +207,15 @@ impl TaskQueue {
     }
 }
 
+/// Whether a task takes part in its session's queue. A durable program runs in a fork, whose changes would not enter the
+/// session if the next task moved it. So that task waits, unless the program is suspended or runs for long.
+fn occupies_session(record: &TaskRecord) -> bool {
+    let may_end_soon = record.state() == TaskState::Running
+        && !record.is_agent_loop()
+        && record.changed_ms.saturating_sub(record.started_ms) < SESSION_HOLD_MS_MAX;
+    !record.session.is_empty() && (record.program.is_none() || may_end_soon)
+}
+
 impl Tasks {
     /// Returns a task's assignment, or `None` if the task is not running.
     fn assignment(&self, id: &str) -> Option<Assignment> {
@@ -224,8 +236,7 @@ impl Tasks {
             _ => return,
         };
         let id: Arc<str> = Arc::from(&record.id[..]);
-        // A durable program no longer occupies its session.
-        let session = (!record.session.is_empty() && record.program.is_none()).then(|| {
+        let session = occupies_session(record).then(|| {
             let known = self.lines.get_key_value(&record.session[..]);
             known.map_or_else(
                 || Arc::from(&record.session[..]),
@@ -404,6 +415,28 @@ mod tests {
     }
 
     #[test]
+    fn running_program_delays_its_sessions_tasks_for_a_limited_time() {
+        let fixture = QueueFixture(TaskQueue::default());
+        let step = |state: TaskState, changed_ms| {
+            fixture.put("program", "session", |record| {
+                mark_running(record);
+                record.state = state.into();
+                record.program.get_or_insert_default().steps = 1;
+                record.changed_ms = changed_ms;
+            })
+        };
+        step(TaskState::Running, 1);
+        fixture.put("next", "session", |_| {});
+        assert!(fixture.next(1000).is_empty());
+        assert!(step(TaskState::Waiting, 2));
+        assert_eq!(fixture.next(1000), ["next"]);
+        step(TaskState::Running, SESSION_HOLD_MS_MAX - 1);
+        assert!(fixture.next(1000).is_empty());
+        assert!(step(TaskState::Running, SESSION_HOLD_MS_MAX));
+        assert_eq!(fixture.next(1000), ["next"]);
+    }
+
+    #[test]
     fn only_progress_of_a_running_task_leaves_scheduling_unaffected() {
         let fixture = QueueFixture(TaskQueue::default());
         let step = |steps, fence| {
@@ -411,6 +444,7 @@ mod tests {
                 mark_running(record);
                 record.program.get_or_insert_default().steps = steps;
                 record.fence = fence;
+                record.changed_ms = SESSION_HOLD_MS_MAX;
             })
         };
         let wait_until = |run_at_ms| {
@@ -420,7 +454,7 @@ mod tests {
         };
         assert!(fixture.put("a", "session", |_| {}));
         assert!(fixture.put("a", "session", mark_running));
-        assert!(step(1, 9), "the first step frees the session");
+        assert!(step(1, 9), "a late step frees the session");
         assert!(!step(2, 9));
         assert!(step(2, 10), "the task was assigned to the same node again");
         assert!(wait_until(u64::MAX));

@@ -7,7 +7,7 @@ use common::caller::Caller;
 
 use super::Executions;
 use crate::run::{Error, Execution, ExecutionRequest, Key, Marker, RoutingState, request_digest};
-use crate::sessions::{self, Scope};
+use crate::sessions::{self, Scope, SessionId, Target};
 
 /// How long a retry waits for a silent node to answer or to be declared dead.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
@@ -53,6 +53,35 @@ impl Executions {
             routing.replaces_marker = Some(alias.execution);
         }
         Ok(None)
+    }
+
+    /// Whether this node knows of an earlier run with the request's key.
+    pub(crate) async fn has_earlier_run(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Result<bool, sessions::Error> {
+        let Some(mut key) = Key::of(request, None) else {
+            return Ok(false);
+        };
+        if Marker::find_alias(&self.cluster, &key, request)
+            .await?
+            .is_some()
+        {
+            return Ok(true);
+        }
+        key.scope = match &request.target {
+            None => None,
+            Some(Target::Heap(heap)) => Some(Scope::Heap(*heap)),
+            Some(Target::Session(name)) => {
+                match self.cluster.state().session_by_name(name).await? {
+                    Some(record) => Some(Scope::Session(SessionId::of(&record)?)),
+                    None => return Ok(false),
+                }
+            }
+        };
+        Ok(self.runs.has_key(&key)
+            || self.is_committed(&key).await?
+            || Marker::find(&self.cluster, key).await?.is_some())
     }
 
     /// Refuses a request that had side effects in an earlier session of the same name. That run's result is not

@@ -148,7 +148,7 @@ pub struct SessionId(pub [u8; 16]);
 
 impl SessionId {
     /// Decodes the id in a session's record.
-    pub(super) fn of(record: &SessionRecord) -> Result<Self, RecordError> {
+    pub(crate) fn of(record: &SessionRecord) -> Result<Self, RecordError> {
         RecordKey::Session(&record.id)
             .id("id", &record.id)
             .map(Self)

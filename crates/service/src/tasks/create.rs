@@ -17,6 +17,7 @@ use super::{
 };
 use crate::internal_error::BrokenInvariant;
 use crate::proposal::Proposal;
+use crate::run::is_idempotency_key;
 use crate::run::program::LOSSES_MAX;
 use crate::sessions;
 use crate::sessions::{HeapId, Target};
@@ -37,7 +38,42 @@ pub struct CreatedTask {
     pub replayed: bool,
 }
 
+/// How a request that can be either a run or a task was executed. Runs and tasks have separate idempotency keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EarlierAttempt {
+    /// As a run.
+    Run,
+    /// As a task.
+    Task,
+}
+
 impl Tasks {
+    /// Finds an earlier attempt with the request's idempotency key in the local state. A retry must take the same form.
+    ///
+    /// # Errors
+    /// Fails if the state cannot be read.
+    #[boxed]
+    pub async fn earlier_attempt(
+        &self,
+        caller: &Caller,
+        new: &NewTask,
+    ) -> Result<Option<EarlierAttempt>, Error> {
+        let key = new.request.idempotency_key.as_deref();
+        let Some(key) = key.filter(|key| is_idempotency_key(key)) else {
+            return Ok(None);
+        };
+        let writer = caller.writer();
+        let state = self.inner.cluster.state();
+        let record = state
+            .idempotency(writer.principal, writer.owner, KEY_SCOPE, key)
+            .await?;
+        if record.is_some_and(|record| record.request_digest == digest(new)) {
+            return Ok(Some(EarlierAttempt::Task));
+        }
+        let has_run = self.inner.executions.has_earlier_run(&new.request).await?;
+        Ok(has_run.then_some(EarlierAttempt::Run))
+    }
+
     /// Creates a task. On success, it is committed on a majority of the nodes.
     ///
     /// # Errors

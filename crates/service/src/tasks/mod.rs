@@ -47,7 +47,7 @@ use storage::BlobId;
 
 pub use self::agent::AgentLoopHandler;
 pub use self::claims::{ClaimRequest, ClaimState, ClaimedCalls, WaitingClientCall};
-pub use self::create::CreatedTask;
+pub use self::create::{CreatedTask, EarlierAttempt};
 pub use self::error::{Error, StateConflict};
 pub use self::follow::TaskWatcher;
 use self::follow::WatchedState;

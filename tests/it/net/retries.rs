@@ -1,5 +1,8 @@
-//! Tests of keyed runs together with resets, deletions, cancellations and a bucket.
+//! Tests of keyed runs together with resets, deletions, cancellations, stalls and a bucket.
 
+use std::time::Duration;
+
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::payments::{ASYNC, Payments, response, result};
@@ -178,4 +181,29 @@ async fn retry_in_a_later_session_of_the_name_repeats_nothing() {
             .await,
     );
     assert_eq!(shop.count("k"), 4);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stall_within_the_election_timeout_discards_no_run() {
+    const CLAIM_PROTECTION: Duration = Duration::from_secs(2);
+    const STALL: Duration = Duration::from_secs(1);
+    let mut fleet = Fleet::three_nodes_unstarted();
+    fleet.add_flags(&["--election-ms-min", "3000", "--election-ms-max", "4500"]);
+    let shop = Payments::start(fleet).await;
+    let owner = shop.fleet.follower().await;
+    let body = shop.request("k", json!({"session": "s"}));
+    let original = shop.send(owner, &body, &[]);
+    shop.wait_until_held(1).await;
+    tokio::time::sleep(CLAIM_PROTECTION).await;
+
+    shop.fleet.members[owner].signal(Signal::STOP);
+    let retry = shop.send((owner + 1) % 3, &body, &[]);
+    tokio::time::sleep(STALL).await;
+    shop.fleet.members[owner].signal(Signal::CONT);
+    shop.web.release();
+    assert_eq!(
+        result(&response(original).await),
+        result(&response(retry).await)
+    );
+    assert_eq!(shop.count("k"), 1);
 }

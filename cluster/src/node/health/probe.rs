@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -41,6 +41,11 @@ impl Cluster {
     /// The voters that this node has been unable to connect to for about a second.
     pub fn unreachable_voters(&self) -> BTreeSet<u64> {
         self.0.core.connectivity.unreachable(Instant::now())
+    }
+
+    /// The shortest silence after which the voters replace their leader.
+    pub fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.0.core.options.timings.election_min_ms)
     }
 
     /// Probes a member for a short time, so that [`Self::has_replied_since`] also works for a learner.

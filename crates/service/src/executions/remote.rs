@@ -27,8 +27,10 @@ use crate::run::{
     ForwardedRun, ListPage, OutputPage, OutputQuery, RequestWire, RoutingState, Status,
 };
 
-/// If a node does not answer a ping within this time, another node may take over its sessions.
-const PING_MAX: Duration = Duration::from_millis(500);
+/// If a node does not answer a ping within the election timeout, limited to this range, another node may take over its
+/// sessions. Probes also follow that timeout, so a fixed wait could end before the next probe.
+const PING_WAIT_MIN: Duration = Duration::from_millis(500);
+const PING_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of such waits for a node that still answers probes.
 const PING_WAITS_MAX: u32 = 4;
 /// Time limit for the answer to an offer.
@@ -61,14 +63,19 @@ impl Remote {
 
     /// Returns `None` if the node fails the ping or does not reply soon. It gets more time while `has_replied_since`
     /// shows that it is only busy: moving its sessions would add restores to the load.
-    pub async fn ping(&mut self, has_replied_since: impl Fn(Instant) -> bool) -> Option<()> {
+    pub async fn ping(
+        &mut self,
+        election_timeout: Duration,
+        has_replied_since: impl Fn(Instant) -> bool,
+    ) -> Option<()> {
+        let wait = election_timeout.clamp(PING_WAIT_MIN, PING_WAIT_MAX);
         let mut ping = pin!(self.client.call(ForwardRequest {
             execution_id: String::new(),
             call: Some(Call::Ping(Ping {})),
         }));
         for _ in 0..PING_WAITS_MAX {
             let since = Instant::now();
-            match tokio::time::timeout(PING_MAX, &mut ping).await {
+            match tokio::time::timeout(wait, &mut ping).await {
                 Ok(reply) => return reply.is_ok().then_some(()),
                 Err(_) if has_replied_since(since) => {}
                 Err(_) => break,

@@ -257,7 +257,10 @@ impl Executions {
         };
         self.cluster.watch_peer(node);
         let has_replied_since = |time| self.cluster.has_replied_since(node, time);
-        remote.ping(has_replied_since).await.is_some()
+        remote
+            .ping(self.cluster.election_timeout(), has_replied_since)
+            .await
+            .is_some()
     }
 
     /// Delegates a run to the first node of an architecture that answers a ping.

@@ -1,5 +1,7 @@
 //! Nodes crash while durable programs wait, and while their HTTP requests are in flight.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::ProgramFixture;
@@ -63,6 +65,8 @@ async fn in_doubt_call_is_repeated_only_when_allowed() {
         scene.bank.performed_operations().len() == cases.len()
     })
     .await;
+    // The key of the host "forgets" must expire, and a restart can take less than its one second.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     scene.crash().await;
     for (at, (_, kind, answer, result, times)) in cases.into_iter().enumerate() {
         let (id, name) = (&ids[at], format!("lost{at}"));

@@ -121,6 +121,7 @@ fn kind(headers: &HeaderMap) -> Result<Kind, Problem> {
         | "application/ecmascript"
         | "text/javascript"
         | "text/ecmascript" => Ok(Kind::Source(Some(LanguageName::JavaScript))),
+        "text/x-python" | "application/x-python" => Ok(Kind::Source(Some(LanguageName::Python))),
         "application/octet-stream" | "" => Ok(Kind::Source(None)),
         other if other.ends_with("+json") && other.starts_with("application/") => Ok(Kind::Json),
         other if other.starts_with("text/") => Ok(Kind::Source(None)),
@@ -132,7 +133,7 @@ fn unsupported(detail: impl Into<String>) -> Problem {
     Problem::new(ErrorCode::UnsupportedMediaType, detail)
         .hint(
             "send application/json with the field `code`, or the source text as text/plain, \
-             application/javascript or application/typescript",
+             application/javascript, application/typescript or text/x-python",
         )
         .with_field(Some("content-type".into()))
 }
@@ -244,6 +245,7 @@ mod tests {
         }
         for (content_type, language) in [
             ("application/typescript", LanguageName::TypeScript),
+            ("text/x-python", LanguageName::Python),
             ("text/javascript", LanguageName::JavaScript),
         ] {
             assert_eq!(

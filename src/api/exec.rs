@@ -100,6 +100,7 @@ const NOT_DURABLE: &str =
             (String = "text/plain", example = "console.log('hello'); 1 + 2"),
             (String = "application/javascript", example = "1 + 2"),
             (String = "application/typescript", example = "const n: number = 3; n"),
+            (String = "text/x-python", example = "sum(range(4))"),
             (String = "multipart/form-data"),
         )
     ),

@@ -123,6 +123,9 @@ pub enum LanguageName {
     TypeScript,
     /// A bash script. Requires `--allow-commands`.
     Bash,
+    /// Python. Requires `--python`.
+    #[serde(alias = "py")]
+    Python,
 }
 
 /// A validation error in a request that deserialized successfully.
@@ -253,6 +256,7 @@ impl From<LanguageName> for Language {
             LanguageName::JavaScript => Self::JavaScript,
             LanguageName::TypeScript => Self::TypeScript,
             LanguageName::Bash => Self::Bash,
+            LanguageName::Python => Self::Python,
         }
     }
 }

@@ -28,7 +28,7 @@ async fn rejects_invalid_bodies() {
         ),
         (
             "application/json",
-            "{\"code\": \"1\", \"language\": \"python\"}",
+            "{\"code\": \"1\", \"language\": \"ruby\"}",
             400,
             "invalid_request",
         ),

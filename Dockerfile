@@ -23,7 +23,8 @@ ARG BUILD_COMMIT
 RUN program=$(packaging/build "$(cat /architecture)") && ln "$program" mcp-v8
 RUN mkdir licences \
  && cp LICENSE-MIT LICENSE-APACHE licences/ \
- && python3 packaging/licences.py "$(cat /architecture)" >licences/THIRD-PARTY
+ && python3 packaging/licences.py "$(cat /architecture)" >licences/THIRD-PARTY \
+ && packaging/manual manual
 
 FROM debian:bookworm-slim AS runtime
 # Tini runs as PID 1 to forward signals and reap orphans. HTTPS requests need the root certificates.
@@ -37,6 +38,7 @@ RUN apt-get update \
  && install --directory --owner mcpuser --group mcpuser --mode 0700 /tmp/mcp-v8-heaps
 COPY --from=build /src/mcp-v8 /usr/local/bin/mcp-v8
 COPY --from=build /src/licences /usr/share/doc/mcp-v8
+COPY --from=build /src/manual /usr/share/mcp-v8
 
 # The defaults are variables so that they still apply if the command is replaced, as in
 # `docker run IMAGE mcp-v8 --http-port 3000`. The container's network controls access to the port, so all host names

@@ -1,5 +1,7 @@
 //! The binary's entry point. All logic is in the library.
 
+mod manual_pages;
+
 use std::process::ExitCode;
 
 /// The system allocator accounted for a fifth of the time of a write.
@@ -7,5 +9,5 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    mcp_v8::cli::main()
+    mcp_v8::cli::main(manual_pages::PAGES)
 }

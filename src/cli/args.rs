@@ -38,8 +38,7 @@ Flags override environment variables, which override the --config file, which
 overrides the defaults. The file's keys are the flag names without the leading
 dashes. See `mcp-v8 exec --help` for how to run code.";
 
-/// Runs JavaScript and TypeScript in sandboxed V8 processes, for AI agents over MCP and for
-/// any client over HTTP.
+/// Runs JavaScript, TypeScript and Python in sandboxed V8 processes, over MCP and HTTP.
 ///
 /// Each execution gets its own process, forked from a warm one and discarded afterwards. The process has time and
 /// memory limits and no access to the host's files or environment. Code can connect only to the hosts listed in
@@ -77,7 +76,7 @@ pub enum Command {
     Repl(Box<super::repl::ReplArgs>),
     /// Test the sandbox from inside, and report which layer blocks each forbidden operation
     Sandbox(SandboxArgs),
-    /// Check the sandbox, the model and a project's programs, and print the settings that agents need
+    /// Check the sandbox, model and programs that agents need, and propose settings
     Doctor(Box<super::doctor::DoctorArgs>),
     /// Check whether a server is ready; the exit code is 0 if it is
     Health(HealthArgs),
@@ -102,6 +101,8 @@ pub enum Command {
     Key(Box<KeyArgs>),
     /// Administer a cluster: its members, leader and state
     Admin(Box<AdminArgs>),
+    /// Print the manual's index, or one of its pages
+    Docs(super::docs::DocsArgs),
     /// Print a completion script for a shell
     Completions(super::completions::CompletionsArgs),
 }

@@ -10,6 +10,7 @@ mod approvals;
 mod args;
 mod completions;
 mod copy;
+mod docs;
 mod doctor;
 mod engine;
 mod environment;
@@ -64,13 +65,14 @@ use rustix::fs::Mode;
 use rustix::process::umask;
 
 use self::args::{Cli, Command, ServeArgs};
+pub use self::docs::ManualPage;
 #[cfg(test)]
 pub use self::environment::variables;
 pub use self::exit::Exit;
 use crate::telemetry;
 
 /// Parses the command line and runs the selected command.
-pub fn main() -> ExitCode {
+pub fn main(manual: &[ManualPage]) -> ExitCode {
     restrict_umask();
     grow_descriptor_table();
     let command = short_help::shorten(environment::with_variables(Cli::command()))
@@ -99,6 +101,7 @@ pub fn main() -> ExitCode {
         Command::Exec(args) => run(exec::exec(*args)),
         Command::Repl(args) => run(repl::repl(*args)),
         Command::Completions(args) => run(async { completions::completions(&args) }),
+        Command::Docs(args) => run(async { docs::docs(manual, &args) }),
         Command::Sandbox(args) => run(sandbox::sandbox(args)),
         Command::Doctor(args) => match config(args.serve) {
             Ok(config) => run(doctor::doctor(config.into(), args.options)),

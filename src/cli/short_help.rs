@@ -13,21 +13,15 @@ const COMMON_FLAGS: &[&str] = &[
     "node-id",
     "cluster-addr",
     "peers",
-    "join",
-    "cluster-secret-file",
     "s3-bucket",
-    "stateless",
-    "runs-max",
     "timeout-secs",
-    "heap-mb",
     "memory-mb",
     "mount",
     "allow-net",
     "allow-commands",
     "mcp-servers",
     "allow-packages",
-    "npm-registry",
-    "log-format",
+    "python",
 ];
 
 const FOOTER: &str = "\
@@ -35,6 +29,7 @@ Examples:
   mcp-v8 --http-port 8080    Serve HTTP, MCP and the web console
   mcp-v8 exec '1 + 2'        Run code without a server
   mcp-v8 repl                Run code interactively
+  mcp-v8 docs                List the tutorials and the manual's other pages
 
 These are the most common flags. Run `mcp-v8 --help` for all flags and examples.";
 

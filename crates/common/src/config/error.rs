@@ -205,6 +205,9 @@ pub enum Error {
     /// Invalid package settings.
     #[error(transparent)]
     Packages(#[from] super::PackagesError),
+    /// Invalid Python settings.
+    #[error(transparent)]
+    Python(#[from] super::PythonError),
     /// Invalid settings for shell commands.
     #[error(transparent)]
     Commands(#[from] super::CommandsError),

@@ -204,6 +204,7 @@ fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
     )
     .check(number(executions_max))?;
     Ok(RunConfig {
+        python: super::PythonConfig::new(settings)?,
         workspace: super::WorkspaceConfig::new(settings)?,
         runs_max,
         runs_ready,

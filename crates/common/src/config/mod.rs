@@ -21,6 +21,7 @@ mod net;
 mod packages;
 mod placement;
 mod project_access;
+mod python;
 mod range;
 mod restore;
 mod run_options;
@@ -74,6 +75,9 @@ pub use packages::npmrc::Credential;
 pub use packages::{PackagesConfig, PackagesError, is_package_name};
 pub use placement::PlacementConfig;
 pub use project_access::ProjectAccess;
+pub use python::{
+    PYODIDE_VERSION, PythonConfig, PythonError, PythonSetting, PythonTable, python_package_name,
+};
 pub use restore::RestoreConfig;
 pub use run_options::RunOptions;
 pub use scrub::ScrubConfig;

@@ -27,6 +27,7 @@ pub fn table_schemas() -> Value {
         "models": generator.subschema_for::<ModelsConfig>(),
         "net": generator.subschema_for::<BTreeMap<String, NetTable>>(),
         "placement": generator.subschema_for::<super::PlacementConfig>(),
+        "python": generator.subschema_for::<super::PythonTable>(),
         "quotas": generator.subschema_for::<BTreeMap<String, OwnerQuota>>(),
         "restore": generator.subschema_for::<super::RestoreConfig>(),
         "scrub": generator.subschema_for::<super::ScrubConfig>(),

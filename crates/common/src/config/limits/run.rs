@@ -1,6 +1,6 @@
 //! Settings for executions.
 
-use crate::config::{Bound, PerLimit, ProgramsConfig, WorkspaceConfig};
+use crate::config::{Bound, PerLimit, ProgramsConfig, PythonConfig, WorkspaceConfig};
 
 /// Concurrency, limits and retention of executions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub struct RunConfig {
     pub idempotency_ttl_secs: u64,
     /// The file system that runs see.
     pub workspace: WorkspaceConfig,
+    /// Python, or `None` if it is off.
+    pub python: Option<PythonConfig>,
 }
 
 impl Default for RunConfig {
@@ -48,6 +50,7 @@ impl Default for RunConfig {
             kept_bytes_max: 256 << 20,
             idempotency_ttl_secs: 3600,
             workspace: WorkspaceConfig::default(),
+            python: None,
         }
     }
 }

@@ -16,6 +16,7 @@ use super::{Error, HostEntry, HostError, Settings};
 const VARIABLES: [&str; 2] = ["npm_config_registry", "NPM_CONFIG_REGISTRY"];
 /// npm's own default, used when no registry is configured at all.
 const DEFAULT_REGISTRY: &str = "https://registry.npmjs.org/";
+const PYTHON_TIMEOUT_MIN: Duration = Duration::from_secs(300);
 
 /// The package configuration of a node that allows packages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +29,8 @@ pub struct PackagesConfig {
     pub scopes: BTreeMap<String, Url>,
     /// Scopes whose registry URL uses an unset environment variable, with the name of that variable.
     unresolved_scopes: BTreeMap<String, String>,
+    /// The sources of Python wheels.
+    wheel_sources: Vec<Url>,
     /// The credentials at startup. See [`Self::reread_credentials`].
     pub credentials: Vec<Credential>,
     /// The credential in the URL of `--npm-registry` or `npm_config_registry`, if any.
@@ -110,6 +113,31 @@ impl PackagesConfig {
         if allowed.is_empty() {
             return Ok(None);
         }
+        Self::allowing(allowed, settings, variable).map(Some)
+    }
+
+    /// The configuration for downloading the Python runtime. No run waits for these large files, so they get more time.
+    pub(super) fn for_python(settings: &Settings) -> Result<Self, Error> {
+        let mut config = Self::allowing(Vec::new(), settings, &environment_variable)?;
+        config.timeout = config.timeout.max(PYTHON_TIMEOUT_MIN);
+        Ok(config)
+    }
+
+    /// Adds a source of Python wheels. Returns its URL without credentials.
+    pub(super) fn add_source(&mut self, place: &str, url: &str) -> Result<Url, PackagesError> {
+        let mut parsed = Npmrc::default();
+        let url = parsed.parse_registry_url(place, url)?;
+        self.credentials.extend_from_slice(&parsed.credentials);
+        self.url_credentials.extend(parsed.credentials);
+        self.wheel_sources.push(url.clone());
+        Ok(url)
+    }
+
+    fn allowing(
+        allowed: Vec<String>,
+        settings: &Settings,
+        variable: Variables<'_>,
+    ) -> Result<Self, Error> {
         let mut npmrc = match &settings.npmrc {
             Some(path) => Npmrc::read(path, variable)?,
             None => Npmrc::default(),
@@ -135,8 +163,9 @@ impl PackagesConfig {
         let cache_mb = settings.packages_cache_mb.unwrap_or(256);
         let kept_mb = settings.packages_kept_mb.unwrap_or(1024);
         let secs = settings.npm_timeout_secs.unwrap_or(20);
-        Ok(Some(Self {
+        Ok(Self {
             allowed,
+            wheel_sources: Vec::new(),
             registry: npmrc.registry,
             scopes: npmrc.scopes,
             unresolved_scopes: unresolved
@@ -151,7 +180,7 @@ impl PackagesConfig {
             cache_bytes_max: Range("packages-cache-mb", 0, 1 << 20, "MiB").check(cache_mb)? << 20,
             kept_bytes_max: Range("packages-kept-mb", 0, 1 << 20, "MiB").check(kept_mb)? << 20,
             timeout: Duration::from_secs(Range("npm-timeout-secs", 1, 600, "seconds").check(secs)?),
-        }))
+        })
     }
 
     /// Whether code may import the package.
@@ -200,7 +229,10 @@ impl PackagesConfig {
 
     /// All registries.
     pub fn registries(&self) -> impl Iterator<Item = &Url> {
-        self.registry.iter().chain(self.scopes.values())
+        self.registry
+            .iter()
+            .chain(self.scopes.values())
+            .chain(&self.wheel_sources)
     }
 }
 

@@ -492,6 +492,25 @@ settings! {
     #[arg(long, value_name = "DIR", help_heading = "Files")]
     projects_path: String,
 
+    /// Run Python code, with NumPy, pandas and matplotlib
+    ///
+    /// The node downloads Pyodide once and builds a template in the background. The `[python]` table of the
+    /// configuration file also turns Python on, and sets its packages and their sources.
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        help_heading = "Python"
+    )]
+    #[serde(skip)]
+    python: bool,
+    /// The key `python` of the configuration file: a boolean or the `[python]` table.
+    #[arg(skip)]
+    #[serde(rename = "python")]
+    python_table: crate::config::PythonSetting,
+
     /// Allow shell commands on a session's files, confined by bubblewrap
     ///
     /// The `[commands]` table of the configuration file sets their roles, paths, environment, network access and

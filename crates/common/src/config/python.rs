@@ -1,0 +1,233 @@
+//! The `[python]` table and `--python`.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{self, Deserializer, MapAccess, Unexpected, Visitor};
+use url::Url;
+
+use super::{Error, PackagesConfig, Settings};
+
+/// The version of the npm package `pyodide` that new Python heaps load.
+pub const PYODIDE_VERSION: &str = "314.0.3";
+const DEFAULT_PACKAGES: [&str; 3] = ["numpy", "pandas", "matplotlib"];
+const DEFAULT_INDEX: &str = "https://pypi.org/simple/";
+const PACKAGES_MAX: usize = 200;
+const NAME_BYTES_MAX: usize = 100;
+
+/// The `[python]` table as it is written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct PythonTable {
+    /// Whether this table turns Python on. `--python` overrides it. Default: true.
+    enabled: Option<bool>,
+    /// The packages that code may import, each as `name` or `name==version`. Their dependencies are included.
+    /// Default: numpy, pandas and matplotlib.
+    packages: Option<Vec<String>>,
+    /// A directory with Pyodide and its wheels, which replaces the download.
+    runtime: Option<PathBuf>,
+    /// The URL of the directory that has the wheels of Pyodide's lock file.
+    /// Default: Pyodide's CDN, or none with `runtime`.
+    wheels_url: Option<String>,
+    /// The URL of a simple package index, for packages that Pyodide lacks. Default: PyPI, or none with `runtime`.
+    index: Option<String>,
+}
+
+/// The key `python` of the configuration file, which is either the value of the flag or the table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PythonSetting(PythonTable);
+
+/// The validated settings of a node that runs Python.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PythonConfig {
+    /// The listed packages, each as `name` or `name==version`, with normalized names.
+    pub packages: Vec<String>,
+    /// The directory that replaces the download.
+    pub runtime: Option<PathBuf>,
+    /// Where the wheels of Pyodide's lock file are. The path ends with a slash.
+    pub wheels_url: Option<Url>,
+    /// The simple index for other packages. The path ends with a slash.
+    pub index: Option<Url>,
+    /// The registries, credentials and limits of the downloads. It allows code no npm package.
+    pub downloads: PackagesConfig,
+}
+
+/// An invalid Python setting.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PythonError {
+    /// An entry of `packages` is invalid.
+    #[error(
+        "`packages` in the [python] table: {0:?} is not valid; write entries such as requests or openpyxl==3.1.5"
+    )]
+    Package(String),
+    /// Two entries of `packages` have the same name.
+    #[error("`packages` in the [python] table lists {0} twice; remove one entry")]
+    Duplicate(String),
+    /// `packages` is too long.
+    #[error("`packages` in the [python] table has more than {PACKAGES_MAX} entries; remove some")]
+    TooManyPackages,
+}
+
+impl PythonConfig {
+    /// Returns `None` if Python is off.
+    pub(super) fn new(settings: &Settings) -> Result<Option<Self>, Error> {
+        let table = settings.python_table.as_ref().map(|setting| &setting.0);
+        let is_on_in_file = table.is_some_and(|table| table.enabled != Some(false));
+        if !settings.python.unwrap_or(is_on_in_file) {
+            return Ok(None);
+        }
+        let table = table.cloned().unwrap_or_default();
+        let packages = match &table.packages {
+            Some(entries) => normalized_entries(entries)?,
+            None => DEFAULT_PACKAGES.map(str::to_owned).to_vec(),
+        };
+        let mut downloads = PackagesConfig::for_python(settings)?;
+        // An operator who supplies the runtime does not expect the node to contact public hosts.
+        let mut source = |key: &str, url: Option<&str>, default: &str| {
+            url.or(table.runtime.is_none().then_some(default))
+                .map(|url| downloads.add_source(&format!("`{key}` in the [python] table"), url))
+                .transpose()
+        };
+        let cdn = format!("https://cdn.jsdelivr.net/pyodide/v{PYODIDE_VERSION}/full/");
+        Ok(Some(Self {
+            packages,
+            wheels_url: source("wheels-url", table.wheels_url.as_deref(), &cdn)?,
+            index: source("index", table.index.as_deref(), DEFAULT_INDEX)?,
+            runtime: table.runtime,
+            downloads,
+        }))
+    }
+}
+
+/// Normalizes the name of a Python package as indexes do, or returns `None` if it is invalid. The result is safe to use
+/// in file paths and URLs.
+pub fn python_package_name(name: &str) -> Option<String> {
+    let is_alphanumeric = |character: char| character.is_ascii_alphanumeric();
+    let words: Vec<_> = name
+        .split(['-', '_', '.'])
+        .filter(|word| !word.is_empty())
+        .collect();
+    let is_valid = name.len() <= NAME_BYTES_MAX
+        && name.starts_with(is_alphanumeric)
+        && name.ends_with(is_alphanumeric)
+        && words.iter().all(|word| word.chars().all(is_alphanumeric));
+    is_valid.then(|| words.join("-").to_ascii_lowercase())
+}
+
+fn normalized_entries(entries: &[String]) -> Result<Vec<String>, PythonError> {
+    if entries.len() > PACKAGES_MAX {
+        return Err(PythonError::TooManyPackages);
+    }
+    let mut names = Vec::new();
+    let mut normalized = Vec::new();
+    for entry in entries {
+        let invalid = || PythonError::Package(entry.clone());
+        let mut parts = entry.splitn(2, "==").map(str::trim);
+        let name = parts.next().and_then(python_package_name);
+        let name = name.ok_or_else(invalid)?;
+        if names.contains(&name) {
+            return Err(PythonError::Duplicate(name));
+        }
+        normalized.push(match parts.next() {
+            None => name.clone(),
+            Some(version) if looks_like_version(version) => format!("{name}=={version}"),
+            Some(_) => return Err(invalid()),
+        });
+        names.push(name);
+    }
+    Ok(normalized)
+}
+
+fn looks_like_version(text: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".!+-_".contains(&byte);
+    text.len() <= NAME_BYTES_MAX
+        && text.starts_with(|first: char| first.is_ascii_digit())
+        && text.bytes().all(is_plain)
+}
+
+impl<'de> Deserialize<'de> for PythonSetting {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(SettingVisitor).map(Self)
+    }
+}
+
+struct SettingVisitor;
+
+impl<'de> Visitor<'de> for SettingVisitor {
+    type Value = PythonTable;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("true, false or a table")
+    }
+
+    fn visit_bool<E: de::Error>(self, is_enabled: bool) -> Result<PythonTable, E> {
+        Ok(PythonTable {
+            enabled: Some(is_enabled),
+            ..PythonTable::default()
+        })
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<PythonTable, E> {
+        match text.parse() {
+            Ok(is_enabled) => self.visit_bool(is_enabled),
+            Err(_) => Err(E::invalid_value(Unexpected::Str(text), &self)),
+        }
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, table: A) -> Result<PythonTable, A::Error> {
+        PythonTable::deserialize(MapAccessDeserializer::new(table))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn load(flag: Option<bool>, file: &str) -> Result<Option<PythonConfig>, Error> {
+        PythonConfig::new(&Settings {
+            python: flag,
+            ..toml::from_str(file).unwrap()
+        })
+    }
+
+    #[test]
+    fn the_flag_overrides_the_file() {
+        for (flag, file, is_on) in [
+            (None, "", false),
+            (Some(true), "", true),
+            (None, "python = true", true),
+            (None, "python = 'false'", false),
+            (None, "[python]", true),
+            (None, "[python]\nenabled = false", false),
+            (Some(true), "[python]\nenabled = false", true),
+            (Some(false), "[python]", false),
+        ] {
+            assert_eq!(load(flag, file).unwrap().is_some(), is_on, "{file}");
+        }
+    }
+
+    #[test]
+    fn a_local_runtime_has_no_default_sources() {
+        let file = "[python]\nruntime = 'x'\npackages = ['Scikit_Learn', 'a.b == 1.0']";
+        let config = load(None, file).unwrap().unwrap();
+        assert_eq!(config.packages, ["scikit-learn", "a-b==1.0"]);
+        assert_eq!((config.wheels_url, config.index), (None, None));
+    }
+
+    #[test]
+    fn rejects_invalid_settings() {
+        for (line, expected) in [
+            ("packages = ['numpy>=2']", "is not valid"),
+            ("packages = ['../x']", "is not valid"),
+            ("packages = ['a==']", "is not valid"),
+            ("packages = ['a_b', 'A-B==1']", "lists a-b twice"),
+            ("index = 'ftp://a.example'", "`index`"),
+        ] {
+            let error = load(None, &format!("[python]\n{line}")).unwrap_err();
+            assert!(error.to_string().contains(expected), "{error}");
+        }
+    }
+}

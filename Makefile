@@ -67,6 +67,7 @@ soak: ## Run the long versions of the CI tests overnight: mixed load, failovers,
 	bench/fleet $${CARGO_TARGET_DIR:-target}/release/mcp-v8 --hold 3600
 	SOAK=1 cargo test --locked --test it
 	scripts/test --suite inspect
+	SOAK=1 PROGRAM=$${CARGO_TARGET_DIR:-target}/release/mcp-v8 scripts/test --suite python
 	$(MAKE) failover
 	$(MAKE) partitions
 	$(MAKE) maintenance

@@ -33,6 +33,7 @@ mod net;
 mod node_modules;
 mod packages;
 mod processes;
+mod python;
 mod sandbox;
 mod server;
 mod sessions;

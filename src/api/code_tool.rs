@@ -15,7 +15,7 @@ use crate::wire::CodeToolRequestBody;
 
 problems! {
     DefineProblems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge SessionsOff SessionNotFound TemplateNotFound
-        OlderMember NotMember NoLeader Lagging;
+        PythonOff OlderMember NotMember NoLeader Lagging;
 }
 
 /// The route `/api/code-tool`.

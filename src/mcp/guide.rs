@@ -30,6 +30,7 @@ pub(super) fn instructions(
             "run_js",
             format!(" Use run_js to run code and get the result. A run's timeout can be raised to at most {most}."),
         ),
+        ("run_python", " Use run_python for Python.".to_owned()),
         (
             "execution_start",
             " Use execution_start to run code in the background, up to the same maximum, and execution_get for the result."

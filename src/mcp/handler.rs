@@ -282,7 +282,7 @@ impl McpHandler {
         let tools = &self.shared.tools;
         let call = async {
             let session = session.as_deref();
-            if request.name == "run_js" && tools.get("run_js").is_some() {
+            if tools.runs_code(&request.name) {
                 let call = RunJsCall {
                     services,
                     caller: &caller,

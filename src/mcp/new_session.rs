@@ -12,7 +12,7 @@ pub(super) async fn note(
 ) -> Option<String> {
     if !matches!(
         &*request.name,
-        "run_js" | "bash" | "execution_start" | "task_create"
+        "run_js" | "run_python" | "bash" | "execution_start" | "task_create"
     ) {
         return None;
     }

@@ -15,7 +15,7 @@ use super::error::ToolError;
 use super::handler::client_supports_tasks;
 use super::{tasks, tools};
 
-/// One call of run_js.
+/// One call of run_js or run_python.
 pub(super) struct RunJsCall<'a> {
     pub services: &'a Services,
     pub caller: &'a Caller,
@@ -31,7 +31,7 @@ impl RunJsCall<'_> {
         listener: CallNotifier,
     ) -> Result<CallToolResponse, ToolError> {
         let (request, wait_ms) =
-            tools::run_js_request(self.caller, call.arguments.take(), session)?;
+            tools::run_request(&call.name, self.caller, call.arguments.take(), session)?;
         let task = NewTask::once(request);
         if self.needs_task(&task).await? {
             let wait = wait_ms.map(Duration::from_millis);

@@ -9,8 +9,9 @@ use service::sessions::DEFAULT_TEMPLATE;
 use service::templates::Template;
 
 /// The tools that accept `template`.
-const TOOLS: [&str; 5] = [
+const TOOLS: [&str; 6] = [
     "run_js",
+    "run_python",
     "execution_start",
     "bash",
     "task_create",

@@ -8,7 +8,19 @@ use service::client_tools::ClientTool;
 use service::run::ExecutionRequest;
 use utoipa::ToSchema;
 
-use super::{ExecutionRequestBody, ValidationError};
+use super::{ExecutionRequestBody, LanguageName, ValidationError};
+
+/// The languages for which there is a code tool.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum CodeToolLanguage {
+    /// JavaScript or TypeScript.
+    #[serde(alias = "javascript", alias = "js", alias = "typescript", alias = "ts")]
+    Auto,
+    /// Python. Requires `--python`.
+    #[serde(alias = "py")]
+    Python,
+}
 
 with_run_options! {
     json
@@ -17,6 +29,9 @@ with_run_options! {
     #[serde(deny_unknown_fields)]
     #[schema(example = json!({"session": "agent-7", "tools": [{"name": "refund", "needs_approval": true}]}))]
     pub struct CodeToolRequestBody {
+        /// With `python`, the tool is `run_python`. By default, it is `run_js`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub language: Option<CodeToolLanguage>,
         /// The session. It need not exist yet.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub session: Option<String>,
@@ -41,6 +56,8 @@ impl CodeToolRequestBody {
         HostEntry::list(self.allow_net.as_deref().unwrap_or_default())?;
         let options = RunOptions::from(&self);
         let request = ExecutionRequestBody {
+            language: (self.language == Some(CodeToolLanguage::Python))
+                .then_some(LanguageName::Python),
             session: self.session,
             session_id: self.session_id,
             template: self.template,

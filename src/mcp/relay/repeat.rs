@@ -40,7 +40,7 @@ pub(super) fn is_safe(line: &[u8], is_repeated: bool, may_have_called_out: bool)
     let has_key = has_argument(&arguments, "idempotency_key");
     match name.as_str() {
         // A run without a session changes no stored state.
-        "run_js" | "bash" | "execution_start" => {
+        "run_js" | "run_python" | "bash" | "execution_start" => {
             !is_repeated
                 && !may_have_called_out
                 && (has_key || !has_argument(&arguments, "session"))
@@ -160,6 +160,8 @@ mod tests {
                 json!({"code": "1", "session": "a", "idempotency_key": "k"}),
                 true,
             ),
+            ("run_python", json!({"code": "1"}), true),
+            ("run_python", json!({"code": "1", "session": "a"}), false),
             ("task_create", json!({"code": "1"}), false),
             ("run_js", json!({"code": "1", "session": null}), true),
             (

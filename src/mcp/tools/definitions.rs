@@ -47,6 +47,9 @@ pub(in crate::mcp) fn all(config: &RunConfig, features: Features<'_>) -> Vec<Def
             .commands
             .map(|it| super::bash::definition(it, features)),
     );
+    if config.python.is_some() {
+        tools.insert(1, super::python::definition(config, features));
+    }
     if !features.servers.is_empty() {
         tools.insert(1, super::tool_search::definition());
     }
@@ -61,11 +64,6 @@ pub(in crate::mcp) fn all(config: &RunConfig, features: Features<'_>) -> Vec<Def
 
 fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition> {
     let has_sessions = features.has_sessions;
-    let mut run_annotations = run_code_annotations();
-    if features.hosts.is_some() || !features.servers.is_empty() {
-        // Without the hint, clients assume an open world.
-        run_annotations.open_world_hint = None;
-    }
     let id = || json!({ "type": "string" });
     vec![
         tool::<ExecutionBody>(
@@ -73,7 +71,7 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
             "Run JavaScript",
             code_tool::run_js_description(config, features),
             input(run_properties(config, has_sessions), &["code"]),
-            run_annotations,
+            run_annotations(features),
         ),
         tool::<ExecutionBody>(
             "execution_start",
@@ -206,6 +204,11 @@ fn run_properties(config: &RunConfig, has_sessions: bool) -> Value {
 /// Builds the arguments of run_js for a tool that does not wait. Only types and enums remain, to save tokens.
 pub(super) fn brief_run_properties(config: &RunConfig, has_sessions: bool) -> Value {
     let mut properties = run_properties(config, has_sessions);
+    if config.python.is_some()
+        && let Some(languages) = properties["language"]["enum"].as_array_mut()
+    {
+        languages.push("python".into());
+    }
     if let Some(properties) = properties.as_object_mut() {
         properties.remove("wait_ms");
         for schema in properties.values_mut().filter_map(Value::as_object_mut) {
@@ -244,6 +247,16 @@ pub(super) fn integer_schema(default: u64, maximum: u64) -> Value {
 /// Annotations for a tool that runs code: not destructive, but neither read-only nor idempotent.
 fn run_code_annotations() -> ToolAnnotations {
     ToolAnnotations::new().destructive(false).open_world(false)
+}
+
+/// Annotations for run_js and run_python.
+pub(super) fn run_annotations(features: Features<'_>) -> ToolAnnotations {
+    let mut annotations = run_code_annotations();
+    if features.hosts.is_some() || !features.servers.is_empty() {
+        // Without the hint, clients assume an open world.
+        annotations.open_world_hint = None;
+    }
+    annotations
 }
 
 /// Annotations for a tool that creates something and destroys nothing.

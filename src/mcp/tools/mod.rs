@@ -6,6 +6,7 @@ mod attachments;
 mod bash;
 mod definitions;
 mod executions;
+mod python;
 mod reply;
 mod run;
 mod run_options;
@@ -20,7 +21,7 @@ mod tool_search;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use arguments::Arguments;
+use arguments::{Arguments, wrong_type};
 use common::caller::Caller;
 use common::config::RunConfig;
 pub(super) use definitions::Definition;
@@ -31,12 +32,13 @@ use rmcp::model::{CallToolResult, JsonObject, Tool};
 pub(super) use run::run_and_follow;
 use serde_json::Value;
 use service::Services;
-use service::code_tool::{Features, Permissions, run_js_description};
-use service::run::{Allowlists, ExecutionRequest};
+use service::code_tool::{Features, Permissions, run_js_description, run_python_description};
+use service::run::{Allowlists, ExecutionRequest, Language};
 
 use super::console::CallNotifier;
 use super::error::ToolError;
 use super::schemas;
+use crate::wire::LanguageName;
 
 /// The tools that this node offers.
 pub(super) struct Tools {
@@ -51,6 +53,10 @@ pub(super) fn names() -> Vec<String> {
     let all = definitions::all(&RunConfig::default(), Features::default());
     all.into_iter()
         .chain([bash::definition(&Default::default(), Features::default())])
+        .chain([python::definition(
+            &RunConfig::default(),
+            Features::default(),
+        )])
         .chain([tool_search::definition()])
         .chain(agents::definitions())
         .map(|definition| definition.tool.name.into_owned())
@@ -130,6 +136,15 @@ impl Tools {
             let features = features(&self.services, &permissions);
             run_js.description = Some(run_js_description(&config.run, features).into());
         }
+        if self.get("run_js").is_none()
+            && let Some(run_python) = tools.iter_mut().find(|tool| tool.name == python::NAME)
+        {
+            let permissions =
+                Permissions::of_caller(config, &caller.owner, caller.role, Allowlists::default());
+            let features = features(&self.services, &permissions);
+            run_python.description =
+                Some(run_python_description(&config.run, features, false).into());
+        }
         tools
     }
 
@@ -138,7 +153,12 @@ impl Tools {
         self.list.iter().find(|tool| tool.name == name)
     }
 
-    /// Calls any tool but run_js. `session` is the default for the `session` argument.
+    /// Whether a call is one of run_js or run_python. With Python off, the latter gets the error that says how to enable it.
+    pub fn runs_code(&self, name: &str) -> bool {
+        matches!(name, "run_js" | python::NAME) && self.services.config.mcp.offers(name)
+    }
+
+    /// Calls any tool but run_js and run_python. `session` is the default for the `session` argument.
     pub async fn call(
         &self,
         caller: &Caller,
@@ -206,11 +226,12 @@ impl Tools {
     }
 }
 
-/// Parses the arguments of run_js into a request and its `wait_ms`. `session` is the client's default session.
+/// Parses the arguments of run_js or run_python into a request and its `wait_ms`. `session` is the client's default.
 ///
 /// # Errors
 /// Fails if an argument is missing, unknown or invalid.
-pub(super) fn run_js_request(
+pub(super) fn run_request(
+    tool: &str,
     caller: &Caller,
     arguments: Option<JsonObject>,
     session: Option<&str>,
@@ -220,7 +241,15 @@ pub(super) fn run_js_request(
         sessions::with_default_run_session(arguments, session),
     );
     let wait_ms = arguments.number_up_to("wait_ms", definitions::WAIT_MS_MAX)?;
-    Ok((run::request_with_files(&mut arguments)?, wait_ms))
+    let mut request = run::request_with_files(&mut arguments)?;
+    if tool == python::NAME {
+        if !matches!(request.language, Language::Auto | Language::Python) {
+            let given = serde_json::json!(LanguageName::from(request.language));
+            return Err(wrong_type("language", "python", &given).into());
+        }
+        request.language = Language::Python;
+    }
+    Ok((request, wait_ms))
 }
 
 /// The features that `permissions` leave of those of this node.

@@ -154,10 +154,11 @@ fn language(name: Option<String>) -> Result<Language, ArgumentError> {
         None | Some("auto") => Ok(Language::Auto),
         Some("javascript" | "js") => Ok(Language::JavaScript),
         Some("typescript" | "ts") => Ok(Language::TypeScript),
+        Some("python" | "py") => Ok(Language::Python),
         Some("bash") => Ok(Language::Bash),
         Some(other) => Err(wrong_type(
             "language",
-            "auto, javascript or typescript",
+            "auto, javascript, typescript or python",
             &other.into(),
         )),
     }
@@ -242,8 +243,8 @@ mod tests {
             (json!({}), "`code` is missing"),
             (json!({"code": 1}), "`code` must be a string"),
             (
-                json!({"code": "1", "language": "python"}),
-                "the string \"python\"",
+                json!({"code": "1", "language": "ruby"}),
+                "the string \"ruby\"",
             ),
             (
                 json!({"code": "1", "files": {"../a": ""}}),

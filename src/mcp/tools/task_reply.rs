@@ -171,6 +171,7 @@ mod tests {
             called_out: false,
             status: TaskStatus::Succeeded,
             code: Some("1".to_owned()),
+            language: service::run::Language::Auto,
             summary: "1".to_owned(),
             failed_attempts: Vec::new(),
             runs: Vec::new(),

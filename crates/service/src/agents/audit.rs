@@ -81,7 +81,7 @@ impl LoopHost {
             .record_caller(&self.caller.clone().with_auth_method("agent"));
         let argument = match &call.name[..] {
             "bash" => "command",
-            "run_js" => "code",
+            "run_js" | "run_python" => "code",
             "grep" | "glob" => "pattern",
             _ => "file_path",
         };

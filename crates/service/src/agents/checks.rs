@@ -111,7 +111,7 @@ pub async fn check_model(
         let text = "Reply with the word OK.".to_owned();
         let messages = [Arc::new(Message::User { text })];
         // Some servers fail only if a request has tools.
-        let tools = super::tools::specs(None);
+        let tools = super::tools::specs(&config.run, None);
         let request = Request {
             system: "",
             tools: &tools,

@@ -190,7 +190,7 @@ impl Agents {
         });
         let event = StoredEvent::Start {
             system: prompt::system(new.project.as_deref(), instructions, &notes),
-            tools: tools::specs(commands),
+            tools: tools::specs(&self.0.config.run, commands),
             budget: self.capped(budget),
         };
         let time_ms = now_ms();

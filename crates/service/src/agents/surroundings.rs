@@ -7,7 +7,7 @@ use common::util::clock::{now_ms, rfc3339};
 
 use super::{Agents, tool_role};
 use crate::code_tool::Permissions;
-use crate::run::{Allowlists, default_limits};
+use crate::run::{Allowlists, default_limits, python_defaults};
 use crate::sessions::SessionInfo;
 
 /// The programs that models reach for. Knowing that one is missing saves a turn.
@@ -57,6 +57,13 @@ impl Agents {
                 config.run.limits.timeout_ms.max.into(),
             ),
         ];
+        if config.run.python.is_some() {
+            notes.push(time_limit(
+                "run_python",
+                python_defaults(&config.run).timeout_ms.into(),
+                config.run.limits.timeout_ms.max.into(),
+            ));
+        }
         let Some(commands) = commands else {
             notes.push("You cannot run shell commands or other programs.".to_owned());
             return notes;

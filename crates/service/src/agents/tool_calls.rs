@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | file tools | a function in the node (`file_calls`) | the key finds the result, or the call is repeated |
 //! | `bash` | a run with an idempotency key | the key finds the result, or the model learns that the command was interrupted |
-//! | `run_js` | a task | the task continues by itself |
+//! | `run_js`, `run_python` | a task | the task continues by itself |
 
 use std::time::{Duration, Instant};
 
@@ -52,8 +52,12 @@ fn is_lost(code: ErrorCode) -> bool {
 /// Whether the model can work around a refusal, by correcting its call or by using another tool.
 fn is_tool_error(tool: &str, code: ErrorCode) -> bool {
     match code {
-        // The other tools work in an engine or on a node without commands.
-        ErrorCode::EngineUnavailable | ErrorCode::CommandsOff => tool == "bash",
+        // The other tools work in an engine or on a node without commands or Python.
+        ErrorCode::EngineUnavailable => matches!(tool, "bash" | "run_python"),
+        ErrorCode::CommandsOff => tool == "bash",
+        ErrorCode::PythonOff | ErrorCode::PythonUnavailable | ErrorCode::OlderMember => {
+            tool == "run_python"
+        }
         _ => matches!(code.http_status(), 400 | 403 | 413),
     }
 }
@@ -85,11 +89,13 @@ impl LoopHost {
                 decode::<AgentSettings>(&self.record.id, "settings", &self.record.settings)?
                     .apply_run_options(&mut request);
                 let reply = match &call.name[..] {
-                    "run_js" => match Box::pin(self.run_as_task(request)).await {
-                        Ok(Err(wait)) => return Ok(Err(wait)),
-                        Ok(Ok(reply)) => Ok(Some(reply)),
-                        Err(error) => Err(error),
-                    },
+                    "run_js" | "run_python" => {
+                        match Box::pin(self.run_as_task(&call.name, request)).await {
+                            Ok(Err(wait)) => return Ok(Err(wait)),
+                            Ok(Ok(reply)) => Ok(Some(reply)),
+                            Err(error) => Err(error),
+                        }
+                    }
                     _ => self.run(request, &key, false).await,
                 };
                 is_replayable |= matches!(&reply, Ok(Some(reply)) if reply.exit_code.is_some());
@@ -279,6 +285,7 @@ impl LoopHost {
     /// Runs a request as the agent's tool task, unless an earlier attempt has created that task.
     async fn run_as_task(
         &mut self,
+        tool: &str,
         request: ExecutionRequest,
     ) -> Result<Result<StoredReply, AgentWait>, Error> {
         let agents = self.agents.clone();
@@ -299,7 +306,7 @@ impl LoopHost {
         let mut changed = agents.state().watch_task(id.as_str());
         while let Some(task) = agents.state().task(id.as_str()).await? {
             self.catch_up().await?;
-            match (task.state(), wait_for_person(&task)) {
+            match (task.state(), wait_for_person(tool, &task)) {
                 (TaskState::Queued | TaskState::Running | TaskState::Waiting, _)
                     if self.transcript.is_interrupted() =>
                 {
@@ -324,16 +331,16 @@ impl LoopHost {
 }
 
 /// What a tool task needs from a person, if anything.
-fn wait_for_person(task: &TaskRecord) -> Option<AgentWait> {
+fn wait_for_person(tool: &str, task: &TaskRecord) -> Option<AgentWait> {
     let (reason, message) = match cluster::state::open_approvals(task).next() {
         Some(_) => (
             WaitReason::Approval,
-            "a call in run_js needs an approval".to_owned(),
+            format!("a call in {tool} needs an approval"),
         ),
         None => {
             let ask = task.program.as_ref()?.asks.first()?;
             let text = format!(
-                "run_js waits for the signal {:?}. {}",
+                "{tool} waits for the signal {:?}. {}",
                 ask.name, ask.question
             );
             (WaitReason::Question, excerpt(text.trim_end()))

@@ -11,15 +11,38 @@ use utoipa::ToSchema;
 
 use super::description::code_only_description;
 use super::features::{Permissions, SEARCH_IN_CODE};
+use super::python::{self, SEARCH_IN_PYTHON};
 use crate::client_tools::ClientTools;
 use crate::executions::Executions;
-use crate::run::{self, Allowlists, ExecutionRequest};
-use crate::sessions::{self, DEFAULT_TEMPLATE, SessionInfo, Target};
+use crate::run::{self, Allowlists, ExecutionRequest, Language};
+use crate::sessions::{self, DEFAULT_TEMPLATE, PYTHON_TEMPLATE, SessionInfo, Target};
 use crate::tasks::approvals::Approvals;
 use crate::templates::{Error, Template, Templates};
 
 /// Maximum size of the signatures in a description. Further tools are only named.
 const SIGNATURES_BYTES_MAX: usize = 24 << 10;
+
+/// The parts of the definition that depend on the language.
+struct LanguageTexts {
+    tool: &'static str,
+    language: &'static str,
+    calling: &'static str,
+    search: &'static str,
+}
+
+const JAVASCRIPT: LanguageTexts = LanguageTexts {
+    tool: "run_js",
+    language: "JavaScript or TypeScript",
+    calling: "Await each call, and combine several in one script.",
+    search: SEARCH_IN_CODE,
+};
+const PYTHON: LanguageTexts = LanguageTexts {
+    tool: "run_python",
+    language: "Python",
+    calling: "The signatures are in TypeScript notation. Pass the fields as keyword arguments, as in \
+              `tools.name(key=value)`, without `await`. Objects are dicts. Combine several calls in one script.",
+    search: SEARCH_IN_PYTHON,
+};
 
 /// A tool that runs code, in the form that model APIs expect.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -65,7 +88,14 @@ impl CodeTool<'_> {
         let allowlists = Allowlists::from(&request.options).and(inherited.unwrap_or_default());
         let permissions = Permissions::of_caller(config, &caller.owner, caller.role, allowlists);
         let features = permissions.features(config);
-        let mut description = code_only_description(
+        let is_python = request.language == Language::Python;
+        let texts = if is_python { &PYTHON } else { &JAVASCRIPT };
+        let describe = if is_python {
+            python::code_only_description
+        } else {
+            code_only_description
+        };
+        let mut description = describe(
             &config.run,
             features,
             &request.options.limits,
@@ -88,15 +118,15 @@ impl CodeTool<'_> {
         if let Some(tools) = tools {
             let config = Arc::clone(config);
             // The declarations can hold half a megabyte of schemas.
-            let rendered = spawn_blocking(move || signatures(&tools, &config.tools));
+            let rendered = spawn_blocking(move || signatures(&tools, &config.tools, texts));
             description += &rendered.await.unwrap_or_default();
         }
         Ok(CodeToolDefinition {
-            name: "run_js".to_owned(),
+            name: texts.tool.to_owned(),
             description,
             input_schema: json!({
                 "type": "object",
-                "properties": {"code": {"type": "string", "description": "JavaScript or TypeScript"}},
+                "properties": {"code": {"type": "string", "description": texts.language}},
                 "required": ["code"],
                 "additionalProperties": false,
             }),
@@ -142,6 +172,10 @@ impl CodeTool<'_> {
             return Ok(usable.find(|template| Some(&template.heap) == base.as_ref()));
         }
         match request.template.as_deref() {
+            None if request.language == Language::Python => Ok(None),
+            Some(PYTHON_TEMPLATE) if self.config.run.python.is_some() => {
+                Ok(usable.find(|template| template.name == PYTHON_TEMPLATE))
+            }
             None => Ok(usable.find(|template| template.name == DEFAULT_TEMPLATE)),
             Some("") => Ok(None),
             Some(name) => self.templates.get(caller, name).await.map(Some),
@@ -149,8 +183,8 @@ impl CodeTool<'_> {
     }
 }
 
-fn signatures(tools: &ClientTools, config: &ToolsConfig) -> String {
-    let mut text = "\n\nThe code can call these functions. Await each call, and combine several in one script.".to_owned();
+fn signatures(tools: &ClientTools, config: &ToolsConfig, texts: &LanguageTexts) -> String {
+    let mut text = format!("\n\nThe code can call these functions. {}", texts.calling);
     let mut omitted = Vec::new();
     for tool in tools.index().tools() {
         let signature = tool.signature();
@@ -165,7 +199,8 @@ fn signatures(tools: &ClientTools, config: &ToolsConfig) -> String {
     }
     if !omitted.is_empty() {
         text += &format!(
-            "\n{SEARCH_IN_CODE} returns the signatures of the others: {}.",
+            "\n{} returns the signatures of the others: {}.",
+            texts.search,
             omitted.join(", ")
         );
     }

@@ -3,8 +3,8 @@
 use common::config::{LimitOverrides, RunConfig};
 
 use super::features::{
-    Features, SEARCH_IN_CODE, mount_access, network_access, package_access, secret_access,
-    tool_access,
+    Features, SEARCH_IN_CODE, mount_access, network_access, package_access, process_env,
+    secret_access, tool_access,
 };
 
 /// The parts of the description that depend on the tool's arguments and on the other tools of the model.
@@ -65,7 +65,7 @@ fn describe(features: Features<'_>, wording: Wording<'_>) -> String {
         limits,
     } = wording;
     let network = network_access(features.hosts);
-    let secrets = secret_access(features.secrets);
+    let secrets = secret_access(features.secrets, process_env);
     let tools = tool_access(features, search);
     let mounts = mount_access(features.mounts);
     let packages = package_access(features.packages);

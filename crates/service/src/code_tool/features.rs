@@ -61,7 +61,7 @@ impl Features<'_> {
             "In run_js: {}. {}{}\n{}",
             package_access(self.packages),
             mount_access(self.mounts),
-            secret_access(self.secrets),
+            secret_access(self.secrets, process_env),
             tool_access(self, SEARCH_IN_CODE),
         );
         text.trim_end().replace('\n', " ")
@@ -191,11 +191,16 @@ pub(super) fn package_access(allowed: Option<&[String]>) -> String {
     format!("import npm packages ({which}) by name or as npm:name@range")
 }
 
+/// The JavaScript expression that reads an environment variable.
+pub(super) fn process_env(name: &str) -> String {
+    format!("process.env.{name}")
+}
+
 /// Describes the secrets on a line of their own, or returns an empty string if there are none.
-pub(super) fn secret_access(secrets: &[SecretConfig]) -> String {
+pub(super) fn secret_access(secrets: &[SecretConfig], expression: fn(&str) -> String) -> String {
     let secrets = secrets.iter().map(|secret| {
         let hosts = bounded_list(secret.hosts.iter().map(host_name), INNER_LIST_BYTES_MAX);
-        format!("process.env.{} (for {hosts})", secret.name)
+        format!("{} (for {hosts})", expression(&secret.name))
     });
     match bounded_list(secrets, LIST_BYTES_MAX).as_str() {
         "" => String::new(),
@@ -205,11 +210,16 @@ pub(super) fn secret_access(secrets: &[SecretConfig]) -> String {
     }
 }
 
+/// Lists the other MCP servers.
+pub(super) fn server_names(features: Features<'_>) -> String {
+    let names = features.servers.iter().map(|server| server.name.clone());
+    bounded_list(names, 2 * LIST_BYTES_MAX)
+}
+
 /// Describes the other MCP servers on a line of their own, or returns an empty string if there are none. `search`
 /// is how the model finds their tools.
 pub(super) fn tool_access(features: Features<'_>, search: &str) -> String {
-    let names = features.servers.iter().map(|it| it.name.clone());
-    match bounded_list(names, 2 * LIST_BYTES_MAX).as_str() {
+    match server_names(features).as_str() {
         "" => String::new(),
         list => format!(
             "Tools: `await tools.SERVER.TOOL({{...}})` calls a tool of the MCP servers {list}. It returns the parsed \

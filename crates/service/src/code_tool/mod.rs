@@ -3,6 +3,7 @@
 //!
 //! * `features`: what a node and a caller may use, in sentences.
 //! * `description`: the description of `run_js`.
+//! * `python`: the description of `run_python`.
 //! * `definition`: the tool that a client library offers, for one caller, session and set of client tools.
 //! * `reply`: the text and images of a run or a task.
 //! * `result_text`, `escapes`, `truncate`: make a result compact, remove terminal sequences, and bound a text.
@@ -11,6 +12,7 @@ mod definition;
 mod description;
 mod escapes;
 mod features;
+mod python;
 mod reply;
 pub mod result_text;
 pub mod truncate;
@@ -19,5 +21,7 @@ pub use self::definition::{CodeTool, CodeToolDefinition};
 pub use self::description::{duration, run_js_description};
 pub use self::escapes::strip_escapes;
 pub use self::features::{Features, Permissions, bounded_list, reachable_hosts};
+pub(crate) use self::python::agent_python_description;
+pub use self::python::{is_traceback, run_python_description};
 pub use self::reply::{ERROR_BYTES_MAX, ModelReply, ReplyText, TEXT_BYTES_MAX, final_report};
 pub(crate) use self::reply::{model_image, unlabelled_text};

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::truncate::head_and_tail;
-use super::{result_text, strip_escapes};
+use super::{is_traceback, result_text, strip_escapes};
 use crate::files::quoted_path;
 use crate::run::{ExecutionError, Status, StoredReply, discarded_warning, with_commit_hint};
 use crate::tasks::{Task, TaskStatus};
@@ -223,7 +223,7 @@ pub(crate) fn unlabelled_text(reply: &StoredReply) -> String {
             parts.push(format!("Exit code {code}"))
         }
         (_, Some(error)) => parts.push(error_trace(error) + &hint(error)),
-        _ if reply.result_text.as_deref() == Some("undefined") => {}
+        _ if matches!(reply.result_text.as_deref(), Some("undefined" | "None")) => {}
         _ => parts.extend(result(reply).map(Cow::into_owned)),
     }
     parts.extend(warnings(reply));
@@ -285,6 +285,9 @@ fn warnings(reply: &StoredReply) -> Vec<String> {
 fn error_trace(error: &ExecutionError) -> String {
     let headline = format!("{}: {}", error.name, error.message);
     match &error.stack {
+        Some(stack) if is_traceback(stack) && stack.contains(&error.message) => {
+            stack.trim_end().to_owned()
+        }
         // V8 starts a stack trace with the name and message, unless the script has changed either since.
         Some(stack) if stack.starts_with(&error.name) && stack.contains(&error.message) => {
             stack.clone()

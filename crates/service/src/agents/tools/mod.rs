@@ -1,7 +1,7 @@
 //! The tools with which an agent acts on its workspace.
 //!
-//! `run_js` and `bash` are runs in the workspace's session. The file tools are functions over a view of its files, so
-//! the model's code cannot affect them. Nothing in this module changes the workspace.
+//! `run_js`, `run_python` and `bash` are runs in the workspace's session. The file tools are functions over a view of
+//! its files, so the model's code cannot affect them. Nothing in this module changes the workspace.
 //!
 //! Unknown arguments are errors, because a model that sends `offset` or `-i` must learn that it had no effect.
 
@@ -125,6 +125,10 @@ pub fn action(caller: &Caller, name: &str, input: &Value) -> Result<ToolAction, 
             let CodeInput { code, timeout_ms } = parse(input)?;
             source(code, Language::Auto, timeout_ms)
         }
+        "run_python" => {
+            let CodeInput { code, timeout_ms } = parse(input)?;
+            source(code, Language::Python, timeout_ms)
+        }
         "bash" => {
             let BashInput {
                 command,
@@ -152,7 +156,7 @@ mod tests {
 
     #[test]
     fn accepts_every_declared_field_and_needs_the_required_ones() {
-        for spec in specs(Some(&Default::default()))
+        for spec in specs(&Default::default(), Some(&Default::default()))
             .iter()
             .filter(|spec| spec.name != "ask_user")
         {

@@ -1,11 +1,13 @@
 //! The tools as the model sees them. The file tools have the fields of Claude's Managed Agents, which models know.
 
-use common::config::CommandsConfig;
+use common::config::{CommandsConfig, RunConfig};
 use models::ToolSpec;
 use serde_json::{Value, json};
 
+use crate::code_tool::agent_python_description;
+
 /// The tools of a new agent. `commands` is `None` if it cannot run any.
-pub fn specs(commands: Option<&CommandsConfig>) -> Vec<ToolSpec> {
+pub fn specs(config: &RunConfig, commands: Option<&CommandsConfig>) -> Vec<ToolSpec> {
     let file_path = || text("The file's path, absolute or relative to /workspace.");
     let timeout_ms =
         || json!({"type": "integer", "description": "The time limit in milliseconds."});
@@ -83,6 +85,14 @@ pub fn specs(commands: Option<&CommandsConfig>) -> Vec<ToolSpec> {
             &["question"],
         ),
     ];
+    if config.python.is_some() {
+        specs.push(spec(
+            "run_python",
+            &agent_python_description(config),
+            json!({"code": text("The code."), "timeout_ms": timeout_ms()}),
+            &["code"],
+        ));
+    }
     if let Some(commands) = commands {
         specs.push(spec(
             "bash",

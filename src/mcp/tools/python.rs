@@ -1,0 +1,37 @@
+//! The definition of run_python. Its calls are handled as those of run_js.
+
+use common::config::RunConfig;
+use serde_json::json;
+use service::code_tool::{Features, run_python_description};
+use service::run::python_defaults;
+
+use super::definitions::{Definition, input, integer_schema, run_annotations, tool};
+use crate::wire::ExecutionBody;
+
+pub(super) const NAME: &str = "run_python";
+
+/// The tool accepts the arguments of run_js. The schema omits the rare ones to save tokens.
+pub(super) fn definition(config: &RunConfig, features: Features<'_>) -> Definition {
+    let defaults = python_defaults(config);
+    let mut properties = json!({
+        "code": { "type": "string" },
+        "input": { "description": "Any JSON value" },
+        "files": { "type": "object" },
+        "return_files": { "type": "array", "items": { "type": "string" } },
+        "idempotency_key": { "type": "string" },
+        "wait_ms": { "type": "integer" },
+        "timeout_ms": integer_schema(defaults.timeout_ms, config.limits.timeout_ms.max),
+        "memory_mb": integer_schema(defaults.memory_mb, config.limits.memory_mb.max),
+    });
+    if features.has_sessions {
+        properties["session"] = json!({ "type": "string" });
+        properties["heap"] = json!({ "type": "string" });
+    }
+    tool::<ExecutionBody>(
+        NAME,
+        "Run Python",
+        run_python_description(config, features, true),
+        input(properties, &["code"]),
+        run_annotations(features),
+    )
+}

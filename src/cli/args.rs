@@ -128,6 +128,7 @@ pub struct ServeArgs {
 Examples:
   mcp-v8 exec '1 + 2'
   mcp-v8 exec script.ts
+  mcp-v8 exec analysis.py
   mcp-v8 exec --test
   echo 'input.length' | mcp-v8 exec - --input '[1, 2, 3]'
   mcp-v8 exec --url http://localhost:8080 'await new Promise(done => setTimeout(done, 100, \"late\"))'
@@ -228,6 +229,9 @@ pub enum LanguageArg {
     TypeScript,
     /// A bash script, run in a sandbox; implies --allow-commands
     Bash,
+    /// Python; a server needs --python
+    #[value(alias = "py")]
+    Python,
 }
 
 impl From<LanguageArg> for LanguageName {
@@ -237,6 +241,7 @@ impl From<LanguageArg> for LanguageName {
             LanguageArg::JavaScript => Self::JavaScript,
             LanguageArg::TypeScript => Self::TypeScript,
             LanguageArg::Bash => Self::Bash,
+            LanguageArg::Python => Self::Python,
         }
     }
 }
@@ -248,6 +253,7 @@ impl From<LanguageArg> for Language {
             LanguageArg::JavaScript => Self::JavaScript,
             LanguageArg::TypeScript => Self::TypeScript,
             LanguageArg::Bash => Self::Bash,
+            LanguageArg::Python => Self::Python,
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use percent_encoding::percent_decode_str;
+use service::code_tool::is_traceback;
 use service::workspace::{FileContents, FilePath};
 use unicode_width::UnicodeWidthStr as _;
 
@@ -33,6 +34,10 @@ pub struct RunSource {
 impl RunSource {
     /// Renders the failing line, given the error's stack trace and its line and column.
     pub fn excerpt(&self, stack: Option<&str>, position: Option<(u32, u32)>) -> Option<String> {
+        // A traceback has the source lines already.
+        if stack.is_some_and(is_traceback) {
+            return None;
+        }
         let lines = stack.unwrap_or_default().lines();
         let frames: Vec<&str> = lines
             .filter_map(|line| line.strip_prefix("    at "))

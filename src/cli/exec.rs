@@ -22,7 +22,7 @@ use service::run::{Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
 use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
 
-use super::args::{ExecArgs, LanguageArg};
+use super::args::ExecArgs;
 use super::excerpt::RunSource;
 use super::host_files::HostFiles;
 use super::project::Project;
@@ -62,8 +62,7 @@ pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
         Some(url) => remote(url, &args, project, input, script).await?,
         None => {
             let mut options = args.options.to_options();
-            let is_bash = project.source.language == LanguageArg::Bash;
-            let config = match args.local.to_config(&mut options, is_bash) {
+            let config = match args.local.to_config(&mut options, project.source.language) {
                 Ok(config) => config,
                 Err(error) => return Ok(usage_error(&error)),
             };

@@ -5,8 +5,12 @@ use std::path::{Path, PathBuf};
 use super::agent::printable;
 use super::project::root_of;
 
-/// The texts before the quoted path in Node.js's errors. An execution's error has no field for the path.
-const MISSING_FILE_MARKERS: [&str; 2] = ["ENOENT: ", "Cannot find module "];
+/// The texts before the quoted path in the errors of Node.js and Python. An execution's error has no field for the path.
+const MISSING_FILE_MARKERS: [&str; 3] = [
+    "] No such file or directory: ",
+    "ENOENT: ",
+    "Cannot find module ",
+];
 
 /// The directories of this machine in which a user may expect code to find its files.
 #[derive(Default)]

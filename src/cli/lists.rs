@@ -36,10 +36,18 @@ pub fn commits(rows: &[CommitBody]) -> Table {
         Some(error) => format!("{}: {}", error.name, error.message),
         None => row.result_text.as_deref().unwrap_or_default().to_owned(),
     };
+    // The table omits an empty column.
+    let has_python = rows.iter().any(|row| row.language == "python");
+    let language = |row: &CommitBody| match row.language.as_str() {
+        _ if !has_python => String::new(),
+        "auto" => "javascript".to_owned(),
+        name => name.to_owned(),
+    };
     Table::default()
         .column("RUN", rows.iter().map(|row| row.number.to_string()))
         .column("HEAP", rows.iter().map(|row| short_heap(&row.heap)))
         .column("TIME", rows.iter().map(|row| age(&row.committed_at)))
+        .column("LANGUAGE", rows.iter().map(language))
         .text(
             "CODE",
             rows.iter().map(|row| typed_code(&row.code).to_owned()),

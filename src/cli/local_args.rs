@@ -7,6 +7,8 @@ use clap::Args;
 use common::config::{Config, Machine, RunOptions, SandboxMode, Settings};
 use service::run::Allowlists;
 
+use super::args::LanguageArg;
+
 /// What local code may access. The command must have an argument `url` and a group `server`.
 #[derive(Debug, Args)]
 pub struct LocalArgs {
@@ -35,7 +37,7 @@ pub struct LocalArgs {
     mcp_servers: Option<Vec<PathBuf>>,
     #[command(flatten)]
     packages: super::package_args::PackageArgs,
-    /// Read the network, secret and package settings from this server configuration file
+    /// Read the network, secret, package and Python settings from this server configuration file
     #[arg(long, value_name = "FILE", conflicts_with = "server")]
     config: Option<PathBuf>,
     /// Set how strictly the sandbox is enforced; ignored with --url
@@ -49,7 +51,7 @@ impl LocalArgs {
     pub fn to_config(
         &self,
         options: &mut RunOptions,
-        needs_commands: bool,
+        language: LanguageArg,
     ) -> anyhow::Result<Config> {
         let allow_net = options.allow_net.take();
         Allowlists::check_tools(options.allow_tools.as_deref())
@@ -63,7 +65,8 @@ impl LocalArgs {
             verify_states: Some(false),
             sandbox: Some(self.sandbox),
             mount: self.mount.clone(),
-            allow_commands: Some(self.allow_commands || needs_commands),
+            allow_commands: Some(self.allow_commands || language == LanguageArg::Bash),
+            python: Some(language == LanguageArg::Python),
             commands: file.commands.clone(),
             net_ca: self.net_ca.clone(),
             mcp_servers: self.mcp_servers.clone(),

@@ -5,6 +5,7 @@ use std::io::Write;
 use anyhow::{Context as _, bail};
 use common::hint::Reader;
 use serde::Deserialize;
+use service::code_tool::is_traceback;
 use service::workspace::FileContents;
 
 use super::Exit;
@@ -100,6 +101,8 @@ impl Report {
             // A script has printed its own error, and the exit code says the rest.
             _ if self.exit_code.is_some() => Ok(()),
             (Some(error), _) => error.print(err),
+            // Python prints nothing for a statement. A string with this text would have quotes.
+            (None, Some(text)) if text == "None" => Ok(()),
             (None, Some(text)) => writeln!(out, "{text}"),
             (None, None) => Ok(()),
         }
@@ -109,6 +112,9 @@ impl Report {
 impl ErrorReport {
     fn print(&self, err: &mut impl Write) -> std::io::Result<()> {
         match &self.stack {
+            Some(stack) if is_traceback(stack) && stack.contains(&self.message) => {
+                writeln!(err, "{}", stack.trim_end())?
+            }
             // V8 starts a stack trace with the error's name and message.
             Some(stack) if stack.contains(&self.message) => writeln!(err, "{stack}")?,
             Some(stack) => writeln!(err, "{}: {}\n{stack}", self.name, self.message)?,

@@ -62,7 +62,8 @@ impl Source {
     /// code.
     pub fn read(argument: &str, language: LanguageArg) -> Result<Self, Error> {
         let path = Path::new(argument);
-        let by_name = language_of(path);
+        let is_python = path.extension().is_some_and(|extension| extension == "py");
+        let by_name = language_of(path).or(is_python.then_some(LanguageArg::Python));
         if argument == "-" || path.is_file() {
             let language = match language {
                 LanguageArg::Auto => by_name.unwrap_or(LanguageArg::Auto),
@@ -121,7 +122,7 @@ fn read(name: &str) -> Result<String, Error> {
     }
 }
 
-/// The language implied by a file's extension.
+/// The language implied by the extension of a JavaScript or TypeScript module.
 pub fn language_of(path: &Path) -> Option<LanguageArg> {
     match path.extension()?.to_str()? {
         "js" | "mjs" | "cjs" => Some(LanguageArg::JavaScript),

@@ -6,7 +6,9 @@ use axum::http::Method;
 use bytes::Bytes;
 use service::tasks::TaskStatus;
 
+use super::args::LanguageArg;
 use super::exec::{report_refusal, usage_error};
+use super::project::Project;
 use super::server::Server;
 use super::session::{parse, percent_encode};
 use super::source::{self, Source};
@@ -187,11 +189,25 @@ impl Tasks {
             Ok(input) => input,
             Err(error) => return Ok(usage_error(&error)),
         };
-        let source = match Source::read(&args.code.unwrap_or_default(), args.language) {
+        let argument = args.code.unwrap_or_default();
+        let source = match Source::read(&argument, args.language) {
             Ok(source) => source,
             Err(error) => return Ok(usage_error(&error)),
         };
+        let (source, files) = if source.language == LanguageArg::Python {
+            let project = match Project::collect(&argument, source) {
+                Ok(project) => project,
+                Err(error) => return Ok(usage_error(&error)),
+            };
+            for warning in &project.warnings {
+                eprintln!("mcp-v8: {warning}");
+            }
+            (project.source, project.files)
+        } else {
+            (source, BTreeMap::new())
+        };
         let body = NewTaskBody {
+            files,
             name: args.name,
             code: source.code,
             language: Some(source.language.into()),

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
+use service::code_tool::is_traceback;
 use service::tasks::TaskStatus;
 
 use super::excerpt::RunSource;
@@ -151,6 +152,8 @@ pub fn write_details(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()>
                 ..RunSource::default()
             };
             let excerpt = source.excerpt(error.stack.as_deref(), error.line.zip(error.column));
+            let traceback = error.stack.as_deref().filter(|stack| is_traceback(stack));
+            let excerpt = excerpt.or(traceback.map(|stack| printable(stack).into_owned()));
             for line in excerpt.filter(|_| is_terminal).unwrap_or_default().lines() {
                 writeln!(out, "         {line}")?;
             }

@@ -54,6 +54,9 @@ struct CreateArgs {
     /// The setup code, a file that contains it, or - for standard input; its top-level names become globals
     #[arg(value_name = "CODE|FILE|-", required_unless_present_any = ["from", "heap"])]
     code: Option<String>,
+    /// Set the language; auto uses the file extension, or else tries JavaScript and then TypeScript
+    #[arg(long, value_enum, default_value_t = LanguageArg::Auto, conflicts_with_all = ["from", "heap"])]
+    language: LanguageArg,
     /// Use the current state of this session
     #[arg(long, value_name = "SESSION", conflicts_with_all = ["code", "heap", "input", "file"])]
     from: Option<String>,
@@ -119,7 +122,7 @@ impl CreateArgs {
         let mut files = BTreeMap::new();
         let mut setup = None;
         if let Some(argument) = &self.code {
-            let source = Source::read(argument, LanguageArg::Auto)?;
+            let source = Source::read(argument, self.language)?;
             let project = Project::collect_setup(argument, source, &self.file)?;
             for warning in &project.warnings {
                 eprintln!("mcp-v8: {warning}");

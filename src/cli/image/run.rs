@@ -110,7 +110,7 @@ async fn run_from(
         Outcome::TimedOut(_) => Exit::TimedOut,
         Outcome::OutOfMemory(_) => Exit::OutOfMemory,
         Outcome::Cancelled => Exit::Cancelled,
-        Outcome::Crashed { .. } => Exit::Crashed,
+        Outcome::Crashed { .. } | Outcome::InterpreterFailed { .. } => Exit::Crashed,
     };
     let Some(save) = save else {
         attempt.abort();

@@ -5,6 +5,8 @@
 
 mod collector;
 mod installed;
+mod python;
+pub mod python_syntax;
 mod scan;
 mod test_files;
 mod tsconfig;
@@ -68,7 +70,8 @@ impl Project {
                             || given.with_extension("") == imported.with_extension("")
                     })
         };
-        if file.parent() != Some(&directory)
+        if source.language != LanguageArg::Python
+            && file.parent() != Some(&directory)
             && scan::scan(&source.code)
                 .specifiers
                 .into_iter()
@@ -92,7 +95,9 @@ impl Project {
         let path = Path::new(argument);
         let mut gathered = FileCollector::default();
         let mut is_module = false;
-        if path.is_file() && source.language != LanguageArg::Bash {
+        if path.is_file() && source.language == LanguageArg::Python {
+            python::gather(path, &source.code, &mut gathered)?;
+        } else if path.is_file() && source.language != LanguageArg::Bash {
             let file = path.canonicalize().map_err(unreadable(path))?;
             // A module's language is determined only by its file name, so the name must agree with `source.language`.
             let by_name =

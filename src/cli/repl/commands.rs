@@ -3,10 +3,11 @@
 use std::io::{self, Write as _};
 
 use anyhow::{Context as _, bail, ensure};
+use clap::ValueEnum as _;
 use serde_json::{Value, json};
 
 use super::client::has_code;
-use super::{Repl, generated_name, typed_code};
+use super::{Repl, ReplLanguage, generated_name, typed_code};
 use crate::cli::lists;
 use crate::cli::session::{parse, path};
 use crate::cli::table::{Table, single_line, terminal_width, truncate};
@@ -14,7 +15,7 @@ use crate::cli::terminal;
 use crate::wire::{CommitBody, CommitListBody, SessionBody, VariableListBody, runs};
 
 /// Each command's name, argument and description.
-pub const COMMANDS: [(&str, &str, &str); 7] = [
+pub const COMMANDS: [(&str, &str, &str); 8] = [
     (".undo", "[N]", "Undo the last run, or the last N runs"),
     (
         ".fork",
@@ -28,6 +29,7 @@ pub const COMMANDS: [(&str, &str, &str); 7] = [
     ),
     (".log", "[N]", "List the last 20 runs, or the last N runs"),
     (".vars", "", "List the variables"),
+    (".language", "NAME", "Switch to python or javascript"),
     (".help", "", "Show this list"),
     (".exit", "", "Exit, like Ctrl-D"),
 ];
@@ -70,6 +72,7 @@ impl Repl {
                 self.print(&commits, &lists::commits(&commits).render(width()))
             }
             (".vars", "") => self.list_variables().await,
+            (".language", name) => self.set_language(name),
             (".help", _) => {
                 for (name, argument, description) in COMMANDS {
                     let usage = format!("{name} {argument}");
@@ -80,6 +83,22 @@ impl Repl {
             }
             _ => bail!("unknown command {line:?}: .help lists the commands"),
         }
+    }
+
+    fn set_language(&mut self, name: &str) -> anyhow::Result<()> {
+        let Ok(language) = ReplLanguage::from_str(name, true) else {
+            bail!("expected python or javascript, but got {name:?}");
+        };
+        let lacks_python = self.args.url.is_empty() && self.args.language != ReplLanguage::Python;
+        ensure!(
+            !(language == ReplLanguage::Python && lacks_python),
+            "without a server, Python needs `mcp-v8 repl --language python`"
+        );
+        self.language = language;
+        self.print(
+            &json!({ "language": name }),
+            &format!("Switched to {name}. The languages share files, but not variables."),
+        )
     }
 
     fn print(&self, value: &impl serde::Serialize, text: &str) -> anyhow::Result<()> {

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde_json::json;
 
+use super::ReplLanguage;
 use super::client::Client;
 use super::commands::COMMANDS;
 use crate::cli::session::{parse, path, percent_encode};
@@ -20,6 +21,12 @@ const LIST_PROPERTIES: &str = "((value, keys) => {
     .flatMap(object => Object.getOwnPropertyNames(object)).slice(0, 5000);
 })";
 
+/// The same for Python. `getattr_static` does not evaluate properties.
+const LIST_ATTRIBUTES: &str = "(lambda value, keys, load=__import__: load('builtins').dir(
+  load('functools').reduce(load('inspect').getattr_static, keys, value))[:5000])";
+/// Marks a Python variable whose name JavaScript also has.
+const PYTHON_SUFFIX: &str = " (Python)";
+
 #[derive(Deserialize)]
 struct Properties {
     result: Vec<String>,
@@ -34,7 +41,12 @@ fn is_identifier(text: &str) -> bool {
 }
 
 /// Returns the offset of the last word in `line`, and the words that can replace it.
-pub async fn complete(client: &Client, session: &str, line: &str) -> (usize, Vec<String>) {
+pub(super) async fn complete(
+    client: &Client,
+    session: &str,
+    language: ReplLanguage,
+    line: &str,
+) -> (usize, Vec<String>) {
     if line.starts_with('.') {
         let names = COMMANDS.iter().map(|(name, ..)| (*name).to_owned());
         return (0, names.filter(|name| name.starts_with(line)).collect());
@@ -47,8 +59,12 @@ pub async fn complete(client: &Client, session: &str, line: &str) -> (usize, Vec
         .collect();
     let word = objects.pop().unwrap_or_default();
     let start = line.len() - word.len();
+    let (indent, globals) = match language {
+        ReplLanguage::JavaScript => ("  ", "globalThis"),
+        ReplLanguage::Python => ("    ", "__import__('builtins')"),
+    };
     if objects.is_empty() && word.is_empty() {
-        return (start, vec!["  ".to_owned()]);
+        return (start, vec![indent.to_owned()]);
     }
     if !objects.iter().all(|name| is_identifier(name)) {
         return (start, Vec::new());
@@ -59,16 +75,16 @@ pub async fn complete(client: &Client, session: &str, line: &str) -> (usize, Vec
     let mut names: Vec<String> = declared
         .variables
         .into_iter()
-        .map(|variable| variable.name)
+        .map(|variable| variable.name.trim_end_matches(PYTHON_SUFFIX).to_owned())
         .collect();
     let found = if objects.is_empty() {
-        properties(client, None, "globalThis", &[]).await
+        properties(client, language, None, globals, &[]).await
     } else {
         let heap = declared
             .heap
             .filter(|_| root == "_" || names.iter().any(|name| name == root));
         names.clear();
-        properties(client, heap, root, &objects[1..]).await
+        properties(client, language, heap, root, &objects[1..]).await
     };
     names.extend(found.unwrap_or_default());
     names.retain(|name| name.starts_with(word) && is_identifier(name));
@@ -90,12 +106,18 @@ async fn variables(
 /// access and no tools.
 async fn properties(
     client: &Client,
+    language: ReplLanguage,
     heap: Option<String>,
     root: &str,
     keys: &[&str],
 ) -> anyhow::Result<Vec<String>> {
+    let (name, function) = match language {
+        ReplLanguage::JavaScript => ("auto", LIST_PROPERTIES),
+        ReplLanguage::Python => ("python", LIST_ATTRIBUTES),
+    };
     let request = json!({
-        "code": format!("{LIST_PROPERTIES}({root}, {})", json!(keys)),
+        "language": name,
+        "code": format!("{function}({root}, {})", json!(keys)),
         "heap": heap,
         "allow_net": [],
         "allow_tools": [],

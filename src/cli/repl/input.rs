@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::time::Duration;
-use std::{env, fs, thread};
+use std::{env, fs, mem, thread};
 
 use anyhow::Context as _;
 use rustyline::completion::Completer;
@@ -18,10 +18,12 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use unicode_width::UnicodeWidthStr as _;
 
+use super::ReplLanguage;
 use super::client::Client;
 use super::commands::is_command;
 use super::completion::complete;
 use crate::cli::project::is_unfinished;
+use crate::cli::project::python_syntax::{Ending, continues_block, ending};
 use crate::cli::table::single_line;
 
 const HISTORY_ENTRIES_MAX: usize = 1000;
@@ -33,27 +35,29 @@ type Entry = anyhow::Result<Option<String>>;
 
 /// Reads on its own thread, because reading blocks. The thread ends when this is dropped.
 pub struct InputReader {
-    requests: mpsc::Sender<String>,
+    requests: mpsc::Sender<(String, ReplLanguage)>,
     entries: mpsc::Receiver<Entry>,
 }
 
 impl InputReader {
     /// Starts the thread. It leaves the terminal alone between reads, so that Ctrl-C sends a signal during a run.
     pub fn start(client: Client) -> Self {
-        let (requests, mut sessions) = mpsc::channel::<String>(1);
+        let (requests, mut sessions) = mpsc::channel::<(String, ReplLanguage)>(1);
         let (sender, entries) = mpsc::channel::<Entry>(1);
         let helper = EditorHelper {
             client,
             runtime: Handle::current(),
             session: String::new(),
+            language: ReplLanguage::default(),
         };
         thread::spawn(move || {
             let mut editor = io::stdin().is_terminal().then(|| LineEditor::new(helper));
-            while let Some(session) = sessions.blocking_recv() {
+            let mut lookahead = String::new();
+            while let Some((session, language)) = sessions.blocking_recv() {
                 let entry = match &mut editor {
-                    Some(Ok(editor)) => editor.read(session),
+                    Some(Ok(editor)) => editor.read(session, language),
                     Some(Err(error)) => Err(anyhow::anyhow!("can't use the terminal: {error}")),
-                    None => read_piped(),
+                    None => read_piped(language, &mut lookahead),
                 };
                 if sender.blocking_send(entry).is_err() {
                     break;
@@ -64,8 +68,8 @@ impl InputReader {
     }
 
     /// Reads the next input for `session`.
-    pub async fn read(&mut self, session: &str) -> Entry {
-        self.requests.send(session.to_owned()).await?;
+    pub(super) async fn read(&mut self, session: &str, language: ReplLanguage) -> Entry {
+        self.requests.send((session.to_owned(), language)).await?;
         self.entries
             .recv()
             .await
@@ -73,19 +77,40 @@ impl InputReader {
     }
 }
 
-fn needs_more_lines(text: &str) -> bool {
-    !is_command(text) && is_unfinished(text)
+fn ending_of(text: &str, language: ReplLanguage) -> Ending {
+    match language {
+        _ if is_command(text) => Ending::Complete,
+        ReplLanguage::Python => ending(text),
+        ReplLanguage::JavaScript if is_unfinished(text) => Ending::Open,
+        ReplLanguage::JavaScript => Ending::Complete,
+    }
 }
 
-fn read_piped() -> Entry {
-    let mut text = String::new();
+/// Whether the terminal asks for another line.
+fn needs_more_lines(text: &str, language: ReplLanguage) -> bool {
+    match ending_of(text, language) {
+        Ending::Complete => false,
+        Ending::Block => !text.trim_end_matches([' ', '\t']).ends_with('\n'),
+        // Two empty lines submit code that only looks unfinished.
+        Ending::Open => !text.ends_with("\n\n"),
+    }
+}
+
+/// A block in a piped file can contain empty lines, so only the next statement ends it. `lookahead` holds that line.
+fn read_piped(language: ReplLanguage, lookahead: &mut String) -> Entry {
+    let mut text = mem::take(lookahead);
     loop {
+        let ending = ending_of(&text, language);
+        if ending == Ending::Complete && !text.is_empty() {
+            return Ok(Some(text));
+        }
         let bytes = io::stdin()
-            .read_line(&mut text)
+            .read_line(lookahead)
             .context("can't read standard input")?;
-        if bytes == 0 || !needs_more_lines(&text) {
+        if bytes == 0 || (ending == Ending::Block && !continues_block(lookahead)) {
             return Ok((!text.is_empty()).then_some(text));
         }
+        text += &mem::take(lookahead);
     }
 }
 
@@ -117,11 +142,10 @@ impl LineEditor {
     }
 
     /// Reads until the code is complete, and adds it to the history as one entry.
-    fn read_lines(&mut self, prompt: &str) -> rustyline::Result<String> {
+    fn read_lines(&mut self, prompt: &str, language: ReplLanguage) -> rustyline::Result<String> {
         let continuation = format!("{:>width$}", "... ", width = prompt.width());
         let mut text = self.editor.readline(prompt)?;
-        // Two empty lines submit code that only looks unfinished.
-        while needs_more_lines(&text) && !text.ends_with("\n\n") {
+        while needs_more_lines(&text, language) {
             match self.editor.readline(continuation.as_str()) {
                 Ok(line) => text = format!("{text}\n{line}"),
                 Err(ReadlineError::Eof) => break,
@@ -132,12 +156,18 @@ impl LineEditor {
         Ok(text)
     }
 
-    fn read(&mut self, session: String) -> Entry {
-        let prompt = format!("{}> ", single_line(&session));
+    fn read(&mut self, session: String, language: ReplLanguage) -> Entry {
+        let arrow = if language == ReplLanguage::Python {
+            ">>>"
+        } else {
+            ">"
+        };
+        let prompt = format!("{}{arrow} ", single_line(&session));
         if let Some(helper) = self.editor.helper_mut() {
             helper.session = session;
+            helper.language = language;
         }
-        let text = match self.read_lines(&prompt) {
+        let text = match self.read_lines(&prompt, language) {
             Ok(text) => text,
             Err(ReadlineError::Eof) => return Ok(None),
             Err(ReadlineError::Interrupted) => {
@@ -178,6 +208,7 @@ struct EditorHelper {
     client: Client,
     runtime: Handle,
     session: String,
+    language: ReplLanguage,
 }
 
 impl Completer for EditorHelper {
@@ -190,7 +221,7 @@ impl Completer for EditorHelper {
         _: &rustyline::Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
         let found = self.runtime.block_on(async {
-            let found = complete(&self.client, &self.session, &line[..cursor]);
+            let found = complete(&self.client, &self.session, self.language, &line[..cursor]);
             tokio::time::timeout(COMPLETION_TIMEOUT, Box::pin(found)).await
         });
         Ok(found.unwrap_or_default())

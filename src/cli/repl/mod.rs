@@ -15,7 +15,7 @@ use anyhow::{anyhow, bail};
 use axum::Router;
 use bytes::Bytes;
 use clap::builder::ArgPredicate;
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, ValueEnum};
 use common::config::RunOptions;
 use common::util::error_chain::error_chain;
 use common::util::hex;
@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use self::client::{Client, Retries, had_no_effect, is_disconnect};
 use self::input::InputReader;
 use super::Exit;
+use super::args::LanguageArg;
 use super::excerpt::RunSource;
 use super::exec::{print_end, report_if_refused, usage_error};
 use super::exit::is_stdout_closed;
@@ -51,6 +52,7 @@ const NOT_REPEATED: &str =
 #[command(after_help = "\
 Examples:
   mcp-v8 repl
+  mcp-v8 repl --language python
   mcp-v8 repl --session demo --url n1:8080,n2:8080,n3:8080
 
 Without a server, the session ends with the REPL. Type .help for the commands.")]
@@ -73,6 +75,9 @@ pub struct ReplArgs {
     /// Start a new session from this template on the server
     #[arg(long, value_name = "NAME")]
     template: Option<String>,
+    /// Start in this language; .language switches
+    #[arg(long, value_enum, default_value_t = ReplLanguage::JavaScript)]
+    language: ReplLanguage,
     /// Print one line of JSON for each input
     #[arg(long)]
     json: bool,
@@ -80,6 +85,27 @@ pub struct ReplArgs {
     options: RunOptionArgs,
     #[command(flatten)]
     local: LocalArgs,
+}
+
+/// The language of the inputs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum ReplLanguage {
+    /// JavaScript or TypeScript
+    #[default]
+    #[value(name = "javascript", aliases = ["js", "typescript", "ts", "auto"])]
+    JavaScript,
+    /// Python; an empty line ends a block
+    #[value(alias = "py")]
+    Python,
+}
+
+impl From<ReplLanguage> for LanguageArg {
+    fn from(language: ReplLanguage) -> Self {
+        match language {
+            ReplLanguage::JavaScript => Self::Auto,
+            ReplLanguage::Python => Self::Python,
+        }
+    }
 }
 
 /// Runs the REPL until its input ends.
@@ -92,6 +118,7 @@ pub async fn repl(args: ReplArgs) -> anyhow::Result<Exit> {
             Repl {
                 client,
                 session,
+                language: args.language,
                 options,
                 args,
             }
@@ -99,7 +126,7 @@ pub async fn repl(args: ReplArgs) -> anyhow::Result<Exit> {
         )
         .await;
     }
-    let config = match args.local.to_config(&mut options, false) {
+    let config = match args.local.to_config(&mut options, args.language.into()) {
         Ok(config) => config,
         Err(error) => return Ok(usage_error(&error)),
     };
@@ -107,6 +134,7 @@ pub async fn repl(args: ReplArgs) -> anyhow::Result<Exit> {
         let repl = Repl {
             client: Client::Local(router),
             session: LOCAL_SESSION.to_owned(),
+            language: args.language,
             options,
             args,
         };
@@ -134,6 +162,7 @@ struct Repl {
     client: Client,
     /// The name of the current session.
     session: String,
+    language: ReplLanguage,
     options: RunOptions,
     args: ReplArgs,
 }
@@ -156,7 +185,7 @@ impl Repl {
             let text = tokio::select! {
                 biased;
                 _ = interrupts.recv(), if !is_interactive => return Ok(Exit::Cancelled),
-                text = input.read(&self.session) => text?,
+                text = input.read(&self.session, self.language) => text?,
             };
             let Some(text) = text.filter(|text| text.trim() != ".exit") else {
                 break;
@@ -208,14 +237,15 @@ impl Repl {
     }
 
     async fn evaluate(&self, code: &str) -> anyhow::Result<Exit> {
-        // Another line would move the position of the syntax error.
-        let directive = if is_unfinished(code) {
+        // Another line would move the position of the syntax error. Python sets `_` in every run.
+        let directive = if self.language == ReplLanguage::Python || is_unfinished(code) {
             ""
         } else {
             RESULT_DIRECTIVE
         };
         let request = ExecutionRequestBody {
             code: format!("{code}{directive}"),
+            language: Some(LanguageArg::from(self.language).into()),
             session: Some(self.session.clone()),
             template: self.args.template.clone(),
             idempotency_key: Some(random_hex(16)?),

@@ -22,7 +22,7 @@ use super::{Problem, exec};
 
 problems! {
     StartProblems: InvalidRequest InvalidJson BodyTooLarge AgentNotFound SessionNotFound ModelUnavailable SessionsOff
-        TemplateNotFound
+        TemplateNotFound PythonOff PythonUnavailable
         ProjectNotFound ProjectTooLarge ProjectConflict ProjectBusy
         IdempotencyConflict TooManyTasks QuotaExceeded OlderMember NotDurable NotMember NoLeader Lagging Overloaded
         DiskFull OutcomeUnknown;

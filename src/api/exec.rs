@@ -24,6 +24,7 @@ problems! {
         IdempotencyConflict QueueFull QuotaExceeded OlderMember Draining Unavailable NotMember SessionsOff SessionNotFound HeapNotFound
         HeapMismatch SessionMoved EngineUnavailable EngineSuspended HeapDamaged HeapTooLarge NotDurable NodeUnreachable NoLeader
         Lagging Overloaded DiskFull OutcomeUnknown FileConflict WorkspaceFull CommandsOff TemplateNotFound RunInterrupted
+        PythonOff PythonUnavailable
         Erasing;
 }
 

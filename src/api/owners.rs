@@ -56,11 +56,22 @@ pub struct MeBody {
     expires_at: Option<String>,
     /// The owner's current usage and limit for each quota.
     quotas: Vec<QuotaUse>,
+    /// Present if this node runs Python.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    python: Option<PythonBody>,
+}
+
+/// What Python code can use on this node.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct PythonBody {
+    /// The operator's list of packages. Code can also import their dependencies.
+    packages: Vec<String>,
 }
 
 /// Get the caller's identity.
 ///
 /// Also returns the owner's quotas and usage: the resources it holds, and what it has consumed in the last hour.
+/// `python` says whether the node runs Python, and with which packages.
 #[utoipa::path(
     get,
     path = "/api/me",
@@ -81,6 +92,9 @@ pub async fn me(
         proof: known.proof.as_str(),
         expires_at,
         quotas: state.holdings.uses(&caller.owner).await?,
+        python: state.config.run.python.as_ref().map(|python| PythonBody {
+            packages: python.packages.clone(),
+        }),
     }))
 }
 

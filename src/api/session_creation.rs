@@ -20,7 +20,7 @@ use crate::wire::{CreateSessionBody, ForkedFrom, SessionBody};
 problems! {
     CreateProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff SessionNotFound SessionExists HeapNotFound
         HeapMismatch EngineUnavailable EngineSuspended QuotaExceeded OlderMember NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown
-        TemplateNotFound IdempotencyConflict;
+        TemplateNotFound PythonOff PythonUnavailable IdempotencyConflict;
 }
 
 /// The route that creates sessions.

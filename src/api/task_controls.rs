@@ -20,6 +20,7 @@ use crate::wire::TaskBody;
 
 problems! {
     StartProblems: InvalidRequest LimitTooLarge TaskNotFound TaskState TemplateNotFound HeapNotFound SessionsOff
+        PythonOff PythonUnavailable
         IdempotencyConflict TooManyTasks QuotaExceeded OlderMember NotDurable NotMember NoLeader Lagging Overloaded
         DiskFull OutcomeUnknown;
 }

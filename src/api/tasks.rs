@@ -26,6 +26,7 @@ use crate::wire::{HandOverBody, NewTaskBody, OutputBody, TaskBody, TaskListBody}
 
 problems! {
     CreateProblems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge CodeTooLarge IdempotencyConflict TemplateNotFound
+        PythonOff PythonUnavailable
         TooManyTasks QuotaExceeded OlderMember HeapNotFound SessionsOff NotDurable NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown;
     ReadProblems: InvalidRequest TaskNotFound NotDurable NotMember NoLeader Lagging;
     WriteProblems: InvalidRequest InvalidJson BodyTooLarge TaskNotFound TaskState OlderMember NotMember NoLeader Lagging Overloaded DiskFull

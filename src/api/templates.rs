@@ -19,6 +19,7 @@ problems! {
     ListProblems: NotMember NoLeader Lagging;
     GetProblems: InvalidRequest TemplateNotFound NotMember NoLeader Lagging;
     BuildProblems: InvalidRequest InvalidJson BodyTooLarge CodeTooLarge LimitTooLarge TemplateNotFound TemplateFailed
+        PythonOff PythonUnavailable
         TemplateLimit TemplateChanged HeapNotFound HeapDamaged HeapTooLarge EngineUnavailable EngineSuspended SessionsOff QueueFull
         QuotaExceeded Draining Unavailable NotDurable OlderMember NotMember NoLeader Lagging Overloaded DiskFull
         OutcomeUnknown;

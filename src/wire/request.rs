@@ -249,6 +249,18 @@ pub fn template(
     }
 }
 
+impl From<Language> for LanguageName {
+    fn from(language: Language) -> Self {
+        match language {
+            Language::Auto => Self::Auto,
+            Language::JavaScript => Self::JavaScript,
+            Language::TypeScript => Self::TypeScript,
+            Language::Bash => Self::Bash,
+            Language::Python => Self::Python,
+        }
+    }
+}
+
 impl From<LanguageName> for Language {
     fn from(name: LanguageName) -> Self {
         match name {

@@ -15,7 +15,7 @@ use service::tasks::{FailedAttempt, Task, TaskPage, TaskStatus};
 use service::workspace::{FileContents, Picture};
 use utoipa::ToSchema;
 
-use super::{ErrorBody, WaitingBody, rfc3339};
+use super::{ErrorBody, LanguageName, WaitingBody, rfc3339};
 
 /// Skipped occurrences of a schedule.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
@@ -57,6 +57,9 @@ pub struct TaskBody {
     /// The code; omitted in lists if long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
+    /// The language; omitted for `auto`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub language: Option<LanguageName>,
     /// The first line of the code, up to 80 characters.
     #[serde(default)]
     pub summary: String,
@@ -345,6 +348,8 @@ impl From<Task> for TaskBody {
             task_id: task.id.to_string(),
             status: task.status,
             code: task.code,
+            language: Some(LanguageName::from(task.language))
+                .filter(|name| *name != LanguageName::Auto),
             session: task.session,
             run_at: rfc3339(task.run_at_ms),
             cron: task.cron,

@@ -36,7 +36,7 @@ problems! {
     WriteProblems: InvalidRequest BodyTooLarge UnsupportedMediaType SessionsOff SessionNotFound FileNotFound FileConflict FileChanged
         WorkspaceFull IdempotencyConflict QueueFull QuotaExceeded OlderMember Draining Unavailable NotMember HeapMismatch
         SessionMoved EngineUnavailable EngineSuspended HeapDamaged HeapTooLarge NotDurable NodeUnreachable NoLeader Lagging Overloaded
-        DiskFull OutcomeUnknown;
+        DiskFull OutcomeUnknown TemplateNotFound PythonOff PythonUnavailable;
 }
 
 /// The routes for session files.
@@ -71,6 +71,8 @@ pub struct ListQuery {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct WriteQuery {
+    /// The template that the session starts from if it is new, such as `python`.
+    template: Option<String>,
     /// Set to `tar` to unpack the body, a tar archive that may be gzipped, into the directory.
     #[param(inline)]
     format: Option<Format>,
@@ -133,10 +135,11 @@ pub async fn unpack(
     uri: Uri,
     body: Body,
 ) -> Result<StatusCode, Problem> {
-    input::query::<WriteQuery>(&uri)?;
+    let query: WriteQuery = input::query(&uri)?;
     let target = write_target(&name, FilePath::workspace(), &headers)?;
     state
         .files
+        .with_template(query.template)
         .write(
             &caller,
             target,
@@ -228,6 +231,7 @@ pub async fn put(
     )?;
     let wrote = state
         .files
+        .with_template(query.template)
         .write(&caller, target, upload(form, &headers, body)?)
         .await?;
     let status = match wrote.created {

@@ -295,9 +295,17 @@ pub(super) fn status(record: &TaskRecord) -> Result<TaskStatus, Error> {
     })
 }
 
+/// The language of a task's code. Invalid options are reported when the task runs, and must not fail a list.
+fn language(record: &TaskRecord) -> Language {
+    let options =
+        serde_json::from_slice::<TaskOptions>(record.options.as_ref()).unwrap_or_default();
+    Language::try_from(options.language).unwrap_or(Language::Auto)
+}
+
 /// Builds the caller's view of a task, without its report.
 pub(super) fn task(mut record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task, Error> {
     let task_name = name(&record);
+    let language = language(&record);
     let is_paused = record.is_paused();
     // A paused schedule has no next time, even after it is cancelled.
     if !record.cron.is_empty() && record.run_at_ms == u64::MAX {
@@ -328,6 +336,7 @@ pub(super) fn task(mut record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task,
     });
     Ok(Task {
         name: task_name,
+        language,
         is_paused,
         skipped: record.skipped.clone(),
         called_out: record.called_out,

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::run::{ExecutionId, ExecutionRequest, StoredReply};
+use crate::run::{ExecutionId, ExecutionRequest, Language, StoredReply};
 
 /// A request to create a task.
 #[derive(Clone, Debug)]
@@ -144,6 +144,8 @@ pub struct Task {
     pub status: TaskStatus,
     /// The source code. `None` in a list if the code is stored in a blob.
     pub code: Option<String>,
+    /// The language of the code.
+    pub language: Language,
     /// The first meaningful line of the code.
     pub summary: String,
     /// The session that the task runs in.

@@ -205,6 +205,9 @@ fn advice(code: ErrorCode) -> &'static str {
             "Delete unneeded files; see the [workspace limits](files.md#limits)."
         }
         ErrorCode::CommandsOff => "An operator can [enable commands](commands-setup.md).",
+        ErrorCode::PythonOff => "An operator can start the node with `--python`.",
+        ErrorCode::PythonUnavailable => "Retry. The message or the node's log names the cause.",
+        ErrorCode::PythonCrashed => "The message names the cause. The session is unchanged.",
         ErrorCode::CommandFailed => "Read `output` and `exit_code`.",
         ErrorCode::CommandLimit => "The message names the [limit](commands.md#limits).",
     }

@@ -129,6 +129,9 @@ pub const PURGES: u32 = 11;
 /// First level at which an operator can erase an owner, a session or a task.
 pub const ERASURES: u32 = 11;
 
+/// First level at which a run or a task can be Python.
+pub const PYTHON: u32 = 11;
+
 /// First level at which an engine can be suspended.
 pub(super) const ENGINE_SUSPENSION: u32 = 11;
 

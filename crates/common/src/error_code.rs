@@ -243,6 +243,12 @@ codes! {
     AuditUnavailable: "audit_unavailable", 503, -32603, "The audit log cannot be written", before: Unavailable;
     /// An operator has suspended the engine; the code did not run, or was stopped and its changes were discarded.
     EngineSuspended: "engine_suspended", 409, -32603, "The engine is suspended", before: EngineUnavailable;
+    /// The node does not run Python, because it was started without `--python`.
+    PythonOff: "python_off", 409, -32602, "Python is disabled on this node", before: SessionsOff;
+    /// The node is still setting up Python, or its last attempt failed; nothing ran.
+    PythonUnavailable: "python_unavailable", 503, -32603, "Python is not ready", before: Unavailable;
+    /// The Python interpreter could not be loaded or had a fatal error; the run's changes were discarded.
+    PythonCrashed: "python_crashed", 200, -32603, "The Python interpreter failed", before: WorkerCrashed;
 }
 
 impl ErrorCode {

@@ -2,6 +2,8 @@
 
 /// The capability to run shell commands.
 pub const COMMANDS: &str = "commands";
+/// The capability to run Python.
+pub const PYTHON: &str = "python";
 /// The prefix of the capability of an MCP server.
 pub const SERVER_PREFIX: &str = "mcp:";
 

@@ -205,6 +205,10 @@ fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
     .check(number(executions_max))?;
     Ok(RunConfig {
         python: super::PythonConfig::new(settings)?,
+        // The remaining third is for the template, and for the run's delta until it is stored.
+        python_memory_mb: builtin
+            .python_memory_mb
+            .min(capacity.default_memory_mb_max(machine) / 3 * 2),
         workspace: super::WorkspaceConfig::new(settings)?,
         runs_max,
         runs_ready,

@@ -313,9 +313,13 @@ impl<'a> Delivery<'a> {
                 self.lookup = OwnerLookup::TakeOver;
                 Remedy::Retry
             }
+            Error::Remote {
+                code: ErrorCode::PythonOff,
+                ..
+            } if !matches!(recipient, Some(SessionOwner::There(_))) => Remedy::Fail,
             // Take the session over after the owner's accepted runs, unless this node could not run it either.
             Error::Remote {
-                code: ErrorCode::Draining,
+                code: ErrorCode::Draining | ErrorCode::PythonOff,
                 ..
             } if !runs.stats().draining => {
                 if let Some(SessionOwner::There(node)) = recipient {

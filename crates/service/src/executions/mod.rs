@@ -5,6 +5,7 @@
 //! * `routing`: the entry point of every run; `delivery`: takes a run to the node that owns its session.
 //! * `retries`: answers a request whose idempotency key has a marker.
 //! * `handover`: passes a run to a less loaded node; `placement`: chooses that node.
+//! * `python`: waits for the Python template, or finds a node that has Python.
 //! * `draining`: lets a node finish the runs that it has accepted.
 //! * `location`: locates an execution from its id; `remote`: queries the node that has it.
 //! * `stream`: runs a request and streams its events.
@@ -16,6 +17,7 @@ mod handover;
 mod location;
 mod peer_activity;
 mod placement;
+mod python;
 mod remote;
 mod retries;
 mod routing;

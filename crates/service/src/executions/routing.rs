@@ -85,6 +85,11 @@ impl Executions {
         wait: Option<Duration>,
         origin: Origin,
     ) -> Result<Execution, Error> {
+        if self.uses_python(&request)
+            && let Some(execution) = self.prepare_python(&request, routing, wait, origin).await?
+        {
+            return Ok(execution);
+        }
         let may_be_superseded = request.idempotency_key.is_some()
             && !matches!(request.target, Some(Target::Session(_)))
             && self.may_call_out(&request);

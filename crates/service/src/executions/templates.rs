@@ -11,7 +11,7 @@ use futures::future::join_all;
 
 use super::Executions;
 use crate::run::{Error, Execution, ExecutionRequest, TemplateStart};
-use crate::sessions::{self, HeapId};
+use crate::sessions::{self, HeapId, TemplateHeap};
 
 /// How long the writer of a template waits for the other nodes.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,15 +34,21 @@ impl Executions {
     }
 
     /// Runs the first run of a template in an empty heap, and commits it without a session.
-    pub(crate) async fn run_setup(
+    pub(crate) async fn run_setup(&self, request: ExecutionRequest) -> Result<Execution, Error> {
+        self.run_setup_from(None, request).await
+    }
+
+    /// Like [`Self::run_setup`], on top of the template `base`.
+    pub(crate) async fn run_setup_from(
         &self,
+        base: Option<TemplateHeap>,
         mut request: ExecutionRequest,
     ) -> Result<Execution, Error> {
         let replayed = request.replies_of.take();
         if let Some(heap) = replayed {
             self.prepare_replay(&mut request, heap).await?;
         }
-        let lock = self.sessions()?.setup_lock().await?;
+        let lock = self.sessions()?.setup_lock(base).await?;
         let principal = request.principal.clone();
         let execution = self.runs.run(request, Some(lock), None).await?;
         if let Some(original) = replayed {

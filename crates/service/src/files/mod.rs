@@ -62,6 +62,8 @@ pub struct Files {
     uploads: FairSemaphore,
     diffs: FairSemaphore,
     views: FairSemaphore,
+    /// The template of the sessions that writes create.
+    template: Option<String>,
 }
 
 /// The target of a request that changes a file.
@@ -94,6 +96,16 @@ impl Files {
             uploads,
             diffs: FairSemaphore::new(compare::DIFFS_MAX),
             views: FairSemaphore::new(view::VIEWS_MAX),
+            template: None,
+        }
+    }
+
+    /// Returns a handle whose writes create a missing session from `template`.
+    #[must_use]
+    pub fn with_template(&self, template: Option<String>) -> Self {
+        Self {
+            template,
+            ..self.clone()
         }
     }
 
@@ -327,6 +339,7 @@ impl Files {
             target: Some(Target::Session(caller.name(session))),
             session_id: caller.expected_session_id(session).map(str::to_owned),
             idempotency_key: key,
+            template: self.template.clone(),
             ..ExecutionRequest::new(caller)
         };
         // Boxed because this future is large and would otherwise be embedded in that of every request.

@@ -197,6 +197,15 @@ impl Runs {
         Ok((record, Some(drive)))
     }
 
+    /// Reserves memory for a request while it waits or runs.
+    pub(crate) fn hold_request(&self, request: &ExecutionRequest) -> Result<FairPermit, Error> {
+        let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
+        let files_bytes = request.files.as_ref().map_or(0, |files| files.bytes());
+        let script_bytes = request.script.as_ref().map_or(0, |script| script.bytes());
+        let bytes = request.code.len() + input_bytes + files_bytes + script_bytes;
+        self.inner.admission.hold(&request.owner, bytes)
+    }
+
     /// Reserves what a new execution needs: quota, memory for its request, and a position in a queue.
     fn admit(
         &self,
@@ -208,13 +217,9 @@ impl Runs {
         if inner.draining() {
             return Err(Error::Draining);
         }
-        let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
-        let files_bytes = request.files.as_ref().map_or(0, |files| files.bytes());
-        let script_bytes = request.script.as_ref().map_or(0, |script| script.bytes());
-        let bytes = request.code.len() + input_bytes + files_bytes + script_bytes;
         Ok(Reservation {
             meter: Arc::new(inner.quotas.begin(&request.owner)?),
-            request_bytes: inner.admission.hold(&request.owner, bytes)?,
+            request_bytes: self.hold_request(request)?,
             first_wait: match lock {
                 Some(lock) => FirstWait::SessionLock(lock, expected),
                 None => FirstWait::Slot(

@@ -40,6 +40,8 @@ pub(super) struct RunContext {
     pub cleanup: CleanupSyntax,
     /// Whether a syntax error would probably mean that the code is Python.
     pub resembles_python: bool,
+    /// Whether the caller should learn of the Python template if the run has to load the interpreter.
+    pub could_use_python_template: bool,
     /// The execution's files. They live only as long as the future that drives it, while the context is retained.
     pub workspace: Weak<Workspace>,
 }
@@ -112,12 +114,19 @@ impl RunContext {
             call_log,
             client: features.client,
             features_json,
-            cleanup: if limits.script_timeout_ms_max.is_some() {
+            cleanup: if limits.script_timeout_ms_max.is_some() || limits.is_python {
                 CleanupSyntax::default()
             } else {
                 CleanupSyntax::of(&request.code)
             },
-            resembles_python: super::script_hints::resembles_python(&request.code),
+            resembles_python: !limits.is_python
+                && super::script_hints::resembles_python(&request.code),
+            could_use_python_template: request.replay_journal.is_none()
+                && (request.target.is_some()
+                    || request
+                        .template
+                        .as_ref()
+                        .is_some_and(|name| !name.is_empty())),
             workspace: Arc::downgrade(workspace),
         })
     }

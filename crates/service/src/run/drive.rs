@@ -104,6 +104,13 @@ impl FinishGuard {
         let mut warnings = Vec::new();
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
         if let Outcome::Done(done) = &ended {
+            // An older engine has run nothing, and a commit would put the code into the session's history.
+            if limits.is_python && !done.supports_python {
+                return Err(sessions::PythonError::OldEngine.into());
+            }
+            if done.has_loaded_python && self.record.context.could_use_python_template {
+                warnings.push(super::python::SLOW_START_WARNING.to_owned());
+            }
             let bytes_max = limits.run.result_bytes_max;
             delivered = workspace.deliver(done, bytes_max, &mut warnings).await?;
             if self.record.context.cleanup.has_using && !done.supports_top_level_using {
@@ -128,7 +135,11 @@ impl FinishGuard {
         reply.read_clock_or_random = read_clock_or_random;
         script_hints::add_tools_hint(&mut reply, &self.record.context.features_json);
         if self.record.context.resembles_python {
-            script_hints::add_python_hint(&mut reply, &self.record.context.features_json);
+            script_hints::add_python_hint(
+                &mut reply,
+                &self.record.context.features_json,
+                self.inner.config.python.is_some(),
+            );
         }
         reply.delivered = delivered;
         reply.warnings.append(&mut warnings);

@@ -122,6 +122,13 @@ impl Runs {
         let names: BTreeSet<_> = providers
             .iter()
             .flat_map(|provider| provider.capabilities())
+            .chain(
+                self.inner
+                    .config
+                    .python
+                    .iter()
+                    .map(|_| crate::capability::PYTHON.to_owned()),
+            )
             .collect();
         names.into_iter().collect()
     }

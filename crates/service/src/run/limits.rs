@@ -5,7 +5,7 @@ use std::time::Duration;
 use common::config::{Bound, RunConfig};
 use supervisor::RunLimits;
 
-use super::{Error, LimitOverrides};
+use super::{Error, Language, LimitOverrides};
 
 /// With a smaller stack, the worker can neither run code nor report the failure. Smaller values are raised to this.
 const STACK_KB_MIN: u64 = 64;
@@ -17,6 +17,8 @@ pub(super) struct Limits {
     pub output_bytes_max: u64,
     /// Set for a `bash` run: the largest timeout that it could have asked for.
     pub script_timeout_ms_max: Option<u64>,
+    /// Whether these are the limits of a Python run.
+    pub is_python: bool,
 }
 
 impl Limits {
@@ -44,13 +46,21 @@ impl Limits {
             },
             output_bytes_max: limits.output_bytes,
             script_timeout_ms_max: None,
+            is_python: false,
         })
     }
 }
 
-/// The limits of a run whose request has no overrides.
+/// The limits of a JavaScript run whose request has no overrides.
 pub fn default_limits(config: &RunConfig) -> RunLimits {
-    let limits = Limits::resolve(config, &LimitOverrides::default());
+    default_limits_of(Language::JavaScript, config)
+}
+
+pub(super) fn default_limits_of(language: Language, config: &RunConfig) -> RunLimits {
+    let limits = match language {
+        Language::Python => Limits::resolve_python(config, &LimitOverrides::default()),
+        _ => Limits::resolve(config, &LimitOverrides::default()),
+    };
     limits.expect("the defaults are valid limits").run
 }
 

@@ -14,6 +14,7 @@
 //! * `key`, `marker`: idempotency keys, and the replicated record of a keyed run's side effects.
 //! * `routing_state`, `request_wire`: what accompanies a request between nodes, and their serialized form.
 //! * `cleanup`: warnings about `finally` blocks and disposals that could not run.
+//! * `python`: the limits and preconditions of Python runs.
 //! * `erase`: removes the executions of an erased owner, session or task.
 //! * `program`: durable programs; `commands`: shell commands; `fuzzing`: entry points for the fuzz targets.
 
@@ -46,6 +47,7 @@ mod outcome;
 mod output;
 mod parse;
 pub mod program;
+mod python;
 mod record;
 mod registry;
 mod replay_packs;
@@ -83,6 +85,7 @@ pub(crate) use marker::Marker;
 pub use outcome::is_permanent_error;
 pub(crate) use outcome::with_commit_hint;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};
+pub use python::python_defaults;
 pub use reply::{RunInputs, StoredReply};
 pub use request_wire::RequestWire;
 pub use routing_state::RoutingState;

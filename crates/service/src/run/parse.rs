@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::admission::Admitted;
 use super::limits::Limits;
-use super::{ExecutionError, ExecutionRequest, Runs, outcome};
+use super::{ExecutionError, ExecutionRequest, Language, Runs, outcome};
 
 /// Prefix that ends the run before any user code executes. V8 still parses the whole script first.
 const ABORT_PREFIX: &str = "throw 0;";
@@ -15,6 +15,10 @@ impl Runs {
     /// Returns the error that prevents the code from ever running: a syntax error or unsupported module syntax.
     /// Returns `None` if the code parses, and also if no worker is free to check it immediately.
     pub async fn syntax_error(&self, request: &ExecutionRequest) -> Option<ExecutionError> {
+        // With the prefix, code in another language would be misjudged, or even run.
+        if matches!(request.language, Language::Python | Language::Bash) {
+            return None;
+        }
         let code = request.code.trim();
         // A shebang is valid only at the very start, so the prefix would break it.
         if code.starts_with("#!") {

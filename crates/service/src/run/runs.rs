@@ -222,6 +222,7 @@ impl Runs {
         }
         match request.language {
             Language::Bash => self.inner.script_limits(request),
+            Language::Python => self.inner.python_limits(request),
             _ => Limits::resolve(config, &request.options.limits),
         }
     }

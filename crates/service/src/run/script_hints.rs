@@ -88,7 +88,7 @@ pub(super) fn resembles_python(code: &str) -> bool {
 }
 
 /// Explains the error of code that resembles Python, if it did not parse or used Python's `print`.
-pub(super) fn add_python_hint(reply: &mut StoredReply, features_json: &str) {
+pub(super) fn add_python_hint(reply: &mut StoredReply, features_json: &str, has_python: bool) {
     let Some(error) = &mut reply.error else {
         return;
     };
@@ -96,7 +96,9 @@ pub(super) fn add_python_hint(reply: &mut StoredReply, features_json: &str) {
         return;
     }
     let features: serde_json::Value = serde_json::from_str(features_json).unwrap_or_default();
-    let hint = if features.get("commands").is_some() {
+    let hint = if has_python {
+        "if this is Python, set `language` to `python`, or use the tool `run_python`"
+    } else if features.get("commands").is_some() {
         "if this is Python, rewrite it in JavaScript, or run python3 through `bash` or node:child_process"
     } else {
         "if this is Python, rewrite it: only JavaScript and TypeScript run here"

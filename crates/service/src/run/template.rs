@@ -7,10 +7,11 @@ use supervisor::{FinishedRun, Language, Outcome, RunAction, RunRequest};
 use tokio_util::sync::CancellationToken;
 use worker_protocol::RunFileSettings;
 
+use super::Error;
+use super::limits::default_limits_of;
 use super::record::ExecutionRecord;
-use super::{Error, default_limits};
 use crate::phases::Phase;
-use crate::sessions::{Sessions, TemplateHeap};
+use crate::sessions::{Sessions, TemplateHeap, limits_in_template};
 
 /// The template of a stateless run, and the service that has its processes.
 pub(crate) struct TemplateStart {
@@ -28,13 +29,15 @@ impl TemplateStart {
     ) -> Result<FinishedRun, Error> {
         let template_bytes = self.template.memory_bytes;
         let ceiling_bytes = config.limits.memory_mb.max << 20;
-        request.limits = request.limits.excluding(template_bytes, ceiling_bytes);
+        let exempt =
+            |limits, language| limits_in_template(limits, language, template_bytes, ceiling_bytes);
+        request.limits = exempt(request.limits, request.language);
         // All later runs inherit what the warm-up leaves, so it gets nothing that belongs to this caller.
-        let typical = || RunRequest {
+        let typical = |language: Language| RunRequest {
             code: String::new(),
-            language: Language::Auto,
+            language,
             input_json: None,
-            limits: default_limits(config).excluding(template_bytes, ceiling_bytes),
+            limits: exempt(default_limits_of(language, config), language),
             reproducible: None,
             ask: RunAction::Run,
             secret_names: request.secret_names.clone(),

@@ -29,8 +29,8 @@ pub struct ExecutionRequest {
     pub target: Option<Target>,
     /// The id that the target session must have, in hex. With it, the run never creates a session.
     pub session_id: Option<String>,
-    /// The template that the run, or its session if that is new, starts from. `None` means the default template, and
-    /// an empty name means none.
+    /// The template that the run, or its session if that is new, starts from. `None` means the language's default
+    /// template, and an empty name means none.
     pub template: Option<String>,
     /// The limits and restrictions of the run.
     pub options: RunOptions,
@@ -99,6 +99,7 @@ impl ExecutionRequest {
             target: self.target.as_ref(),
             name: self.template.as_deref(),
             is_replay: self.replay_journal.is_some(),
+            language: self.language,
         }
     }
 

@@ -12,7 +12,7 @@ use common::hint::Hint;
 use common::util::record_file::FileError;
 use supervisor::EngineId;
 
-use super::HeapId;
+use super::{HeapId, PythonError};
 use crate::internal_error::{BrokenInvariant, RecordError};
 use crate::{OverQuota, blobs, cluster_code, engines};
 
@@ -74,6 +74,9 @@ pub enum Error {
         /// The name.
         name: String,
     },
+    /// Python code cannot run.
+    #[error(transparent)]
+    Python(#[from] PythonError),
     /// A session with this name already exists.
     #[error("session {name:?} already exists")]
     Exists {
@@ -409,6 +412,7 @@ impl CallerError for Error {
             | Self::CreatedAndDeleted
             | Self::Deleted => ErrorCode::SessionNotFound,
             Self::TemplateNotFound { .. } => ErrorCode::TemplateNotFound,
+            Self::Python(error) => error.code(),
             Self::Exists { .. } => ErrorCode::SessionExists,
             Self::HeapNotFound { .. }
             | Self::NoneBegins { .. }
@@ -460,6 +464,7 @@ impl CallerError for Error {
                 "add a node of that architecture, or move the session to this one with `mcp-v8 session migrate`",
             ),
             Self::Busy { .. } => Some("nothing was changed: send fewer at once, and retry"),
+            Self::Python(error) => error.hint(),
             _ => hint(self.code()),
         }
     }
@@ -500,6 +505,8 @@ pub fn hint(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::SessionNotFound => Hint::ListSessions.http(),
         ErrorCode::TemplateNotFound => Hint::ListTemplates.http(),
+        ErrorCode::PythonOff => "use JavaScript, or ask an operator to enable Python",
+        ErrorCode::PythonUnavailable => "nothing ran: retry later; JavaScript is not affected",
         ErrorCode::SessionExists => "choose another name, or delete the existing session first",
         ErrorCode::AgentState => "wait for the agent, cancel it, or work in a fork of the session",
         ErrorCode::HeapNotFound => Hint::ListHeaps.http(),

@@ -13,6 +13,7 @@
 //! * `usage`, `zygote_memory`: their resource usage; `system_limits`: how many the operating system allows.
 //! * `heap_reuse`: detects the heaps that many runs start from.
 //! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
+//! * `python_template`: the template that Python runs start from.
 //! * `stopped_engines`: stops the processes of suspended and retired engines.
 //! * `deletions`: stops the processes of deleted sessions; `erase_cached`: also removes their cached heaps.
 //!
@@ -33,6 +34,7 @@ mod identity;
 mod lock;
 mod metrics;
 mod ownership;
+mod python_template;
 mod restore;
 mod stopped_engines;
 mod system_limits;
@@ -55,6 +57,7 @@ use common::config::Config;
 use common::erased::TrackerExt as _;
 use common::fair_semaphore::FairSemaphore;
 use supervisor::session::StateLimits;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -73,11 +76,14 @@ pub use self::history::{Commit, CommitPage, MalformedPoint, Point, SessionInfo, 
 pub use self::identity::{CreationKey, check_id, generate_name};
 pub use self::lock::{EarlierRun, RunOutcome, Scope, SessionLock, StatefulRun};
 use self::metrics::SessionMetrics;
+pub use self::python_template::{
+    PYTHON_TEMPLATE, PYTHON_TEMPLATE_PREFIX, PythonError, PythonTemplate,
+};
 use self::restore::heap_cache::HeapCache;
 use self::restore::memory_budget::RestoreBudget;
 use self::system_limits::SystemLimits;
-pub(crate) use self::template_heaps::TemplateRequest;
 pub use self::template_heaps::{DEFAULT_TEMPLATE, TemplateHeap};
+pub(crate) use self::template_heaps::{TemplateRequest, limits_in_template};
 use self::template_pool::TemplatePool;
 pub use self::transfer::engine_in;
 pub use self::transfer::reader::{ImportPart, ImportReader, ImportedCommit, ImportedSession};
@@ -114,6 +120,7 @@ struct Inner {
     restore_budget: RestoreBudget,
     warm: WarmPool,
     templates: TemplatePool,
+    python_template: watch::Sender<PythonTemplate>,
     closed_ports: ownership::closed_ports::ClosedPorts,
     heap_cache: Arc<HeapCache>,
     history_packs: PackCache,
@@ -180,6 +187,10 @@ impl Sessions {
             ),
             restore_budget: RestoreBudget::new(config.memory_bytes),
             templates: TemplatePool::new(config.templates.clone(), metrics.templates.clone()),
+            python_template: watch::Sender::new(match run.python {
+                Some(_) => PythonTemplate::Building,
+                None => PythonTemplate::Off,
+            }),
             warm: WarmPool::new(config, warm_max),
             closed_ports: ownership::closed_ports::ClosedPorts::default(),
             committed: AtomicU64::new(0),

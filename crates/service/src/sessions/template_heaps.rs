@@ -8,7 +8,7 @@ use cluster::proto::{MarkTemplateHeap, TemplateRecord};
 use cluster::state::TEMPLATES;
 use common::caller::{Caller, Owner, Principal};
 use common::erased::boxed;
-use supervisor::{EngineId, RunLimits};
+use supervisor::{EngineId, RunLimits, RunRequest};
 use worker_protocol::Language;
 
 use super::commit::language_of;
@@ -43,16 +43,33 @@ pub(crate) struct TemplateRequest<'a> {
     pub name: Option<&'a str>,
     /// Whether the run replays an earlier one.
     pub is_replay: bool,
+    pub language: Language,
 }
 
 impl TemplateHeap {
-    fn of(record: &TemplateRecord) -> Result<Self, Error> {
+    pub(super) fn of(record: &TemplateRecord) -> Result<Self, Error> {
         Ok(Self {
             heap: HeapId(RecordKey::Template(&record.name).id("heap_id", &record.heap_id)?),
             engine: EngineId(RecordKey::Template(&record.name).id("engine_id", &record.engine_id)?),
             memory_bytes: record.memory_bytes,
         })
     }
+}
+
+/// Exempts a template's memory from a run's limits.
+pub(crate) fn limits_in_template(
+    limits: RunLimits,
+    language: Language,
+    template_bytes: u64,
+    memory_ceiling_bytes: u64,
+) -> RunLimits {
+    // V8 never moves Python's memory, and Python's default limit may already be all that the node can afford.
+    let ceiling_bytes = if language == Language::Python {
+        limits.memory_bytes_max
+    } else {
+        memory_ceiling_bytes
+    };
+    limits.excluding(template_bytes, ceiling_bytes)
 }
 
 impl Sessions {
@@ -65,12 +82,15 @@ impl Sessions {
     }
 
     /// Finds the template that a request asks for. No name means the default template, and an empty name means none.
-    /// Only an unknown name needs the leader.
+    /// Only an unknown name needs the leader. It does not wait for the Python template.
     pub(crate) async fn resolve_template(
         &self,
         owner: &Owner,
         name: Option<&str>,
     ) -> Result<Option<TemplateHeap>, Error> {
+        if self.is_python_template(owner, name) {
+            return self.python_template().map(Some);
+        }
         let found = self.local_template(owner, name)?;
         let Some(unknown) = name.filter(|name| found.is_none() && !name.is_empty()) else {
             return Ok(found);
@@ -119,8 +139,11 @@ impl Sessions {
             is_replay,
             ..
         } = request;
+        let is_python_default = name.is_none() && request.language == Language::Python;
         // A migration replays a whole history, including the runs of its template.
-        if name.is_none() && (is_replay || self.local_template(owner, None)?.is_none()) {
+        if name.is_none()
+            && (is_replay || (!is_python_default && self.local_template(owner, None)?.is_none()))
+        {
             return Ok(None);
         }
         match request.target {
@@ -136,6 +159,9 @@ impl Sessions {
                     return Ok(None);
                 }
             }
+        }
+        if is_python_default {
+            return self.python_template().map(Some);
         }
         self.resolve_template(owner, name).await
     }
@@ -179,6 +205,9 @@ impl Sessions {
         options: Option<SessionOptions>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
+        if self.is_python_template(&caller.owner, template) {
+            self.await_python_template().await?;
+        }
         match self.resolve_template(&caller.owner, template).await? {
             Some(template) => {
                 self.create_on(caller, &name, template, options.unwrap_or_default())
@@ -266,8 +295,13 @@ impl Inner {
     }
 
     /// Returns the limits for a run in this process, which exempt the memory of its template.
-    pub(super) fn limits_in(&self, process: &WarmProcess, requested: RunLimits) -> RunLimits {
-        requested.excluding(process.template_bytes, self.memory_ceiling_bytes)
+    pub(super) fn limits_in(&self, process: &WarmProcess, request: &RunRequest) -> RunLimits {
+        limits_in_template(
+            request.limits,
+            request.language,
+            process.template_bytes,
+            self.memory_ceiling_bytes,
+        )
     }
 
     /// Updates what a process knows about its template. Its heap may have become one since the last run.

@@ -10,7 +10,7 @@ use common::config::TemplatesConfig;
 use common::erased::TrackerExt as _;
 use common::util::error_chain::error_chain;
 use lru::LruCache;
-use supervisor::{EngineId, RunRequest, TemplateWorkers};
+use supervisor::{EngineId, Language, RunRequest, TemplateWorkers};
 use tokio_util::sync::CancellationToken;
 
 use super::eviction::{Candidate, Shortage};
@@ -133,11 +133,12 @@ impl TemplatePool {
 }
 
 impl Sessions {
-    /// Returns the processes of a template. If it has none, they are started and warmed up with `typical`.
+    /// Returns the processes of a template. If it has none, they are started and warmed up with the request that
+    /// `typical` returns for the template's language.
     pub(crate) async fn template_workers(
         &self,
         template: TemplateHeap,
-        typical: impl FnOnce() -> RunRequest,
+        typical: impl FnOnce(Language) -> RunRequest,
         runs_ready: usize,
     ) -> Result<Arc<TemplateWorkers>, Error> {
         let (inner, pool) = (&self.inner, &self.inner.templates);
@@ -150,8 +151,13 @@ impl Sessions {
         if let Some(workers) = pool.get(template.heap) {
             return Ok(workers);
         }
+        let language = if self.is_python_heap(template.heap).await? {
+            Language::Python
+        } else {
+            Language::Auto
+        };
         // A separate task finishes the load even if this caller gives up.
-        let (shared, typical) = (Arc::clone(inner), typical());
+        let (shared, typical) = (Arc::clone(inner), typical(language));
         let load = inner.tasks.spawn_boxed(async move {
             let _loading = loading;
             Box::pin(shared.load_template(template.heap, typical, runs_ready)).await

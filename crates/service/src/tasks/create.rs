@@ -173,7 +173,12 @@ impl Tasks {
         }
         // The name is resolved again when the task starts, so a schedule follows a template that is replaced.
         if new.request.template.is_some() {
-            Box::pin(inner.executions.template_of(&new.request)).await?;
+            match Box::pin(inner.executions.template_of(&new.request)).await {
+                // The task waits for a node whose Python is ready.
+                Err(sessions::Error::Python(_)) if inner.executions.has_python_node() => {}
+                Err(error) => return Err(error.into()),
+                Ok(_) => {}
+            }
         }
         if !inner.pace.take(&caller.owner, Instant::now()) {
             return Err(Error::TooFast {
@@ -207,7 +212,12 @@ impl Tasks {
             Err(Error::Field { field, reason })
         };
         let request = &new.request;
-        self.inner.executions.runs().check(request)?;
+        match self.inner.executions.runs().check(request) {
+            // The cluster assigns the task to a node that has Python.
+            Err(crate::run::Error::Session(sessions::Error::Python(_)))
+                if self.inner.executions.has_python_node() => {}
+            checked => checked?,
+        }
         if request.code.is_empty() {
             return field("code", "`code` is empty");
         }

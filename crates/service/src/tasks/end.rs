@@ -200,7 +200,7 @@ pub(super) fn not_run(task: &TaskRecord, error: &Error) -> FinishTask {
             ..blocked_attempt(task, failure)
         };
     }
-    if task.program.is_some() && !is_transient(code) {
+    if code == ErrorCode::PythonUnavailable || (task.program.is_some() && !is_transient(code)) {
         return blocked_attempt(task, failure);
     }
     // A retry would create a missing session, unless the task requires the id of the deleted one.

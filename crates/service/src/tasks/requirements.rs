@@ -9,7 +9,7 @@ use cluster::proto::{CreateTask, TaskRecord, TaskState};
 use cluster::state::{APPROVALS, CAPABILITIES_MAX};
 
 use super::{Error, Inner};
-use crate::capability::{COMMANDS, SERVER_PREFIX};
+use crate::capability::{COMMANDS, PYTHON, SERVER_PREFIX};
 use crate::run::{ExecutionRequest, Language};
 
 /// The capability of a node that has network rules with `approve = true`.
@@ -53,11 +53,16 @@ impl Inner {
     /// therefore requires only the named servers that this node has, and prefers this node's other servers and the
     /// unknown names. Its steps add the servers that it really calls.
     pub(super) fn needs_of(&self, request: &ExecutionRequest) -> (Vec<String>, Vec<String>) {
+        let mut requires = Vec::new();
+        if self.executions.uses_python(request) {
+            requires.push(PYTHON.to_owned());
+        }
         if request.language == Language::Bash {
-            return (vec![COMMANDS.to_owned()], Vec::new());
+            requires.push(COMMANDS.to_owned());
+            return (requires, Vec::new());
         }
         let mut unknown = servers_named_in(&request.code);
-        let (mut requires, mut prefers) = (Vec::new(), Vec::new());
+        let mut prefers = Vec::new();
         // While a new rule is rolled out, a node without it would send the task's calls unasked.
         if self.executions.runs().has_approval_rules() {
             prefers.push(APPROVAL_RULES.to_owned());

@@ -43,7 +43,7 @@ impl Inner {
         if !matches!(new.when, When::Cron { .. }) {
             return Ok(());
         }
-        let told = Box::pin(self.executions.runs().syntax_error(&new.request));
+        let told = self.executions.syntax_error(&new.request);
         let Some(error) = told.await else {
             return Ok(());
         };

@@ -10,7 +10,9 @@ use tokio::time::{Instant, timeout_at};
 use super::{CreatedTask, Error, NewTask, TaskId, Tasks, record};
 use crate::internal_error::RecordKey;
 use crate::run::program::{CommittedStep, ProgramStart, load_step, output_page};
-use crate::run::{Allowlists, ExecutionId, ExecutionRequest, OutputPage, OutputQuery, Status};
+use crate::run::{
+    Allowlists, ExecutionId, ExecutionRequest, Language, OutputPage, OutputQuery, Status,
+};
 use crate::sessions::{HeapId, SessionInfo, SessionOptions, Target};
 
 /// Maximum number of steps per page. `PAGE_BYTES_MAX` limits the size of their output and pending calls.
@@ -213,7 +215,20 @@ impl Tasks {
         } else {
             None
         };
+        // The language decides the program's limits, and the nodes that may run it.
+        let language = if self
+            .inner
+            .executions
+            .sessions()?
+            .is_python_heap(taken.heap)
+            .await?
+        {
+            Language::Python
+        } else {
+            Language::Auto
+        };
         let request = ExecutionRequest {
+            language,
             // The code is just a string literal that describes the task in lists.
             code: serde_json::json!(format!("goes on from {}@{}", step.task, step.number))
                 .to_string(),

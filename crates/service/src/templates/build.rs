@@ -38,8 +38,9 @@ fn committed_heap(
 impl Templates {
     pub(super) async fn build(&self, mut request: ExecutionRequest) -> Result<HeapId, Error> {
         request.options.limits = self.setup_limits(request.language, request.options.limits);
-        let execution = Box::pin(self.executions.run_setup(request)).await?;
-        committed_heap(execution, None, 1, false)
+        let base = self.executions.setup_base(&request).await?;
+        let execution = Box::pin(self.executions.run_setup_from(base, request)).await?;
+        committed_heap(execution, base.map(|base| base.heap), 1, false)
     }
 
     /// Builds a heap by running `imports` twice. The first import after a run that loaded modules checks all their files
@@ -63,7 +64,11 @@ impl Templates {
     }
 
     /// A setup does the work of many runs, so its time and memory default to the node's maximums.
-    fn setup_limits(&self, language: Language, requested: LimitOverrides) -> LimitOverrides {
+    pub(crate) fn setup_limits(
+        &self,
+        language: Language,
+        requested: LimitOverrides,
+    ) -> LimitOverrides {
         if language == Language::Bash {
             return requested;
         }

@@ -323,7 +323,13 @@ impl Session {
             .await;
         let mut successor = match &ended.outcome {
             Outcome::Done(done) if may_commit && run::should_commit(frame, done) => {
-                self.capture(ready, limits.memory_bytes_max, share).await
+                self.capture(
+                    ready,
+                    self.limits.for_run(frame),
+                    limits.memory_bytes_max,
+                    share,
+                )
+                .await
             }
             _ => {
                 drop(ready);
@@ -452,11 +458,13 @@ impl Session {
     async fn capture(
         &self,
         ready: ReadyProcess,
+        limits: StateLimits,
         memory_bytes_max: u64,
         share: SchedulingClass,
     ) -> Result<Successor, CommitRefusal> {
         let parent = self.parked.clone();
-        let (engine, state, limits) = (Arc::clone(self.engine()), self.state, self.limits);
+        let engine = Arc::clone(self.engine());
+        let state = self.state;
         let shadow = self.shadow.clone();
         let captured = move || {
             let deadline = Instant::now() + limits.capture_timeout;

@@ -8,10 +8,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Engine, Session, SessionError};
 use crate::engine::sealed_file::seal;
-use crate::{NullHost, RunRequest, TemplateWorkers};
+use crate::{Language, NullHost, RunRequest, TemplateWorkers};
 
 /// The first runs after a setup apply new limits and refill V8's allocation areas. Every fork would repeat that work.
 const WARM_UP: [&str; 2] = ["({ list: [1, 2] })", "1 + 2"];
+const PYTHON_WARM_UP: [&str; 2] = ["{'list': [1, 2]}", "1 + 2"];
 
 /// The largest delta of a setup, unless the node allows more. A session file with a larger one could not be imported.
 const SETUP_DELTA_BYTES_MAX: u64 = 256 << 20;
@@ -42,8 +43,8 @@ impl Session {
         allocated.max(self.changed_pages() * PAGE as u64)
     }
 
-    /// Replaces the session with a pool of `runs_ready` forks in its state. `typical` has the limits and settings that
-    /// most runs will have; its code is ignored.
+    /// Replaces the session with a pool of `runs_ready` forks in its state. `typical` has the language, limits and
+    /// settings that most runs will have; its code is ignored.
     ///
     /// # Errors
     /// No process or memory is available.
@@ -52,7 +53,12 @@ impl Session {
         typical: RunRequest,
         runs_ready: usize,
     ) -> Result<TemplateWorkers, SessionError> {
-        for code in WARM_UP {
+        let warm_up = if typical.language == Language::Python {
+            PYTHON_WARM_UP
+        } else {
+            WARM_UP
+        };
+        for code in warm_up {
             let request = RunRequest {
                 code: code.to_owned(),
                 ..typical.clone()

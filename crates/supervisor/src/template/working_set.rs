@@ -22,10 +22,12 @@ use crate::process::guard::Guard;
 use crate::process::parked::ParkedProcess;
 use crate::run::{self, ChannelOutcome, Collection};
 use crate::run_monitor::RunMonitor;
-use crate::{NullHost, Outcome, RunRequest};
+use crate::{Language, NullHost, Outcome, RunRequest};
 
 const SMALLEST_SCRIPT: &str = "1 + 2";
 const TYPICAL_SCRIPT: &str = "{ const list = [1, 2].map(it => it * 2); console.log(list); await 0; ({ list, text: JSON.stringify(list) }) }";
+const TYPICAL_PYTHON: &str =
+    "items = [n * 2 for n in (1, 2)]\nprint(items)\n{'items': items, 'text': f'{items}'}";
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of pages that get a mapping each, which is well below the kernel's limit on mappings.
 const CANDIDATES_MAX: usize = 16_384;
@@ -61,16 +63,18 @@ impl WorkingSet {
             state,
             typical,
         };
+        let typical_code = if typical.language == Language::Python {
+            TYPICAL_PYTHON
+        } else {
+            TYPICAL_SCRIPT
+        };
         let written = sampler
             .sample(SMALLEST_SCRIPT, &PageSet::new())
             .await?
             .written;
         // A fault also maps the neighbouring pages of the same mapping. To see which ones the run needs, every other
         // candidate is made anonymous, which leaves each of the rest in a mapping of its own.
-        let candidates = sampler
-            .sample(TYPICAL_SCRIPT, &PageSet::new())
-            .await?
-            .touched;
+        let candidates = sampler.sample(typical_code, &PageSet::new()).await?.touched;
         let half = |parity| -> PageSet {
             let pages = candidates.pages().take(CANDIDATES_MAX);
             pages.filter(|page| page % 2 == parity).collect()
@@ -78,7 +82,7 @@ impl WorkingSet {
         let (even, odd) = (half(0), half(1));
         let mut touched = written.clone();
         for (observed, anonymous) in [(&even, &odd), (&odd, &even)] {
-            let sample = sampler.sample(TYPICAL_SCRIPT, anonymous).await?;
+            let sample = sampler.sample(typical_code, anonymous).await?;
             touched = touched.union(&sample.touched.intersection(observed));
         }
         Ok(Self { touched, written })

@@ -31,6 +31,8 @@ pub struct RunConfig {
     pub workspace: WorkspaceConfig,
     /// Python, or `None` if it is off.
     pub python: Option<PythonConfig>,
+    /// The default memory limit of Python runs that this machine can afford, in MiB.
+    pub python_memory_mb: u64,
 }
 
 impl Default for RunConfig {
@@ -51,6 +53,7 @@ impl Default for RunConfig {
             idempotency_ttl_secs: 3600,
             workspace: WorkspaceConfig::default(),
             python: None,
+            python_memory_mb: 1024,
         }
     }
 }

@@ -12,6 +12,10 @@ pub struct StateConfig {
     pub delta_bytes_max: u64,
     /// Maximum 4,096-byte pages to examine after a run.
     pub touched_pages_max: u64,
+    /// `delta_bytes_max` for Python runs. It is larger, unless the operator has set that limit.
+    pub python_delta_bytes_max: u64,
+    /// The same for `touched_pages_max`.
+    pub python_touched_pages_max: u64,
     /// Maximum memory mappings.
     pub mappings_max: usize,
     /// Maximum address space, in GiB, whether or not it is backed by memory.
@@ -27,6 +31,9 @@ impl Default for StateConfig {
         Self {
             delta_bytes_max: 64 << 20,
             touched_pages_max: 64 << 10,
+            // A session file with a larger delta could not be imported.
+            python_delta_bytes_max: 256 << 20,
+            python_touched_pages_max: 256 << 10,
             mappings_max: 8 << 10,
             address_gb_max: 1 << 10,
             page_tables_mb_max: 64,
@@ -62,6 +69,12 @@ impl StateConfig {
                 settings.touched_pages_max,
                 builtin.touched_pages_max,
             )?,
+            python_delta_bytes_max: settings
+                .delta_bytes_max
+                .unwrap_or(builtin.python_delta_bytes_max),
+            python_touched_pages_max: settings
+                .touched_pages_max
+                .unwrap_or(builtin.python_touched_pages_max),
             mappings_max,
             // A fresh worker already reserves 17 GiB of address space.
             address_gb_max: checked(
@@ -88,6 +101,18 @@ impl StateConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn explicit_limits_also_bind_python() {
+        let settings = Settings {
+            delta_bytes_max: Some(1 << 20),
+            touched_pages_max: Some(2000),
+            ..Settings::default()
+        };
+        let config = StateConfig::new(&settings).expect("the limits are valid");
+        assert_eq!(config.python_delta_bytes_max, 1 << 20);
+        assert_eq!(config.python_touched_pages_max, 2000);
+    }
 
     #[test]
     fn applies_defaults_and_rejects_invalid_values() {

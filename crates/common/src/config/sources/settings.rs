@@ -672,6 +672,7 @@ settings! {
     /// Maximum stored size of the changes that one run makes to its session, in bytes [default: 67108864]
     ///
     /// A run that exceeds this limit or one of the next four is not committed, and its session is unchanged.
+    /// For Python runs, the defaults of this limit and of --touched-pages-max are four times as large.
     #[arg(long, value_name = "BYTES", help_heading = "Session limits")]
     delta_bytes_max: u64,
     /// Maximum 4 KiB pages that a run may touch, whether or not it changes them [default: 65536]

@@ -43,6 +43,11 @@ pub(super) fn of(config: &Config) -> u64 {
     if let Some(packages) = &config.packages {
         add(&(&packages.allowed, &packages.registry, &packages.scopes));
     }
+    add(&config
+        .run
+        .python
+        .as_ref()
+        .map(|python| (&python.packages, config.run.python_memory_mb)));
     if let Some(commands) = &config.commands {
         add(&(
             &commands.roles,
@@ -94,6 +99,7 @@ mod tests {
             "stateless = true",
             "timeout-secs = 7",
             "allow-commands = true",
+            "python = true",
             "allow-packages = ['zod']",
             "[net.a]\nhosts = ['a.example']",
             "[net.a]\nhosts = ['a.example']\napprove = true",

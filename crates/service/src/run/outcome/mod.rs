@@ -33,6 +33,15 @@ pub(super) fn reply(outcome: Outcome, limits: &Limits, config: &RunConfig) -> St
         Outcome::TimedOut(report) => timed_out(&report.unwrap_or_default(), limits, config),
         Outcome::OutOfMemory(cause) => out_of_memory(cause, limits, config),
         Outcome::Cancelled => cancelled(),
+        Outcome::InterpreterFailed { message } => failed(
+            Status::Crashed,
+            ErrorCode::PythonCrashed,
+            "PythonCrashed",
+            message,
+            Some(
+                "only this execution is affected, and the same code is likely to fail again".into(),
+            ),
+        ),
         Outcome::Crashed { signal, message } => {
             let mut text = match signal {
                 Some(signal) => format!("the worker process was killed by signal {signal}"),
@@ -59,6 +68,7 @@ pub fn is_permanent_error(code: ErrorCode) -> bool {
         code,
         ErrorCode::SyntaxError
             | ErrorCode::ModulesUnsupported
+            | ErrorCode::PythonCrashed
             | ErrorCode::CodeTooLarge
             | ErrorCode::LimitTooLarge
             | ErrorCode::InvalidRequest
@@ -309,15 +319,12 @@ fn from_done(done: Done, limits: &Limits, config: &RunConfig) -> StoredReply {
 }
 
 fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) -> StoredReply {
+    let script_hint = script_hints::hint(&error)
+        .filter(|_| !limits.is_python)
+        .map(Cow::from);
     let (code, hint): (_, Option<Cow<'static, str>>) = match error.kind() {
-        ErrorKind::Thrown => (
-            ErrorCode::ScriptError,
-            script_hints::hint(&error).map(Cow::from),
-        ),
-        ErrorKind::Syntax => (
-            ErrorCode::SyntaxError,
-            script_hints::hint(&error).map(Cow::from),
-        ),
+        ErrorKind::Thrown => (ErrorCode::ScriptError, script_hint),
+        ErrorKind::Syntax => (ErrorCode::SyntaxError, script_hint),
         ErrorKind::NeverSettles => (
             ErrorCode::NeverSettles,
             Some(
@@ -349,10 +356,7 @@ fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) ->
             ),
         ),
         ErrorKind::ResultLimit => (ErrorCode::ResultTooLarge, None),
-        ErrorKind::ModulesUnsupported => (
-            ErrorCode::ModulesUnsupported,
-            script_hints::hint(&error).map(Cow::from),
-        ),
+        ErrorKind::ModulesUnsupported => (ErrorCode::ModulesUnsupported, script_hint),
         ErrorKind::ResultUnrenderable => (
             ErrorCode::ResultUnrenderable,
             Some("end the script with a plain value, such as an object or a string".into()),

@@ -340,6 +340,7 @@ fn language_name(language: Language) -> &'static str {
         Language::JavaScript => "javascript",
         Language::TypeScript => "typescript",
         Language::Bash => "bash",
+        Language::Python => "python",
     }
 }
 
@@ -350,6 +351,7 @@ pub(super) fn language_of(name: &str) -> Option<Language> {
         Language::JavaScript,
         Language::TypeScript,
         Language::Bash,
+        Language::Python,
     ];
     all.into_iter()
         .find(|language| language_name(*language) == name)

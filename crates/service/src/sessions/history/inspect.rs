@@ -163,7 +163,7 @@ impl Inner {
             .as_mut()
             .filter(|process| heap == Some(HeapId(process.session.state().0)))?;
         let mut request = request.clone();
-        request.limits = self.limits_in(process, request.limits);
+        request.limits = self.limits_in(process, &request);
         let inspector = inspector.clone();
         // The inspection must finish even if the caller disconnects. An abandoned fork could fail the session's next run.
         let task = self.tasks.spawn_boxed(async move {
@@ -217,7 +217,7 @@ impl Inner {
             }
         };
         self.sync_with_template(&mut process).await?;
-        request.limits = self.limits_in(&process, request.limits);
+        request.limits = self.limits_in(&process, &request);
         let mut attempt = inspector.run(&mut process.session, request.clone()).await?;
         if matches!(attempt, Err(SessionError::Gone)) {
             // A warm process may have died while idle.

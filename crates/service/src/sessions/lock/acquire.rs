@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use super::{Kind, SessionLock};
 use crate::sessions::history::create::allowlists_of;
 use crate::sessions::warm::SlotState;
-use crate::sessions::{Error, HeapId, SessionId, Sessions, Target};
+use crate::sessions::{Error, HeapId, SessionId, Sessions, Target, TemplateHeap};
 
 impl Sessions {
     /// Returns a lock for a durable program with private state, starting at its last step or from an empty heap.
@@ -31,14 +31,21 @@ impl Sessions {
         })
     }
 
-    /// Returns a lock for the run that builds a template, from an empty heap in this node's engine.
-    pub(crate) async fn setup_lock(&self) -> Result<SessionLock, Error> {
+    /// Returns a lock for the run that builds a template, from `base` or from an empty heap in this node's engine.
+    pub(crate) async fn setup_lock(
+        &self,
+        base: Option<TemplateHeap>,
+    ) -> Result<SessionLock, Error> {
         let engines = &self.inner.engines;
-        let engine = self.current_engine().await?;
+        let engine = match base {
+            Some(base) => base.engine,
+            None => self.current_engine().await?,
+        };
         let accepted = engines.require_accepts_sessions(engine).await;
         accepted.map_err(|error| Error::engine(engine, error))?;
         let state = SlotState {
             engine: engine.0.to_vec(),
+            heap: base.map(|base| base.heap),
             is_template_setup: true,
             ..SlotState::default()
         };

@@ -205,7 +205,7 @@ impl SessionLock {
             return Err(error);
         }
         inner.sync_with_template(&mut process).await?;
-        run.request.limits = inner.limits_in(&process, run.request.limits);
+        run.request.limits = inner.limits_in(&process, &run.request);
         if state.is_template_setup {
             process
                 .session

@@ -206,6 +206,7 @@ impl Matcher<'_> {
             }
             Outcome::OutOfMemory(OomCause::System)
             | Outcome::Cancelled
+            | Outcome::InterpreterFailed { .. }
             | Outcome::Crashed { .. } => {
                 return Err(unavailable(
                     "the worker that matched the patterns of a signal ended early".to_owned(),

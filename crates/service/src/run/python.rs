@@ -1,0 +1,87 @@
+//! The limits and preconditions of Python runs.
+
+use common::config::{Bound, PerLimit, RunConfig};
+
+use super::limits::Limits;
+use super::runs::Inner;
+use super::{Error, ExecutionRequest, LimitOverrides};
+use crate::sessions::{self, PythonError};
+
+/// Enough to load the interpreter and pandas on a slow machine.
+const TIMEOUT_MS: u64 = 120_000;
+/// CPython's C code recurses on V8's stack.
+const STACK_KB: u64 = 8192;
+
+/// The warning for a run that had to load the interpreter, although the node has a template for that.
+pub(super) const SLOW_START_WARNING: &str = "this run had to load Python, which is slow and takes storage, because its \
+    session or template began without it. Next time, make the session's first run a Python one, or set `template` to \
+    \"python\" in the upload, run or request that creates the session";
+
+/// The limits of a Python run whose request has no overrides. They lie between the configured defaults and maximums.
+///
+/// The heap and ArrayBuffer limits are not raised: they apply to the whole session, in which JavaScript must still fit.
+pub fn python_defaults(config: &RunConfig) -> PerLimit<u64> {
+    let limits = config.limits;
+    let raised = |bound: Bound, wanted: u64| wanted.max(bound.default).min(bound.max);
+    PerLimit {
+        timeout_ms: raised(limits.timeout_ms, TIMEOUT_MS),
+        memory_mb: raised(limits.memory_mb, config.python_memory_mb),
+        stack_kb: raised(limits.stack_kb, STACK_KB),
+        ..limits.map(|bound| bound.default)
+    }
+}
+
+impl Limits {
+    /// Applies a request's overrides to Python's defaults.
+    pub(super) fn resolve_python(
+        config: &RunConfig,
+        requested: &LimitOverrides,
+    ) -> Result<Self, Error> {
+        let requested = PerLimit::<Option<u64>>::from(*requested);
+        let overrides = requested
+            .zip(python_defaults(config))
+            .map(|(requested, default)| requested.or(Some(default)));
+        Ok(Self {
+            is_python: true,
+            ..Self::resolve(config, &overrides.into())?
+        })
+    }
+}
+
+impl Inner {
+    /// Resolves the limits of a Python request, and checks that this node may run it. [`PythonError::Off`] implies that
+    /// the request is otherwise valid.
+    pub(super) fn python_limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
+        // An older member can decode neither the forwarded request nor the task.
+        self.require_level(cluster::state::PYTHON)?;
+        let limits = Limits::resolve_python(&self.config, &request.options.limits)?;
+        match self.config.python {
+            Some(_) => Ok(limits),
+            None => Err(PythonError::Off.into()),
+        }
+    }
+}
+
+impl From<PythonError> for Error {
+    fn from(error: PythonError) -> Self {
+        Self::Session(sessions::Error::Python(error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn defaults_respect_the_operator_and_the_machine() {
+        let mut config = RunConfig::default();
+        let defaults = python_defaults(&config);
+        assert_eq!((defaults.timeout_ms, defaults.memory_mb), (120_000, 1024));
+        config.limits.timeout_ms.max = 40_000;
+        config.python_memory_mb = 400;
+        let defaults = python_defaults(&config);
+        assert_eq!((defaults.timeout_ms, defaults.memory_mb), (40_000, 400));
+        config.limits.memory_mb.default = 512;
+        assert_eq!(python_defaults(&config).memory_mb, 512);
+    }
+}

@@ -297,8 +297,7 @@ pub(super) fn status(record: &TaskRecord) -> Result<TaskStatus, Error> {
 
 /// The language of a task's code. Invalid options are reported when the task runs, and must not fail a list.
 fn language(record: &TaskRecord) -> Language {
-    let options =
-        serde_json::from_slice::<TaskOptions>(record.options.as_ref()).unwrap_or_default();
+    let options = options(record).unwrap_or_default();
     Language::try_from(options.language).unwrap_or(Language::Auto)
 }
 

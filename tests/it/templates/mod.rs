@@ -1,6 +1,7 @@
 //! Tests of templates: runs that start from them (`runs`), sessions and tasks (`sessions`), and clusters (`cluster`).
 
 mod cluster;
+mod python;
 mod runs;
 mod sessions;
 

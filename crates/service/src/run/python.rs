@@ -9,8 +9,6 @@ use crate::sessions::{self, PythonError};
 
 /// Enough to load the interpreter and pandas on a slow machine.
 const TIMEOUT_MS: u64 = 120_000;
-/// CPython's C code recurses on V8's stack.
-const STACK_KB: u64 = 8192;
 
 /// The warning for a run that had to load the interpreter, although the node has a template for that.
 pub(super) const SLOW_START_WARNING: &str = "this run had to load Python, which is slow and takes storage, because its \
@@ -26,7 +24,6 @@ pub fn python_defaults(config: &RunConfig) -> PerLimit<u64> {
     PerLimit {
         timeout_ms: raised(limits.timeout_ms, TIMEOUT_MS),
         memory_mb: raised(limits.memory_mb, config.python_memory_mb),
-        stack_kb: raised(limits.stack_kb, STACK_KB),
         ..limits.map(|bound| bound.default)
     }
 }

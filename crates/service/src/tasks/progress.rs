@@ -128,7 +128,9 @@ pub(super) fn warn_of_skipped_cleanup(task: &mut super::Task) {
         None if task.status == super::TaskStatus::Cancelled => Status::Cancelled,
         None => return,
     };
-    if CleanupSyntax::of(task.code.as_deref().unwrap_or_default()).is_skipped_by(status) {
+    if task.language != crate::run::Language::Python
+        && CleanupSyntax::of(task.code.as_deref().unwrap_or_default()).is_skipped_by(status)
+    {
         task.progress.warnings.push(warning);
     }
 }

@@ -36,7 +36,7 @@ fn committed_heap(
 }
 
 impl Templates {
-    pub(super) async fn build(&self, mut request: ExecutionRequest) -> Result<HeapId, Error> {
+    pub(crate) async fn build(&self, mut request: ExecutionRequest) -> Result<HeapId, Error> {
         request.options.limits = self.setup_limits(request.language, request.options.limits);
         let base = self.executions.setup_base(&request).await?;
         let execution = Box::pin(self.executions.run_setup_from(base, request)).await?;

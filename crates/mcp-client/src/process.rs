@@ -104,7 +104,7 @@ fn explain_spawn_error(settings: &StdioServer, error: &io::Error) -> String {
     };
     format!(
         "the program `{program}` was not found on the node: {remedy} (to extend the container image, see \
-         docs/mcp-servers.md)"
+         `mcp-v8 docs mcp-servers`)"
     )
 }
 

@@ -27,7 +27,7 @@ macro_rules! catalog {
 catalog! {
     NO_QUORUM: "no_quorum", "too few voters answer to commit writes",
         "start the missing voters; if their disks are lost, stop all nodes and see \"Losing a majority\" in \
-         docs/cluster.md";
+         `mcp-v8 docs cluster`";
     NO_LEADER: "no_leader", "the cluster has no leader",
         "wait a few seconds for an election, then check the nodes' logs";
     VOTER_DOWN: "voter_down", "a voter does not answer",

@@ -142,20 +142,20 @@ pub(super) const TOO_LONG: &str =
 
 const BLOCKED_NAMESPACES: &str = "Allow unprivileged user namespaces. In Docker, use the options in \
     docker-compose.commands.yml. In Kubernetes, the RuntimeDefault seccomp profile forbids them: use the recipe in \
-    docs/kubernetes.md. On a host, set the sysctls user.max_user_namespaces to more than 0 and, where it \
+    `mcp-v8 docs kubernetes`. On a host, set the sysctls user.max_user_namespaces to more than 0 and, where it \
     exists, kernel.unprivileged_userns_clone to 1. With AppArmor (Ubuntu 23.10 and later), load the profile \
     mcp-v8.apparmor from the release, which allows `userns`. Under systemd, remove \
-    RestrictNamespaces. See docs/commands-setup.md";
+    RestrictNamespaces. See `mcp-v8 docs commands-setup`";
 const MASKED_PROC: &str = "The kernel refuses a new /proc while parts of the existing one are hidden. In Docker, add \
     `--security-opt systempaths=unconfined`, as docker-compose.commands.yml does. In Kubernetes, set \
-    `procMount: Unmasked` and `hostUsers: false`, as in docs/kubernetes.md. Under systemd, remove \
-    ProtectKernelTunables, ProtectKernelLogs and ProtectHostname. See docs/commands-setup.md";
+    `procMount: Unmasked` and `hostUsers: false`, as in `mcp-v8 docs kubernetes`. Under systemd, remove \
+    ProtectKernelTunables, ProtectKernelLogs and ProtectHostname. See `mcp-v8 docs commands-setup`";
 const UNMAPPED_USER: &str = "A node that runs as root runs commands as `user-id` and `group-id` of [commands]. Those ids \
     must exist in the node's user namespace, and the node needs CAP_SETUID and CAP_SETGID. Running the node as \
-    another user avoids both requirements. See docs/commands-setup.md";
+    another user avoids both requirements. See `mcp-v8 docs commands-setup`";
 const OTHER: &str = "Commands need Linux 5.14 or later, bubblewrap 0.6 or later without the setuid bit, and unprivileged \
     user namespaces. The user of commands must be able to reach bubblewrap and all `read-only-paths`. See \
-    docs/commands-setup.md";
+    `mcp-v8 docs commands-setup`";
 
 impl StartError {
     /// Chooses the remedy for a trial command that did not start.

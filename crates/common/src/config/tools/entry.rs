@@ -97,8 +97,8 @@ impl ServerEntry {
                 return Err(ServerProblem::Value { key, expected });
             };
             if origin == Origin::ConfigFile && !CODEX_KEYS.contains(&key.as_str()) {
-                let advice =
-                    advice.unwrap_or_else(|| "see docs/mcp-servers.md for the keys".to_owned());
+                let advice = advice
+                    .unwrap_or_else(|| "see `mcp-v8 docs configuration` for the keys".to_owned());
                 return Err(ServerProblem::UnknownKey { key, advice });
             }
             warnings.push(format!("ignoring the unsupported key {key:?}"));

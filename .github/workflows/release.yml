@@ -1,4 +1,4 @@
-# This workflow passes actionlint, but has not run on GitHub yet. See docs/releasing.md.
+# This workflow passes actionlint, but has not run on GitHub yet. See RELEASING.md.
 name: Release
 on:
   push:

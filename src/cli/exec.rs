@@ -18,6 +18,7 @@ use mcp_client::McpServers;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use service::packages::Packages;
+use service::python::PythonSetup;
 use service::run::{Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
 use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
@@ -115,6 +116,14 @@ async fn local(
     let mcp_servers = McpServers::new(&config, &egress)?;
     let packages = Packages::new(&config, &egress, None);
     let runs = Runs::standalone(workers.clone(), egress.clone(), packages, config.run);
+    if source.language == LanguageArg::Python
+        && let Some(setup) = PythonSetup::new(&runs, &config.net, &egress)
+    {
+        setup
+            .start_standalone()
+            .await
+            .context("cannot set up Python")?;
+    }
     let _checkouts = match config.commands {
         Some(commands) => {
             let directory =

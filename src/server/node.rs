@@ -18,11 +18,13 @@ use service::backup::Schedule;
 use service::erasure::Cleaner;
 use service::erasure::Coordinator;
 use service::history_packs::Packer;
+use service::python::PythonSetup;
 use service::tasks::Runner;
 use service::templates::Preloader;
 use service::webhook::Dispatcher;
 use service::{Services, metrics};
 use supervisor::{Engine, Options, Workers};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::data_directory::DataDirectory;
 use super::stop::ShutdownSignal;
@@ -36,6 +38,7 @@ pub(super) struct Node {
     schedule: Option<Schedule>,
     webhooks: [Option<Dispatcher>; 2],
     preloader: Option<Preloader>,
+    python_setup: Option<AbortOnDropHandle<()>>,
     project_recovery: ProjectRecovery,
     packer: Packer,
     erasure_coordinator: Coordinator,
@@ -125,6 +128,7 @@ impl Node {
                 services.ready.clone(),
                 services.config.sessions.templates.preload.clone(),
             ),
+            python_setup: start_python(&services),
             runner: Runner::start(&services.tasks, Arc::new(services.agents.clone())),
             services,
         };
@@ -144,6 +148,7 @@ impl Node {
         drop(self.packer);
         drop(self.erasure_coordinator);
         drop(self.preloader);
+        drop(self.python_setup);
         drop(self.project_recovery);
         let services = self.services;
         if let Some(sessions) = services.sessions {
@@ -166,6 +171,24 @@ impl Node {
         services.cluster.shutdown().await;
         services.workers.shutdown().await;
     }
+}
+
+fn start_python(services: &Services) -> Option<AbortOnDropHandle<()>> {
+    let setup = PythonSetup::new(
+        services.executions.runs(),
+        &services.config.net,
+        &services.egress,
+    )?;
+    Some(match services.sessions.clone() {
+        Some(sessions) => setup.start(
+            services.ready.clone(),
+            services.cluster.clone(),
+            services.blobs.clone(),
+            sessions,
+            services.templates.clone(),
+        ),
+        None => setup.start_stateless(),
+    })
 }
 
 /// Starts the two slowest components. Returns `None` if shutdown is requested while restoring from the bucket.

@@ -29,6 +29,7 @@ pub mod packages;
 pub mod phases;
 pub mod projects;
 mod proposal;
+pub mod python;
 pub mod quotas;
 mod readiness;
 pub mod run;

@@ -26,6 +26,8 @@ pub enum Topic {
     Tools = 8,
     /// Start, feed, poll or kill a command.
     Command = 9,
+    /// Load the Python interpreter, or list or load its packages.
+    Python = 10,
 }
 
 /// A blocking call from the code to the node.

@@ -24,7 +24,8 @@ const RETRY_PAUSES_MS: [u64; 5] = [250, 1000, 2000, 4000, 8000];
 /// Retries after a failure other than 429 or 503, so that a registry that is down is reported quickly.
 const FAILURE_RETRIES_MAX: usize = 2;
 /// Prefers the abbreviated version list if the registry offers it. The final `*/*` is for archives.
-const ACCEPTED: &str = "application/vnd.npm.install-v1+json, application/json;q=0.8, */*;q=0.5";
+pub const NPM_MEDIA_TYPES: &str =
+    "application/vnd.npm.install-v1+json, application/json;q=0.8, */*;q=0.5";
 
 pub struct Client {
     net: Net,
@@ -41,6 +42,8 @@ pub struct Request<'a> {
     pub address: &'a str,
     /// The package, as error messages name it.
     pub package: &'a str,
+    /// The `Accept` header.
+    pub accept: &'static str,
     pub bytes_max: u64,
     /// Whether to retry after a temporary failure.
     pub retries: bool,
@@ -81,8 +84,8 @@ impl Client {
         }
     }
 
-    /// Downloads within `--npm-timeout-secs`, which includes all retries.
-    pub async fn get(&self, request: &Request<'_>) -> Result<Download, Error> {
+    /// Downloads within `--npm-timeout-secs`, which includes all retries. Also returns the URL after redirects.
+    pub async fn get(&self, request: &Request<'_>) -> Result<(Download, Url), Error> {
         let deadline = Instant::now() + self.config.timeout;
         let mut retry = 0;
         loop {
@@ -107,7 +110,7 @@ impl Client {
         }
     }
 
-    async fn follow(&self, request: &Request<'_>) -> Result<Download, Error> {
+    async fn follow(&self, request: &Request<'_>) -> Result<(Download, Url), Error> {
         let Request {
             registry,
             address,
@@ -136,14 +139,14 @@ impl Client {
                 .get(
                     &self.policy,
                     &url,
-                    headers(credential),
+                    headers(request.accept, credential),
                     bytes_max,
                     &self.large_downloads,
                 )
                 .await;
             let (package, host) = (package.to_owned(), host(&url));
             return Err(match got {
-                Ok(GetOutcome::Body(download)) => return Ok(download),
+                Ok(GetOutcome::Body(download)) => return Ok((download, url)),
                 Ok(GetOutcome::Moved(to)) => {
                     url = to;
                     continue;
@@ -208,8 +211,8 @@ impl Client {
     }
 }
 
-fn headers(credential: Option<&Credential>) -> HeaderMap {
-    let mut headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static(ACCEPTED))]);
+fn headers(accept: &'static str, credential: Option<&Credential>) -> HeaderMap {
+    let mut headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static(accept))]);
     if let Some(credential) = credential
         && let Ok(mut value) = HeaderValue::from_str(credential.authorization.reveal())
     {

@@ -8,6 +8,7 @@
 //! * `requirement`: version requirements; `catalog`: the versions that a registry offers.
 //! * `registry`, with `cache`, `client`, `integrity` and `unpack`: fetches packages.
 //! * `shared`: stores packages for all nodes.
+//! * `downloader`: fetches the node's own files, for Python.
 //! * `lockfile`: the workspace's package-lock.json.
 //! * `credentials`: tokens for `client`; `reason`: why a registry blocked a package.
 //! * `prepared`: caches resolved and compiled imports; `list`: lists a session's packages for callers.
@@ -16,6 +17,7 @@ mod cache;
 mod catalog;
 mod client;
 mod credentials;
+mod downloader;
 mod error;
 mod graph;
 mod install;
@@ -40,11 +42,14 @@ use futures::future::BoxFuture;
 use serde_json::Value;
 use supervisor::{RunLimits, Workers};
 
+pub(crate) use self::downloader::Downloader;
+pub(crate) use self::error::Error as DownloadError;
 use self::install::Installs;
 pub use self::list::{LockedPackage, list};
 use self::prepared::PreparedImports;
 use self::registry::Registry;
 use self::shared::SharedPackages;
+pub(crate) use self::unpack::PackageFiles;
 use crate::blobs::Blobs;
 use crate::workspace::{Failure, PackageSource, RunPackages, Workspace};
 

@@ -13,7 +13,7 @@ use url::Url;
 
 use super::cache::Cache;
 use super::catalog::{Catalog, Dist, Release};
-use super::client::{Client, Request, host};
+use super::client::{Client, NPM_MEDIA_TYPES, Request, host};
 use super::error::Error;
 use super::integrity::Integrity;
 use super::requirement::{Id, Requirement};
@@ -34,7 +34,7 @@ const ARCHIVE_BYTES_MAX: u64 = 64 << 20;
 
 pub struct Registry {
     pub config: Arc<PackagesConfig>,
-    client: Client,
+    pub client: Client,
     catalogs: Cache<Catalog>,
     files: Cache<PackageFiles>,
     shared: Option<SharedPackages>,
@@ -159,6 +159,7 @@ impl Registry {
             registry,
             address: &name.replace('/', "%2f"),
             package: name,
+            accept: NPM_MEDIA_TYPES,
             bytes_max: CATALOG_BYTES_MAX,
             retries,
         };
@@ -208,6 +209,7 @@ impl Registry {
             registry,
             address: address.as_ref().unwrap_or(&dist.tarball),
             package: &id.to_string(),
+            accept: NPM_MEDIA_TYPES,
             bytes_max: ARCHIVE_BYTES_MAX,
             retries: true,
         };
@@ -224,7 +226,7 @@ impl Registry {
         read: impl FnOnce(&[u8]) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let _download = self.downloads.acquire(owner).await;
-        let download = self.client.get(request).await?;
+        let (download, _) = self.client.get(request).await?;
         let reader = self.readers.acquire(owner).await;
         let read = spawn_blocking(move || {
             // The thread keeps running if the run ends, so it has to own the permit.

@@ -38,6 +38,27 @@ impl PackageFiles {
             code_end,
         }
     }
+
+    /// Packs files by their paths, none of which may be the directory of another.
+    pub fn pack(files: BTreeMap<String, Vec<u8>>) -> Self {
+        packed(files)
+    }
+
+    /// Returns the contents of a file in the top-level directory.
+    pub fn read(&self, name: &str) -> Option<Vec<u8>> {
+        let index: Value = serde_json::from_slice(&self.range(0, self.index_end)).ok()?;
+        let [start, length]: [usize; 2] = serde_json::from_value(index.get(name)?.clone()).ok()?;
+        Some(self.range(self.index_end + start, length))
+    }
+
+    fn range(&self, mut start: usize, length: usize) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for pack in &self.packs {
+            bytes.extend_from_slice(&pack.part(start, length - bytes.len()));
+            start = start.saturating_sub(pack.contents_bytes());
+        }
+        bytes
+    }
 }
 
 /// The reason that an archive was rejected. Scripts can see these messages.

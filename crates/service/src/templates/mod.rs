@@ -75,7 +75,7 @@ pub struct TemplateOptions {
     pub description: Option<String>,
     /// Write only if the template has this version; 0 means that it must not exist.
     pub if_version: Option<u64>,
-    /// The value of `--preload` that the heap was built from. It is kept only as long as the heap is.
+    /// What a node built the heap from: the value of `--preload`, or Pyodide. It is kept only as long as the heap is.
     pub preload: Option<String>,
 }
 
@@ -85,6 +85,11 @@ pub struct Templates {
     cluster: Cluster,
     executions: Executions,
     engines: Engines,
+}
+
+/// Whether a node built this template for Python. No request can set `preload`.
+pub(crate) fn is_python_template(record: &TemplateRecord) -> bool {
+    record.name.starts_with(sessions::PYTHON_TEMPLATE_PREFIX) && !record.preload.is_empty()
 }
 
 fn check_name(name: &str) -> Result<(), Error> {
@@ -126,17 +131,25 @@ impl Templates {
         }))
     }
 
-    /// Lists the templates that an owner can use on this node, without asking the leader.
+    /// Lists the templates that an owner can use on this node, without asking the leader. Python's templates are left
+    /// out, because their names change and requests need not give them.
     pub fn usable_by(&self, owner: &Owner) -> Vec<Template> {
-        match self.executions.has_sessions() {
-            true => self.describe_all(self.cluster.state().templates().usable_by(owner.record())),
-            false => Vec::new(),
+        if !self.executions.has_sessions() {
+            return Vec::new();
         }
+        let index = self.cluster.state().templates();
+        let mut records = index.usable_by(owner.record());
+        records.retain(|record| !is_python_template(record));
+        self.describe_all(records)
     }
 
-    /// Returns whether any owner has a template.
+    /// Returns whether any owner has a template other than Python's.
     pub fn are_in_use(&self) -> bool {
-        self.cluster.state().templates().all().next().is_some()
+        self.cluster
+            .state()
+            .templates()
+            .all()
+            .any(|record| !is_python_template(record))
     }
 
     /// Describes one of the caller's templates, or a shared one.

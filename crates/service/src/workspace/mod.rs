@@ -30,7 +30,7 @@ pub use change::{Change, ChangeKind, Conditions, ContentTag, FileInputs, TagMatc
 pub use entry::{Entry, EntryKind, FileLookup, FileQuery};
 pub use failure::Failure;
 pub(crate) use mounts::{EntryMetadata, MountedFiles};
-pub use package_source::{PackageSource, RunPackages};
+pub use package_source::{PackageSource, PythonSource, RunPackages};
 pub use packer::Packer;
 pub use path::{FilePath, MalformedPath};
 pub use refusal::Refusal;

@@ -1,4 +1,4 @@
-//! The interface through which a run's workspace obtains packages. The `packages` service implements it.
+//! The interfaces through which a run's workspace obtains packages, from the services `packages` and `python`.
 
 use std::sync::Arc;
 
@@ -13,6 +13,16 @@ use super::{Failure, Workspace};
 pub trait PackageSource: Send + Sync {
     /// Creates the package state of a new run.
     fn for_run(&self, owner: &Owner) -> Box<dyn RunPackages>;
+}
+
+/// Provides the Python interpreter and its wheels.
+pub trait PythonSource: Send + Sync {
+    /// Answers a worker's request, and adds the packs that the answer names to `workspace`.
+    fn answer<'a>(
+        &'a self,
+        request: &'a str,
+        workspace: &'a Workspace,
+    ) -> BoxFuture<'a, Result<Value, Failure>>;
 }
 
 /// Answers one run's requests for packages.

@@ -27,6 +27,8 @@ use supervisor::BlockingResult;
 /// Limits on the tool lists that one run records. A worker requests one list for each server, and one for all.
 const TOOL_LISTS_MAX: usize = 1000;
 const TOOL_LIST_KEY_BYTES_MAX: usize = 1024;
+/// Maximum number of different Python requests of one run. A worker makes two, and one for each wheel.
+const PYTHON_REQUESTS_MAX: usize = 500;
 
 /// The file-related part of an execution request.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -234,6 +236,10 @@ impl Workspace {
                         .install(&question.request, self, call_context.is_none());
                 installed.await.map(|reply| (reply, Bytes::new()))
             }
+            Topic::Python => {
+                let reply = self.python(&question.request, call_context.is_none()).await;
+                reply.map(|reply| (reply, Bytes::new()))
+            }
             Topic::Prepared => Ok((json!({}), self.packages.prepared(question.request, self))),
             Topic::Tools => Ok((self.list_tools(&question, call_context).await, Bytes::new())),
             Topic::Command | Topic::Pause | Topic::Preparing | Topic::Unknown => Err(Failure::io(
@@ -249,6 +255,41 @@ impl Workspace {
         }
     }
 
+    /// Answers a request for the Python interpreter or its wheels. A repeated or replayed request gets the first answer.
+    async fn python(&self, request: &str, is_replayed: bool) -> Result<Value, Failure> {
+        let key = format!("python {request}");
+        if let Some(reply) = self.recorded_response(&key) {
+            return Ok(reply);
+        }
+        if is_replayed {
+            return Err(Failure::io(
+                "a replay can load only the Python packages that the original run loaded",
+            ));
+        }
+        if self.recorded_count("python ") >= PYTHON_REQUESTS_MAX {
+            return Err(Failure::io(
+                "this run has loaded too many Python packages; import the others in a later run",
+            ));
+        }
+        let answered = match self.all.0.python.get() {
+            Some(source) => source.answer(request, self).await,
+            None => Err(Failure::io(
+                "Python is disabled on this node; start it with --python",
+            )),
+        };
+        let reply = answered.unwrap_or_else(|error| json!({ "error": error }));
+        self.record_response(key, reply.clone());
+        Ok(reply)
+    }
+
+    fn recorded_count(&self, key_prefix: &str) -> usize {
+        let notes = &locked(&self.inputs).0.notes;
+        notes
+            .keys()
+            .filter(|key| key.starts_with(key_prefix))
+            .count()
+    }
+
     /// Lists the tools of other MCP servers. A replayed run gets the list that the original run got.
     async fn list_tools(&self, question: &BlockingCall, calls: Option<&CallContext>) -> Value {
         let key = format!("tools {}", question.request);
@@ -257,14 +298,8 @@ impl Workspace {
         };
         let tools = calls.operations.get(Operation::Tool.into());
         let listed = tools.describe(&question.request).await;
-        let recorded = locked(&self.inputs)
-            .0
-            .notes
-            .keys()
-            .filter(|key| key.starts_with("tools "))
-            .count();
         if listed.get("names").is_some()
-            && recorded < TOOL_LISTS_MAX
+            && self.recorded_count("tools ") < TOOL_LISTS_MAX
             && key.len() <= TOOL_LIST_KEY_BYTES_MAX
         {
             self.record_response(key, listed.clone());
@@ -441,6 +476,8 @@ fn request_bytes_max(topic: Topic) -> usize {
     match topic {
         // These describe the installed packages and the lock file.
         Topic::Package | Topic::Prepared => 32 << 20,
+        // The request is recorded with the run.
+        Topic::Python => 1024,
         _ => 1 << 20,
     }
 }

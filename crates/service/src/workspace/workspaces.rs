@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use storage::BlobId;
 
 use super::mounts::Mounts;
 use super::pack_index::PackIndex;
-use super::{Entry, Failure, PackageSource};
+use super::{Entry, Failure, PackageSource, PythonSource};
 use crate::blobs::{Blobs, Pack, ReferenceGuard};
 use crate::quotas::StorageBudget;
 use crate::sessions::{self, HeapId};
@@ -40,6 +40,8 @@ pub(super) struct Inner {
     pub workspace_mb: u32,
     pub mounts: Mounts,
     pub packages: Box<dyn PackageSource>,
+    /// Set if the node runs Python.
+    pub python: OnceLock<Box<dyn PythonSource>>,
     /// The directory for the temporary files that hold staged packs.
     pub scratch: PathBuf,
     /// `None` when running standalone, without a node.
@@ -62,11 +64,17 @@ impl Workspaces {
             workspace_mb: config.workspace_mb,
             mounts: Mounts::new(config.mounts.clone(), name),
             packages: Box::new(packages),
+            python: OnceLock::new(),
             scratch,
             node,
             recent: Mutex::new((LruCache::unbounded(), 0)),
             pack_index: PackIndex::default(),
         }))
+    }
+
+    /// Lets runs load the Python interpreter from `source`.
+    pub(crate) fn enable_python(&self, source: impl PythonSource + 'static) {
+        self.0.python.get_or_init(|| Box::new(source));
     }
 
     /// Maximum total size of the files in one workspace.

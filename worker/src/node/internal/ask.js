@@ -11,6 +11,7 @@ exports.MOUNT = 3;
 exports.PACKAGE = 4;
 exports.PREPARING = 7;
 exports.COMMAND = 9;
+exports.PYTHON = 10;
 
 const UNHEARD = { code: "EIO", message: "the node that runs this code is older than its engine: update it" };
 

@@ -1,0 +1,67 @@
+//! Downloads that the node makes for itself, with the registries' credentials, host rules and retries.
+
+use std::sync::Arc;
+
+use common::caller::Caller;
+use common::config::{NetConfig, PackagesConfig};
+use common::erased::boxed;
+use egress::Egress;
+use url::Url;
+
+use super::client::Request;
+use super::error::Error;
+use super::registry::Registry;
+use super::requirement::Requirement;
+use super::unpack::PackageFiles;
+
+const PAGE_BYTES_MAX: u64 = 64 << 20;
+
+/// A registry client that `--allow-packages` does not restrict. Code must never choose what it downloads.
+pub struct Downloader(Registry);
+
+impl Downloader {
+    pub fn new(config: &PackagesConfig, net: &NetConfig, egress: &Egress) -> Self {
+        Self(Registry::new(config, net, egress.net().clone(), None))
+    }
+
+    /// Downloads an npm package without its dependencies, and checks it against the registry's integrity value.
+    #[boxed]
+    pub async fn npm_package(&self, name: &str, version: &str) -> Result<Arc<PackageFiles>, Error> {
+        let owner = Caller::anonymous_admin().owner;
+        let (id, release) = self
+            .0
+            .choose(&owner, &Requirement::parse(name, version)?)
+            .await?;
+        Ok(self.0.files(&owner, &id, &release.dist, None).await?.files)
+    }
+
+    /// Downloads a project's page from a Python index. Also returns its URL after redirects.
+    #[boxed]
+    pub async fn page(&self, index: &Url, project: &str) -> Result<(Vec<u8>, Url), Error> {
+        let request = Request {
+            registry: index,
+            address: &format!("{project}/"),
+            package: project,
+            accept: "text/html",
+            bytes_max: PAGE_BYTES_MAX,
+            retries: true,
+        };
+        let (download, url) = self.0.client.get(&request).await?;
+        Ok((download.bytes, url))
+    }
+
+    /// Downloads a file, which the caller must verify. `address` may be relative to `source`.
+    #[boxed]
+    pub async fn file(&self, source: &Url, address: &str, name: &str) -> Result<Vec<u8>, Error> {
+        let request = Request {
+            registry: source,
+            address,
+            package: name,
+            accept: "*/*",
+            bytes_max: self.0.config.bytes_max,
+            retries: true,
+        };
+        let (download, _) = self.0.client.get(&request).await?;
+        Ok(download.bytes)
+    }
+}

@@ -1,0 +1,72 @@
+//! Embeds the JavaScript and Python files of `glue/`.
+
+use std::collections::BTreeMap;
+
+use common::util::hex;
+use sha2::{Digest as _, Sha256};
+
+macro_rules! embed {
+    ($($path:literal,)*) => {
+        &[$(($path, include_str!(concat!("glue/", $path))),)*]
+    };
+}
+
+const FILES: &[(&str, &str)] = embed![
+    "_mcp_v8/bridge.py",
+    "_mcp_v8/call_sites.py",
+    "_mcp_v8/commands.py",
+    "_mcp_v8/fetch.py",
+    "_mcp_v8/http_socket.py",
+    "_mcp_v8/httpx_transport.py",
+    "_mcp_v8/operations.py",
+    "_mcp_v8/session_imports.py",
+    "_mcp_v8/timers.py",
+    "_mcp_v8/tools.py",
+    "_mcp_v8/unsupported.py",
+    "_mcp_v8/waits.py",
+    "bridge.js",
+    "commands.js",
+    "files.js",
+    "operations.js",
+];
+
+/// The id of the glue's archive. Its version is a hash of the files.
+pub fn id() -> String {
+    let mut hash = Sha256::new();
+    for (path, text) in FILES {
+        hash.update(format!("{path} {}\n", text.len()));
+        hash.update(text);
+    }
+    format!("python+glue@{:.16}", hex::encode(&hash.finalize()))
+}
+
+pub fn files() -> BTreeMap<String, Vec<u8>> {
+    FILES
+        .iter()
+        .chain(&[("package.json", r#"{"type":"module"}"#)])
+        .map(|&(path, text)| (path.to_owned(), text.as_bytes().to_vec()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    #[test]
+    fn every_glue_file_is_embedded() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/python/glue");
+        let embedded = super::files();
+        for (directory, suffix) in [("", ".js"), ("_mcp_v8/", ".py")] {
+            for entry in root.join(directory).read_dir().unwrap() {
+                let path = format!(
+                    "{directory}{}",
+                    entry.unwrap().file_name().to_string_lossy()
+                );
+                assert!(
+                    !path.ends_with(suffix) || embedded.contains_key(&path),
+                    "add {path} to FILES"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! The background task that obtains the distribution and maintains this node's Python template.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cluster::node::Cluster;
+use cluster::proto::TemplateRecord;
+use cluster::state::PYTHON;
+use common::config::{NetConfig, PythonConfig};
+use common::erased::{self, boxed};
+use egress::Egress;
+use supervisor::EngineId;
+use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::claims;
+use super::distribution::UnstoredPacks;
+use super::error::Error;
+use super::provider::Provider;
+use super::resolver::resolve;
+use super::sources::Sources;
+use super::template::{TemplateStore, template_name};
+use crate::Readiness;
+use crate::blobs::Blobs;
+use crate::packages::Downloader;
+use crate::run::Runs;
+use crate::sessions::{self, PythonTemplate, Sessions};
+use crate::templates::Templates;
+
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
+const QUEUE_POLL_PERIOD: Duration = Duration::from_millis(250);
+/// How long a node waits for other builders before it builds anyway.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(480);
+const CLEANUP_PERIOD: Duration = Duration::from_secs(60);
+
+/// Sets up Python for the runs of one process.
+pub struct PythonSetup {
+    config: Arc<PythonConfig>,
+    net: NetConfig,
+    egress: Egress,
+    provider: Provider,
+}
+
+impl PythonSetup {
+    /// Returns `None` if Python is off. Otherwise, runs wait for the interpreter until a `start` method supplies it.
+    pub fn new(runs: &Runs, net: &NetConfig, egress: &Egress) -> Option<Self> {
+        let config = Arc::new(runs.config().python.clone()?);
+        let provider = Provider::new(&config);
+        runs.workspaces().enable_python(provider.clone());
+        Some(Self {
+            config,
+            net: net.clone(),
+            egress: egress.clone(),
+            provider,
+        })
+    }
+
+    /// Obtains the distribution for a process without a node, in one attempt.
+    ///
+    /// # Errors
+    /// A file is unavailable or fails its check, or the packages cannot be resolved.
+    pub async fn start_standalone(self) -> Result<(), Error> {
+        self.publish(&mut self.sources()).await
+    }
+
+    /// Obtains the distribution for a node without sessions, and keeps it in memory. Dropping the handle stops the task.
+    pub fn start_stateless(self) -> AbortOnDropHandle<()> {
+        AbortOnDropHandle::new(erased::spawn(async move {
+            let mut sources = self.sources();
+            let mut delay = RETRY_DELAY_MIN;
+            while let Err(error) = self.publish(&mut sources).await {
+                self.back_off(error, &mut delay).await;
+            }
+            tracing::warn!(
+                "Python is ready, but a --stateless node has no template, so every run loads the interpreter"
+            );
+        }))
+    }
+
+    /// Builds the template unless it exists, and again whenever it is deleted. Dropping the handle stops the task.
+    pub fn start(
+        self,
+        ready: Readiness,
+        cluster: Cluster,
+        blobs: Blobs,
+        sessions: Sessions,
+        templates: Templates,
+    ) -> AbortOnDropHandle<()> {
+        let store = TemplateStore {
+            cluster,
+            blobs,
+            sessions,
+            templates,
+        };
+        AbortOnDropHandle::new(erased::spawn(async move {
+            let mut previous = None;
+            loop {
+                let record = self.establish(&store, &ready, previous).await;
+                store
+                    .sessions
+                    .set_python_template(PythonTemplate::Named(record.name.clone()));
+                tracing::info!(template = record.name, packages = ?self.config.packages, "Python is ready");
+                clean_up_until_changed(&store, &record).await;
+                previous = Some(record);
+            }
+        }))
+    }
+
+    /// Retries until the template exists.
+    #[boxed]
+    async fn establish(
+        &self,
+        store: &TemplateStore,
+        ready: &Readiness,
+        previous: Option<TemplateRecord>,
+    ) -> TemplateRecord {
+        let mut sources = self.sources();
+        let mut delay = RETRY_DELAY_MIN;
+        loop {
+            ready.ok().await;
+            match self.attempt(store, &mut sources, previous.clone()).await {
+                Ok(record) => return record,
+                Err(error) => {
+                    store
+                        .sessions
+                        .set_python_template(PythonTemplate::Failed(error.to_string().into()));
+                    self.back_off(error, &mut delay).await;
+                }
+            }
+        }
+    }
+
+    #[boxed]
+    async fn attempt(
+        &self,
+        store: &TemplateStore,
+        sources: &mut Sources,
+        previous: Option<TemplateRecord>,
+    ) -> Result<TemplateRecord, Error> {
+        let engine = store.sessions.current_engine().await?;
+        let name = template_name(engine, &self.config.packages);
+        let built = self
+            .build_if_missing(store, &name, engine, sources, previous)
+            .await;
+        // A node that has failed leaves the queue too, because another node may be able to reach the sources.
+        claims::announce(&store.cluster, &name, false).await?;
+        // A failure does not matter if another node has built the template meanwhile.
+        let Some(record) = store.usable(&name, engine)? else {
+            built?;
+            return Err(sessions::Error::TemplateNotFound { name }.into());
+        };
+        let distribution = store.distribution(&record).await?;
+        self.provider.publish(
+            distribution.ok_or(Error::Replaced { name })?,
+            UnstoredPacks::new(),
+        );
+        Ok(record)
+    }
+
+    #[boxed]
+    async fn build_if_missing(
+        &self,
+        store: &TemplateStore,
+        name: &str,
+        engine: EngineId,
+        sources: &mut Sources,
+        previous: Option<TemplateRecord>,
+    ) -> Result<(), Error> {
+        if store.usable(name, engine)?.is_some() {
+            return Ok(());
+        }
+        wait_for_upgrades(store).await;
+        claims::announce(&store.cluster, name, true).await?;
+        let queued = Instant::now();
+        let mut awaited = None;
+        loop {
+            // A builder writes its template before it leaves the queue, so the template must be read last.
+            let builder = claims::other_builder(&store.cluster).await?;
+            if store.usable(name, engine)?.is_some() {
+                return Ok(());
+            }
+            if builder.is_none() || queued.elapsed() > QUEUE_TIMEOUT {
+                break;
+            }
+            if builder != awaited {
+                tracing::info!(builder, "waiting for another node to set up Python");
+                awaited = builder;
+            }
+            sleep(QUEUE_POLL_PERIOD).await;
+        }
+        sources.reuse(store.distributions(previous).await, store.blobs.clone());
+        self.publish(sources).await?;
+        tracing::info!(template = name, "building the Python template");
+        store.build(name, &self.config.packages).await
+    }
+
+    fn sources(&self) -> Sources {
+        let downloader = Downloader::new(&self.config.downloads, &self.net, &self.egress);
+        Sources::new(Arc::clone(&self.config), downloader)
+    }
+
+    async fn publish(&self, sources: &mut Sources) -> Result<(), Error> {
+        let distribution = resolve(sources).await?;
+        self.provider
+            .publish(distribution, sources.unstored.clone());
+        Ok(())
+    }
+
+    async fn back_off(&self, error: Error, delay: &mut Duration) {
+        tracing::warn!(%error, retry_secs = delay.as_secs(), "cannot set up Python");
+        self.provider.fail(error.to_string().into());
+        sleep(*delay).await;
+        *delay = (*delay * 2).min(RETRY_DELAY_MAX);
+    }
+}
+
+/// Waits until every member supports Python, so that the build starts as soon as a rolling upgrade ends.
+async fn wait_for_upgrades(store: &TemplateStore) {
+    let state = store.cluster.state();
+    let Some(node) = state.member_below(PYTHON) else {
+        return;
+    };
+    tracing::info!(
+        member = node,
+        "waiting for an upgrade before setting up Python"
+    );
+    while state.member_below(PYTHON).is_some() {
+        sleep(QUEUE_POLL_PERIOD).await;
+    }
+}
+
+async fn clean_up_until_changed(store: &TemplateStore, record: &TemplateRecord) {
+    let mut changes = store.cluster.state().watch_templates();
+    while store
+        .record(&record.name)
+        .is_some_and(|current| current.version == record.version)
+    {
+        // Nodes race to delete the same template, and the next round repeats whatever failed.
+        if let Err(error) = store.delete_unclaimed().await {
+            tracing::debug!(%error, "cannot delete outdated Python templates");
+        }
+        if let Ok(Err(_closed)) = timeout(CLEANUP_PERIOD, changes.changed()).await {
+            std::future::pending::<()>().await;
+        }
+    }
+}

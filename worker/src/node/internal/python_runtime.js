@@ -1,0 +1,85 @@
+// Obtains Pyodide, the glue and wheels from the node, as directories under /packages. The node's side is
+// `service::python::provider`. A replay finds a response by the text of its request, so the requests must not change.
+
+const { PYTHON, ask } = require("internal:ask");
+const { directoryOf, installed } = require("internal:modules/installed");
+
+/**
+ * @typedef {{ id: string, integrity: string, packs: [string, number][], index_end: number, code_end: number }} Archive
+ * @typedef {{ name: string, version: string, imports: string[], depends: string[], install_dir: string }} WheelSummary
+ * @typedef {{ file_name: string, archive: Archive }} WheelFile
+ * @typedef {{ pyodide: string, runtime: Archive, glue: Archive, wheels: (WheelSummary & WheelFile)[] }} Distribution
+ */
+
+/**
+ * The operator's current list. A node without wheels for this heap's Pyodide sends a `reason` instead of `wheels`.
+ * @typedef {{ listed: string[], implied: string[], wheels?: WheelSummary[], reason?: string }} PackageList
+ */
+
+/** @param {object} body */
+const request = (body) => {
+  const { reply } = ask(PYTHON, body);
+  if (reply.error !== undefined) throw Object.assign(new Error(reply.error.message), { code: reply.error.code });
+  return reply;
+};
+
+/** Adds an archive to the heap's packages and returns its directory. @param {Archive} archive @returns {string} */
+const mount = (archive) => {
+  if (!installed.has(archive.id)) {
+    installed.set(archive.id, { ...archive, dependencies: Object.create(null), peers: [], native: [] });
+  }
+  return directoryOf(archive.id);
+};
+
+/** @param {Distribution} distribution @returns {PackageList} */
+const currentList = ({ pyodide }) => {
+  const { reply } = ask(PYTHON, { operation: "list", pyodide });
+  return reply.error === undefined ? reply : { listed: [], implied: [], reason: reply.error.message };
+};
+
+/** The wheels in this heap's history that the list still allows. @param {Distribution} own @param {PackageList} list */
+const retainedWheels = (own, list) => {
+  const allowed = new Set([...list.listed, ...list.implied]);
+  for (const name of allowed) {
+    for (const dependency of own.wheels.find((wheel) => wheel.name === name)?.depends ?? []) allowed.add(dependency);
+  }
+  return own.wheels.filter((wheel) => allowed.has(wheel.name));
+};
+
+/** @param {Distribution} own @param {PackageList} list @returns {WheelSummary[]} */
+const availableWheels = (own, list) => {
+  if (list.wheels !== undefined) return list.wheels;
+  // These cannot be installed. They are included so that an import reports the reason.
+  const missing = list.listed
+    .filter((name) => !own.wheels.some((wheel) => wheel.name === name))
+    .map((name) => ({ name, version: "0", imports: [name.replaceAll("-", "_")], depends: [], install_dir: "site" }));
+  return [...retainedWheels(own, list), ...missing];
+};
+
+/** Requests the node's distribution, which then belongs to this heap. */
+exports.open = () => {
+  /** @type {Distribution} */
+  const own = request({ operation: "open" });
+  return {
+    runtimeDirectory: mount(own.runtime),
+    glueDirectory: mount(own.glue),
+
+    listPackages() {
+      const list = currentList(own);
+      return availableWheels(own, list).map(({ name, version, imports, depends, install_dir }) => ({
+        name, version, imports, depends, installDirectory: install_dir, isListed: list.listed.includes(name),
+      }));
+    },
+
+    /** @param {string} name */
+    installPackage(name) {
+      const list = currentList(own);
+      /** @type {WheelFile | undefined} */
+      const file = list.wheels === undefined
+        ? retainedWheels(own, list).find((wheel) => wheel.name === name)
+        : request({ operation: "install", pyodide: own.pyodide, name });
+      if (file === undefined) throw new Error(`${name} is unavailable: ${list.reason}`);
+      return `${mount(file.archive)}/${file.file_name}`;
+    },
+  };
+};

@@ -1,0 +1,8 @@
+"""Makes CPython behave like a notebook inside a worker. JavaScript calls the functions in `entry`."""
+
+
+async def warm_up() -> None:
+    """Prepares this heap to be the template of Python runs."""
+    from . import warming
+
+    await warming.warm_up()

@@ -1,0 +1,153 @@
+"""The functions that main.js calls. They exchange only strings and numbers, because proxies are slow."""
+
+import builtins
+import json
+import sys
+from binascii import b2a_base64
+from contextlib import suppress
+from contextvars import Context
+from types import CoroutineType
+from typing import TextIO
+
+from . import bridge, cells, event_loop, figures, hooks, packages, randomness, runs, texts, tracebacks, values
+from .event_loop import awaiting_frames, run_callback
+from .randomness import reseed
+
+__all__ = ["SOURCES_ADDRESS", "awaiting_frames", "install", "reseed", "run", "run_callback", "variables"]
+
+SOURCES_ADDRESS = id(cells.sources)
+VARIABLES_MAX = 10_000
+VARIABLE_BYTES_MAX = 16_384
+
+_namespace = vars(sys.modules["__main__"])
+_builtins = vars(builtins)
+_stdout = sys.stdout
+_stderr = sys.stderr
+_encode = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
+# Holds settings such as the precision of `decimal`, which must outlast a run.
+_context = Context()
+
+
+def install() -> None:
+    _namespace.pop("_pyodide_core", None)
+    _namespace["input"] = None
+    _builtins.update(display=display, exit=sys.exit, quit=sys.exit)
+    for module in hooks, cells, event_loop, packages, randomness, figures, texts, bridge:
+        module.install()
+
+
+def display(*objects: object) -> None:
+    """Adds figures and images to the run's picture, and prints other values."""
+    for value in objects:
+        if not figures.show(value):
+            print(texts.describe(value, runs.current.result_bytes_max)[0])
+
+
+def run(source: str, input_json: str | None, result_bytes_max: int) -> str | None:
+    """Returns a `Reply` of host.d.ts as JSON, or None if there is nothing to report."""
+    global _context
+    if runs.current.is_active:
+        # The previous run ended while it was suspended, so it never left its context.
+        _context = _context.copy()
+        _remove_input(runs.current)
+        cells.retain()
+    state = runs.current = runs.Run(result_bytes_max)
+    state.is_active = True
+    cell = cells.next_name
+    try:
+        try:
+            if input_json is not None:
+                state.shadowed_input = _namespace.get("input")
+                state.input = _namespace["input"] = json.loads(input_json)
+            value = _evaluate(source, state)
+        finally:
+            if state.tasks:
+                event_loop.cancel_leftovers(state)
+        reply = _context.run(_describe_result, value, state)
+    except BaseException as error:
+        reply = {"error": tracebacks.describe(error, cell, is_compiled=state.is_compiled)}
+        figures.discard()
+    finally:
+        state.is_active = False
+        _remove_input(state)
+        _flush_output()
+    if state.warnings:
+        reply = (reply or {"text": "None"}) | {"warnings": state.warnings}
+    return None if reply is None else _encode(reply)
+
+
+def _evaluate(source: str, state: runs.Run) -> object:
+    # Python shows a warning once for each line number of a module, and all cells share one module.
+    _namespace.pop("__warningregistry__", None)
+    statements, expression = cells.compile_cell(source)
+    state.is_compiled = True
+    try:
+        if cells.is_async(statements) or cells.is_async(expression):
+            value = event_loop.run_top_level(cells.evaluate_async(statements, expression, _namespace), _context)
+        else:
+            if statements:
+                _context.run(eval, statements, _namespace)
+            value = _context.run(eval, expression, _namespace) if expression else None
+        return event_loop.run_top_level(value, _context) if type(value) is CoroutineType else value
+    except SystemExit as request:
+        if request.code is None or request.code == 0:
+            return None
+        raise
+
+
+def _describe_result(value: object, state: runs.Run) -> dict[str, object] | None:
+    picture = figures.take_picture(value)
+    if value is None and picture is None:
+        return None
+    text, is_truncated = texts.describe(value, state.result_bytes_max)
+    reply: dict[str, object] = {"text": text}
+    if value is not None:
+        _builtins["_"] = value
+        try:
+            if (encoded := values.result_json(value, state.result_bytes_max, state.warnings)) is not None:
+                reply["json"] = encoded
+        except values.TooLargeError:
+            is_truncated = True
+    if is_truncated:
+        reply["isTruncated"] = True
+    if picture is not None:
+        reply["picture"] = b2a_base64(picture, newline=False).decode()
+    return reply
+
+
+def _remove_input(state: runs.Run) -> None:
+    if _namespace.get("input") is state.input:
+        _namespace["input"] = state.shadowed_input
+    state.input = state.shadowed_input = None
+
+
+def _flush_output() -> None:
+    global _stdout, _stderr
+    _stdout = _flush("stdout", _stdout)
+    _stderr = _flush("stderr", _stderr)
+
+
+def _flush(name: str, original: TextIO) -> TextIO:
+    """Returns the stream, or a new one if the code has closed it. Otherwise no later run could print."""
+    current = getattr(sys, name, None)
+    if current is not original and current is not None:
+        with suppress(Exception):
+            current.flush()
+    try:
+        original.flush()
+    except ValueError, OSError:
+        reopened = open(f"/dev/{name}", "w", buffering=1, encoding="utf-8", errors="backslashreplace")  # noqa: SIM115
+        setattr(sys, f"__{name}__", reopened)
+        if current is original:
+            setattr(sys, name, reopened)
+        return reopened
+    return original
+
+
+def variables() -> str:
+    listed = [
+        (name, value)
+        for name, value in _namespace.items()
+        if isinstance(name, str) and not (name.startswith("__") and name.endswith("__")) and not (name == "input" and value is None)
+    ]
+    return _encode([{"name": name, "text": texts.describe_variable(value, VARIABLE_BYTES_MAX)} for name, value in listed[:VARIABLES_MAX]])

@@ -1,0 +1,130 @@
+"""Ties asyncio's tasks to the run that created them. The event loop itself is JavaScript's, and is always running."""
+
+import asyncio
+import itertools
+import json
+import linecache
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
+from contextvars import Context, ContextVar, copy_context
+from inspect import isawaitable
+from typing import Any
+
+from _mcp_v8_core import schedule
+from pyodide.ffi import run_sync
+from pyodide.webloop import PyodideFuture, PyodideTask, WebLoop
+
+from . import runs
+from .timers import _result_of
+
+CANCEL_GRACE_SECS = 5
+TASKS_NAMED_MAX = 5
+
+type TaskSet = dict[asyncio.Task[Any], None]
+
+_callback_ids = itertools.count()
+_callbacks: dict[int, tuple[Any, asyncio.Handle]] = {}
+# The unfinished tasks of the enclosing `asyncio.run`.
+_scope: ContextVar[TaskSet | None] = ContextVar("asyncio_run_tasks", default=None)
+# Tasks that ignored their cancellation. The references keep their `finally` blocks from running during a later run.
+_abandoned: set[asyncio.Task[Any]] = set()
+
+
+def install() -> None:
+    WebLoop.call_soon = _call_soon
+    WebLoop.create_task = _create_task
+    # Pyodide's version logs a failure as unhandled even if the code awaits the future later.
+    WebLoop.create_future = lambda loop: PyodideFuture(loop=loop)
+    WebLoop.run_until_complete = lambda _loop, future: wait(future)
+    asyncio.run = _asyncio_run
+
+
+def wait[T](awaitable: Awaitable[T]) -> T:
+    """Blocks until the result is ready. Unlike with `run_sync`, neither it nor an exception passes through JavaScript."""
+    future = asyncio.ensure_future(awaitable)
+    if not future.done():
+        finished = future.get_loop().create_future()
+        future.add_done_callback(lambda _: finished.set_result(None))
+        run_sync(finished)
+    return future.result()
+
+
+def run_top_level[T](coroutine: Coroutine[Any, Any, T], context: Context) -> T:
+    return wait(asyncio.get_running_loop().create_task(coroutine, name="main", context=context))
+
+
+def run_callback(callback_id: int) -> None:
+    loop, handle = _callbacks.pop(callback_id)
+    if handle.cancelled() or (_abandoned and any(getattr(handle._callback, "__self__", None) is task for task in _abandoned)):  # type: ignore[attr-defined]
+        return
+    loop._install_asyncgen_hooks()
+    # A task stores these two for whoever awaits it, and also raises them to stop the loop.
+    with suppress(SystemExit, KeyboardInterrupt):
+        handle._run()
+
+
+def cancel_leftovers(state: runs.Run) -> None:
+    tasks = _leftovers(state)
+    if not tasks:
+        return
+    names = ", ".join(getattr(task.get_coro(), "__qualname__", task.get_name()) for task in tasks[:TASKS_NAMED_MAX])
+    more = f" and {len(tasks) - TASKS_NAMED_MAX} more" if len(tasks) > TASKS_NAMED_MAX else ""
+    state.warnings.append(f"The run ended and cancelled its unfinished asyncio tasks: {names}{more}. Await a task to let it finish.")
+    _cancel(tasks, CANCEL_GRACE_SECS)
+    _abandoned.update(_leftovers(state))
+
+
+def _leftovers(state: runs.Run) -> list[asyncio.Task[Any]]:
+    # A task that only wraps a call which was already sent is left to the worker, which waits for it as in JavaScript.
+    return [task for task in state.tasks if not task.done() and getattr(task.get_coro(), "cr_code", None) is not _result_of.__code__]
+
+
+def awaiting_frames() -> str:
+    """Returns the frames of the run's oldest task, innermost first, in the format of location.js."""
+    frames = []
+    task = next(iter(runs.current.tasks), None)
+    coroutine: Any = task and task.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        file = frame.f_code.co_filename
+        source = linecache.getline(file, frame.f_lineno) if file.startswith("<") else ""
+        frames.append({"file": file, "line": frame.f_lineno, "name": frame.f_code.co_name, "source": source})
+        coroutine = coroutine.cr_await
+    return json.dumps(frames[::-1])
+
+
+def _cancel(tasks: list[asyncio.Task[Any]], grace_secs: float | None) -> None:
+    for task in tasks:
+        task.cancel()
+    wait(asyncio.wait(tasks, timeout=grace_secs))
+
+
+def _call_soon(loop: Any, callback: Callable[..., object], *args: object, context: Context | None = None) -> asyncio.Handle:
+    handle = asyncio.Handle(callback, args, loop, context)
+    callback_id = next(_callback_ids)
+    _callbacks[callback_id] = (loop, handle)
+    schedule(callback_id)
+    return handle
+
+
+def _create_task(loop: Any, coro: Coroutine[Any, Any, Any], **options: Any) -> asyncio.Task[Any]:
+    factory = loop.get_task_factory()
+    task: asyncio.Task[Any] = factory(loop, coro, **options) if factory else PyodideTask(coro, loop=loop, **options)
+    for tasks in runs.current.tasks, _scope.get():
+        if tasks is not None:
+            tasks[task] = None
+            task.add_done_callback(tasks.pop)
+    return task
+
+
+def _asyncio_run[T](main: Awaitable[T], *, debug: bool | None = None, loop_factory: object = None) -> T:
+    """Runs `main` on the only event loop, and then cancels the tasks that it has left behind."""
+    if not isawaitable(main):
+        raise TypeError("An asyncio.Future, a coroutine or an awaitable is required")
+    tasks: TaskSet = {}
+    context = copy_context()
+    context.run(_scope.set, tasks)
+    try:
+        return wait(context.run(lambda: asyncio.ensure_future(main)))
+    finally:
+        if tasks:
+            _cancel(list(tasks), None)

@@ -1,0 +1,156 @@
+"""Turns matplotlib figures and other images into the run's picture."""
+
+import sys
+from functools import wraps
+from io import BytesIO
+from typing import Any
+
+from . import hooks, runs
+
+IMAGES_MAX = 8
+SIDE_PIXELS_MAX = 8000
+SIDE_PIXELS_MIN = 200
+
+_PLAIN_TYPES = frozenset({type(None), bool, int, float, str, list, tuple, dict})
+_IMAGE_SIGNATURES = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"GIF87a", b"GIF89a")
+
+# pyplot's registry of figure managers, once it is imported.
+_open_figures: dict[int, Any] = {}
+
+
+def install() -> None:
+    hooks.after_import("matplotlib.pyplot", _adapt_pyplot)
+    hooks.after_import("matplotlib.figure", lambda module: setattr(module.Figure, "show", _show_method))
+    hooks.after_import("PIL.Image", lambda module: setattr(module.Image, "show", _show_method))
+
+
+def show(value: Any) -> bool:
+    """Adds the value to the run's picture if it is an image, and returns whether it is."""
+    if (figure := _figure_of(value)) is not None:
+        _show_figure(figure)
+        return True
+    if callable(getattr(type(value), "_repr_png_", None)):
+        value = value._repr_png_()
+        # IPython's protocol allows a pair of data and metadata.
+        value = value[0] if isinstance(value, tuple) else value
+    if not isinstance(value, bytes | bytearray) or not _is_image(value):
+        return False
+    if _has_room():
+        runs.current.images.append(bytes(value))
+    return True
+
+
+def take_picture(result: object) -> bytes | None:
+    """Returns one image with all that the run has shown, left open or returned."""
+    state = runs.current
+    if type(result) in _PLAIN_TYPES and not _open_figures and not state.images:
+        return None
+    figure = _figure_of(result)
+    is_open = any(manager.canvas.figure is figure for manager in _open_figures.values())
+    if isinstance(result, bytes | bytearray) and _is_image(result):
+        # The code has rendered its figure itself.
+        _close_figures()
+    _show_open_figures()
+    if not is_open:
+        show(result)
+    # `plt.show()` followed by `fig` gives the same image twice.
+    images = list(dict.fromkeys(state.images))
+    state.images.clear()
+    if not images:
+        return None
+    if len(images) == 1 and len(images[0]) <= state.result_bytes_max:
+        return images[0]
+    try:
+        picture = _shrink(_stack(images), state.result_bytes_max)
+    except (ImportError, OSError) as error:
+        if len(images) > 1:
+            state.warn_once(f"The picture is only the last image, because Pillow could not combine the images: {error}")
+        picture = images[-1]
+    if len(picture) <= state.result_bytes_max:
+        return picture
+    state.warn_once("The picture was omitted because it exceeds `result_bytes`. Raise that limit, or save the image to a file.")
+    return None
+
+
+def discard() -> None:
+    """Drops the figures of a failed run, so that the next attempt does not draw over them."""
+    runs.current.images.clear()
+    _close_figures()
+
+
+def is_artist(value: object) -> bool:
+    return isinstance(value, getattr(sys.modules.get("matplotlib.artist"), "Artist", ()))
+
+
+def _adapt_pyplot(pyplot: Any) -> None:
+    global _open_figures
+    _open_figures = sys.modules["matplotlib._pylab_helpers"].Gcf.figs
+    # A custom backend would not do, because scripts often select "Agg" themselves.
+    pyplot.show = wraps(pyplot.show)(lambda *_args, **_kwargs: _show_open_figures())
+
+
+def _show_method(self: object, *_args: object, **_kwargs: object) -> None:
+    show(self)
+
+
+def _is_image(data: bytes | bytearray) -> bool:
+    return data.startswith(_IMAGE_SIGNATURES) or (data.startswith(b"RIFF") and data[8:12] == b"WEBP")
+
+
+def _figure_of(value: Any) -> Any:
+    return value.get_figure(root=True) if is_artist(value) else None
+
+
+def _has_room() -> bool:
+    if len(runs.current.images) < IMAGES_MAX:
+        return True
+    runs.current.warn_once(f"The picture has only the first {IMAGES_MAX} images. Save the others to files, or show them in another run.")
+    return False
+
+
+def _show_figure(figure: Any) -> None:
+    if _has_room():
+        output = BytesIO()
+        figure.savefig(output, format="png", bbox_inches="tight")
+        runs.current.images.append(output.getvalue())
+
+
+def _show_open_figures() -> None:
+    for _, manager in sorted(_open_figures.items()):
+        # The first child is the background. `plt.clf()` leaves a figure that has nothing else.
+        if len(manager.canvas.figure.get_children()) > 1:
+            _show_figure(manager.canvas.figure)
+    _close_figures()
+
+
+def _close_figures() -> None:
+    if _open_figures:
+        sys.modules["matplotlib.pyplot"].close("all")
+
+
+def _stack(images: list[bytes]) -> Any:
+    from PIL import Image
+
+    parts = [Image.open(BytesIO(image)).convert("RGBA") for image in images]
+    sheet = Image.new("RGB", (max(part.width for part in parts), sum(part.height for part in parts)), "white")
+    top = 0
+    for part in parts:
+        sheet.paste(part, (0, top), part)
+        top += part.height
+    return sheet
+
+
+def _shrink(image: Any, bytes_max: int) -> bytes:
+    original_size = image.size
+    side_pixels = SIDE_PIXELS_MAX
+    while True:
+        image.thumbnail((side_pixels, side_pixels))
+        output = BytesIO()
+        image.save(output, format="png")
+        if output.tell() <= bytes_max:
+            if image.size != original_size:
+                runs.current.warn_once(f"The picture was scaled down to {image.width} x {image.height} pixels to fit the result's limits.")
+            return output.getvalue()
+        side_pixels = int(max(image.size) * 0.9 * (bytes_max / output.tell()) ** 0.5)
+        if side_pixels < SIDE_PIXELS_MIN:
+            return output.getvalue()

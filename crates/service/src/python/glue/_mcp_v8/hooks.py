@@ -1,0 +1,48 @@
+"""Lets the other modules adapt a library when it is first imported."""
+
+import sys
+from collections.abc import Callable, Sequence
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+from typing import Any
+
+_import_callbacks: dict[str, list[Callable[[Any], object]]] = {}
+
+
+def install() -> None:
+    sys.meta_path.insert(0, _ImportObserver())
+
+
+def after_import(name: str, callback: Callable[[Any], object]) -> None:
+    """Calls `callback` with the module whenever it has been executed, and now if it is already imported."""
+    _import_callbacks.setdefault(name, []).append(callback)
+    if name in sys.modules:
+        callback(sys.modules[name])
+
+
+class _ImportObserver:
+    def find_spec(self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None) -> ModuleSpec | None:
+        if name not in _import_callbacks:
+            return None
+        for finder in sys.meta_path[sys.meta_path.index(self) + 1 :]:
+            if (spec := finder.find_spec(name, path, target)) is not None:
+                # A user's file may have the name of a library.
+                if spec.loader is not None and (not spec.has_location or str(spec.origin).startswith("/lib/")):
+                    spec.loader = _NotifyingLoader(spec)  # type: ignore[assignment]
+                return spec
+        return None
+
+
+class _NotifyingLoader:
+    def __init__(self, spec: ModuleSpec) -> None:
+        self._spec = spec
+        self._loader: Any = spec.loader
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._loader, name)
+
+    def exec_module(self, module: ModuleType) -> None:
+        module.__loader__ = self._spec.loader = self._loader
+        self._loader.exec_module(module)
+        for callback in _import_callbacks[self._spec.name]:
+            callback(module)

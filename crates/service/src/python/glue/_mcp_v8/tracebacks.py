@@ -1,0 +1,100 @@
+"""Describes an exception as CPython would, without the frames of the glue."""
+
+import os
+import re
+import sys
+from collections import deque
+from traceback import StackSummary, TracebackException, extract_tb
+from types import TracebackType
+
+from . import cells, packages, texts
+
+# The number of frames to keep at each end of a traceback. Together they cover the default recursion limit.
+END_FRAMES_MAX = 500
+MESSAGE_BYTES_MAX = 8192
+STACK_BYTES_MAX = 16_384
+
+_STANDARD_LIBRARY = os.path.dirname(os.path.dirname(re.__file__))
+_HIDDEN_PREFIXES = (os.path.dirname(__file__), f"{_STANDARD_LIBRARY}/pyodide/", f"{_STANDARD_LIBRARY}/_pyodide/", "<frozen importlib")
+# Pyodide adds the frames of a JavaScript error to the traceback.
+_HIDDEN_SUFFIXES = (".js", ".mjs")
+
+
+def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str, object]:
+    """Returns a `RunError` of host.d.ts."""
+    summary = _summarize(error)
+    message = str(summary)
+    description: dict[str, object] = {"kind": "thrown", "name": type(error).__name__}
+    lines = cells.sources.get(cell, [])
+    hint = None
+    if isinstance(error, SyntaxError) and not is_compiled:
+        description["kind"] = "syntax"
+        message = error.msg
+        if error.lineno and error.lineno <= len(lines):
+            description |= {"line": error.lineno, "column": max(error.offset or 1, 1)}
+            summary.text = summary.text or lines[error.lineno - 1]
+            hint = _syntax_hint(lines[error.lineno - 1].strip())
+    else:
+        hint = _import_hint(error)
+        frame = next((frame for frame in reversed(summary.stack) if frame.filename == cell), None)
+        if frame and frame.lineno and frame.lineno <= len(lines):
+            line = lines[frame.lineno - 1].encode()
+            start = frame.colno or 0
+            description |= {"line": frame.lineno, "column": len(line[:start].decode(errors="ignore")) + 1}
+            if isinstance(error, TypeError) and frame is summary.stack[-1] and line.startswith(b"input(", start):
+                hint = "`input` holds the request's input data. A run cannot prompt for text."
+    stack = "".join(summary.format()).rstrip()
+    suffix = f"\n{hint}" if hint else ""
+    description["message"] = texts.cut(message + suffix, MESSAGE_BYTES_MAX)[0]
+    description["stack"] = texts.cut(stack + suffix, STACK_BYTES_MAX)[0]
+    return description
+
+
+def _summarize(error: BaseException) -> TracebackException:
+    root = TracebackException.from_exception(error, limit=0, compact=True)
+    pending: list[tuple[TracebackException | None, BaseException | None]] = [(root, error)]
+    while pending:
+        summary, exception = pending.pop()
+        if summary is None or exception is None:
+            continue
+        summary.stack = _visible_frames(exception.__traceback__)
+        pending += [(summary.__cause__, exception.__cause__), (summary.__context__, exception.__context__)]
+        if isinstance(exception, BaseExceptionGroup):
+            pending += zip(summary.exceptions or (), exception.exceptions, strict=False)
+    return root
+
+
+def _visible_frames(entry: TracebackType | None) -> StackSummary:
+    outermost: list[TracebackType] = []
+    innermost: deque[TracebackType] = deque(maxlen=END_FRAMES_MAX)
+    while entry is not None:
+        file = entry.tb_frame.f_code.co_filename
+        if not file.startswith(_HIDDEN_PREFIXES) and not file.endswith(_HIDDEN_SUFFIXES):
+            (outermost if len(outermost) < END_FRAMES_MAX else innermost).append(entry)
+        entry = entry.tb_next
+    visible = None
+    for kept in reversed([*outermost, *innermost]):
+        visible = TracebackType(visible, kept.tb_frame, kept.tb_lasti, kept.tb_lineno or 0)
+    return extract_tb(visible)
+
+
+def _syntax_hint(line: str) -> str | None:
+    if re.match(r"[%!]?\s*(python3? -m |uv )?(pip3?|conda|mamba)\s+install\b", line):
+        return f"A run cannot install packages. {packages.advice()}"
+    if line.startswith("!"):
+        return "IPython's shell escapes are not supported. Send the command as a run in the language `bash`."
+    if re.match(r"%%?[a-z]", line):
+        return "IPython's magic commands are not supported. Use plain Python."
+    if re.match(r"return\b", line):
+        return "The result of a run is its last expression, without `return`."
+    return None
+
+
+def _import_hint(error: BaseException) -> str | None:
+    # A library often raises its own ImportError for a missing optional dependency.
+    for candidate in (error, error.__cause__, error.__context__) if isinstance(error, ImportError) else ():
+        if isinstance(candidate, ModuleNotFoundError) and candidate.name and "." not in candidate.name:
+            if candidate.name in sys.stdlib_module_names:
+                return "This module of the standard library is not available in WebAssembly."
+            return packages.advice()
+    return None

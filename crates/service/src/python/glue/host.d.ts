@@ -1,0 +1,80 @@
+// The contract between the worker and the glue, and the parts of Pyodide that the glue uses.
+
+export interface Package {
+  /** Normalized as in PEP 503. */
+  name: string;
+  version: string;
+  /** The top-level modules. */
+  imports: string[];
+  depends: string[];
+  /** False for a package that is only a dependency. */
+  isListed: boolean;
+  installDirectory?: "site" | "dynlib";
+}
+
+export interface Host {
+  runtimeDirectory: string;
+  glueDirectory: string;
+  /** The size of the native stack on which a run executes. */
+  stackBytes: number;
+  /** The original functions, which a session's JavaScript may have replaced on the global object. */
+  builtins: Record<string, any>;
+  /** Asks the node for the operator's current list, with dependencies. */
+  listPackages(): Package[];
+  /** Returns the path of the package's archive. */
+  installPackage(name: string): string;
+  /** Appends to the run's output without adding a line break. */
+  write(fd: 1 | 2, text: string): void;
+  /** Writes random bytes, without recording that the run has read any. */
+  fillSeed(bytes: Uint8Array): void;
+  /** Ends the process, so that the run is never committed. */
+  fatal(message: string): never;
+}
+
+export interface RunOptions {
+  inputJson?: string;
+  resultBytesMax: number;
+}
+
+export interface RunError {
+  kind: "thrown" | "syntax";
+  name: string;
+  message: string;
+  stack: string;
+  /** The position in this run's source, counted from 1. */
+  line?: number;
+  column?: number;
+}
+
+export type Reply =
+  | { json?: string; text: string; isTruncated?: boolean; picture?: Uint8Array; warnings?: string[] }
+  | { error: RunError; warnings?: string[] };
+
+export interface SourceLocation {
+  stack: string;
+  line: number;
+}
+
+export interface Interpreter {
+  run(source: string, options: RunOptions): Promise<Reply>;
+  variables(): { name: string; text: string }[];
+  /** Where the user's code is executing or waiting. May be called from an interrupt. */
+  location(): SourceLocation | undefined;
+}
+
+/** Emscripten's module object, with CPython's C API. Neither it nor Pyodide's internal API has published types. */
+export type EmscriptenModule = Record<string, any>;
+
+export interface Pyodide {
+  FS: any;
+  ERRNO_CODES: Record<string, number>;
+  _api: Record<string, any>;
+  _module: EmscriptenModule;
+  mountNodeFS(path: string, hostPath: string): void;
+  pyimport(name: string): any;
+  registerJsModule(name: string, module: object): void;
+}
+
+/** A file, and an open file, of Emscripten's file system. */
+export type FileNode = Record<string, any>;
+export type FileStream = Record<string, any>;

@@ -1,0 +1,88 @@
+// Loads Pyodide, and makes sure that a broken interpreter ends the process.
+
+/** @import { Host, Pyodide } from "./host.d.ts" */
+
+import { constants, readdirSync, readFileSync } from "node:fs";
+import process from "node:process";
+
+/** @param {unknown} error @returns {string} */
+function describeFatalError(error) {
+  const { name, message = error, status } = Object(error);
+  if (name === "ExitStatus" || name === "Exit") {
+    return `The Python interpreter exited with status ${status}, as after os._exit(). Use sys.exit() to end a run.`;
+  }
+  if (error instanceof RangeError) return `The Python interpreter crashed (${message}). Reduce the nesting of the data or calls.`;
+  return `The Python interpreter crashed (${message}).`;
+}
+
+/**
+ * A JavaScript exception that unwinds C frames leaves CPython inconsistent, even if the session's code catches it.
+ * @param {Pyodide} pyodide @param {Host} host
+ */
+function interceptFatalErrors({ _api: api, _module: module }, host) {
+  const fail = (/** @type {unknown} */ error) => host.fatal(describeFatalError(error));
+  api.fatal_error = fail;
+  module.onAbort = (/** @type {unknown} */ reason) => fail(reason || "abort() was called");
+  module.onExit = (/** @type {number} */ status) => fail({ name: "ExitStatus", status });
+  // Pyodide turns whatever a JavaScript function throws into a Python exception, including a trap in C code that it called.
+  const raiseInPython = module.handle_js_error;
+  const { RuntimeError } = WebAssembly;
+  module.handle_js_error = (/** @type {unknown} */ error) =>
+    error instanceof RuntimeError || error instanceof module.ExitStatus ? fail(error) : raiseInPython(error);
+}
+
+/** @param {Pyodide} pyodide @param {Host} host */
+function copyGluePackage({ FS, _api: api }, host) {
+  const source = `${host.glueDirectory}/_mcp_v8`;
+  const target = `${api.sitePackages}/_mcp_v8`;
+  FS.mkdirTree(target);
+  for (const name of readdirSync(source)) {
+    if (name.endsWith(".py")) FS.writeFile(`${target}/${name}`, readFileSync(`${source}/${name}`, "utf8"));
+  }
+}
+
+/** @param {Host} host @returns {Promise<Pyodide>} */
+export async function loadRuntime(host) {
+  const { loadPyodide } = await import(`${host.runtimeDirectory}/pyodide.mjs`);
+  const lock = JSON.parse(readFileSync(`${host.runtimeDirectory}/pyodide-lock.json`, "utf8"));
+  const { binding } = process;
+  // Emscripten reads the flags of open(2) through this deprecated function of Node.js, once.
+  process.binding = () => ({ fs: constants });
+  try {
+    /** @type {Pyodide} */
+    const pyodide = await loadPyodide({
+      indexURL: host.runtimeDirectory,
+      // Packages come from the operator's list, so Pyodide's own installer must not offer any.
+      lockFileContents: { info: lock.info, packages: {} },
+      stdin: () => null,
+      stdout: (/** @type {string} */ line) => host.write(1, `${line}\n`),
+      stderr: (/** @type {string} */ line) => host.write(2, `${line}\n`),
+      // With a constant hash seed, a replay iterates over sets in the original order.
+      env: { MPLBACKEND: "Agg", PYTHONHASHSEED: "0" },
+    });
+    interceptFatalErrors(pyodide, host);
+    copyGluePackage(pyodide, host);
+    return pyodide;
+  } finally {
+    process.binding = binding;
+  }
+}
+
+const callNow = (/** @type {() => void} */ callback) => callback();
+
+/**
+ * Wraps a Python function so that it runs on a stack of its own, which it can suspend. The function must stay referenced
+ * in Python. Pyodide would wait for a turn of the event loop first, but a microtask is enough and much cheaper.
+ * @param {Pyodide} pyodide @param {unknown} callable
+ * @returns {(...values: unknown[]) => Promise<string | undefined>}
+ */
+export function suspendable({ _api: api, _module: module }, callable) {
+  const address = module.PyProxy_getPtr(callable);
+  const { scheduleCallback } = api;
+  return (...values) => {
+    api.scheduleCallback = callNow;
+    const result = module.callPyObjectMaybePromising(address, values);
+    api.scheduleCallback = scheduleCallback;
+    return result;
+  };
+}

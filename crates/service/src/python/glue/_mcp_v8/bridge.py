@@ -1,0 +1,55 @@
+"""Installs the built-ins and library patches that connect Python to files, tools, waits and the network."""
+
+import builtins
+import os
+from importlib import import_module
+from types import ModuleType
+
+from . import commands, session_imports, timers, tools, unsupported, waits
+from .hooks import after_import
+
+# For each library, our module and the function that patches it. Neither is loaded until code imports the library.
+NETWORK_PATCHES = {
+    "http.client": ("http_socket", "patch_http_client"),
+    "urllib.request": ("http_socket", "patch_urllib"),
+    "urllib3.connection": ("http_socket", "patch_urllib3"),
+    "urllib3.contrib.emscripten": ("http_socket", "disable_browser_transport"),
+    "httpx": ("httpx_transport", "patch_httpx"),
+}
+
+
+def install() -> None:
+    os.chdir("/workspace")
+    os.environ["PWD"] = "/workspace"
+    vars(builtins).update(
+        tools=tools.Tools(),
+        search_tools=tools.search_tools,
+        describe_tool=tools.describe_tool,
+        list_tools=tools.list_tools,
+        ToolError=tools.ToolError,
+        sleep=waits.sleep,
+        signal=waits.signal,
+    )
+    session_imports.install()
+    timers.install()
+    waits.install()
+    commands.install()
+    unsupported.install()
+    for name in NETWORK_PATCHES:
+        after_import(name, _patch_library)
+
+
+def _patch_library(library: ModuleType) -> None:
+    module, function = NETWORK_PATCHES[library.__name__]
+    getattr(import_module(f".{module}", __package__), function)(library)
+
+
+def set_secrets(previous: str, current: str) -> None:
+    """Replaces the placeholders in `os.environ`, given as lines of NAME=PLACEHOLDER. Values that code has set remain."""
+    for line in previous.splitlines():
+        name, _, placeholder = line.partition("=")
+        if os.environ.get(name) == placeholder:
+            del os.environ[name]
+    for line in current.splitlines():
+        name, _, placeholder = line.partition("=")
+        os.environ.setdefault(name, placeholder)

@@ -1,0 +1,103 @@
+"""Futures for the asynchronous operations of operations.js, and waiting for them in synchronous code."""
+
+import asyncio
+import json
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+import _mcp_v8_bridge
+from pyodide.ffi import can_run_sync, create_once_callable, run_sync
+
+ERROR_TYPES: dict[str, type[Exception]] = {
+    "NotAllowedError": PermissionError,
+    "RangeError": ValueError,
+    "TimeoutError": TimeoutError,
+    "TypeError": TypeError,
+}
+
+
+class Failure(NamedTuple):
+    """A JavaScript error."""
+
+    name: str
+    message: str
+    code: str | None
+    data: Any = None
+
+    @classmethod
+    def parse(cls, text: str) -> Failure:
+        return cls(**json.loads(text))
+
+    def to_exception(self) -> Exception:
+        return ERROR_TYPES.get(self.name, RuntimeError)(self.message)
+
+
+class Operation(asyncio.Future[Any]):
+    """An operation that starts immediately, whether or not it is awaited. Cancelling the future aborts it."""
+
+    def __init__(
+        self,
+        name: str,
+        request: object,
+        payload: object = None,
+        *,
+        convert: Callable[[Any], object] = lambda value: value,
+        convert_failure: Callable[[Failure], Exception] = Failure.to_exception,
+    ) -> None:
+        super().__init__()
+        self._convert = convert
+        self._convert_failure = convert_failure
+        self._timer: asyncio.Handle | None = None
+        request_json = json.dumps(request, allow_nan=False)
+        self._controller = _mcp_v8_bridge.start_operation(name, request_json, payload, create_once_callable(self._settle))
+
+    def cancel(self, msg: object = None) -> bool:
+        if not self.done():
+            self._controller.abort()
+        return super().cancel(msg)
+
+    def fail_after(self, seconds: float | None, error: Exception) -> Operation:
+        """Aborts the operation with `error` unless it ends in time."""
+
+        def expire() -> None:
+            if not self.done():
+                self._controller.abort()
+                self.set_exception(error)
+
+        if seconds is not None and not self.done():
+            self._timer = self.get_loop().call_later(seconds, expire)
+        return self
+
+    def _settle(self, value: object, failure_json: str | None) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        if self.done():
+            return
+        if failure_json is None:
+            try:
+                self.set_result(self._convert(value))
+            except Exception as error:
+                self.set_exception(error)
+            return
+        failure = Failure.parse(failure_json)
+        if failure.name == "AbortError":
+            # CancelledError is no Exception, so a retry loop does not swallow the task's cancellation.
+            super().cancel(failure.message)
+        else:
+            self.set_exception(self._convert_failure(failure))
+
+
+def require_blocking() -> None:
+    """Raises unless `block` would work. Call it first, so that an operation is never sent without a receiver."""
+    if not can_run_sync():
+        raise RuntimeError("this code was called by the runtime and cannot wait, so nothing was sent; call it from the run's own code")
+
+
+def block(future: asyncio.Future[Any]) -> Any:
+    """Suspends the WebAssembly stack until the future is done. A durable program can commit a step meanwhile."""
+    if not future.done():
+        # Only None passes through JavaScript, which would convert the result and lose a cancellation.
+        done: asyncio.Future[None] = asyncio.Future()
+        future.add_done_callback(lambda _: done.set_result(None))
+        run_sync(done)
+    return future.result()

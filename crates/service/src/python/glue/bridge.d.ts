@@ -1,0 +1,107 @@
+// The parts of the worker, Pyodide and Emscripten that bridge.js and its modules use.
+
+declare namespace Bridge {
+  interface Abortable {
+    signal: AbortSignal;
+  }
+
+  interface Host {
+    /** The original globals, which the session's JavaScript may have replaced. */
+    builtins: {
+      sleep(time: number | string, options: Abortable): Promise<void>;
+      signal(name: string, options: Abortable): Promise<unknown>;
+      fetch: typeof fetch;
+      setTimeout: typeof setTimeout;
+      clearTimeout: typeof clearTimeout;
+    };
+    tools(): {
+      /** Resolves to the JSON of the `CallToolResult`. */
+      callTool(name: string, values: unknown, options: Abortable): Promise<string>;
+      globals: {
+        tools: Record<string, object>;
+        searchTools(query: string, options: Abortable & { limit?: number }): Promise<unknown>;
+        ALL_TOOLS: string[];
+      };
+    };
+  }
+
+  interface Pyodide {
+    _module: EmscriptenModule;
+    registerJsModule(name: string, module: object): void;
+    pyimport(name: string): any;
+  }
+
+  interface EmscriptenModule {
+    ERRNO_CODES: Record<string, number>;
+    HEAPU8: Uint8Array;
+    mmapAlloc(length: number): number;
+    FS: {
+      ErrnoError: new (errno: number) => { errno: number };
+      FSNode: new (parent: FileNode, name: string, mode: number, device: number) => FileNode;
+      root: FileNode & { contents: Record<string, FileNode> };
+      streams: (FileStream | null)[];
+      closeStream(fd: number | null): void;
+      getPath(node: FileNode): string;
+      hashAddNode(node: FileNode): void;
+      isDir(mode: number): boolean;
+      isFile(mode: number): boolean;
+      isLink(mode: number): boolean;
+      rmdir(path: string): void;
+    };
+  }
+
+  interface FileNode {
+    parent: FileNode;
+    name: string;
+    mode: number;
+    mount: object;
+    mounted: { root: FileNode } | null;
+    isNew?: boolean;
+  }
+
+  interface FileStream {
+    /** Null once the stream is closed. */
+    fd: number | null;
+    flags: number;
+    node: FileNode;
+    path: string;
+    position: number;
+    /** Common to a stream and its duplicates. `descriptor` belongs to `node:fs`. */
+    shared: { descriptor: number; references: number; isOutdated?: boolean };
+  }
+
+  interface Attributes {
+    mode?: number;
+    size?: number;
+    atime?: number | null;
+    mtime?: number | null;
+  }
+
+  interface NodeOperations {
+    lookup(parent: FileNode, name: string): FileNode;
+    getattr(node: FileNode): object;
+    setattr(node: FileNode, attributes: Attributes): void;
+    mknod(parent: FileNode, name: string, mode: number): FileNode;
+    rename(node: FileNode, parent: FileNode, name: string): void;
+    unlink(parent: FileNode, name: string): void;
+    rmdir(parent: FileNode, name: string): void;
+    readdir(node: FileNode): string[];
+    symlink(parent: FileNode, name: string, target: string): void;
+    readlink(node: FileNode): string;
+    statfs(path: string): object;
+  }
+
+  interface StreamOperations {
+    open(stream: FileStream): void;
+    dup(stream: FileStream): void;
+    close(stream: FileStream): void;
+    getattr(stream: FileStream): object;
+    setattr(stream: FileStream, attributes: Attributes): void;
+    read(stream: FileStream, view: ArrayBufferView, offset: number, length: number, position: number): number;
+    write(stream: FileStream, view: ArrayBufferView, offset: number, length: number, position: number): number;
+    llseek(stream: FileStream, offset: number, whence: number): number;
+    fsync(stream: FileStream): number;
+    mmap(stream: FileStream, length: number, position: number): { ptr: number; allocated: boolean };
+    msync(stream: FileStream, view: ArrayBufferView, position: number, length: number): number;
+  }
+}

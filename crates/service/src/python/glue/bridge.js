@@ -1,0 +1,61 @@
+// Connects the interpreter to the session's files, secrets and host calls. `_mcp_v8/bridge.py` is the Python side.
+
+import process from "node:process";
+import { runCommand } from "./commands.js";
+import { trackDatabases } from "./databases.js";
+import { fileVersion, mountSessionFiles } from "./files.js";
+import { createOperations } from "./operations.js";
+
+/** The placeholders of the current run's secrets, as lines of NAME=PLACEHOLDER. */
+function listSecrets() {
+  let lines = "";
+  for (const name in process.env) {
+    const value = process.env[name];
+    if (typeof value === "string" && /^mcpv8_\w+$/.test(value) && value.startsWith(`mcpv8_${name}_`)) lines += `${name}=${value}\n`;
+  }
+  return lines;
+}
+
+/**
+ * @param {Bridge.Pyodide} pyodide
+ * @param {Bridge.Host} host
+ * @returns {{ beforeRun(): void, afterRun(): void }}
+ */
+export function installBridge(pyodide, host) {
+  /** @param {string} name @param {string[]} args */
+  const callPython = (name, ...args) => {
+    const target = pyodide.pyimport(`_mcp_v8.${name}`);
+    try {
+      return target(...args);
+    } finally {
+      target.destroy();
+    }
+  };
+
+  const databases = trackDatabases(pyodide._module, (path) => callPython("databases.checkpoint", path));
+  mountSessionFiles(pyodide._module, databases.onMapped);
+  pyodide.registerJsModule("_mcp_v8_bridge", {
+    ...createOperations(host),
+    file_version: fileVersion,
+    /** @param {string} requestJson @param {Uint8Array} input */
+    run_command(requestJson, input) {
+      databases.publish();
+      const result = runCommand(requestJson, input);
+      databases.refresh();
+      return result;
+    },
+  });
+
+  let knownSecrets = "";
+  return {
+    beforeRun() {
+      databases.refresh();
+      // Comparing here saves a call into Python in all runs whose secrets are unchanged.
+      const secrets = listSecrets();
+      if (secrets === knownSecrets) return;
+      callPython("bridge.set_secrets", knownSecrets, secrets);
+      knownSecrets = secrets;
+    },
+    afterRun: databases.publish,
+  };
+}

@@ -1,0 +1,204 @@
+// Serves /workspace, /tmp and /mnt to Emscripten's file system from `node:fs`.
+//
+// JavaScript, commands and the file API change these files without Emscripten's knowledge. Its own NODEFS caches every
+// node, so it would report deleted files and old file types. Here each lookup creates a node that no cache retains.
+
+import fs from "node:fs";
+
+const SHARED_DIRECTORIES = ["workspace", "tmp", "mnt"];
+const UMASK = 0o022;
+const PERMISSION_BITS = 0o7777;
+const SEEK_CUR = 1;
+const SEEK_END = 2;
+
+// User code can replace the members of the module.
+const {
+  chmodSync, closeSync, fchmodSync, fstatSync, fsyncSync, ftruncateSync, lstatSync, mkdirSync, openSync, readSync,
+  readdirSync, readlinkSync, renameSync, rmdirSync, statSync, statfsSync, symlinkSync, truncateSync, unlinkSync,
+  utimesSync, writeSync,
+} = fs;
+const { O_APPEND, O_RDWR, O_WRONLY, S_IFDIR, S_IFREG } = fs.constants;
+
+/** The inode and what changes with the contents. It is empty if the file cannot be read. @param {string} path */
+export function fileVersion(path) {
+  try {
+    const { ino, size, mtimeMs, ctimeMs } = statSync(path);
+    return `${ino} ${size} ${mtimeMs} ${ctimeMs}`;
+  } catch {
+    return "";
+  }
+}
+
+/**
+ * @param {Bridge.EmscriptenModule} module
+ * @param {(stream: Bridge.FileStream, address: number) => void} onMapped called when the start of a file is mapped
+ */
+export function mountSessionFiles(module, onMapped) {
+  const { ERRNO_CODES, FS } = module;
+  // All three directories have one mount, because Emscripten refuses to rename between mounts.
+  const mount = { opts: { root: "/workspace" } };
+
+  /** @param {string} code */
+  const errnoError = (code) => new FS.ErrnoError(ERRNO_CODES[code] ?? ERRNO_CODES.EINVAL);
+
+  /**
+   * Converts the errors of `node:fs`, because any other exception in a system call is fatal to the interpreter.
+   * @template {object} T
+   * @param {T} operations
+   * @returns {T}
+   */
+  const withErrno = (operations) => {
+    const entries = Object.entries(operations).map(([name, operation]) => [
+      name,
+      /** @param {unknown[]} args */
+      (...args) => {
+        try {
+          return operation(...args);
+        } catch (/** @type {any} */ error) {
+          throw typeof error?.code === "string" ? errnoError(error.code) : error;
+        }
+      },
+    ]);
+    return Object.fromEntries(entries);
+  };
+
+  /** @param {Bridge.FileNode} parent @param {string} name */
+  const childPath = (parent, name) => `${FS.getPath(parent)}/${name}`;
+
+  /** @param {Bridge.FileNode} parent @param {string} name @param {number} mode @returns {Bridge.FileNode} */
+  const createNode = (parent, name, mode) => {
+    // Emscripten enforces a node's mode, and the session's file system does not. `stat` reports the stored mode.
+    const node = new FS.FSNode(parent, name, mode | (FS.isDir(mode) ? 0o700 : 0o600), 0);
+    return Object.assign(node, { mount, node_ops: nodeOperations, stream_ops: streamOperations });
+  };
+
+  /** @type {Bridge.NodeOperations} */
+  const nodeOperations = withErrno(/** @satisfies {Bridge.NodeOperations} */ ({
+    lookup(parent, name) {
+      const stats = lstatSync(childPath(parent, name), { throwIfNoEntry: false });
+      if (stats === undefined) throw errnoError("ENOENT");
+      return Object.assign(createNode(parent, name, stats.mode), { id: stats.ino });
+    },
+    getattr: (node) => lstatSync(FS.getPath(node)),
+    setattr(node, { mode, size, atime, mtime }) {
+      const path = FS.getPath(node);
+      if (mode !== undefined) {
+        if (FS.isLink(node.mode)) throw errnoError("ENOTSUP");
+        // `open` sets the mode of a file that it has created in a second step, and applies no umask.
+        const permissions = mode & PERMISSION_BITS & (node.isNew ? ~UMASK : ~0);
+        if (!node.isNew || permissions !== (0o666 & ~UMASK)) chmodSync(path, permissions);
+      }
+      // Unlike `truncate`, opening with O_TRUNC also discards the log of a SQLite database that is being replaced.
+      if (size === 0) closeSync(openSync(path, "w"));
+      else if (size !== undefined) truncateSync(path, size);
+      if (atime !== undefined || mtime !== undefined) {
+        const stats = statSync(path);
+        utimesSync(path, new Date(atime ?? stats.atimeMs), new Date(mtime ?? stats.mtimeMs));
+      }
+    },
+    mknod(parent, name, mode) {
+      const path = childPath(parent, name);
+      if (FS.isDir(mode)) mkdirSync(path, mode & PERMISSION_BITS);
+      else if (FS.isFile(mode)) closeSync(openSync(path, "wx"));
+      else throw errnoError("EPERM");
+      return Object.assign(createNode(parent, name, mode), { isNew: true });
+    },
+    rename: (node, parent, name) => renameSync(FS.getPath(node), childPath(parent, name)),
+    unlink: (parent, name) => unlinkSync(childPath(parent, name)),
+    rmdir: (parent, name) => rmdirSync(childPath(parent, name)),
+    readdir: (node) => [".", "..", ...readdirSync(FS.getPath(node))],
+    symlink: (parent, name, target) => symlinkSync(target, childPath(parent, name)),
+    readlink: (node) => readlinkSync(FS.getPath(node)),
+    statfs: (path) => statfsSync(path),
+  }));
+
+  /** For an open directory, whose listing must not fail because of one entry. @type {Bridge.NodeOperations} */
+  const listingOperations = {
+    ...nodeOperations,
+    lookup(parent, name) {
+      try {
+        return nodeOperations.lookup(parent, name);
+      } catch (error) {
+        if (!(error instanceof FS.ErrnoError)) throw error;
+        // The entry was deleted during the listing, and EINVAL makes Emscripten skip it.
+        if (error.errno === ERRNO_CODES.ENOENT) throw errnoError("EINVAL");
+        return createNode(parent, name, S_IFREG);
+      }
+    },
+  };
+
+  /** @param {ArrayBufferView} view @param {number} offset @param {number} length */
+  const bytesOf = (view, offset, length) => new Uint8Array(view.buffer, view.byteOffset + offset, length);
+
+  /** @type {Bridge.StreamOperations} */
+  const streamOperations = withErrno(/** @satisfies {Bridge.StreamOperations} */ ({
+    open(stream) {
+      const { node, shared } = stream;
+      try {
+        shared.descriptor = openSync(stream.path, stream.flags & (O_WRONLY | O_RDWR | O_APPEND));
+      } catch (error) {
+        // Emscripten has already allocated its own descriptor, and would leak it.
+        FS.closeStream(stream.fd);
+        throw error;
+      }
+      shared.references = 1;
+      if (FS.isDir(node.mode)) {
+        stream.node = Object.assign(createNode(node.parent, node.name, node.mode), { node_ops: listingOperations });
+      }
+    },
+    dup({ shared }) {
+      shared.references++;
+    },
+    close({ shared }) {
+      if (--shared.references === 0) closeSync(shared.descriptor);
+    },
+    getattr({ shared }) {
+      if (shared.isOutdated) throw errnoError("ESTALE");
+      return fstatSync(shared.descriptor);
+    },
+    setattr({ shared }, { mode, size }) {
+      if (mode !== undefined) fchmodSync(shared.descriptor, mode & PERMISSION_BITS);
+      if (size !== undefined) ftruncateSync(shared.descriptor, size);
+    },
+    read: ({ shared }, view, offset, length, position) =>
+      readSync(shared.descriptor, bytesOf(view, offset, length), 0, length, position),
+    write: ({ shared }, view, offset, length, position) =>
+      writeSync(shared.descriptor, bytesOf(view, offset, length), 0, length, position),
+    llseek(stream, offset, whence) {
+      let position = offset;
+      if (whence === SEEK_CUR) position += stream.position;
+      if (whence === SEEK_END) position += fstatSync(stream.shared.descriptor).size;
+      if (position < 0) throw errnoError("EINVAL");
+      return position;
+    },
+    fsync({ shared }) {
+      fsyncSync(shared.descriptor);
+      return 0;
+    },
+    mmap(stream, length, position) {
+      const address = module.mmapAlloc(length);
+      if (address === 0) throw errnoError("ENOMEM");
+      streamOperations.read(stream, module.HEAPU8, address, length, position);
+      if (position === 0) onMapped(stream, address);
+      return { ptr: address, allocated: true };
+    },
+    msync(stream, view, position, length) {
+      streamOperations.write(stream, view, 0, length, position);
+      return 0;
+    },
+  }));
+
+  FS.rmdir("/tmp");
+  for (const name of SHARED_DIRECTORIES) {
+    const node = createNode(FS.root, name, S_IFDIR);
+    // The root directory refuses to delete or replace an entry that is a mount point.
+    node.mounted = { root: node };
+    FS.root.contents[name] = node;
+    FS.hashAddNode(node);
+  }
+  // `rename` adds the moved node to the cache.
+  const { hashAddNode } = FS;
+  FS.hashAddNode = (node) => {
+    if (node.mount !== mount) hashAddNode(node);
+  };
+}

@@ -1,0 +1,210 @@
+"""Python shares the session's files with JavaScript, commands and the file API."""
+
+import contextlib
+import os
+import sqlite3
+import tempfile
+from textwrap import dedent
+
+import fixtures
+
+ERRNO = """
+import errno, os
+def errno_of(function, *args):
+    try:
+        function(*args)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+"""
+
+
+class SessionTest(fixtures.PythonTest):
+    def python(self, code):
+        return self.alice.result(dedent(code), session=self.session)
+
+    def javascript(self, code):
+        return self.alice.result(f'var fs = require("node:fs"); {code}', session=self.session, language="javascript")
+
+    def bash(self, code):
+        self.alice.result(code, session=self.session, language="bash")
+
+
+class Files(SessionTest):
+    def test_changes_by_others_are_visible(self):
+        self.python("""
+            from pathlib import Path
+            def tree():
+                return {str(path): path.read_text() if path.is_file() else None for path in Path().rglob("*")}
+            Path("directory").mkdir()
+            for name in "file", "deleted", "directory/inner", "/tmp/note", "old":
+                Path(name).write_text("python")
+            Path("old").rename("renamed")
+            tree()
+        """)
+        self.assertEqual(self.javascript('fs.rmSync("file"); fs.mkdirSync("file"); fs.readFileSync("/tmp/note", "utf8")'), "python")
+        self.bash("rm -r directory renamed; printf bash >directory; mkdir renamed; ln -s directory link")
+        self.alice.call(f"/api/sessions/{self.session}/files/deleted", method="DELETE")
+        self.alice.upload(self.session, "renamed/é", b"api")
+        self.assertEqual(self.python("tree()"), {"file": None, "directory": "bash", "link": "bash", "renamed": None, "renamed/é": "api"})
+        self.python('with open("deleted", "xb") as file: file.write(bytes(range(256)) * 1000)')
+        self.assertEqual(self.alice.download(self.session, "deleted"), bytes(range(256)) * 1000)
+
+    def test_open_files_survive_runs_and_renames(self):
+        self.python('log = open("log", "a+", buffering=1); log.write("one\\n")')
+        self.javascript('fs.appendFileSync("log", "two\\n"); fs.renameSync("log", "moved")')
+        self.assertEqual(self.python('log.write("three\\n"); log.seek(0); log.read()'), "one\ntwo\nthree\n")
+        self.javascript('fs.rmSync("moved")')
+        self.assertEqual(self.python("log.truncate(3); log.seek(0); log.read()"), "one")
+
+    def test_standard_library(self):
+        code = """
+            import mmap, shutil, tempfile
+            from pathlib import Path
+            with tempfile.TemporaryDirectory() as directory:
+                assert directory.startswith("/tmp/")
+                Path(directory, "a").write_text("abc")
+                os.utime(f"{directory}/a", (1000, 2000.5))
+                shutil.copytree(directory, "copy")
+                os.replace(f"{directory}/a", "moved")
+            assert os.stat("copy/a").st_mtime == 2000.5
+            assert [os.stat(name).st_mode for name in ("moved", tempfile.mkstemp(dir=".")[1])] == [0o100644, 0o100600]
+            with tempfile.TemporaryFile() as file:
+                file.write(b"unlinked")
+                file.seek(2)
+                duplicate = os.dup(file.fileno())
+            assert os.pread(duplicate, 4, 2) == b"link"
+            with open("moved", "r+b") as file, mmap.mmap(file.fileno(), 0) as mapped:
+                mapped[1:2] = b"X"
+                mapped.flush()
+            assert Path("moved").read_text() == "aXc"
+            shutil.unpack_archive(shutil.make_archive("all", "zip", "copy"), "unpacked")
+            shutil.rmtree("copy")
+            assert os.listdir("/tmp") == [] and os.listdir("../workspace/unpacked") == ["a"] and shutil.disk_usage(".").free > 0
+            [errno_of(open, "copy"), errno_of(open, "unpacked"), errno_of(os.rmdir, "unpacked"), errno_of(os.mkdir, "moved/a"),
+             errno_of(open, "moved", "x"), errno_of(open, "n" * 256, "w"), errno_of(os.truncate, "moved", 2**40),
+             errno_of(os.pwrite, duplicate, b"x", 2**40), errno_of(os.rmdir, "/tmp")]
+        """
+        expected = ["ENOENT", "EISDIR", "ENOTEMPTY", "ENOTDIR", "EEXIST", "ENAMETOOLONG", "ENOSPC", "ENOSPC", "EBUSY"]
+        self.assertEqual(self.alice.result(ERRNO + dedent(code)), expected)
+
+    def test_mounts(self):
+        directory = self.node.readonly_mount / self.session
+        directory.mkdir()
+        (directory / "file").write_text("host")
+        os.mkfifo(directory / "pipe")
+        code = f"""
+            import shutil
+            os.chdir("/mnt/readonly/{self.session}")
+            shutil.copy2("file", "/tmp/file")
+            shutil.move("/tmp/file", "/mnt/data/{self.session}")
+            assert "file" in os.listdir()
+            [errno_of(open, "file", mode) for mode in ("w", "a", "r+")] + [errno_of(open, "new", "w"), errno_of(os.remove, "file")]
+        """
+        self.assertEqual(self.alice.result(ERRNO + dedent(code)), ["EROFS"] * 5)
+        self.assertEqual((self.node.mount / self.session).read_text(), "host")
+        self.assertEqual((directory / "file").read_text(), "host")
+
+    def test_sqlite_databases_are_shared(self):
+        for mode in "delete", "wal":
+            with self.subTest(mode):
+                self.python(f"""
+                    import sqlite3
+                    db = sqlite3.connect("{mode}.db", autocommit=True)
+                    db.executescript("pragma journal_mode = {mode}; create table t(n); insert into t values (1)")
+                """)
+                self.javascript(f'var db = new (require("node:sqlite").DatabaseSync)("{mode}.db"); db.exec("insert into t values (2)")')
+                self.assertEqual(self.python('db.execute("insert into t values (4)").execute("select sum(n) from t").fetchone()'), [7])
+                self.assertEqual(self.javascript('db.prepare("select sum(n) as n from t").get().n'), 7)
+                with tempfile.NamedTemporaryFile(buffering=0) as file:
+                    file.write(self.alice.download(self.session, f"{mode}.db"))
+                    with contextlib.closing(sqlite3.connect(file.name)) as copy:
+                        self.assertEqual(copy.execute("select sum(n) from t").fetchone(), (7,))
+
+    def test_open_wal_connections_never_overwrite_other_writers(self):
+        self.python("""
+            import sqlite3
+            first, second = (sqlite3.connect("db", autocommit=True) for _ in range(2))
+            first.executescript("pragma journal_mode = wal; create table t(n)")
+            def count(db):
+                return db.execute("select count(*) from t").fetchone()[0]
+        """)
+        insert = 'var db = new (require("node:sqlite").DatabaseSync)("db"); db.exec("insert into t values (1)");'
+        for rows in 1, 2:
+            # Closing deletes the log that Python has open.
+            self.javascript(insert + "db.close()")
+            self.assertEqual(self.python("count(first), count(second)"), [rows, rows])
+        self.python('first.executescript("insert into t values (1); begin; insert into t values (0), (0)")')
+        self.javascript(insert)
+        self.assertEqual(self.alice.error('first.execute("commit")', session=self.session)["name"], "OperationalError")
+        self.assertEqual(self.python('first.close(); second.close(); count(sqlite3.connect("db"))'), 4)
+
+    def test_time_zones(self):
+        code = """
+            import datetime, zoneinfo, pandas
+            [datetime.datetime(2024, 7, 1, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin")).isoformat(),
+             pandas.Timestamp("2024-01-01", tz="UTC").tz_convert("Asia/Kolkata").isoformat()]
+        """
+        self.assertEqual(self.alice.result(dedent(code)), ["2024-07-01T00:00:00+02:00", "2024-01-01T05:30:00+05:30"])
+
+
+class Imports(SessionTest):
+    def test_edited_modules_and_their_importers_are_reloaded(self):
+        files = {"shop/__init__.py": "", "shop/rates.py": "RATE = 1", "shop/tax.py": "from .rates import RATE", "state.py": "seen = []"}
+        code = "import state; from shop import tax; state.seen.append(tax.RATE); state.seen"
+        self.assertEqual(self.alice.result(code, session=self.session, files=files), [1])
+        self.alice.upload(self.session, "shop/rates.py", b"RATE = 2")
+        self.alice.upload(self.session, "state.py", b"seen = []")
+        self.assertEqual(self.python(code), [1, 2])
+        self.assertEqual(self.python(f'from pathlib import Path; Path("shop/rates.py").write_text("RATE = 3"); {code}'), [1, 2, 3])
+        self.alice.upload(self.session, "state.py", b"seen = [0]")
+        self.assertEqual(self.python("import importlib; importlib.reload(state).seen, list(Path().rglob('__pycache__'))"), [[0], []])
+        self.javascript('fs.rmSync("state.py")')
+        self.assertEqual(self.alice.error("import state", session=self.session)["name"], "ModuleNotFoundError")
+
+    def test_a_module_is_found_after_a_failed_import(self):
+        code = """
+            import importlib.util, pathlib, sys
+            sys.path.append("/tmp/later")
+            assert importlib.util.find_spec("late") is None
+            pathlib.Path("/tmp/later").mkdir()
+            pathlib.Path("/tmp/later/late.py").write_text("VALUE = 5")
+            import late
+            late.VALUE
+        """
+        self.assertEqual(self.alice.result(dedent(code)), 5)
+
+
+class Processes(SessionTest):
+    def test_subprocess_runs_commands_on_the_same_files(self):
+        code = """
+            import os, subprocess, unittest
+            raises = unittest.TestCase().assertRaises
+            os.mkdir("sub")
+            os.chdir("sub")
+            os.environ["WORD"] = "set"
+            subprocess.run(["sort", "-o", "sorted"], input="b\\na\\n", text=True, check=True)
+            assert open("sorted").read() == "a\\nb\\n"
+            assert subprocess.check_output("cat", input=bytes(range(256))) == bytes(range(256))
+            assert subprocess.getstatusoutput("echo $WORD >&2; pwd; exit 3") == (3, "set\\n/workspace/sub")
+            raises(FileNotFoundError, subprocess.run, ["no-such-program"])
+            raises(subprocess.CalledProcessError, subprocess.check_call, ["false"])
+            raises(subprocess.TimeoutExpired, subprocess.run, ["sleep", "60"], timeout=0.1)
+            os.system("echo shown; exit 2")
+        """
+        reply = self.alice.run(dedent(code))
+        self.assertEqual((reply.get("result"), reply["output"]), (512, "shown\n"), reply)
+
+    def test_threads_processes_and_sockets_name_an_alternative(self):
+        address = ("127.0.0.1", self.web.server_port)
+        for code, alternative in {
+            "import threading; threading.Thread(target=print).start()": "asyncio.gather",
+            "import concurrent.futures as futures; futures.ThreadPoolExecutor().submit(print)": "asyncio.gather",
+            "import concurrent.futures as futures; futures.ProcessPoolExecutor()": "use a loop",
+            "import multiprocessing; multiprocessing.Pool(2)": "use a loop",
+            "import multiprocessing; multiprocessing.Process(target=print).start()": "use a loop",
+            "import subprocess; subprocess.Popen(['true'])": "subprocess.run",
+            f"import socket; socket.socket().connect({address})": "httpx",
+            f"import asyncio; await asyncio.open_connection(*{address})": "httpx",
+        }.items():
+            with self.subTest(code):
+                self.assertIn(alternative, self.alice.error(code)["message"])

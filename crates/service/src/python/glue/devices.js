@@ -3,7 +3,7 @@
 // The default devices do not suit a process image. They hold back unfinished lines and random bytes, which would reach
 // later runs and forks, and they read the clock at each write, which would mark every run that prints as nondeterministic.
 
-/** @import { FileStream, Host, Pyodide } from "./host.d.ts" */
+/** @import { FileStream, Host, Pyodide } from "./host.js" */
 
 import { randomFillSync } from "node:crypto";
 

@@ -12,13 +12,11 @@ export interface Package {
   installDirectory?: "site" | "dynlib";
 }
 
-export interface Host {
+export interface Host extends Bridge.Host {
   runtimeDirectory: string;
   glueDirectory: string;
   /** The size of the native stack on which a run executes. */
   stackBytes: number;
-  /** The original functions, which a session's JavaScript may have replaced on the global object. */
-  builtins: Record<string, any>;
   /** Asks the node for the operator's current list, with dependencies. */
   listPackages(): Package[];
   /** Returns the path of the package's archive. */
@@ -57,13 +55,15 @@ export interface SourceLocation {
 
 export interface Interpreter {
   run(source: string, options: RunOptions): Promise<Reply>;
+  /** Sets a durable program aside, so that other runs can use the heap. Returns the function that resumes it. */
+  pause(): () => void;
   variables(): { name: string; text: string }[];
   /** Where the user's code is executing or waiting. May be called from an interrupt. */
   location(): SourceLocation | undefined;
 }
 
 /** Emscripten's module object, with CPython's C API. Neither it nor Pyodide's internal API has published types. */
-export type EmscriptenModule = Record<string, any>;
+export type EmscriptenModule = Bridge.EmscriptenModule & Record<string, any>;
 
 export interface Pyodide {
   FS: any;

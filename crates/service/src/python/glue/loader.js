@@ -1,6 +1,6 @@
 // Loads Pyodide, and makes sure that a broken interpreter ends the process.
 
-/** @import { Host, Pyodide } from "./host.d.ts" */
+/** @import { Host, Pyodide } from "./host.js" */
 
 import { constants, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";

@@ -1,6 +1,6 @@
 // Finds the user's Python frames. An interrupt can stop CPython anywhere, so this reads them from memory, as a profiler does.
 
-/** @import { EmscriptenModule, SourceLocation } from "./host.d.ts" */
+/** @import { EmscriptenModule, SourceLocation } from "./host.js" */
 
 /** @typedef {{ file: string, line: number, name: string, source: string }} Frame */
 
@@ -15,8 +15,6 @@ export class FrameReader {
   #module;
   #sources;
   #awaitingFrames;
-  /** The thread state of the current run's top-level code, or 0. Pyodide switches to another while that code waits. */
-  #runThread = 0;
 
   /**
    * @param {EmscriptenModule} module
@@ -29,22 +27,17 @@ export class FrameReader {
     this.#awaitingFrames = awaitingFrames;
   }
 
-  startRun() {
-    this.#runThread = this.#module._PyThreadState_Get();
-  }
-
-  endRun() {
-    this.#runThread = 0;
-  }
-
-  /** @returns {SourceLocation | undefined} */
-  location() {
+  /**
+   * @param {number | undefined} runThread The thread state of the top-level code. Pyodide switches to another while it waits.
+   * @returns {SourceLocation | undefined}
+   */
+  location(runThread) {
     const thread = this.#module._PyThreadState_GetUnchecked();
     let frames = this.#userFrames(thread);
-    if (frames.length === 0 && this.#runThread !== 0 && thread !== this.#runThread) {
+    if (frames.length === 0 && runThread !== undefined && thread !== runThread) {
       // There is no current thread while C code, such as a NumPy loop, has released the GIL.
       const awaiting = thread === 0 ? [] : this.#awaitingFrames().filter((frame) => USER_FILE.test(frame.file));
-      frames = [...awaiting, ...this.#userFrames(this.#runThread)];
+      frames = [...awaiting, ...this.#userFrames(runThread)];
     }
     if (frames.length === 0) return undefined;
     // The line must refer to the submitted code, which is the outermost cell.

@@ -1,7 +1,8 @@
 // Starts the Python interpreter of a process. host.d.ts describes the contract with the worker.
 
-/** @import { Host, Interpreter, Reply } from "./host.d.ts" */
+/** @import { Host, Interpreter, Reply } from "./host.js" */
 
+import { Buffer } from "node:buffer";
 import { installBridge } from "./bridge.js";
 import { installDevices } from "./devices.js";
 import { loadRuntime, suspendable } from "./loader.js";
@@ -19,7 +20,7 @@ const NO_RESULT = Object.freeze({ text: "None" });
 function decodeReply(encoded) {
   if (encoded === undefined) return NO_RESULT;
   const reply = parse(encoded);
-  if (reply.picture !== undefined) reply.picture = Uint8Array.fromBase64(reply.picture);
+  if (reply.picture !== undefined) reply.picture = new Uint8Array(Buffer.from(reply.picture, "base64"));
   return reply;
 }
 
@@ -31,13 +32,12 @@ export async function start(host) {
   const endOutput = installDevices(pyodide, host);
   const reseeder = new Reseeder(module, host, (id) => reseed(id));
   const scheduler = createScheduler((id) => runCallback(id));
-  /** @type {{ beforeRun?(): void, afterRun?(): void } | void} */
   const bridge = installBridge(pyodide, host);
   pyodide.registerJsModule("_mcp_v8_core", {
     list_packages: () => stringify(host.listPackages()),
     install_package: createInstaller(pyodide, host),
     schedule: scheduler.schedule,
-    locate: () => void frames.location(),
+    locate: () => void frames.location(undefined),
     track_generator: reseeder.track.bind(reseeder),
     set_seeded: reseeder.setSeeded.bind(reseeder),
   });
@@ -49,12 +49,16 @@ export async function start(host) {
   const reseed = entry.reseed.copy();
   const frames = new FrameReader(module, entry.SOURCES_ADDRESS, () => parse(entry.awaiting_frames()));
 
+  /** The run in progress. `thread` is the thread state of its top-level code. @type {{ thread: number } | undefined} */
+  let current;
+
   return {
     async run(source, { inputJson, resultBytesMax }) {
+      const run = { thread: module._PyThreadState_Get() };
+      current = run;
       reseeder.startRun();
       scheduler.startRun();
-      frames.startRun();
-      bridge?.beforeRun?.();
+      bridge.beforeRun();
       try {
         return decodeReply(await execute(source, inputJson, resultBytesMax));
       } catch (error) {
@@ -63,13 +67,30 @@ export async function start(host) {
         const message = "Python could not report the outcome of this run. If that happens again, reset the session to an earlier run.";
         return { error: { kind: "thrown", name: type, message, stack } };
       } finally {
-        bridge?.afterRun?.();
-        frames.endRun();
-        reseeder.endRun();
-        endOutput();
+        // The worker can end a run while it is suspended, and a later run may wake it.
+        if (current === run) {
+          current = undefined;
+          bridge.afterRun();
+          reseeder.endRun();
+          endOutput();
+        }
       }
     },
+    pause() {
+      const run = current;
+      if (run === undefined) return () => {};
+      current = undefined;
+      entry.pause();
+      bridge.afterRun();
+      reseeder.endRun();
+      return () => {
+        current = run;
+        reseeder.startRun();
+        bridge.beforeRun();
+        entry.resume();
+      };
+    },
     variables: () => parse(entry.variables()),
-    location: () => frames.location(),
+    location: () => frames.location(current?.thread),
   };
 }

@@ -2,7 +2,7 @@
 //
 // Python reads most files of a package once or never, so they stay compressed and are inflated only while they are open.
 
-/** @import { FileNode, FileStream, Host, Pyodide } from "./host.d.ts" */
+/** @import { FileNode, FileStream, Host, Pyodide } from "./host.js" */
 
 import { readFileSync } from "node:fs";
 import { inflateRawSync } from "node:zlib";

@@ -3,7 +3,7 @@
 // The state is written directly to memory, and the old state is put back if the run draws no number. Such a run therefore
 // adds nothing to the session's delta and stays deterministic, and drawing a number costs nothing extra.
 
-/** @import { EmscriptenModule, Host } from "./host.d.ts" */
+/** @import { EmscriptenModule, Host } from "./host.js" */
 
 const STATE_BYTES = 624 * 4;
 /** The worker reports a run that calls this function as nondeterministic. */

@@ -3,7 +3,7 @@
 // WebAssembly code has two stacks. CPython can measure only the C stack in linear memory, but most of each frame is on
 // the native stack. So CPython gets a C stack that is small enough to run out first.
 
-/** @import { EmscriptenModule } from "./host.d.ts" */
+/** @import { EmscriptenModule } from "./host.js" */
 
 /** The largest ratio that was measured is 18, for freeing a chain of instances. */
 const NATIVE_BYTES_PER_C_BYTE = 24;

@@ -4,16 +4,15 @@ import builtins
 import json
 import sys
 from binascii import b2a_base64
-from contextlib import suppress
 from contextvars import Context
 from types import CoroutineType
-from typing import TextIO
+from typing import Any, TextIO
 
 from . import bridge, cells, event_loop, figures, hooks, packages, randomness, runs, texts, tracebacks, values
 from .event_loop import awaiting_frames, run_callback
 from .randomness import reseed
 
-__all__ = ["SOURCES_ADDRESS", "awaiting_frames", "install", "reseed", "run", "run_callback", "variables"]
+__all__ = ["SOURCES_ADDRESS", "awaiting_frames", "install", "pause", "reseed", "resume", "run", "run_callback", "variables"]
 
 SOURCES_ADDRESS = id(cells.sources)
 VARIABLES_MAX = 10_000
@@ -26,6 +25,8 @@ _stderr = sys.stderr
 _encode = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
 # Holds settings such as the precision of `decimal`, which must outlast a run.
 _context = Context()
+# The paused program, with the input and figures that other runs must not see.
+_paused: tuple[runs.Run, object, dict[int, object]] | None = None
 
 
 def install() -> None:
@@ -45,20 +46,18 @@ def display(*objects: object) -> None:
 
 def run(source: str, input_json: str | None, result_bytes_max: int) -> str | None:
     """Returns a `Reply` of host.d.ts as JSON, or None if there is nothing to report."""
-    global _context
     if runs.current.is_active:
-        # The previous run ended while it was suspended, so it never left its context.
-        _context = _context.copy()
-        _remove_input(runs.current)
-        cells.retain()
-    state = runs.current = runs.Run(result_bytes_max)
+        # The worker has ended the previous run while it was suspended.
+        event_loop.abandon_leftovers(runs.current)
+        figures.discard()
+        _set_aside(runs.current)
+    state = runs.current = runs.Run(result_bytes_max, _context)
     state.is_active = True
     cell = cells.next_name
     try:
         try:
             if input_json is not None:
-                state.shadowed_input = _namespace.get("input")
-                state.input = _namespace["input"] = json.loads(input_json)
+                _set_input(state, json.loads(input_json))
             value = _evaluate(source, state)
         finally:
             if state.tasks:
@@ -74,6 +73,37 @@ def run(source: str, input_json: str | None, result_bytes_max: int) -> str | Non
     if state.warnings:
         reply = (reply or {"text": "None"}) | {"warnings": state.warnings}
     return None if reply is None else _encode(reply)
+
+
+def pause() -> None:
+    global _paused
+    state = runs.current
+    data = state.input if _namespace.get("input") is state.input else None
+    _paused = (state, data, figures.detach_open())
+    _set_aside(state)
+    _flush_output()
+
+
+def resume() -> None:
+    global _paused, _context
+    assert _paused is not None
+    state, data, open_figures = _paused
+    _paused = None
+    runs.current = state
+    state.is_active = True
+    _context = state.context
+    figures.attach_open(open_figures)
+    if data is not None:
+        _set_input(state, data)
+
+
+def _set_aside(state: runs.Run) -> None:
+    global _context
+    state.is_active = False
+    # A suspended run has not left its context, so no other run can enter it.
+    _context = _context.copy()
+    _remove_input(state)
+    cells.retain()
 
 
 def _evaluate(source: str, state: runs.Run) -> object:
@@ -115,6 +145,11 @@ def _describe_result(value: object, state: runs.Run) -> dict[str, object] | None
     return reply
 
 
+def _set_input(state: runs.Run, data: object) -> None:
+    state.shadowed_input = _namespace.get("input")
+    state.input = _namespace["input"] = data
+
+
 def _remove_input(state: runs.Run) -> None:
     if _namespace.get("input") is state.input:
         _namespace["input"] = state.shadowed_input
@@ -130,18 +165,23 @@ def _flush_output() -> None:
 def _flush(name: str, original: TextIO) -> TextIO:
     """Returns the stream, or a new one if the code has closed it. Otherwise no later run could print."""
     current = getattr(sys, name, None)
-    if current is not original and current is not None:
-        with suppress(Exception):
-            current.flush()
-    try:
-        original.flush()
-    except ValueError, OSError:
-        reopened = open(f"/dev/{name}", "w", buffering=1, encoding="utf-8", errors="backslashreplace")  # noqa: SIM115
-        setattr(sys, f"__{name}__", reopened)
-        if current is original:
-            setattr(sys, name, reopened)
-        return reopened
+    is_usable = _try_flush(original)
+    is_current_usable = is_usable if current is original else _try_flush(current)
+    if not is_usable:
+        original = open(f"/dev/{name}", "w", buffering=1, encoding="utf-8", errors="backslashreplace")  # noqa: SIM115
+        setattr(sys, f"__{name}__", original)
+    if not is_current_usable:
+        setattr(sys, name, original)
     return original
+
+
+def _try_flush(stream: Any) -> bool:
+    """Returns False if the stream is closed. The user's replacement may lack `flush` or fail in other ways."""
+    try:
+        stream.flush()
+    except Exception as error:
+        return not isinstance(error, ValueError | OSError)
+    return True
 
 
 def variables() -> str:

@@ -26,7 +26,7 @@ _callback_ids = itertools.count()
 _callbacks: dict[int, tuple[Any, asyncio.Handle]] = {}
 # The unfinished tasks of the enclosing `asyncio.run`.
 _scope: ContextVar[TaskSet | None] = ContextVar("asyncio_run_tasks", default=None)
-# Tasks that ignored their cancellation. The references keep their `finally` blocks from running during a later run.
+# Tasks that have outlived their run. The references keep their `finally` blocks from running during a later run.
 _abandoned: set[asyncio.Task[Any]] = set()
 
 
@@ -55,7 +55,8 @@ def run_top_level[T](coroutine: Coroutine[Any, Any, T], context: Context) -> T:
 
 def run_callback(callback_id: int) -> None:
     loop, handle = _callbacks.pop(callback_id)
-    if handle.cancelled() or (_abandoned and any(getattr(handle._callback, "__self__", None) is task for task in _abandoned)):  # type: ignore[attr-defined]
+    owner = getattr(handle._callback, "__self__", None)  # type: ignore[attr-defined]
+    if handle.cancelled() or (isinstance(owner, asyncio.Task) and owner in _abandoned):
         return
     loop._install_asyncgen_hooks()
     # A task stores these two for whoever awaits it, and also raises them to stop the loop.
@@ -71,6 +72,10 @@ def cancel_leftovers(state: runs.Run) -> None:
     more = f" and {len(tasks) - TASKS_NAMED_MAX} more" if len(tasks) > TASKS_NAMED_MAX else ""
     state.warnings.append(f"The run ended and cancelled its unfinished asyncio tasks: {names}{more}. Await a task to let it finish.")
     _cancel(tasks, CANCEL_GRACE_SECS)
+    abandon_leftovers(state)
+
+
+def abandon_leftovers(state: runs.Run) -> None:
     _abandoned.update(_leftovers(state))
 
 

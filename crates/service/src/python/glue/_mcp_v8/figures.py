@@ -78,6 +78,16 @@ def discard() -> None:
     _close_figures()
 
 
+def detach_open() -> dict[int, object]:
+    managers = dict(_open_figures)
+    _open_figures.clear()
+    return managers
+
+
+def attach_open(managers: dict[int, object]) -> None:
+    _open_figures.update(managers)
+
+
 def is_artist(value: object) -> bool:
     return isinstance(value, getattr(sys.modules.get("matplotlib.artist"), "Artist", ()))
 

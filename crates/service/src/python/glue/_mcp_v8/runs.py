@@ -1,11 +1,13 @@
 """The state of the current run."""
 
 from asyncio import Task
+from contextvars import Context
 from typing import Any
 
 
 class Run:
-    def __init__(self, result_bytes_max: int) -> None:
+    def __init__(self, result_bytes_max: int, context: Context) -> None:
+        self.context = context
         self.result_bytes_max = result_bytes_max
         self.is_active = False
         self.is_compiled = False
@@ -22,4 +24,4 @@ class Run:
             self.warnings.append(warning)
 
 
-current = Run(0)
+current = Run(0, Context())

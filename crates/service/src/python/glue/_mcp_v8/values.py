@@ -222,7 +222,7 @@ class _Encoder:
             return self._encode(value.value)
         for base, convert in (str, str.__str__), (int, int.__int__), (float, float.__float__):
             if isinstance(value, base):
-                return self._encode(convert(value))  # type: ignore[operator]
+                return self._encode(convert(value))  # type: ignore[arg-type]
         if _is_missing(value):
             return self._encode(None)
         if (text := _exact_string(value)) is not None:

@@ -63,10 +63,12 @@ class Files(SessionTest):
             with tempfile.TemporaryDirectory() as directory:
                 assert directory.startswith("/tmp/")
                 Path(directory, "a").write_text("abc")
-                os.utime(f"{directory}/a", (1000, 2000.5))
+                os.utime(f"{directory}/a", (1e9, 1e9 + 0.5))
                 shutil.copytree(directory, "copy")
                 os.replace(f"{directory}/a", "moved")
-            assert os.stat("copy/a").st_mtime == 2000.5
+                os.chdir(directory)
+            os.chdir("/workspace")
+            assert os.stat("copy/a").st_mtime == 1e9 + 0.5
             assert [os.stat(name).st_mode for name in ("moved", tempfile.mkstemp(dir=".")[1])] == [0o100644, 0o100600]
             with tempfile.TemporaryFile() as file:
                 file.write(b"unlinked")
@@ -86,6 +88,19 @@ class Files(SessionTest):
         """
         expected = ["ENOENT", "EISDIR", "ENOTEMPTY", "ENOTDIR", "EEXIST", "ENAMETOOLONG", "ENOSPC", "ENOSPC", "EBUSY"]
         self.assertEqual(self.alice.result(ERRNO + dedent(code)), expected)
+
+    def test_a_mapping_writes_only_its_changes_and_only_to_its_file(self):
+        self.python("""
+            import numpy
+            from pathlib import Path
+            Path("mapped").write_text("aaaa")
+            array = numpy.memmap("mapped")
+            other = open("other", "w+")
+            array[1] = ord("X")
+            array.flush()
+        """)
+        self.assertEqual(self.javascript('fs.writeFileSync("mapped", "J", {flag: "r+"}); fs.readFileSync("mapped", "utf8")'), "JXaa")
+        self.assertEqual(self.python('array[3] = ord("Y"); del array; Path("mapped").read_text(), other.read()'), ["JXaY", ""])
 
     def test_mounts(self):
         directory = self.node.readonly_mount / self.session

@@ -30,6 +30,9 @@ CALL_FORMS = [
     "async def get():\n    return CALL\nasyncio.run(get())",
     "async def echo(value):\n    return value\n(await asyncio.gather(echo(CALL)))[0]",
     "value = CALL\nawait asyncio.gather(*[asyncio.sleep(0) for key in value])\nvalue",
+    "async def limited(call):\n    async with asyncio.Semaphore():\n        return await call\nawait limited(CALL)",
+    "calls = {1: CALL}\n{key: await call for key, call in calls.items()}[1]",
+    "if json:\n    pending = CALL\nelse:\n    pending = sleep(0)\nawait pending",
     "await asyncio.to_thread(lambda: CALL)",
 ]
 

@@ -46,6 +46,7 @@ declare namespace Bridge {
       isDir(mode: number): boolean;
       isFile(mode: number): boolean;
       isLink(mode: number): boolean;
+      mayDelete(parent: FileNode, name: string, isDirectory: boolean): number;
       rmdir(path: string): void;
     };
   }
@@ -101,7 +102,7 @@ declare namespace Bridge {
     write(stream: FileStream, view: ArrayBufferView, offset: number, length: number, position: number): number;
     llseek(stream: FileStream, offset: number, whence: number): number;
     fsync(stream: FileStream): number;
-    mmap(stream: FileStream, length: number, position: number): { ptr: number; allocated: boolean };
+    mmap(stream: FileStream, length: number, position: number, protection: number, flags: number): { ptr: number; allocated: boolean };
     msync(stream: FileStream, view: ArrayBufferView, position: number, length: number): number;
   }
 }

@@ -6,10 +6,13 @@
 import fs from "node:fs";
 
 const SHARED_DIRECTORIES = ["workspace", "tmp", "mnt"];
-const UMASK = 0o022;
+const NEW_FILE_PERMISSIONS = 0o644;
 const PERMISSION_BITS = 0o7777;
 const SEEK_CUR = 1;
 const SEEK_END = 2;
+const PROT_WRITE = 2;
+const MAP_SHARED = 1;
+const MERGE_BYTES = 2 ** 20;
 
 // User code can replace the members of the module.
 const {
@@ -27,6 +30,23 @@ export function fileVersion(path) {
   } catch {
     return "";
   }
+}
+
+/**
+ * Writes the bytes that differ from `original`, and updates it. A mapping is only a copy of its file, so writing all of
+ * it would undo what others have written since.
+ * @param {number} descriptor @param {number} position @param {Uint8Array} original @param {Uint8Array} changed
+ */
+function writeChanges(descriptor, position, original, changed) {
+  const length = changed.findLastIndex((byte, index) => byte !== original[index]) + 1;
+  if (length === 0) return;
+  const merged = new Uint8Array(length);
+  readSync(descriptor, merged, 0, length, position);
+  for (let index = 0; index < length; index++) {
+    if (changed[index] !== original[index]) merged[index] = changed[index];
+  }
+  writeSync(descriptor, merged, 0, length, position);
+  original.set(changed);
 }
 
 /**
@@ -84,9 +104,9 @@ export function mountSessionFiles(module, onMapped) {
       const path = FS.getPath(node);
       if (mode !== undefined) {
         if (FS.isLink(node.mode)) throw errnoError("ENOTSUP");
-        // `open` sets the mode of a file that it has created in a second step, and applies no umask.
-        const permissions = mode & PERMISSION_BITS & (node.isNew ? ~UMASK : ~0);
-        if (!node.isNew || permissions !== (0o666 & ~UMASK)) chmodSync(path, permissions);
+        // `open` sets the mode of a file that it has created in a second step, which some mounts refuse.
+        const permissions = mode & PERMISSION_BITS;
+        if (!node.isNew || permissions !== NEW_FILE_PERMISSIONS) chmodSync(path, permissions);
       }
       // Unlike `truncate`, opening with O_TRUNC also discards the log of a SQLite database that is being replaced.
       if (size === 0) closeSync(openSync(path, "w"));
@@ -129,6 +149,12 @@ export function mountSessionFiles(module, onMapped) {
 
   /** @param {ArrayBufferView} view @param {number} offset @param {number} length */
   const bytesOf = (view, offset, length) => new Uint8Array(view.buffer, view.byteOffset + offset, length);
+
+  /**
+   * The contents of each writable mapping when it was last read or written, by its position in the file.
+   * @type {WeakMap<Bridge.FileStream, Map<number, Uint8Array>>}
+   */
+  const mappings = new WeakMap();
 
   /** @type {Bridge.StreamOperations} */
   const streamOperations = withErrno(/** @satisfies {Bridge.StreamOperations} */ ({
@@ -175,15 +201,24 @@ export function mountSessionFiles(module, onMapped) {
       fsyncSync(shared.descriptor);
       return 0;
     },
-    mmap(stream, length, position) {
+    mmap(stream, length, position, protection, flags) {
       const address = module.mmapAlloc(length);
       if (address === 0) throw errnoError("ENOMEM");
       streamOperations.read(stream, module.HEAPU8, address, length, position);
+      if (protection & PROT_WRITE && flags & MAP_SHARED) {
+        const byPosition = mappings.get(stream) ?? new Map();
+        mappings.set(stream, byPosition.set(position, module.HEAPU8.slice(address, address + length)));
+      }
       if (position === 0) onMapped(stream, address);
       return { ptr: address, allocated: true };
     },
     msync(stream, view, position, length) {
-      streamOperations.write(stream, view, 0, length, position);
+      const original = mappings.get(stream)?.get(position);
+      if (original === undefined) throw errnoError("EBADF");
+      for (let start = 0; start < length; start += MERGE_BYTES) {
+        const changed = bytesOf(view, start, Math.min(MERGE_BYTES, length - start));
+        writeChanges(stream.shared.descriptor, position + start, original.subarray(start), changed);
+      }
       return 0;
     },
   }));
@@ -196,8 +231,13 @@ export function mountSessionFiles(module, onMapped) {
     FS.root.contents[name] = node;
     FS.hashAddNode(node);
   }
+  const { hashAddNode, mayDelete } = FS;
+  // Unlike Linux, Emscripten refuses to delete the working directory, which breaks `tempfile.TemporaryDirectory`.
+  FS.mayDelete = (parent, name, isDirectory) => {
+    const errno = mayDelete(parent, name, isDirectory);
+    return errno === ERRNO_CODES.EBUSY && parent.mount === mount ? 0 : errno;
+  };
   // `rename` adds the moved node to the cache.
-  const { hashAddNode } = FS;
   FS.hashAddNode = (node) => {
     if (node.mount !== mount) hashAddNode(node);
   };

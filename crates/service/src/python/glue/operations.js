@@ -47,6 +47,7 @@ export function createOperations(host) {
       }),
     signal: async ({ name, ...options }, signal) => stringify((await waitForSignal(name, { ...options, signal })) ?? null),
     callTool: (name, signal, json) => host.tools().callTool(name, parseExactly(json), { signal }),
+    listTools: async () => stringify(host.tools().globals.ALL_TOOLS),
     searchTools: async ({ query, limit }, signal) => stringify(await host.tools().globals.searchTools(query, { limit, signal })),
     async fetch({ url, method, headers }, signal, body) {
       // The Python libraries follow redirects themselves, with their own rules for cookies and credentials.
@@ -80,11 +81,10 @@ export function createOperations(host) {
       return controller;
     },
 
-    /** Lists a server's tools, the members of `tools` for "", or all full names. @param {string | undefined} server */
+    /** Lists a server's tools, or the members of `tools` for "". @param {string} server */
     list_tools(server) {
       try {
         const { globals } = host.tools();
-        if (server === undefined) return { json: stringify(globals.ALL_TOOLS), failure: undefined };
         return { json: stringify(Object.keys(server === "" ? globals.tools : globals.tools[server])), failure: undefined };
       } catch (error) {
         return { json: "[]", failure: describeFailure(error) };

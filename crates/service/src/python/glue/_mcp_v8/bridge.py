@@ -9,12 +9,13 @@ from . import commands, session_imports, timers, tools, unsupported, waits
 from .hooks import after_import
 
 # For each library, our module and the function that patches it. Neither is loaded until code imports the library.
-NETWORK_PATCHES = {
+LIBRARY_PATCHES = {
     "http.client": ("http_socket", "patch_http_client"),
     "urllib.request": ("http_socket", "patch_urllib"),
     "urllib3.connection": ("http_socket", "patch_urllib3"),
     "urllib3.contrib.emscripten": ("http_socket", "disable_browser_transport"),
     "httpx": ("httpx_transport", "patch_httpx"),
+    "mmap": ("mapped_files", "patch_mmap"),
 }
 
 
@@ -35,12 +36,12 @@ def install() -> None:
     waits.install()
     commands.install()
     unsupported.install()
-    for name in NETWORK_PATCHES:
+    for name in LIBRARY_PATCHES:
         after_import(name, _patch_library)
 
 
 def _patch_library(library: ModuleType) -> None:
-    module, function = NETWORK_PATCHES[library.__name__]
+    module, function = LIBRARY_PATCHES[library.__name__]
     getattr(import_module(f".{module}", __package__), function)(library)
 
 

@@ -65,13 +65,14 @@ def _parse(text: str) -> Source | None:
 
 
 class Source:
-    """Follows a call's value through the variables and collections of its function."""
+    """Follows a call's value through variables, collections and the parameters of async functions in the same source."""
 
     def __init__(self, tree: ast.Module) -> None:
         self._parents = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}
         # A method call that spans lines starts at the method's name in the bytecode, so only the ends are comparable.
         self._calls = {(node.end_lineno, node.end_col_offset): node for node in self._parents if isinstance(node, ast.Call)}
         self._verdicts: dict[ast.Call, bool] = {}
+        self._functions = {node.name: node for node in self._parents if isinstance(node, ast.AsyncFunctionDef)}
         self._imported = {
             alias.asname or alias.name: alias.name
             for node in self._parents
@@ -133,20 +134,26 @@ class Source:
                 yield parent, depth if isinstance(index, ast.Slice) else depth - 1
             case ast.IfExp(test=test) if test is not node:
                 yield parent, depth
-            case ast.BinOp() | ast.Call(func=ast.Name(id="list" | "tuple" | "set")) if depth > 0:
+            case ast.BinOp() | ast.Call(func=ast.Name(id="list" | "tuple" | "set" | "enumerate")) if depth > 0:
                 yield parent, depth
-            case ast.Attribute(attr="values") if depth > 0:
+            case ast.Attribute(attr="values" | "items") if depth > 0:
                 yield self._parents[parent], depth
             case ast.Call(func=ast.Attribute(value=collection, attr="append" | "add" | "extend" as method)):
                 yield from self._uses(collection, parent, depth if method == "extend" else depth + 1)
+            case ast.Call(func=ast.Name(id=name), args=arguments) if name in self._functions:
+                signature = self._functions[name].args
+                for argument, parameter in zip(arguments, signature.posonlyargs + signature.args, strict=False):
+                    if argument is node:
+                        yield from self._reads(parameter.arg, parameter, depth)
             case ast.Assign(targets=targets):
                 for target in targets:
                     yield from self._uses(target, parent, depth)
             case ast.AnnAssign(target=target) | ast.AugAssign(target=target) | ast.NamedExpr(target=target):
                 yield from self._uses(target, parent, depth)
-            case ast.For(target=target, iter=collection):
+            # A pair comes from `enumerate` or `items`.
+            case ast.For(target=ast.Tuple(elts=[_, target]) | target, iter=collection):
                 yield from self._uses(target, collection, depth - 1)
-            case ast.comprehension(target=ast.Name(id=name), iter=collection) if collection is node:
+            case ast.comprehension(target=ast.Name(id=name) | ast.Tuple(elts=[_, ast.Name(id=name)]), iter=items) if items is node:
                 yield from ((use, depth - 1) for use in _names(self._parents[parent], name) if isinstance(use.ctx, ast.Load))
 
     def _unpacking_targets(self, values: ast.Tuple) -> list[ast.expr]:
@@ -156,16 +163,21 @@ class Source:
         return []
 
     def _uses(self, target: ast.expr, assignment: ast.expr | ast.stmt, depth: int) -> Iterator[Holder]:
-        """Finds the reads of a variable between an assignment and the next one."""
         if isinstance(target, ast.Subscript):
             yield from self._uses(target.value, assignment, depth + 1)
-        if not isinstance(target, ast.Name):
-            return
-        scope = self._scope(target)
-        names = [name for name in _names(scope, target.id) if _end(name) > _end(assignment) and self._scope(name) is scope]
+        elif isinstance(target, ast.Name):
+            yield from self._reads(target.id, assignment, depth)
+
+    def _reads(self, variable: str, assignment: ast.expr | ast.stmt | ast.arg, depth: int) -> Iterator[Holder]:
+        """Finds the reads of a variable between an assignment and the next one."""
+        scope = self._scope(assignment)
+        names = [name for name in _names(scope, variable) if _end(name) > _end(assignment) and self._scope(name) is scope]
+        branch = self._parents[assignment]
+        if isinstance(branch, ast.If) and assignment in branch.body:
+            names = [name for name in names if not _end(branch.body[-1]) < _end(name) <= _end(branch)]
         stores = [self._parents[name] for name in names if isinstance(name.ctx, ast.Store)]
         # A comprehension has its own variable, which hides this one.
-        hidden = {name for store in stores if isinstance(store, ast.comprehension) for name in _names(self._parents[store], target.id)}
+        hidden = {name for store in stores if isinstance(store, ast.comprehension) for name in _names(self._parents[store], variable)}
         ends = [_end(store) for store in stores if isinstance(store, ast.Assign | ast.AnnAssign | ast.Tuple)]
         ends += [_end(store.iter) for store in stores if isinstance(store, ast.For | ast.AsyncFor)]
         for name in names:
@@ -182,5 +194,5 @@ def _names(tree: ast.AST, name: str) -> Iterator[ast.Name]:
     return (node for node in ast.walk(tree) if isinstance(node, ast.Name) and node.id == name)
 
 
-def _end(node: ast.expr | ast.stmt) -> tuple[int, int]:
+def _end(node: ast.expr | ast.stmt | ast.arg) -> tuple[int, int]:
     return node.end_lineno or 0, node.end_col_offset or 0

@@ -103,7 +103,7 @@ def _command_line(args: Any, shell: bool, executable: str | None) -> list[str]:
         words = ["/bin/sh", "-c", *words]
     program = os.fsdecode(executable or words[0])
     # `sys.executable` names no real file, but code uses it to start Python.
-    return ["python3" if program == sys.executable else program, *words[1:]]
+    return ["python3" if program is sys.executable else program, *words[1:]]
 
 
 def _open(target: Any, mode: str) -> Any:

@@ -118,12 +118,12 @@ def describe_tool(name: str) -> Any:
     return call_sites.call(lambda: Operation("searchTools", request, convert=select, convert_failure=_error), None)
 
 
-def list_tools() -> list[str]:
+def list_tools() -> Any:
     """Returns the names of all tools. Each is a key of `tools`."""
-    return _list_names(None)
+    return call_sites.call(lambda: Operation("listTools", None, convert=json.loads, convert_failure=_error), None)
 
 
-def _list_names(server: str | None) -> list[str]:
+def _list_names(server: str) -> list[str]:
     reply = _mcp_v8_bridge.list_tools(server)
     if reply.failure is not None:
         raise _error(Failure.parse(reply.failure))

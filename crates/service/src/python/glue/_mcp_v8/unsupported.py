@@ -16,9 +16,7 @@ from .hooks import after_import
 type ErrorFactory = Callable[[], Exception]
 
 SOCKETS_MESSAGE = "sockets are not available in this sandbox; for HTTP, use urllib.request, requests or httpx"
-THREADS = partial(
-    RuntimeError, "can't start new thread: this sandbox has no threads; use a loop, or asyncio.gather for concurrent tool calls and requests"
-)
+THREADS = partial(RuntimeError, "can't start new thread: this sandbox has no threads; use a loop, or asyncio.gather for concurrent calls")
 PROCESSES = partial(OSError, errno.ENOTSUP, "multiprocessing is not available in this sandbox; use a loop, or several runs or tasks")
 POPEN = partial(OSError, errno.ENOTSUP, "background processes are not available in Python; use subprocess.run, or a bash run")
 SOCKETS = partial(OSError, errno.ENOTSUP, SOCKETS_MESSAGE)

@@ -10,9 +10,9 @@ from typing import Any
 from pyodide.ffi import can_run_sync
 
 from . import call_sites
-from .timers import Timer
 from .hooks import after_import
 from .operations import Failure, Operation, block
+from .timers import Timer
 
 type Duration = float | str | timedelta | datetime
 

@@ -1,4 +1,4 @@
-"""Client for mcp-v8, a durable JavaScript and shell sandbox for AI agents. Start with `local` or `connect`."""
+"""Client for mcp-v8, a durable JavaScript, Python and shell sandbox for AI agents. Start with `local` or `connect`."""
 
 from ._agents import Agent
 from ._client import Client, connect, connect_async, local, local_async

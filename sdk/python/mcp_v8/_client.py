@@ -1,5 +1,6 @@
 """The client, and the functions that create one."""
 
+import contextlib
 import json
 import os
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -17,11 +18,11 @@ from ._sessions import Session
 from ._tasks import Task
 from ._tls import with_ca_file
 from ._tools import Tools, index
-from ._transport import SETUP_TIMEOUT, Transport, authorization, segment, with_key
+from ._transport import SETUP_TIMEOUT, TIMEOUT, Transport, authorization, segment, with_key
 from ._worker import Worker
-from .errors import ConflictError
+from .errors import ConflictError, NotFoundError
 from .models import AgentInfo, Approval, Purged, SessionInfo, TaskInfo, Template
-from .options import SessionOptions, TemplateOptions
+from .options import SessionLanguage, SessionOptions, TemplateOptions
 
 RETRY_SECS = 15
 # With a limit, the streams of runs could hold every connection while their results wait for one.
@@ -40,23 +41,50 @@ class Client(Runner[Mode]):
         return f"{self._transport.url}/ui/" + (f"#token={self._node.token('approver')}" if self._node else "")
 
     @operation
-    async def session(self, name: str | None = None, *, tools: Tools = (), **options: Unpack[SessionOptions]) -> Session[Mode]:
-        """Opens a session, or creates it with `options`. Without a name, the server generates one."""
+    async def session(
+        self, name: str | None = None, *, tools: Tools = (), language: SessionLanguage | None = None, **options: Unpack[SessionOptions]
+    ) -> Session[Mode]:
+        """Opens a session, or creates it with `options`. Without a name, the server generates one.
+
+        `language` is the default of the handle's runs, tasks and code tool. A new Python session starts from the Python template.
+        """
         by_name = index(tools)
         path = None if name is None else f"/api/sessions/{segment(name)}"
+
+        async def open_existing(path: str) -> Session[Mode]:
+            info = await self._transport.get(path)
+            _check_allowlists(info, options)
+            return Session(self._transport, info, by_name, language)
+
+        if language == "python" and "heap" not in options:
+            options.setdefault("template", "python")
+        may_wait = options.get("template") == "python"
+        if may_wait and path:
+            # An existing session works while the template is being built, or cannot be.
+            with contextlib.suppress(NotFoundError):
+                return await open_existing(path)
         try:
-            info = await self._transport.post("/api/sessions", with_key({"name": name, **options}))
+            timeout = SETUP_TIMEOUT if may_wait else TIMEOUT
+            info = await self._transport.post("/api/sessions", with_key({"name": name, **options}), timeout=timeout)
         except ConflictError as error:
             if path is None or error.code != "session_exists":
                 raise
-            info = await self._transport.get(path)
-            _check_allowlists(info, options)
-        return Session(self._transport, info, by_name)
+            return await open_existing(path)
+        return Session(self._transport, info, by_name, language)
 
     @operation
-    async def get_session(self, name: str, *, session_id: str | None = None, tools: Tools = ()) -> Session[Mode]:
+    async def get_session(
+        self, name: str, *, session_id: str | None = None, tools: Tools = (), language: SessionLanguage | None = None
+    ) -> Session[Mode]:
         """Opens an existing session, or raises `NotFoundError`."""
-        return Session(self._transport, await self._transport.get(f"/api/sessions/{segment(name)}", session_id=session_id), index(tools))
+        info = await self._transport.get(f"/api/sessions/{segment(name)}", session_id=session_id)
+        return Session(self._transport, info, index(tools), language)
+
+    @operation
+    async def python_packages(self) -> list[str] | None:
+        """Returns the packages that Python code can import, or None if Python is off."""
+        python = (await self._transport.get("/api/me")).get("python")
+        return list(python["packages"]) if python else None
 
     def task(self, task_id: str, *, tools: Tools = ()) -> Task[Mode]:
         """Returns a handle to an existing task. Pass its `tools` again to answer its calls."""
@@ -182,7 +210,7 @@ def local(
 ) -> Client[Sync]:
     """Starts a private node, or shares the one that runs in `directory`. Without a directory, the data is temporary.
 
-    `settings` are flags, as in `allow_commands=True`.
+    `settings` are flags, as in `allow_commands=True` or `python=True`.
     """
     return _local(Sync, LocalNode(directory, binary, env or {}, settings))
 

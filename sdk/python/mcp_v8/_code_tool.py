@@ -23,7 +23,7 @@ NOT_RUN = "This call was not run, because other code in the session was waiting 
 
 
 class CodeTool(Handle[Mode]):
-    """Runs a model's code in a session, and returns replies that are made for a model.
+    """Runs a model's code in a session, in that handle's language, and returns replies that are made for a model.
 
     If the tool is `durable`, code runs as a task, which can wait for approvals. By default it is if any call may need
     one. `approver` is the client that sends decisions, because a task's author cannot; a local node needs none. A task
@@ -39,6 +39,7 @@ class CodeTool(Handle[Mode]):
             raise ValueError(f"wait_secs must be positive, but is {wait_secs}")
         super().__init__(session._transport)
         self.session = session
+        self.name = "run_python" if session.language == "python" else "run_js"
         self._approver = (approver or session)._transport
         self._durable = durable
         self._wait_secs = wait_secs
@@ -59,7 +60,7 @@ class CodeTool(Handle[Mode]):
         are refused, so that the session gets its variables and files.
         """
         idempotency_key = None if key is None else _digest(self.session.id, turn, key, code)
-        fields = {"code": code, "session": self.session.name, "session_id": self.session.id, "idempotency_key": idempotency_key}
+        fields = {"code": code, "language": self.session.language, **self.session._scope, "idempotency_key": idempotency_key}
         try:
             async with self._lock.hold(self._mode):
                 if await self._is_durable():

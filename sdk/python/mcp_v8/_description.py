@@ -29,11 +29,12 @@ def describe(session: Session[Any]) -> str:
 
 
 async def fetch_description(transport: Transport[Any], session: Session[Any]) -> Description:
-    request = {"session": session.name, "session_id": session.id, "tools": declarations(session.tools)}
+    request = {"session": session.name, "session_id": session.id, "language": session.language, "tools": declarations(session.tools)}
     try:
         response = await transport.post("/api/code-tool", request)
     except ApiError as error:
-        if error.status not in (404, 405) or error.code in ("session_not_found", "template_not_found"):
+        is_old_node = error.status in (404, 405) and error.code not in ("session_not_found", "template_not_found")
+        if not is_old_node or session.language == "python":
             raise
         return fallback_description(session.tools)
     return Description(response["description"], response["needs_task"])

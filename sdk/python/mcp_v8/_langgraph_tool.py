@@ -28,7 +28,7 @@ class Arguments(BaseModel):
 
 
 def code_tool(
-    session: Session, *, name: str = "run_js", approver: Client | None = None, durable: bool | None = None, wait_secs: float = WAIT_SECS
+    session: Session, *, name: str | None = None, approver: Client | None = None, durable: bool | None = None, wait_secs: float = WAIT_SECS
 ) -> BaseTool:
     """Returns a tool with which a model runs code in the session. The options are those of `CodeTool`.
 
@@ -40,7 +40,7 @@ def code_tool(
     tool = CodeTool(session, approver=approver, durable=durable, wait_secs=wait_secs)
 
     # LangChain injects only a parameter of exactly this type, and only in a ToolNode.
-    def run_js(code: str, runtime: ToolRuntime = None) -> tuple[Content, Any]:  # type: ignore[assignment, unused-ignore]
+    def run_code(code: str, runtime: ToolRuntime = None) -> tuple[Content, Any]:  # type: ignore[assignment, unused-ignore]
         execution = _execution()
         reply = _GraphCall(tool, code, execution, runtime).run() if execution else tool.run(code)
         if reply.is_error:
@@ -48,8 +48,8 @@ def code_tool(
         return _content(reply), {"files": reply.files} if reply.files else None
 
     return StructuredTool(
-        func=run_js,
-        name=name,
+        func=run_code,
+        name=name or tool.name,
         description=tool.describe(),
         args_schema=Arguments,
         response_format="content_and_artifact",

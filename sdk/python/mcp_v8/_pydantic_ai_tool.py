@@ -32,7 +32,7 @@ class Deferral(TypedDict):
 def code_tool(
     session: Session[Async],
     *,
-    name: str = "run_js",
+    name: str | None = None,
     approver: Client[Async] | None = None,
     durable: bool | None = None,
     wait_secs: float = WAIT_SECS,
@@ -45,8 +45,9 @@ def code_tool(
     if not isinstance(session._mode, Async):
         raise TypeError("this adapter takes an asynchronous session; use connect_async() or local_async()")
     tool = CodeTool(session, approver=approver, durable=durable, wait_secs=wait_secs)
+    tool_name = name or tool.name
 
-    async def run_js(context: RunContext[Any], code: str) -> Any:
+    async def run_code(context: RunContext[Any], code: str) -> Any:
         reply = await _run(tool, context, code)
         if reply.waiting:
             _record(context, code, reply)
@@ -58,10 +59,11 @@ def code_tool(
         if context.messages and isinstance(request := context.messages[-1], ModelRequest):
             deferrals = _deferrals(_last_response(context.messages))
             if deferrals:
-                request.parts = [await _finish_denied(tool, name, deferrals, part) for part in request.parts]
+                request.parts = [await _finish_denied(tool, tool_name, deferrals, part) for part in request.parts]
         return dataclasses.replace(definition, description=await tool.describe())
 
-    return Tool(run_js, name=name, description=fallback_description(session.tools).text, prepare=prepare, sequential=True)
+    description = "Runs Python in a sandbox." if session.language == "python" else fallback_description(session.tools).text
+    return Tool(run_code, name=tool_name, description=description, prepare=prepare, sequential=True)
 
 
 async def _run(tool: CodeTool[Async], context: RunContext[Any], code: str) -> Reply:

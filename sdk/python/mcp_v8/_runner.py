@@ -10,16 +10,19 @@ from ._tasks import Task
 from ._tools import Tool, Tools, declarations, index
 from ._transport import SETUP_TIMEOUT, Handle, Transport, with_key
 from .models import Run
-from .options import AgentOptions, CommandOptions, RunOptions, TaskOptions
+from .options import AgentOptions, CommandOptions, RunOptions, SessionLanguage, TaskOptions
 
 
 class Runner(Handle[Mode]):
     """Runs code. `scope` has the request fields that select a session, if any."""
 
-    def __init__(self, transport: Transport[Mode], scope: Mapping[str, str], tools: Mapping[str, Tool]) -> None:
+    def __init__(
+        self, transport: Transport[Mode], scope: Mapping[str, str], tools: Mapping[str, Tool], language: SessionLanguage | None = None
+    ) -> None:
         super().__init__(transport)
         self._scope = scope
         self.tools = tools
+        self.language: SessionLanguage | None = language
 
     @operation
     async def run(
@@ -32,11 +35,11 @@ class Runner(Handle[Mode]):
         safe: bool = False,
         **options: Unpack[RunOptions],
     ) -> Run:
-        """Runs JavaScript or TypeScript. With `check`, raises `RunError` unless the code completes.
+        """Runs code in `language`, by default the session's or JavaScript. With `check`, raises `RunError` unless the code completes.
 
         With `safe`, the code may run again after a node fails, and so repeat its side effects outside the session.
         """
-        fields = {"code": code, **options, **self._scope}
+        fields = {"code": code, "language": self.language, **options, **self._scope}
         return await Execution(self._transport, fields, self._tools_for(tools, options), on_output).run(check=check, safe=safe)
 
     @operation
@@ -51,7 +54,7 @@ class Runner(Handle[Mode]):
     async def start_task(self, code: str, *, tools: Tools = (), **options: Unpack[TaskOptions]) -> Task[Mode]:
         """Stores code that runs even if this client or a node fails."""
         by_name = self._tools_for(tools, options)
-        fields = {"code": code, "tools": declarations(by_name), **options, **self._scope}
+        fields = {"code": code, "language": self.language, "tools": declarations(by_name), **options, **self._scope}
         created = await self._transport.post("/api/tasks", with_key(fields))
         return Task(self._transport, created["task_id"], by_name)
 

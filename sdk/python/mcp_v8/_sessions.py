@@ -13,7 +13,7 @@ from ._tools import Tool
 from ._transport import Handle, Transport, key_header, segment, with_key
 from .errors import ApiError, InvalidRequestError, file_error
 from .models import Commit, FileInfo, SessionInfo
-from .options import SessionOptions
+from .options import SessionLanguage, SessionOptions
 
 WORKSPACE = "/workspace"
 
@@ -21,10 +21,12 @@ WORKSPACE = "/workspace"
 class Session(Runner[Mode]):
     """A handle to a session. Once the session is deleted, operations raise `NotFoundError`, even if its name is reused."""
 
-    def __init__(self, transport: Transport[Mode], info: Mapping[str, Any], tools: Mapping[str, Tool]) -> None:
+    def __init__(
+        self, transport: Transport[Mode], info: Mapping[str, Any], tools: Mapping[str, Tool], language: SessionLanguage | None = None
+    ) -> None:
         self.name: str = info["name"]
         self.id: str = info["session_id"]
-        super().__init__(transport, {"session": self.name, "session_id": self.id}, tools)
+        super().__init__(transport, {"session": self.name, "session_id": self.id}, tools, language)
         self._path = f"/api/sessions/{segment(self.name)}"
         self.files: Files[Mode] = Files(transport, f"{self._path}/files", self.id)
 
@@ -37,9 +39,9 @@ class Session(Runner[Mode]):
 
     @operation
     async def fork(self, name: str | None = None, *, commit: int | None = None, **options: Unpack[SessionOptions]) -> "Session[Mode]":
-        """Copies the session as it is now, or as it was after `commit` runs. The fork has the same tools."""
+        """Copies the session as it is now, or as it was after `commit` runs. The fork has the same tools and language."""
         fields = {"name": name, "from": self.name, "from_session_id": self.id, "commit": commit, **options}
-        return Session(self._transport, await self._transport.post("/api/sessions", with_key(fields)), self.tools)
+        return Session(self._transport, await self._transport.post("/api/sessions", with_key(fields)), self.tools, self.language)
 
     @listing
     async def history(self) -> AsyncIterator[Commit]:

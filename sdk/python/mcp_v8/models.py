@@ -30,6 +30,7 @@ from .records import (
 
 Contents = Annotated[bytes, BeforeValidator(lambda data: base64.b64decode(data["base64"]) if isinstance(data, dict) else data)]
 # A line of a stack trace, without the punctuation that separates it from the error's properties.
+PYTHON_FRAME = re.compile(r'^[ |]+File "', re.MULTILINE)
 STACK_FRAME = re.compile(r"\n +(?:at |\.\.\. \d+ lines matching ).*?(?=(?: {|,)?$)", re.MULTILINE)
 
 
@@ -51,6 +52,8 @@ class Failure(Model):
 
     def _properties(self) -> str:
         """Returns the error's causes and its own fields, which follow the frames in `stack`."""
+        if PYTHON_FRAME.search(self.stack or "") and not STACK_FRAME.search(self.stack or ""):
+            return ""
         after_message = (self.stack or "").split(f": {self.message}", 1)[-1] if self.message else self.stack or ""
         _, brace, properties = STACK_FRAME.sub("", after_message).partition(" {")
         return brace + properties
@@ -242,6 +245,7 @@ class TaskWait(Model):
 class TaskInfo(Model):
     task_id: str
     status: str
+    language: str = "auto"
     session: str | None = None
     labels: dict[str, str] = Field(default_factory=dict)
     attempts: int

@@ -6,6 +6,9 @@ from typing import Any, Literal
 
 from typing_extensions import TypedDict
 
+# The default language of a session's handle. The server does not store it.
+SessionLanguage = Literal["auto", "javascript", "typescript", "python"]
+
 
 class Allowlists(TypedDict, total=False):
     allow_net: list[str]
@@ -23,7 +26,7 @@ class Limits(Allowlists, total=False):
 
 
 class CodeOptions(Limits, total=False):
-    language: Literal["auto", "javascript", "typescript", "bash"]
+    language: Literal["auto", "javascript", "typescript", "bash", "python"]
     input: Any
     files: Mapping[str, str | bytes]
     heap: str

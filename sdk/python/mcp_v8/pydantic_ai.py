@@ -26,7 +26,7 @@ from ._pydantic_ai_tool import code_tool as code_tool
 from ._sessions import WORKSPACE
 from ._transport import with_key
 from .errors import InvalidRequestError, NotFoundError, file_error
-from .options import SessionOptions
+from .options import SessionLanguage, SessionOptions
 
 PROVIDER = "mcp-v8"
 # The file routes reach only these directories.
@@ -41,11 +41,19 @@ def workspace_ref(session: AsyncSession) -> WorkspaceRef:
 class Sandbox:
     """A workspace backend. Its first operation attaches to the session `ref`, or creates one with `options`."""
 
-    def __init__(self, client: AsyncClient, ref: WorkspaceRef | None = None, **options: Unpack[SessionOptions]) -> None:
+    def __init__(
+        self,
+        client: AsyncClient,
+        ref: WorkspaceRef | None = None,
+        *,
+        language: SessionLanguage | None = None,
+        **options: Unpack[SessionOptions],
+    ) -> None:
         if ref and ref.provider != PROVIDER:
             raise ValueError(f"the workspace belongs to {ref.provider}, not to {PROVIDER}")
         self.ref = ref
         self._client = client
+        self._language: SessionLanguage | None = language
         # If the creation is interrupted, the next attempt gets the same session.
         self._options = with_key({"persist_tmp": True, **options})
         self._session: AsyncSession | None = None
@@ -57,10 +65,10 @@ class Sandbox:
         async with self._lock:
             if self._session is None and self.ref:
                 session_id, _, name = self.ref.id.partition("/")
-                self._session = await self._client.get_session(name, session_id=session_id)
+                self._session = await self._client.get_session(name, session_id=session_id, language=self._language)
             elif self._session is None:
                 with anyio.CancelScope(shield=True):
-                    self._session = await self._client.session(**self._options)
+                    self._session = await self._client.session(language=self._language, **self._options)
                     self.ref = workspace_ref(self._session)
             assert self._session
             return self._session

@@ -1,8 +1,8 @@
 import { Agent } from "./agents.ts";
 import { encodeOptions, segment, selector, withKey } from "./encoding.ts";
-import { ConflictError } from "./errors.ts";
+import { ConflictError, NotFoundError } from "./errors.ts";
 import type { Purged } from "./records.ts";
-import { Runner, type WithTools } from "./runner.ts";
+import { Runner, type SessionDefaults, type WithTools } from "./runner.ts";
 import { Session } from "./sessions.ts";
 import { decide, Task } from "./tasks.ts";
 import { checkCa } from "./tls.ts";
@@ -24,22 +24,39 @@ export function connect(urls: string | string[], options: ConnectOptions = {}): 
 /** A connection to a node or a cluster. Its own `run` and `bash` retain no state. */
 export class Client extends Runner {
   /** Opens a session, or creates it with `options`. Without a name, the server generates one. */
-  async session(name?: string, { tools, ...options }: SessionOptions & WithTools = {}): Promise<Session> {
+  async session(name?: string, { tools, language, ...options }: SessionOptions & SessionDefaults = {}): Promise<Session> {
     const path = name && `/api/sessions/${segment(name)}`;
-    let info: SessionInfo;
+    const openExisting = async (route: string) => {
+      const info = await this.transport.get<SessionInfo>(route);
+      checkAllowlists(info, options);
+      return new Session(this.transport, info, tools, language);
+    };
+    if (language === "python" && !options.heap) options.template ??= "python";
+    const mayWait = options.template === "python";
     try {
-      info = await this.transport.post("/api/sessions", withKey({ name, ...options }));
+      // An existing session works while the template is being built, or cannot be.
+      if (mayWait && path) return await openExisting(path);
+    } catch (error) {
+      if (!(error instanceof NotFoundError)) throw error;
+    }
+    try {
+      const timeoutMs = mayWait ? SETUP_TIMEOUT_MS : undefined;
+      const info = await this.transport.post<SessionInfo>("/api/sessions", withKey({ name, ...options }), { timeoutMs });
+      return new Session(this.transport, info, tools, language);
     } catch (error) {
       if (!(path && error instanceof ConflictError && error.code === "session_exists")) throw error;
-      info = await this.transport.get(path);
-      checkAllowlists(info, options);
+      return openExisting(path);
     }
-    return new Session(this.transport, info, tools);
   }
 
   /** Opens an existing session, or throws `NotFoundError`. */
-  async getSession(name: string, { tools, session_id }: { session_id?: string } & WithTools = {}): Promise<Session> {
-    return new Session(this.transport, await this.transport.get(`/api/sessions/${segment(name)}`, { session_id }), tools);
+  async getSession(name: string, { tools, language, session_id }: { session_id?: string } & SessionDefaults = {}): Promise<Session> {
+    return new Session(this.transport, await this.transport.get(`/api/sessions/${segment(name)}`, { session_id }), tools, language);
+  }
+
+  /** Returns the packages that Python code can import, or undefined if Python is off. */
+  async pythonPackages(): Promise<string[] | undefined> {
+    return (await this.transport.get<{ python?: { packages: string[] } }>("/api/me")).python?.packages;
   }
 
   /** Returns a handle to an existing task. Pass its `tools` again to answer its calls. */

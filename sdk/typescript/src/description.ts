@@ -16,11 +16,11 @@ export interface Definition {
 }
 
 /** `fields` are the request fields that each run will have. */
-export async function fetchDefinition(transport: Transport, fields: object, tools: Declaration[]): Promise<Definition> {
+export async function fetchDefinition(transport: Transport, fields: { language?: string }, tools: Declaration[]): Promise<Definition> {
   try {
     return await transport.post("/api/code-tool", { ...fields, tools });
   } catch (error) {
-    if (error instanceof ApiError && error.code === "not_found") return fallback(tools);
+    if (error instanceof ApiError && error.code === "not_found" && fields.language !== "python") return fallback(tools);
     throw error;
   }
 }

@@ -4,29 +4,36 @@ import { execute, type RunControls } from "./execution.ts";
 import { Task } from "./tasks.ts";
 import { declarations, type Tools } from "./tools.ts";
 import { SETUP_TIMEOUT_MS, type Transport } from "./transport.ts";
-import type { AgentInfo, AgentOptions, CommandOptions, RunOptions, RunResult, TaskInfo, TaskOptions } from "./types.ts";
+import type { AgentInfo, AgentOptions, CommandOptions, RunOptions, RunResult, SessionLanguage, TaskInfo, TaskOptions } from "./types.ts";
 
 export interface WithTools {
   tools?: Tools;
 }
 
+export interface SessionDefaults extends WithTools {
+  /** The language of the handle's runs, tasks and code tool. A new Python session starts from the Python template. */
+  language?: SessionLanguage;
+}
+
 /** The operations that work both with and without a session. */
 export class Runner {
   readonly tools: Tools;
+  readonly language?: SessionLanguage;
   protected readonly transport: Transport;
   /** The request fields that select a session, if any. */
   readonly #scope: object;
 
-  constructor(transport: Transport, scope: object = {}, tools: Tools = {}) {
+  constructor(transport: Transport, scope: object = {}, tools: Tools = {}, language?: SessionLanguage) {
     this.transport = transport;
     this.#scope = scope;
     this.tools = tools;
+    this.language = language;
   }
 
-  /** Runs JavaScript or TypeScript. */
+  /** Runs code in `language`, by default the session's or JavaScript. */
   run(code: string, settings: RunOptions & RunControls & WithTools = {}): Promise<RunResult> {
     const { tools, on_output, check = true, safe, signal, ...options } = settings;
-    const fields = { code, ...encodeOptions(options), ...this.#scope };
+    const fields = { code, ...encodeOptions(options), language: options.language ?? this.language, ...this.#scope };
     return execute(this.transport, fields, this.#toolsFor(tools, options), { on_output, check, safe, signal });
   }
 
@@ -39,7 +46,8 @@ export class Runner {
   /** Stores code that runs even if this client or a node fails. */
   async startTask(code: string, { tools, ...options }: TaskOptions & WithTools = {}): Promise<Task> {
     const allTools = this.#toolsFor(tools, options);
-    const fields = { code, tools: declarations(allTools), ...encodeOptions(options), ...this.#scope };
+    const language = options.language ?? this.language;
+    const fields = { code, tools: declarations(allTools), ...encodeOptions(options), language, ...this.#scope };
     const created = await this.transport.post<TaskInfo>("/api/tasks", withKey(fields));
     return new Task(this.transport, created.task_id, allTools);
   }

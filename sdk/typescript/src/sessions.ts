@@ -5,7 +5,7 @@ import { ConflictError, InvalidRequestError } from "./errors.ts";
 import { Runner } from "./runner.ts";
 import { declarations, type Tools } from "./tools.ts";
 import type { Query, Transport } from "./transport.ts";
-import type { Commit, Contents, FileInfo, SessionInfo, SessionOptions } from "./types.ts";
+import type { Commit, Contents, FileInfo, SessionInfo, SessionLanguage, SessionOptions } from "./types.ts";
 
 const WORKSPACE = "/workspace";
 
@@ -16,8 +16,8 @@ export class Session extends Runner {
   readonly files: Files;
   readonly #path: string;
 
-  constructor(transport: Transport, { name, session_id }: SessionInfo, tools?: Tools) {
-    super(transport, { session: name, session_id }, tools);
+  constructor(transport: Transport, { name, session_id }: SessionInfo, tools?: Tools, language?: SessionLanguage) {
+    super(transport, { session: name, session_id }, tools, language);
     this.name = name;
     this.id = session_id;
     this.#path = `/api/sessions/${segment(name)}`;
@@ -30,7 +30,7 @@ export class Session extends Runner {
 
   /** Returns the tool with which a model runs code in this session. */
   async codeTool(options: CodeToolOptions = {}): Promise<CodeTool> {
-    const fields = { ...options.limits, session: this.name, session_id: this.id };
+    const fields = { ...options.limits, language: this.language, session: this.name, session_id: this.id };
     return new CodeTool(this.transport, this, await fetchDefinition(this.transport, fields, declarations(this.tools)), options);
   }
 
@@ -39,10 +39,10 @@ export class Session extends Runner {
     return (await this.codeTool()).description;
   }
 
-  /** Copies the session as it is now, or as it was after `commit` runs. The fork has the same tools. */
+  /** Copies the session as it is now, or as it was after `commit` runs. The fork has the same tools and language. */
   async fork(name?: string, options: SessionOptions & { commit?: number } = {}): Promise<Session> {
     const fields = withKey({ name, from: this.name, from_session_id: this.id, ...options });
-    return new Session(this.transport, await this.transport.post("/api/sessions", fields), this.tools);
+    return new Session(this.transport, await this.transport.post("/api/sessions", fields), this.tools, this.language);
   }
 
   /** Lists the session's runs, newest first. */

@@ -19,6 +19,8 @@ import type {
 
 /** In a response, a string unless the data is binary. */
 export type Contents = string | Uint8Array;
+/** The default language of a session's handle. The server does not store it. */
+export type SessionLanguage = "auto" | "javascript" | "typescript" | "python";
 export type Labels = Record<string, string>;
 
 export interface Allowlists {
@@ -37,7 +39,7 @@ export interface Limits extends Allowlists {
 }
 
 export interface CodeOptions extends Limits {
-  language?: "auto" | "javascript" | "typescript" | "bash";
+  language?: "auto" | "javascript" | "typescript" | "bash" | "python";
   input?: unknown;
   files?: Record<string, Contents>;
   heap?: string;
@@ -285,6 +287,7 @@ export interface TaskWait {
 export interface TaskInfo {
   task_id: string;
   status: string;
+  language?: string;
   session?: string;
   labels?: Labels;
   attempts: number;

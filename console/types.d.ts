@@ -29,7 +29,7 @@ interface View {
 }
 
 interface Quota { quota: string; used: number; max?: number }
-interface Me { principal: string; owner: string; role: "viewer" | "user" | "admin"; proof: string; quotas: Quota[] }
+interface Me { principal: string; owner: string; role: "viewer" | "user" | "admin"; proof: string; quotas: Quota[]; python?: { packages: string[] } }
 interface Holding { owner: string; sessions: number; tasks: number; stored_bytes: number }
 
 interface Call { method: string; host: string; status?: number; error?: string; duration_ms: number; bytes_received: number }
@@ -42,6 +42,7 @@ interface Outcome {
   status: string;
   output: string;
   result?: Json;
+  result_truncated?: boolean;
   result_text?: string;
   exit_code?: number;
   error?: RunError;
@@ -84,6 +85,7 @@ interface Session {
 /** The state that the parts of a session's view share. */
 interface OpenSession extends SessionRef {
   signal: AbortSignal;
+  hasPython: boolean;
   canWrite: boolean;
   latest: Session;
   /** The selected run. Without one, the view follows the latest. */
@@ -143,6 +145,7 @@ interface TaskPanel { content: Child; update(task: Task): void; onOutput?(page: 
 interface Task {
   task_id: string;
   status: string;
+  language?: string;
   code?: string;
   summary?: string;
   belongs_to?: string;

@@ -80,7 +80,7 @@ export function patchBlock(patch, fileName) {
  */
 export function highlightedLines(code, language) {
   const lines = [h("div")];
-  const tokens = language === "bash" ? [{ kind: "plain", text: code }] : tokenize(code);
+  const tokens = language === "bash" ? [{ kind: "plain", text: code }] : tokenize(code, language);
   for (const { kind, text } of tokens) {
     text.split("\n").forEach((part, index) => {
       if (index > 0) lines.push(h("div"));
@@ -136,7 +136,8 @@ export function editor({ onInput, language }) {
     event.preventDefault();
     const before = input.value.slice(0, input.selectionStart);
     const line = before.slice(before.lastIndexOf("\n") + 1);
-    insert(`\n${/^\s*/.exec(line)?.[0]}${/[{[(]$/.test(line) ? "  " : ""}`);
+    const [opening, indent] = language() === "python" ? [/^[^#]*[{[(:]$/, "    "] : [/[{[(]$/, "  "];
+    insert(`\n${/^\s*/.exec(line)?.[0]}${opening.test(line) ? indent : ""}`);
   });
   return {
     element: h("div", "editor", h("div", "editor-layers", mirror, input)),

@@ -21,7 +21,7 @@ function describeCall({ input }) {
 
 /** @param {ToolCall} call */
 function callInput({ name, input }) {
-  if (typeof input?.code === "string") return codeBlock(input.code);
+  if (typeof input?.code === "string") return codeBlock(input.code, name === "run_python" ? "python" : "javascript");
   if (typeof input?.command === "string") return codeBlock(input.command, "bash");
   if (name === "write" && typeof input?.content === "string") return codeBlock(input.content, languageOf(String(input.file_path)));
   if (name === "edit" && typeof input?.old_string === "string" && typeof input.new_string === "string") {

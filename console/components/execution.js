@@ -7,8 +7,29 @@ import { plural } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
 import { button } from "./actions.js";
 
-export function languagePicker() {
-  return h("select", { "aria-label": "Language" }, h("option", { value: "auto" }, "JS / TS"), h("option", { value: "bash" }, "Bash"));
+export const sessionDraftKey = (/** @type {string} */ sessionId) => `mcp-v8.draft.${sessionId}`;
+export const languageKey = (/** @type {string} */ draftKey) => `${draftKey}.language`;
+
+/**
+ * The choice of language, which is stored with the draft.
+ * @param {boolean} hasPython
+ * @param {string} draftKey
+ */
+export function languagePicker(hasPython, draftKey) {
+  const key = languageKey(draftKey);
+  const labels = { auto: "JS / TS", ...(hasPython && { python: "Python" }), bash: "Bash" };
+  const element = h("select", { "aria-label": "Language" }, Object.entries(labels).map(([value, label]) => h("option", { value }, label)));
+  const stored = sessionStorage.getItem(key);
+  if (stored && stored in labels) element.value = stored;
+  element.addEventListener("change", () => saveDraft(key, element.value));
+  return Object.assign(element, {
+    isChosen: () => sessionStorage.getItem(key) !== null,
+    /** @param {string} language */
+    choose(language) {
+      element.value = language in labels ? language : "auto";
+      element.dispatchEvent(new Event("change"));
+    },
+  });
 }
 
 /**

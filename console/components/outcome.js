@@ -79,11 +79,12 @@ export function liveLog() {
 
 /** @param {RunError} error */
 function runError({ name, message, stack, line, hint }) {
+  const isTraceback = /^[ |]+File "/m.test(stack ?? "");
   return notice(
     "bad",
     h("p", "strong mono", stripEscapes(`${name}: ${message}`), line !== undefined && ` (line\u00a0${line})`),
     hint && h("p", "", withCode(capitalize(hint))),
-    stack?.includes("\n") && disclosure("Stack trace", () => h("pre", "text", stripEscapes(stack))),
+    stack?.includes("\n") && disclosure(isTraceback ? "Traceback" : "Stack trace", () => h("pre", "text", stripEscapes(stack)), { open: isTraceback }),
   );
 }
 
@@ -121,15 +122,22 @@ function isLossy(result, text) {
   return ["{}", "null"].includes(json) || (json.includes("{}") && /\b(?:Map|Set)\(\d+\) \{|Error: /.test(text));
 }
 
-/** @param {Outcome} outcome */
-function resultView({ picture, result, result_text, result_file }) {
-  if (picture) return pictureView(picture, "The result, an image");
+/**
+ * @param {Partial<Outcome>} outcome
+ * @returns {Child}
+ */
+function resultView({ picture, result, result_text, result_truncated, result_file }) {
+  if (picture) {
+    // Python can draw a figure and also return data. An image's own bytes have no JSON.
+    const hasData = result !== undefined || result_truncated;
+    return [hasData && resultView({ result, result_text }), pictureView(picture, "The result, an image")];
+  }
   // Its download stands for it.
   if (result_file) return undefined;
   const printed = typeof result === "string" ? undefined : parsePrinted(result_text ?? "");
   if (result !== undefined && (printed || !isLossy(result, result_text))) return valueView(restoreLostValues(result, printed));
   if (printed?.entries) return valueTree(printed);
-  return result_text !== undefined && result_text !== "undefined" && clipped(result_text, "text", (text) => text);
+  return result_text !== undefined && !["undefined", "None"].includes(result_text) && clipped(result_text, "text", (text) => text);
 }
 
 /**

@@ -10,11 +10,14 @@ const LINES_MAX = 1000;
 
 /** @typedef {{ line: number, tone: string, label: string }} LineMark */
 
-/** @param {string} code */
-function tokensByLine(code) {
+/**
+ * @param {string} code
+ * @param {string} [language]
+ */
+function tokensByLine(code, language) {
   /** @type {{ kind: string, text: string }[][]} */
   const lines = [[]];
-  for (const { kind, text } of tokenize(code.trimEnd())) {
+  for (const { kind, text } of tokenize(code.trimEnd(), language)) {
     text.split(/\r\n|[\n\r\u2028\u2029]/).forEach((part, index) => {
       if (index > 0) lines.push([]);
       lines.at(-1)?.push({ kind, text: part });
@@ -23,9 +26,12 @@ function tokensByLine(code) {
   return lines;
 }
 
-/** @param {string} code */
-export function sourceView(code) {
-  const lines = tokensByLine(code);
+/**
+ * @param {string} code
+ * @param {string} [language]
+ */
+export function sourceView(code, language) {
+  const lines = tokensByLine(code, language);
   const scroller = h("div", { class: "source mono", tabindex: 0, role: "group", "aria-label": "Source" });
   const showAll = button(`Show all ${formatCount(lines.length)} lines`, () => render(lines.length), { kind: "quiet small" });
   /** @type {LineMark[]} */

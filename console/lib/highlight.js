@@ -39,6 +39,16 @@ const TOKENS = {
         "lambda None not or pass raise return then True try while with yield",
     ),
   }),
+  python: tokenPattern({
+    comment: /#.*/,
+    string: /(?:\b[bfrtuBFRTU]{1,2})?(?:"""(?:\\[\s\S]|[^\\])*?(?:"""|\\?$)|'{3}(?:\\[\s\S]|[^\\])*?(?:'{3}|\\?$)|"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?)/,
+    regexp: NEVER,
+    number: /\b(?:\d[\w.]*|True|False|None)\b/,
+    keyword: keywordPattern(
+      "and as assert async await break class continue def del elif else except finally for from global if import in is lambda nonlocal not " +
+        "or pass raise return try while with yield",
+    ),
+  }),
   compiled: tokenPattern({
     string: /"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])'/,
     regexp: NEVER,
@@ -49,7 +59,8 @@ const TOKENS = {
 const LANGUAGE_NAMES = {
   javascript: /^(?:[cm]?[jt]sx?|javascript|typescript|jsonc?)$/,
   configuration: /^(?:toml|ya?ml|ini)$/,
-  script: /^(?:pyi?|python|rb|ruby|sh|bash|shell)$/,
+  python: /^(?:pyi?|python)$/,
+  script: /^(?:rb|ruby|sh|bash|shell)$/,
   compiled: /^(?:rs|rust|go|java|kt|swift|cs|cc|[ch](?:pp)?)$/,
 };
 

@@ -3,7 +3,7 @@
 import { parsePrinted } from "./console-text.js";
 import { formatCount, plural } from "./format.js";
 
-const FUNCTION_SOURCE = /^(?:async\s*)?(?:function\b|\(|\*|[\w$]+\s*=>|[\w$]+\s*\((?!\d)[^)]*\)\s*\{)/;
+const FUNCTION_SOURCE = /^(?:async\s*)?(?:function\b|\([\s\S]*=>|\*|[\w$]+\s*=>|[\w$]+\s*\((?!\d)[^)]*\)\s*\{)/;
 const PRINTED_FUNCTION = /^(?:<ref \*\d+> )?\[(?:\w*Function\b|class |Getter)/;
 /** An object with fewer functions than this is not taken for a module. */
 const MODULE_FUNCTIONS_MIN = 3;
@@ -23,6 +23,10 @@ function countItems(items) {
  */
 export function describeVariable(text) {
   if (/^(?:<ref \*\d+> )?\[Module\b/.test(text)) return { isCode: true, type: "module" };
+  const [, pythonKind] = /^<(?:built-in )?(module|class|function) /.exec(text) ?? [];
+  if (pythonKind || /^(?:@|(?:async )?def )/.test(text)) return { isCode: true, type: pythonKind ?? "function" };
+  const [, shape] = /\n\[(\d+ rows x \d+ columns)\]$/.exec(text) ?? [];
+  if (shape) return { isCode: false, type: `DataFrame, ${shape}` };
   if (/^class\b/.test(text)) return { isCode: true, type: "class" };
   if (FUNCTION_SOURCE.test(text)) return { isCode: true, type: "function" };
   const [, bytes, moreBytes = 0] = /^<Buffer((?: [0-9a-f]{2})+)(?: \.{3} (\d+))?/.exec(text) ?? [];

@@ -1,5 +1,8 @@
 // The examples that the playground offers. None of them needs the network.
 
+/** @typedef {{ title: string, text: string, code: string, language?: string, session?: string, isTask?: boolean }} Example */
+
+/** @type {Example[]} */
 export const EXAMPLES = [
   {
     title: "Return a table",
@@ -62,3 +65,35 @@ const approved = await signal("refund", {
 approved ? "refunded" : "kept";`,
   },
 ];
+
+/** Each example needs the package that is its key. */
+const PYTHON_EXAMPLES = {
+  pandas: {
+    title: "Group rows with pandas",
+    text: "Python works like a notebook cell. A DataFrame becomes a table.",
+    code: `import pandas as pd
+
+orders = pd.DataFrame({
+    "region": ["North", "South", "North", "West"],
+    "amount": [1240, 860, 410, 1975],
+})
+orders.groupby("region").amount.agg(["count", "sum"])`,
+  },
+  matplotlib: {
+    title: "Plot with matplotlib",
+    text: "A figure is shown as an image.",
+    code: `import matplotlib.pyplot as plt
+
+plt.bar(["North", "South", "West"], [1650, 860, 1975])
+plt.show()`,
+  },
+};
+
+/**
+ * @param {Me} me
+ * @returns {Example[]}
+ */
+export function pythonExamples({ python }) {
+  const usable = Object.entries(PYTHON_EXAMPLES).filter(([name]) => python?.packages.some((entry) => entry.split("==")[0] === name));
+  return usable.map(([, example]) => ({ ...example, language: "python" }));
+}

@@ -10,7 +10,7 @@ import { apiUrl, hasCode, post, randomId, request, storedToken } from "../lib/ap
 import { fill, h, reveal, uniqueId } from "../lib/dom.js";
 import { toBase64, upload } from "../lib/files.js";
 import { formatDuration, plural } from "../lib/format.js";
-import { EXAMPLES } from "./examples.js";
+import { EXAMPLES, pythonExamples } from "./examples.js";
 
 const DRAFT_KEY = "mcp-v8.draft";
 const SUGGESTIONS_MAX = 20;
@@ -52,7 +52,7 @@ export function playgroundView({ root, query, signal, me }) {
   const owner = query.get("owner") ?? undefined;
   const canRun = me.role !== "viewer";
   const session = sessionPicker(query.get("session") ?? "", { query: { owner: owner ?? me.owner }, signal });
-  const language = languagePicker();
+  const language = languagePicker(Boolean(me.python), DRAFT_KEY);
   const code = editor({ onInput: (text) => saveDraft(DRAFT_KEY, text), language: () => language.value });
   language.addEventListener("change", code.refresh);
   code.input.value = sessionStorage.getItem(DRAFT_KEY) ?? "";
@@ -126,6 +126,11 @@ export function playgroundView({ root, query, signal, me }) {
   /** @param {File[]} files */
   async function receive(files) {
     const name = session.input.value;
+    if (name && language.value === "python") {
+      // The upload would create the session without the interpreter.
+      const creation = post("/api/sessions", { name, template: "python" }, { query: { owner }, signal });
+      await creation.catch((error) => hasCode(error, "session_exists") || Promise.reject(error));
+    }
     for (const file of files) {
       if (name) await upload({ name, owner }, file.name, file);
       else attachments.set(file.name, { base64: await toBase64(file) });
@@ -134,16 +139,16 @@ export function playgroundView({ root, query, signal, me }) {
     toast(name ? `Uploaded ${plural(files.length, "file")} to ${name}` : `Attached ${plural(files.length, "file")} to the next runs`);
   }
 
-  /** @param {(typeof EXAMPLES)[number]} example */
+  /** @param {import("./examples.js").Example} example */
   function loadExample(example) {
-    language.value = "auto";
+    language.choose(example.language ?? "auto");
     code.replace(example.code);
     session.input.value = example.session ?? "";
     updateAddress({ session: example.session, example: undefined });
   }
 
   function showExamples() {
-    const cards = EXAMPLES.map((example) => {
+    const cards = [...EXAMPLES, ...pythonExamples(me)].map((example) => {
       const open = () => {
         loadExample(example);
         if (canRun && example.isTask) runAsTask().catch(reportError);

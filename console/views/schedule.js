@@ -39,7 +39,7 @@ export function schedulePanel(schedule) {
   const empty = emptyState("clock", "No recent runs", "Each run of this schedule appears here with its result.");
   const all = h("p", "", h("a", { href: address("tasks", undefined, { parent: schedule.task_id }) }, "All runs"));
   return {
-    content: [section("Recent runs", runs.element, empty, all), section("Source", sourceView(schedule.code ?? "").element)],
+    content: [section("Recent runs", runs.element, empty, all), section("Source", sourceView(schedule.code ?? "", schedule.language).element)],
     update(task) {
       runs.update(task.runs ?? []);
       runs.element.hidden = !task.runs;

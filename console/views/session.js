@@ -60,7 +60,7 @@ export async function sessionView({ root, id: name, query, signal, me }) {
   const showsFiles = query.get("tab") === "files";
   const read = () => request(path`/api/sessions/${name}`, { query: { owner }, signal });
   /** @type {OpenSession} */
-  const session = { name, owner, signal, canWrite: me.role !== "viewer", latest: await read(), select };
+  const session = { name, owner, signal, canWrite: me.role !== "viewer", hasPython: Boolean(me.python), latest: await read(), select };
   const sessionId = session.latest.session_id;
   const summary = h("div", "meta");
   const navigation = tabs("Parts of the session", [

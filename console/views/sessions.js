@@ -2,6 +2,7 @@
 
 import { button, openDialog } from "../components/actions.js";
 import { emptyState, field, pageHeader, timeAgo } from "../components/basics.js";
+import { languageKey, saveDraft, sessionDraftKey } from "../components/execution.js";
 import { searchField } from "../components/search.js";
 import { pagedList } from "../components/table.js";
 import { address, agentOfSession, ownerOf, path, updateAddress } from "../lib/address.js";
@@ -14,16 +15,22 @@ export function labelBadges({ labels = {} }) {
   return Object.entries(labels).map(([key, value]) => h("span", "badge neutral session-label name", value ? `${key}=${value}` : key));
 }
 
-/** @param {string | undefined} owner */
-function openCreateDialog(owner) {
+/**
+ * @param {string | undefined} owner
+ * @param {Me} me
+ */
+function openCreateDialog(owner, me) {
+  const language = h("select", {}, h("option", { value: "auto" }, "JS / TS"), h("option", { value: "python" }, "Python"));
   const name = h("input", { type: "text", spellcheck: "false" });
   openDialog({
     title: "New session",
-    content: field("Name", name, "Leave it empty for a generated name."),
+    content: [field("Name", name, "Leave it empty for a generated name."), me.python && field("Language", language)],
     confirm: "Create",
     async action() {
+      const template = language.value === "python" ? "python" : undefined;
       /** @type {Session} */
-      const session = await post("/api/sessions", { name: name.value || undefined }, { query: { owner } });
+      const session = await post("/api/sessions", { name: name.value || undefined, template }, { query: { owner } });
+      if (template) saveDraft(languageKey(sessionDraftKey(session.session_id)), "python");
       location.hash = address("sessions", session.name, { owner });
     },
   });
@@ -82,6 +89,6 @@ export function sessionsView(view) {
     updateAddress({ order: order.value });
     search();
   });
-  const create = me.role !== "viewer" && button("New session", () => openCreateDialog(owner), { icon: "plus", kind: "primary" });
+  const create = me.role !== "viewer" && button("New session", () => openCreateDialog(owner, me), { icon: "plus", kind: "primary" });
   root.append(pageHeader("Sessions", { summary: owner && `Owned by ${owner}`, actions: create }), h("div", "row session-filters", input, order), results);
 }

@@ -52,7 +52,7 @@ function stateDetails(task) {
   const unknownCalls = (task.unknown_calls ?? []).map((call) => `The outcome of ${call} is unknown.`);
   const warnings = [waiting?.hindrance, waiting?.note, ...unknownCalls, ...(task.warnings ?? [])];
   const hasRequests = waiting?.approvals?.length || waiting?.signals?.length;
-  const hasResult = report && (report.error || report.picture || (report.result_text ?? "undefined") !== "undefined");
+  const hasResult = report && (report.error || report.picture || !["undefined", "None"].includes(report.result_text ?? "undefined"));
   return [
     !finished_at && !hasRequests && !waiting?.hindrance && h("p", "muted", stateSummary(task) || "The code is running."),
     finished_at && !hasResult && h("p", "muted", "The task ended without a result."),
@@ -89,7 +89,7 @@ export function timelinePanel(initial, view) {
   /** @type {TimelineEvent | undefined} */
   let selected;
 
-  const source = sourceView(task.code ?? "");
+  const source = sourceView(task.code ?? "", task.language);
   const requests = taskRequests(view);
   const state = h("div", "card stack");
   const stateTitle = h("span");

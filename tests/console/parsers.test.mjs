@@ -59,7 +59,7 @@ test("CSV round-trips and respects the row limit", () => {
 test("highlighting preserves the text", () => {
   for (let i = 0; i < CASES; i++) {
     const code = text([..."\"'`\\/*\n #(=.1😀", "const", "name"], 30);
-    const language = ["javascript", "configuration", "script", "compiled"][below(4)];
+    const language = ["javascript", "configuration", "script", "compiled", "python"][below(5)];
     assert.equal(tokenize(code, language).reduce((all, token) => all + token.text, ""), code);
   }
 });

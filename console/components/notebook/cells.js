@@ -72,6 +72,7 @@ function codeCell(session, commit, changes) {
   const input = commit.input !== undefined && disclosure("Input", () => valueTree(commit.input));
   const facts = [
     commit.step_of && h("a", { href: address("tasks", commit.step_of) }, "Step of a task"),
+    commit.language === "python" && h("span", "", "Python"),
     commit.language === "bash" && h("span", "", "Bash"),
     commit.status !== "completed" && badge(commit.status),
     timeAgo(commit.committed_at),

@@ -1,13 +1,15 @@
 // The editors of a notebook: the cell for the next run, and the form that reruns an earlier cell in a fork.
 
-import { address } from "../../lib/address.js";
-import { hasCode, post, randomId } from "../../lib/api.js";
+import { address, path } from "../../lib/address.js";
+import { hasCode, post, randomId, request } from "../../lib/api.js";
 import { fill, h } from "../../lib/dom.js";
 import { button, form, submitButton } from "../actions.js";
 import { badge, showErrorIn } from "../basics.js";
 import { editor } from "../code.js";
-import { execute, languagePicker, runButtonFor, saveDraft } from "../execution.js";
+import { execute, languagePicker, runButtonFor, saveDraft, sessionDraftKey } from "../execution.js";
 import { liveLog, outcomeView } from "../outcome.js";
+
+const RECENT_RUNS = 5;
 
 /**
  * Edited runs that start when their fork's notebook opens, by session id. They are not part of the address, so that
@@ -50,8 +52,8 @@ export function editForm({ name, owner, signal }, commit, close) {
 export function composer(session, showLatest) {
   const { name, owner, signal } = session;
   const sessionId = session.latest.session_id;
-  const draftKey = `mcp-v8.draft.${sessionId}`;
-  const language = languagePicker();
+  const draftKey = sessionDraftKey(sessionId);
+  const language = languagePicker(session.hasPython, draftKey);
   const code = editor({ onInput: (text) => saveDraft(draftKey, text), language: () => language.value });
   const status = h("div", { class: "meta grow", role: "status" });
   const stopSlot = h("div", "actions");
@@ -99,8 +101,17 @@ export function composer(session, showLatest) {
     }
   }
 
+  /** Selects Python if the session has used it recently, unless the reader has begun to type or choose. */
+  async function suggestLanguage() {
+    /** @type {{ commits: Commit[] }} */
+    const { commits } = await request(path`/api/sessions/${name}/log`, { query: { limit: RECENT_RUNS, owner }, signal });
+    if (!language.isChosen() && !code.input.value && commits.some((commit) => commit.language === "python")) language.choose("python");
+  }
+
   language.addEventListener("change", code.refresh);
-  if (edited?.language === "bash") language.value = "bash";
+  if (edited) language.choose(edited.language);
+  // The list of cells reports a history that cannot be read.
+  else if (session.hasPython && !language.isChosen()) suggestLanguage().catch(() => {});
   code.input.placeholder = "Code for the next run…";
   setCode(edited?.code ?? sessionStorage.getItem(draftKey) ?? "");
   if (edited) runButton.click();

@@ -64,10 +64,13 @@ pub(super) fn code_only_description(
 }
 
 fn introduction(config: &RunConfig) -> String {
-    let packages = config
-        .python
-        .iter()
-        .flat_map(|python| python.packages.iter().cloned());
+    let packages = config.python.iter().flat_map(|python| {
+        python
+            .packages
+            .iter()
+            .filter_map(|entry| entry.split("==").next())
+            .map(str::to_owned)
+    });
     let modules = std::iter::once("the standard library".to_owned()).chain(packages);
     format!(
         "Runs Python like a notebook cell, and returns the last expression and printed output. A matplotlib figure \

@@ -223,7 +223,8 @@ pub(crate) fn unlabelled_text(reply: &StoredReply) -> String {
             parts.push(format!("Exit code {code}"))
         }
         (_, Some(error)) => parts.push(error_trace(error) + &hint(error)),
-        _ if matches!(reply.result_text.as_deref(), Some("undefined" | "None")) => {}
+        _ if matches!(reply.result_text.as_deref(), Some("undefined" | "None"))
+            && model_image(reply).is_none() => {}
         _ => parts.extend(result(reply).map(Cow::into_owned)),
     }
     parts.extend(warnings(reply));
@@ -233,12 +234,16 @@ pub(crate) fn unlabelled_text(reply: &StoredReply) -> String {
 
 fn result(reply: &StoredReply) -> Option<Cow<'_, str>> {
     let console_text = reply.result_text.as_deref()?;
-    Some(
-        match reply.delivered.as_deref().and_then(attachment_label) {
-            Some(label) => label.into(),
-            None => result_text::compact(reply.result.as_deref(), console_text),
-        },
-    )
+    let text = || result_text::compact(reply.result.as_deref(), console_text);
+    let attachments = reply.delivered.as_deref();
+    // Python can draw a figure and also return data. An image's own bytes have no JSON.
+    let has_both = attachments.is_some_and(|attachments| attachments.picture.is_some())
+        && (reply.result.is_some() || reply.result_truncated);
+    Some(match attachments.and_then(attachment_label) {
+        Some(label) if has_both => format!("{}\n{label}", text()).into(),
+        Some(label) => label.into(),
+        None => text(),
+    })
 }
 
 /// Replaces the text of a result that is an image or a file, which would be a hex dump, SVG source or metadata.

@@ -23,7 +23,7 @@ use service::run::{Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
 use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
 
-use super::args::ExecArgs;
+use super::args::{ExecArgs, LanguageArg};
 use super::excerpt::RunSource;
 use super::host_files::HostFiles;
 use super::project::Project;

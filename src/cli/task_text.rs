@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal as _};
 use service::code_tool::is_traceback;
 use service::tasks::TaskStatus;
 
+use super::agent::printable;
 use super::excerpt::RunSource;
 use super::lists::task_status;
 use super::terminal;

@@ -1,5 +1,6 @@
 """Describes an exception as CPython would, without the frames of the glue."""
 
+import linecache
 import os
 import re
 import sys
@@ -35,7 +36,7 @@ def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str,
             summary.text = summary.text or lines[error.lineno - 1]
             hint = _syntax_hint(lines[error.lineno - 1].strip())
     else:
-        hint = _import_hint(error)
+        hint = _import_hint(error) or _await_hint(error, summary.stack)
         frame = next((frame for frame in reversed(summary.stack) if frame.filename == cell), None)
         if frame and frame.lineno and frame.lineno <= len(lines):
             line = lines[frame.lineno - 1].encode()
@@ -88,6 +89,19 @@ def _syntax_hint(line: str) -> str | None:
     if re.match(r"return\b", line):
         return "The result of a run is its last expression, without `return`."
     return None
+
+
+def _await_hint(error: BaseException, stack: StackSummary) -> str | None:
+    """Keeps the caller from repeating a blocking tool call whose result it has tried to await."""
+    if not isinstance(error, TypeError) or not stack:
+        return None
+    innermost = stack[-1]
+    line = linecache.getline(innermost.filename, innermost.lineno or 0).encode()
+    is_await = line.startswith(b"await ", innermost.colno or 0) or innermost.filename.endswith("/asyncio/tasks.py")
+    files = {frame.filename for frame in stack}
+    if not is_await or not any(re.search(r"\btools[.\[]", text) for file in files for text in cells.sources.get(file, ())):
+        return None
+    return 'If this value came from a tool, that call has already run and returned. To get a future, pass the option {"wait": False}.'
 
 
 def _import_hint(error: BaseException) -> str | None:

@@ -125,7 +125,12 @@ impl PythonSetup {
                     store
                         .sessions
                         .set_python_template(PythonTemplate::Failed(error.to_string().into()));
-                    self.back_off(error, &mut delay).await;
+                    tokio::select! {
+                        biased;
+                        () = self.back_off(error, &mut delay) => {}
+                        // Another node has succeeded, so this one may no longer need the sources.
+                        () = store.next_build() => {}
+                    }
                 }
             }
         }

@@ -39,7 +39,8 @@ pub fn template_name(engine: EngineId, packages: &[String]) -> String {
     let mut packages = packages.to_vec();
     packages.sort();
     let inputs = format!(
-        "{engine} {PYODIDE_VERSION} {} {SETUP_CODE} {}",
+        "{} {PYODIDE_VERSION} {} {SETUP_CODE} {}",
+        hex::encode(&engine.0),
         glue_files::id(),
         packages.join(",")
     );
@@ -73,8 +74,7 @@ impl TemplateStore {
         let Some(heap) = HeapId::from_bytes(&record.heap_id) else {
             return Ok(None);
         };
-        let (_, _, reply) = self.sessions.run_of(heap).await?;
-        let inputs = StoredReply::of_commit(heap, &reply)?.inputs.files;
+        let inputs = self.reply(heap).await?.inputs.files;
         Ok(inputs
             .and_then(|inputs| Distribution::deserialize(inputs.notes.get(DISTRIBUTION_KEY)?).ok()))
     }
@@ -115,7 +115,15 @@ impl TemplateStore {
             if_version: Some(self.record(name).map_or(0, |record| record.version)),
             preload: Some(format!("pyodide@{PYODIDE_VERSION}")),
         };
-        let source = TemplateSource::Code(Box::new(request));
+        let heap = Box::pin(self.templates.build(request)).await?;
+        for warning in self.reply(heap).await?.warnings {
+            tracing::warn!(
+                template = name,
+                ?warning,
+                "the Python template's run reported a problem"
+            );
+        }
+        let source = TemplateSource::Heap(heap);
         self.templates.put(&caller, name, source, options).await?;
         Ok(())
     }
@@ -146,6 +154,23 @@ impl TemplateStore {
             }
         }
         Ok(())
+    }
+
+    /// Waits until any node writes a Python template.
+    pub async fn next_build(&self) {
+        let mut changes = self.cluster.state().watch_templates();
+        let newest_version = || self.records().first().map(|record| record.version);
+        let known = newest_version();
+        while newest_version() <= known {
+            if changes.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    async fn reply(&self, heap: HeapId) -> Result<StoredReply, sessions::Error> {
+        let (_, _, reply) = self.sessions.run_of(heap).await?;
+        StoredReply::of_commit(heap, &reply)
     }
 
     fn records(&self) -> Vec<TemplateRecord> {

@@ -19,6 +19,7 @@ from web_server import WebServer
 PACKAGES = ("numpy", "pandas", "matplotlib", "openpyxl", "requests", "httpx")
 SECRET = "correct-horse-battery-staple"
 IS_SOAK = "SOAK" in os.environ
+SEED = int(os.environ.get("SEED", "1"))
 UNUSED_CACHE_SECS = 2 * 3600
 
 _resources = contextlib.ExitStack()

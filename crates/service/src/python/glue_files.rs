@@ -35,6 +35,7 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/timers.py",
     "_mcp_v8/tools.py",
     "_mcp_v8/tracebacks.py",
+    "_mcp_v8/tuning.py",
     "_mcp_v8/unsupported.py",
     "_mcp_v8/values.py",
     "_mcp_v8/waits.py",

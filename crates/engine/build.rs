@@ -16,8 +16,8 @@ use std::{env, fs};
 use process_image::hooks::{self, Purpose};
 use process_image::{base, machine, program};
 
-/// The wrappers that only tune garbage collection. The worker is correct without them.
-const TUNING_WRAPS: [&str; 3] = ["grow", "collect", "release_pool"];
+/// The wrappers that only tune garbage collection or compilation. The worker is correct without them.
+const TUNING_WRAPS: [&str; 4] = ["grow", "collect", "release_pool", "tier_up"];
 
 const TUNING_CONSEQUENCE: &str = "Runs may be slower or use more memory";
 

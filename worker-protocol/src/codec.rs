@@ -72,6 +72,7 @@ mod tests {
                 language: Language::Auto as i32,
                 input_json: Some("null".into()),
                 shell_script: None,
+                python_source: None,
                 accepts_output_chunks: false,
                 corrected_time_ms: None,
                 limits: Some(Limits {

@@ -20,6 +20,12 @@ const USE_OPTIMIZER: &str = "_ZN2v88internal7Isolate13use_optimizerEv";
 const ONE_BYTE_KEY: &str = "_ZN2v88internal19TransitionsAccessor18ExpectedTransitionIhEENSt4__Cr4pairINS0_6HandleINS0_6StringEEENS5_INS0_3MapEEEEENS_4base6VectorIKT_EE";
 /// `v8::internal::TransitionsAccessor::ExpectedTransition<uint16_t>`
 const TWO_BYTE_KEY: &str = "_ZN2v88internal19TransitionsAccessor18ExpectedTransitionItEENSt4__Cr4pairINS0_6HandleINS0_6StringEEENS5_INS0_3MapEEEEENS_4base6VectorIKT_EE";
+/// `v8::internal::wasm::StackPool::GetOrAllocate`
+const TAKE_STACK: &str = "_ZN2v88internal4wasm9StackPool13GetOrAllocateEv";
+/// `v8::internal::wasm::StackPool::ReleaseFinishedStacks`
+const RELEASE_STACKS: &str = "_ZN2v88internal4wasm9StackPool21ReleaseFinishedStacksEv";
+/// `v8::internal::wasm::TierUpNowForTesting`
+const TIER_UP: &str = "_ZN2v88internal4wasm19TierUpNowForTestingEPNS0_7IsolateENS0_6TaggedINS0_23WasmTrustedInstanceDataEEEi";
 
 /// Returns the name of each wrapper and the symbol that it replaces.
 pub fn of(architecture: &str) -> Vec<(&'static str, &'static str)> {
@@ -39,6 +45,11 @@ pub fn of(architecture: &str) -> Vec<(&'static str, &'static str)> {
         // The search for a JSON key among those of earlier objects: see `src/isolate/json_keys.rs`.
         ("one_byte_key", ONE_BYTE_KEY),
         ("two_byte_key", TWO_BYTE_KEY),
+        // The pool of WebAssembly stacks: see `src/isolate/wasm_stacks.rs`.
+        ("take_stack", TAKE_STACK),
+        ("release_stacks", RELEASE_STACKS),
+        // The optimization of a WebAssembly function: see `src/isolate/wasm_tiering.rs`.
+        ("tier_up", TIER_UP),
     ];
     if architecture == "aarch64" {
         // See `src/arch/aarch64/baseline.rs`.

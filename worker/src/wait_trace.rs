@@ -6,6 +6,8 @@ use worker_protocol::{CallSite, SleepEnd, SleepStart, WaitTrace};
 
 use crate::address_space::clock;
 use crate::positions::{ErrorPosition, first_position, frame_position};
+use crate::prelude::Prelude;
+use crate::run_state::State;
 
 /// Maximum number of calls, and of sleeps, that one slice reports.
 const ENTRIES_MAX: usize = 1000;
@@ -83,6 +85,9 @@ pub fn trace_wake(
 
 /// The innermost line of the task's source on the stack, or 0 if there is none.
 fn current_line(scope: &mut v8::PinScope<'_, '_>) -> u32 {
+    if State::current().is_python_run.get() {
+        return Prelude::python_location(scope).line;
+    }
     calling_position(scope)
         .or_else(|| awaiting_position(scope))
         .map_or(0, |position| position.line)

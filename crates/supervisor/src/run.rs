@@ -78,15 +78,17 @@ pub fn frame(request: RunRequest) -> ToWorker {
         }
     };
     let limits = request.limits;
-    let (code, shell_script) = match request.language {
-        Language::Bash => (String::new(), Some(request.code)),
-        Language::Auto | Language::JavaScript | Language::TypeScript => (request.code, None),
+    let (code, shell_script, python_source) = match request.language {
+        Language::Bash => (String::new(), Some(request.code), None),
+        Language::Python => (String::new(), None, Some(request.code)),
+        Language::Auto | Language::JavaScript | Language::TypeScript => (request.code, None, None),
     };
     ToWorker {
         frame: Some(to_worker::Frame::Run(Run {
             seed,
             code,
             shell_script,
+            python_source,
             language: request.language as i32,
             input_json: request.input_json,
             limits: Some(Limits {
@@ -95,6 +97,7 @@ pub fn frame(request: RunRequest) -> ToWorker {
                 stack_bytes: limits.stack_bytes_max,
                 result_bytes: limits.result_bytes_max,
                 timeout_ms: u64::try_from(limits.timeout.as_millis()).unwrap_or(u64::MAX),
+                memory_bytes: limits.memory_bytes_max,
                 young_bytes: match request.ask {
                     RunAction::Run => limits.memory_bytes_max / YOUNG_SHARE,
                     _ => 0,
@@ -230,6 +233,9 @@ fn fatal_outcome(fatal: Fatal) -> Outcome {
     match fatal.kind() {
         FatalKind::HeapLimit => Outcome::OutOfMemory(OomCause::Heap),
         FatalKind::OutOfMemory => Outcome::OutOfMemory(OomCause::System),
+        FatalKind::Interpreter => Outcome::InterpreterFailed {
+            message: fatal.message,
+        },
         FatalKind::Internal => Outcome::Crashed {
             signal: None,
             message: Some(fatal.message),

@@ -96,6 +96,11 @@ pub enum Outcome {
     OutOfMemory(OomCause),
     /// Killed because the caller gave up.
     Cancelled,
+    /// The process exited because its Python interpreter could not be loaded, or could not continue.
+    InterpreterFailed {
+        /// The cause, for the response.
+        message: String,
+    },
     /// The process crashed or violated the protocol.
     Crashed {
         /// The signal that terminated it, if any.

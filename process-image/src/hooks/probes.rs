@@ -124,6 +124,32 @@ pub const PROBES: &[Probe] = &[
         expected: "await then all allSettled race older rejected closure cell generator fromAsync subclass",
     },
     Probe {
+        hook: "TryHandleWebAssemblyTrapPosix",
+        source_file: "isolate/wasm_traps.rs",
+        purpose: Purpose::Correctness,
+        // `f(address)` loads from a memory of one page.
+        scripts: &["const hex = '0061736d0100000001060160017f017f030201000503010001070501016600000a0901070020002802000b';
+            const { f } = new WebAssembly.Instance(new WebAssembly.Module(Buffer.from(hex, 'hex'))).exports;
+            for (const address of [65536, -1, 0]) {
+                try { console.log(f(address)) } catch (error) { console.log(error.name) }
+            }"],
+        expected: "RuntimeError RuntimeError 0",
+    },
+    Probe {
+        hook: "StackPool::GetOrAllocate",
+        source_file: "isolate/wasm_stacks.rs",
+        purpose: Purpose::Correctness,
+        // `f()` calls its import, which suspends. Each round takes more stacks than the pool keeps.
+        scripts: &["const hex = '0061736d010000000105016000017f020701016d0167000003020100070501016600010a0601040010000b';
+            const imports = { m: { g: new WebAssembly.Suspending(async () => 1) } };
+            const { f } = new WebAssembly.Instance(new WebAssembly.Module(Buffer.from(hex, 'hex')), imports).exports;
+            for (let round = 0; round < 3; round++) {
+                const results = await Promise.all(Array.from({ length: 20 }, WebAssembly.promising(f)));
+                console.log(results.reduce((sum, result) => sum + result));
+            }"],
+        expected: "20 20 20",
+    },
+    Probe {
         hook: "SemiSpaceNewSpace::Grow",
         source_file: "isolate/young_generation.rs",
         purpose: Purpose::Tuning,

@@ -12,6 +12,8 @@ pub enum Language {
     TypeScript = 2,
     /// A bash script, which is sent as [`Run::shell_script`].
     Bash = 3,
+    /// Python, which is sent as [`Run::python_source`].
+    Python = 4,
 }
 
 /// The action that a [`Run`] frame requests.
@@ -44,6 +46,9 @@ pub struct Run {
     /// A script for bash. It is separate from `code`, which an older engine would evaluate as JavaScript.
     #[prost(string, optional, tag = "14")]
     pub shell_script: Option<String>,
+    /// Python code. It is separate from `code` for the same reason; see [`Done::supports_python`].
+    #[prost(string, optional, tag = "18")]
+    pub python_source: Option<String>,
     /// The run's limits. The node enforces the timeout.
     #[prost(message, optional, tag = "6")]
     pub limits: Option<Limits>,
@@ -119,6 +124,9 @@ pub struct Limits {
     /// after allocating this much. A run need not collect the old generation while it is below eight times this size.
     #[prost(uint64, tag = "6")]
     pub young_bytes: u64,
+    /// The memory limit that the node enforces, or 0 if unknown. It also bounds the Python interpreter's total memory.
+    #[prost(uint64, tag = "7")]
+    pub memory_bytes: u64,
 }
 
 /// The outcome of a run that the worker survived.
@@ -166,6 +174,12 @@ pub struct Done {
     /// Whether the run read a clock or random numbers. Workers up to 0.4.0 do not report this.
     #[prost(bool, optional, tag = "18")]
     pub read_clock_or_random: Option<bool>,
+    /// The worker understands [`Run::python_source`]. Workers up to 0.4.0 evaluate an empty script instead.
+    #[prost(bool, tag = "19")]
+    pub supports_python: bool,
+    /// This run loaded the Python interpreter, because its heap had none.
+    #[prost(bool, tag = "20")]
+    pub has_loaded_python: bool,
 }
 
 /// A global variable and a summary of its value.
@@ -247,6 +261,8 @@ pub enum FatalKind {
     HeapLimit = 1,
     /// The address space is exhausted, or the kernel refused to allocate memory.
     OutOfMemory = 2,
+    /// The Python interpreter could not be loaded, or cannot continue.
+    Interpreter = 3,
 }
 
 /// The last frame of a worker that cannot continue.

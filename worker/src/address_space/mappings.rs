@@ -43,6 +43,9 @@ static ENTRIES_REFUSED: AtomicU64 = AtomicU64::new(0);
 /// The counter that `mapped_bytes` returns.
 static MAPPED_BYTES: AtomicU64 = AtomicU64::new(0);
 
+/// See [`with_decommit_as_unmap`].
+static DECOMMIT_UNMAPS: AtomicBool = AtomicBool::new(false);
+
 const PRIVATE: usize =
     (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE | libc::MAP_FIXED) as usize;
 
@@ -219,6 +222,17 @@ pub fn unmap(start: usize, bytes: usize) -> isize {
     })
 }
 
+/// Runs `body`, and unmaps each range that it decommits, that is, replaces with an inaccessible mapping.
+///
+/// # Safety
+/// The addresses of these ranges must never be used again by their former owner.
+pub unsafe fn with_decommit_as_unmap<T>(body: impl FnOnce() -> T) -> T {
+    DECOMMIT_UNMAPS.store(true, Ordering::Relaxed);
+    let result = body();
+    DECOMMIT_UNMAPS.store(false, Ordering::Relaxed);
+    result
+}
+
 pub(super) fn protect(start: usize, bytes: usize, protection: usize) -> isize {
     let Some(bytes) = pages(bytes) else {
         return -(libc::EINVAL as isize);
@@ -325,6 +339,10 @@ pub unsafe extern "C" fn mmap(
     } else if flags & libc::MAP_FIXED_NOREPLACE != 0 {
         map_fixed(address as usize, bytes, protection as usize, false)
     } else if flags & libc::MAP_FIXED != 0 {
+        let is_release = protection == libc::PROT_NONE && DECOMMIT_UNMAPS.load(Ordering::Relaxed);
+        if is_release && unmap(address as usize, bytes) == 0 {
+            return address;
+        }
         map_fixed(address as usize, bytes, protection as usize, true)
     } else if protection == libc::PROT_READ | libc::PROT_WRITE
         && let Some(start) = huge_pool::allocate(bytes)

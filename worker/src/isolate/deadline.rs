@@ -10,7 +10,8 @@ use core::sync::atomic::{AtomicBool, AtomicPtr, Ordering};
 
 use worker_protocol::{Fatal, FatalKind, TimeoutReport, from_worker};
 
-use crate::positions::{first_position, with_source_positions};
+use super::wasm_traps;
+use crate::positions::{ErrorPosition, first_position, with_source_positions};
 use crate::prelude::{self, Prelude};
 use crate::run_state::State;
 use crate::{arch, channel};
@@ -45,7 +46,7 @@ impl SignalHandler {
         unsafe {
             let mut action: libc::sigaction = core::mem::zeroed();
             action.sa_sigaction = on_signal as *const () as usize;
-            action.sa_flags = libc::SA_SIGINFO | libc::SA_RESETHAND;
+            action.sa_flags = libc::SA_SIGINFO;
             libc::sigaction(libc::SIGSEGV, &action, ptr::null_mut());
         }
         Self(())
@@ -91,17 +92,19 @@ pub fn report_blocking_call_if_requested() {
     }
 }
 
-extern "C" fn on_signal(
-    _signal: c_int,
-    information: *const libc::siginfo_t,
-    _context: *const c_void,
-) {
+extern "C" fn on_signal(signal: c_int, information: *mut libc::siginfo_t, context: *mut c_void) {
+    // SAFETY: the arguments are the kernel's.
+    if unsafe { wasm_traps::try_handle(signal, information, context) } {
+        return;
+    }
     // SAFETY: the kernel passes a valid `siginfo_t`, whose `si_pid` is set for `SI_USER`.
     let is_from_node = unsafe {
         (*information).si_code == libc::SI_USER && (*information).si_pid() == libc::getppid()
     };
     if !is_from_node {
-        // A real fault, or a signal from another process. The default action is in effect again.
+        // A real fault, or a signal from another process.
+        // SAFETY: restoring the default action installs no handler.
+        unsafe { libc::signal(libc::SIGSEGV, libc::SIG_DFL) };
         arch::fault();
     }
     IS_REQUESTED.store(true, Ordering::Relaxed);
@@ -129,6 +132,11 @@ extern "C" fn on_interrupt(_isolate: *mut c_void, _data: *mut c_void) {
 
 /// Formats the frames of the user's code that are on the stack, with positions in the original sources.
 fn current_stack() -> String {
+    with_scope(format_stack)
+}
+
+/// Calls `body` in the context of user code, from a callback to which V8 passes no scope.
+fn with_scope<T: Default>(body: impl FnOnce(&mut v8::PinScope<'_, '_>) -> T) -> T {
     // SAFETY: `prepare` stored the isolate's raw pointer, and V8 or one of its callbacks is running on this thread.
     let mut isolate = unsafe {
         let raw: v8::UnsafeRawIsolatePtr = core::mem::transmute(ISOLATE.load(Ordering::Relaxed));
@@ -136,10 +144,14 @@ fn current_stack() -> String {
     };
     v8::scope!(let scope, &mut isolate);
     let Some(context) = State::current().context.borrow().clone() else {
-        return String::new();
+        return T::default();
     };
     let context = v8::Local::new(scope, context);
     let scope = &mut v8::ContextScope::new(scope, context);
+    body(scope)
+}
+
+fn format_stack(scope: &mut v8::PinScope<'_, '_>) -> String {
     let Some(trace) = v8::StackTrace::current_stack_trace(scope, FRAMES_EXAMINED_MAX) else {
         return String::new();
     };
@@ -177,11 +189,30 @@ fn format_frame(
 }
 
 /// Sends the remaining console output and the report, and exits.
-fn report(waiting_for: String, stack: String) -> ! {
-    if let Ok(mut console) = State::current().console.try_borrow_mut() {
-        console.flush();
+fn report(mut waiting_for: String, mut stack: String) -> ! {
+    // The interpreter runs code to find its location, which must not start a second report.
+    IS_REQUESTED.store(false, Ordering::Relaxed);
+    let state = State::current();
+    let flush_console = || {
+        if let Ok(mut console) = state.console.try_borrow_mut() {
+            console.flush();
+        }
+    };
+    flush_console();
+    let mut position = first_position(&stack);
+    if state.is_python_run.get() {
+        // Re-entering interrupted code is acceptable only because it never continues.
+        let location = with_scope(Prelude::python_location);
+        flush_console();
+        stack = location.stack;
+        position = ErrorPosition {
+            line: location.line,
+            column: 0,
+        };
+        if !state.has_python.get() {
+            waiting_for = "the Python interpreter to load".to_owned();
+        }
     }
-    let position = first_position(&stack);
     channel::send(from_worker::Frame::Fatal(Fatal {
         kind: FatalKind::Internal as i32,
         message: "the run was interrupted by a signal".to_owned(),

@@ -1,9 +1,12 @@
 //! Lists a heap's global variables, so that two heaps can be compared.
 
+use std::collections::BTreeSet;
+
 use sha2::{Digest as _, Sha256};
 use worker_protocol::{Done, Global};
 
 use super::run::Evaluator;
+use crate::prelude::Prelude;
 
 /// Maximum bytes of a rendered value to report. The hash covers the whole text.
 const SHOWN_BYTES: usize = 200;
@@ -13,7 +16,8 @@ const REST_BYTES_MAX: usize = 4 << 20;
 const NAMES_MAX: usize = 10_000;
 
 impl Evaluator<'_, '_, '_> {
-    /// Lists the user-defined globals: properties of the global object, and top-level lexical declarations.
+    /// Lists the user-defined globals: properties of the global object, top-level lexical declarations and Python's
+    /// variables.
     pub fn globals(&mut self) -> Done {
         let mut globals: Vec<Global> = Vec::new();
         let mut rest_bytes_left = REST_BYTES_MAX;
@@ -29,6 +33,15 @@ impl Evaluator<'_, '_, '_> {
                 _ => "<uninitialized>".to_owned(),
             };
             globals.push(global(name, &text, &mut rest_bytes_left));
+        }
+        if self.state.has_python.get() {
+            let taken: BTreeSet<_> = globals.iter().map(|global| global.name.clone()).collect();
+            for (mut name, text) in Prelude::python_variables(self.scope) {
+                if taken.contains(&name) {
+                    name.push_str(" (Python)");
+                }
+                globals.push(global(name, &text, &mut rest_bytes_left));
+            }
         }
         Done {
             globals,

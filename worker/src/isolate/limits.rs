@@ -4,11 +4,10 @@ use core::ffi::{c_char, c_void};
 use core::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::ffi::CStr;
 
-use worker_protocol::{Fatal, FatalKind, Limits, from_worker};
+use worker_protocol::{FatalKind, Limits};
 
 use crate::address_space::layout::{STACK_BYTES, STACK_START};
-use crate::channel;
-use crate::run_state::{State, array_buffers};
+use crate::run_state::{array_buffers, exit_fatally};
 
 /// The isolate's initial heap limit, which each run's limit replaces. It is higher than runs request, because V8
 /// applies a lower limit immediately but a higher one only after reaching the old limit, with ever more collections.
@@ -21,6 +20,9 @@ const BUILT_INS_BYTES: usize = 4 << 20;
 
 /// The young generation is sized as for a heap of this size. Everything a run leaves there becomes part of its delta.
 const YOUNG_AS_FOR_BYTES: usize = 64 << 20;
+
+/// The stack limit while the prelude loads.
+pub const STACK_BYTES_INITIAL: usize = 900 << 10;
 
 /// Native stack reserved beyond the JavaScript stack limit, for V8's runtime functions, parsers and our own callbacks.
 const STACK_RESERVE_BYTES: usize = 2 << 20;
@@ -53,12 +55,13 @@ pub fn defaults() -> Limits {
         result_bytes: 1 << 20,
         timeout_ms: 30_000,
         young_bytes: 8 << 20,
+        memory_bytes: 0,
     }
 }
 
 /// Whether an earlier run in this process or one of its ancestors has set a heap limit.
 static HAS_HEAP_LIMIT: AtomicBool = AtomicBool::new(false);
-/// The current stack limit, or 0 before the first run.
+/// The current stack limit.
 static STACK_BYTES_MAX: AtomicUsize = AtomicUsize::new(0);
 
 /// Applies a run's limits.
@@ -69,7 +72,12 @@ pub fn apply(isolate: &mut v8::Isolate, limits: &Limits) {
         isolate,
         (limits.heap_bytes as usize).max(1 << 20) + BUILT_INS_BYTES,
     );
-    let stack_bytes = (limits.stack_bytes as usize).min(STACK_BYTES - STACK_RESERVE_BYTES);
+    limit_stack(isolate, limits.stack_bytes as usize);
+}
+
+/// Limits the main stack.
+pub fn limit_stack(isolate: &mut v8::Isolate, stack_bytes: usize) {
+    let stack_bytes = stack_bytes.min(STACK_BYTES - STACK_RESERVE_BYTES);
     if STACK_BYTES_MAX.swap(stack_bytes, Ordering::Relaxed) == stack_bytes {
         return;
     }
@@ -114,7 +122,7 @@ unsafe extern "C" fn on_near_heap_limit(
     if array_buffers::was_refused() {
         return current;
     }
-    end(
+    exit_fatally(
         FatalKind::HeapLimit,
         format!("the JavaScript heap reached its limit of {max} bytes"),
     )
@@ -140,24 +148,10 @@ pub unsafe extern "C" fn on_oom(location: *const c_char, details: &v8::OomDetail
     if crate::address_space::mappings::ran_out_of_entries() {
         message.push_str(": too many memory mappings");
     }
-    end(kind, message);
+    exit_fatally(kind, message);
 }
 
 /// V8's fatal error handler.
 pub fn on_fatal(file: &str, line: i32, message: &str) {
-    end(FatalKind::Internal, format!("{message} ({file}:{line})"));
-}
-
-/// Flushes the console, reports the fatal error and exits the process.
-fn end(kind: FatalKind, message: String) -> ! {
-    // V8 can call this at any point, even while the console buffer is borrowed.
-    if let Ok(mut console) = State::current().console.try_borrow_mut() {
-        console.flush();
-    }
-    channel::send(from_worker::Frame::Fatal(Fatal {
-        kind: kind as i32,
-        message,
-        timeout: None,
-    }));
-    channel::exit(2)
+    exit_fatally(FatalKind::Internal, format!("{message} ({file}:{line})"));
 }

@@ -14,12 +14,16 @@ mod names;
 mod old_generation;
 mod platform;
 mod program;
+mod python;
 mod rejections;
 mod repl;
 mod run;
 mod source;
 mod stateless;
 mod warm_up;
+mod wasm_stacks;
+mod wasm_tiering;
+mod wasm_traps;
 mod young_generation;
 
 pub use deadline::report_blocking_call_if_requested;
@@ -43,11 +47,17 @@ use crate::run_state::State;
 /// * Code is optimized later than by default, because no background thread does the compiling.
 /// * A running loop goes directly to Turbofan. Without a background thread, it would stay in Maglev's slower code.
 /// * Code has type feedback from its first call. Without it, reading a global searches one context per earlier run.
+/// * Suspendable WebAssembly stacks have the size `wasm_stacks::STACK_BYTES`, which takes both stack flags. The main
+///   stack's limit is set separately.
+/// * Collections keep WebAssembly's baseline code. Every fork of a template would otherwise compile it again.
+/// * Optimized WebAssembly code is never discarded, because a run would have to wait for its recompilation.
+/// * WebAssembly functions are not inlined. Counting calls for that would double the pages that a Python run changes.
 const FLAGS: &str = "--single-threaded --hash-seed=20261 --random-seed=20261 \
-    --stack-size=900 --no-freeze-flags-after-init --no-incremental-marking \
+    --no-freeze-flags-after-init --no-incremental-marking \
     --no-detect-ineffective-gcs-near-heap-limit --heap-growing-percent=100 \
     --max-semi-space-size=16 --invocation-count-for-maglev=3000 --invocation-count-for-turbofan=12000 \
-    --no-maglev-osr --no-lazy-feedback-allocation";
+    --no-maglev-osr --no-lazy-feedback-allocation \
+    --stack-size=65536 --wasm-stack-switching-stack-size=65536 --no-flush-liftoff-code --no-wasm-deopt --no-wasm-inlining";
 
 /// The complete V8 flags, including the extra ones that the node requested.
 pub fn flags(more: &str) -> String {
@@ -87,8 +97,10 @@ impl Isolate<'_, '_, '_> {
             true
         });
         v8::V8::set_fatal_error_handler(limits::on_fatal);
+        wasm_traps::enable();
         let platform = platform::initialize();
         let mut isolate = v8::Isolate::new(limits::create_params());
+        limits::limit_stack(&mut isolate, limits::STACK_BYTES_INITIAL);
         let state = State::current();
         isolate.set_microtasks_policy(v8::MicrotasksPolicy::Explicit);
         isolate.set_promise_reject_callback(rejections::on_promise_reject);

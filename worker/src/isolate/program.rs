@@ -60,6 +60,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             result: result.map(|result| v8::Global::new(self.scope, result)),
             rest: self.rest.take(),
             is_top_level_async: self.is_top_level_async,
+            is_python: self.state.is_python_run.get(),
             script_name: std::mem::take(&mut self.script_name),
             cleanup: std::mem::take(&mut self.cleanup),
             words,
@@ -93,6 +94,7 @@ impl<'s> Evaluator<'_, 's, '_> {
         let evaluation = paused.evaluation.map(|it| v8::Local::new(self.scope, it));
         self.evaluation = evaluation.map(Evaluation::Begun);
         self.rest = paused.rest;
+        self.state.is_python_run.set(paused.is_python);
         self.script_name = paused.script_name;
         self.cleanup = paused.cleanup;
         self.is_top_level_async = paused.is_top_level_async;

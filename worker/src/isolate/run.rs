@@ -7,7 +7,7 @@ use worker_protocol::{Done, ErrorKind, Language, Run, RunAction};
 use super::drain::DrainOutcome;
 use super::errors::{Failure, Thrown};
 use super::repl::Evaluation;
-use super::{Isolate, deadline, limits, old_generation, young_generation};
+use super::{Isolate, deadline, limits, old_generation, wasm_stacks, young_generation};
 use crate::address_space::{clock, fresh_pages};
 use crate::nondeterminism;
 use crate::positions::SCRIPT_NAME;
@@ -77,6 +77,7 @@ impl Isolate<'_, '_, '_> {
         // Reads before this point are the worker's own.
         nondeterminism::take();
         let random_state = self.prelude.random_state();
+        let had_python = self.state.has_python.get();
         let mut done = self.evaluator(|evaluator| {
             if run.ask() == RunAction::Globals {
                 return evaluator.globals();
@@ -88,11 +89,18 @@ impl Isolate<'_, '_, '_> {
             evaluator.is_last_run = is_stateless || is_discarded;
             evaluator.evaluate_and_drain(run, run.language())
         });
+        self.state.is_python_run.set(false);
+        done.supports_python = true;
+        done.has_loaded_python = self.state.has_python.get() && !had_python;
         let has_read = nondeterminism::take() || self.prelude.random_state() != random_state;
         done.read_clock_or_random = Some(has_read);
         self.state.console.borrow_mut().end_run();
         if run.program.is_some() {
             done.wait_trace = crate::wait_trace::take();
+        }
+        if !is_stateless {
+            // SAFETY: the run's code has returned.
+            unsafe { wasm_stacks::release_deep_stacks() };
         }
         done
     }
@@ -130,8 +138,9 @@ impl<'s> Evaluator<'_, 's, '_> {
             self.prelude.end_files(self.scope, files, &mut done);
             return done;
         }
-        let settled = match run.program.as_deref() {
-            Some(terms) if terms.resumes => self.resume(terms),
+        let settled = match (run.program.as_deref(), &run.python_source) {
+            (Some(terms), _) if terms.resumes => self.resume(terms),
+            (_, Some(source)) => Ok(Some(self.start_python(source, run))),
             _ => self.start(&run.code, language),
         };
         let outcome = match settled
@@ -176,9 +185,14 @@ impl<'s> Evaluator<'_, 's, '_> {
         if let Err(failure) = outcome {
             done.error = Some(match failure {
                 Failure::Ours(error) => error,
+                Failure::Thrown(thrown) if self.state.is_python_run.get() => {
+                    Prelude::describe_python_error(self.scope, thrown.value, &mut done.warnings)
+                        .unwrap_or_else(|| self.script_error(thrown))
+                }
                 Failure::Thrown(thrown) => self.script_error(thrown),
             });
         }
+        self.reject_partial_load(&done);
         self.prelude.end_files(self.scope, files, &mut done);
         self.state.uncaught.replace(None);
         self.state.rejections.borrow_mut().clear();
@@ -207,6 +221,10 @@ impl<'s> Evaluator<'_, 's, '_> {
         run: &Run,
         done: &mut Done,
     ) -> Result<(), Failure<'s>> {
+        if self.state.is_python_run.get() {
+            Prelude::render_python(self.scope, value, done);
+            return Ok(());
+        }
         let bytes_max = run
             .limits
             .as_ref()

@@ -11,6 +11,7 @@ mod lifetime;
 mod modules;
 mod plain;
 mod program;
+mod python;
 mod shared;
 mod workspace;
 
@@ -221,7 +222,9 @@ impl Prelude {
     pub fn start_run(&self, scope: &mut v8::PinScope<'_, '_>, run: &worker_protocol::Run) -> bool {
         self.shared.begin_run(run);
         host::set_eager_compilation(run.compile_eagerly);
+        // The Python interpreter parses its own input.
         let input = run.input_json.as_deref();
+        let input = input.filter(|_| run.python_source.is_none());
         if input.is_none() && !self.shared.has_leftovers() {
             return false;
         }

@@ -8,9 +8,12 @@ mod paused_program;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use worker_protocol::{Fatal, FatalKind, from_worker};
+
 pub use self::cleanup::{Cleanup, SavedOutcome};
 use self::console::ConsoleBuffer;
 pub use self::paused_program::PausedProgram;
+use crate::channel;
 
 /// A rejected promise without a handler.
 pub struct Rejection {
@@ -35,6 +38,12 @@ pub struct State {
     pub handled_late: RefCell<Vec<v8::Global<v8::Promise>>>,
     /// Suppresses console output during the warm-up.
     pub muted: Cell<bool>,
+    /// The Python interpreter has been loaded into this heap.
+    pub has_python: Cell<bool>,
+    /// The current run, or the program that it resumes, is written in Python.
+    pub is_python_run: Cell<bool>,
+    /// The most recent Python run builds a template, whose compiled code all forks inherit.
+    pub is_template_setup: Cell<bool>,
     /// When the first run in this heap began, in nanoseconds of monotonic time.
     pub started_ns: Cell<i64>,
     /// The durable program that is paused in this heap.
@@ -54,4 +63,18 @@ impl State {
     pub fn current() -> Rc<State> {
         CURRENT.with(Rc::clone)
     }
+}
+
+/// Flushes the console, reports the fatal error and exits the process.
+pub fn exit_fatally(kind: FatalKind, message: String) -> ! {
+    // V8 can call this at any point, even while the console buffer is borrowed.
+    if let Ok(mut console) = State::current().console.try_borrow_mut() {
+        console.flush();
+    }
+    channel::send(from_worker::Frame::Fatal(Fatal {
+        kind: kind as i32,
+        message,
+        timeout: None,
+    }));
+    channel::exit(2)
 }

@@ -17,6 +17,8 @@ pub struct PausedProgram {
     pub rest: Option<String>,
     /// Whether the code uses a top-level `await`.
     pub is_top_level_async: bool,
+    /// Whether the code is Python.
+    pub is_python: bool,
     /// The name of the program's scripts.
     pub script_name: Cow<'static, str>,
     /// The progress of its clean-up.

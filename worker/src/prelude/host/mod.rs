@@ -30,6 +30,7 @@ mod native_handle;
 mod node;
 mod prepared;
 mod promise_graph;
+mod python;
 mod sqlite;
 mod stack_trace;
 mod text;
@@ -110,6 +111,9 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
         "checkpoint" => control::checkpoint,
         "stopping" => control::stopping,
         "provokeArrayBufferLimit" => control::provoke_array_buffer_limit,
+        "abortPython" => python::abort,
+        "fillSeed" => python::fill_seed,
+        "markPythonLoaded" => python::mark_loaded,
         "sqlite" => sqlite::sqlite,
         "prepareSqlite" => sqlite::prepare_sqlite,
         "callNode" => calls::call_node,

@@ -59,7 +59,7 @@ pub fn fill(bytes: &mut [u8]) {
 /// Fills `bytes` using `getrandom`. A worker cannot open files, and an image must not contain generator state.
 ///
 /// The call bypasses libc: since glibc 2.41, its wrapper can use the vDSO, with state in memory that libc maps itself.
-fn fill_from_kernel(bytes: &mut [u8]) {
+pub fn fill_from_kernel(bytes: &mut [u8]) {
     let mut filled = 0;
     while filled < bytes.len() {
         let rest = &mut bytes[filled..];

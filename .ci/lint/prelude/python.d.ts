@@ -1,0 +1,41 @@
+// The hook for Python runs (worker/src/prelude/js/run/python.js).
+
+declare namespace Prelude {
+  interface Host {
+    abortPython: (message: string) => never;
+    fillSeed: (bytes: Uint8Array) => void;
+    markPythonLoaded: () => void;
+  }
+
+  interface Internal {
+    // console/text
+    text: { cutMiddle: (text: string, bytesMax: number) => string };
+
+    // run/describe_error
+    describeError: (thrown: unknown) => [name: string, message: string, ...rest: unknown[]];
+
+    // run/python
+    describePythonError: (thrown: unknown) => unknown[] | undefined;
+    pythonLocation: () => [stack: string, line: number] | undefined;
+    /** Names and texts, alternating. */
+    pythonVariables: () => string[];
+    runPython: (source: string, inputJson: string | undefined, resultBytesMax: number, memoryBytes: number) => Promise<unknown[]>;
+  }
+
+  interface PythonGlue {
+    start: (host: object) => Promise<PythonInterpreter>;
+  }
+
+  interface PythonInterpreter {
+    location: () => { stack: string; line: number } | undefined;
+    /** Sets the current run aside, and returns a function that restores it. */
+    pause: () => () => void;
+    run: (source: string, options: { inputJson: string | undefined; resultBytesMax: number }) => Promise<PythonReply>;
+    variables: () => { name: string; text: string }[];
+  }
+
+  type PythonReply = { warnings?: string[] } & (
+    | { error?: undefined; json?: string; text: string; isTruncated?: boolean; picture?: Uint8Array }
+    | { error: { kind: "thrown" | "syntax"; name: string; message: string; stack: string; line: number; column: number } }
+  );
+}

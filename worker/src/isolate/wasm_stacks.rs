@@ -1,0 +1,92 @@
+//! Manages V8's pool of secondary stacks, on which WebAssembly code runs if it may suspend (JSPI).
+//!
+//! V8's own pool holds 4 MiB, which is less than one of our stacks, so every call would map a new one. V8 also never
+//! releases the addresses of a stack that it frees, so a session would eventually reach its address space limit.
+
+use core::cell::Cell;
+use core::ffi::c_void;
+
+use crate::address_space::layout::PAGE;
+use crate::address_space::mappings;
+
+/// The size of each stack, as set in `FLAGS`. CPython checks only its own stack in linear memory, and uses up to 18 times
+/// as much of this one. Stacks are reused across runs, so they cannot follow a run's limit.
+const STACK_BYTES: usize = 64 << 20;
+/// Added to the pool's capacity. A full garbage collection empties the pool.
+const EXTRA_POOL_BYTES: usize = 8 * STACK_BYTES;
+/// A stack that was used to this depth is not kept after a run.
+const KEPT_DEPTH_BYTES: usize = 256 << 10;
+
+thread_local! {
+    /// The pool, if a stack was taken since the last call of [`release_deep_stacks`].
+    static USED_POOL: Cell<Option<*mut StackPool>> = const { Cell::new(None) };
+}
+
+/// The layout of `v8::internal::wasm::StackPool`.
+#[repr(C)]
+struct StackPool {
+    free_begin: *const *const c_void,
+    free_end: *const *const c_void,
+    free_capacity_end: *const *const c_void,
+    size_bytes: usize,
+}
+
+// `build.rs` has the linker provide the originals of wrapped functions under these names.
+unsafe extern "C" {
+    /// Returns a `std::unique_ptr`, which V8's C++ library passes as a plain pointer.
+    #[link_name = "__real__ZN2v88internal4wasm9StackPool13GetOrAllocateEv"]
+    fn real_take_stack(pool: *mut StackPool) -> *mut c_void;
+
+    #[link_name = "__real__ZN2v88internal4wasm9StackPool21ReleaseFinishedStacksEv"]
+    fn real_release_stacks(pool: *mut StackPool);
+
+    /// `StackMemory::limit`: the lowest address of a stack.
+    #[link_name = "_ZNK2v88internal4wasm11StackMemory5limitEv"]
+    fn stack_start(stack: *const c_void) -> *const u8;
+}
+
+/// Empties the pool after a deep recursion, whose stale frames would otherwise be stored with the session.
+///
+/// # Safety
+/// No JavaScript or WebAssembly code may be running, because V8 adds a stack to the pool before it has left that stack.
+pub unsafe fn release_deep_stacks() {
+    let Some(pool) = USED_POOL.take() else {
+        return;
+    };
+    // SAFETY: the pool lives as long as the isolate, and owns the readable stacks between its two pointers.
+    unsafe {
+        let mut entry = (*pool).free_begin;
+        while entry != (*pool).free_end {
+            let page = stack_start(*entry).add(STACK_BYTES - KEPT_DEPTH_BYTES);
+            if *page.cast::<[u8; PAGE]>() != [0; PAGE] {
+                mappings::with_decommit_as_unmap(|| real_release_stacks(pool));
+                return;
+            }
+            entry = entry.add(1);
+        }
+    }
+}
+
+/// Wraps `StackPool::GetOrAllocate`, which first frees stacks until the pool's size is within its capacity.
+#[unsafe(export_name = "__wrap__ZN2v88internal4wasm9StackPool13GetOrAllocateEv")]
+#[unsafe(link_section = ".wrap.take_stack")]
+unsafe extern "C" fn take_stack(pool: *mut StackPool) -> *mut c_void {
+    USED_POOL.set(Some(pool));
+    // SAFETY: the pool is the caller's. Both sizes are multiples of the stack size, so V8's loop ends at 0. Its last
+    // subtraction may wrap around, which the addition undoes. The call decommits nothing but deleted stacks.
+    unsafe {
+        let hidden_bytes = (*pool).size_bytes.min(EXTRA_POOL_BYTES);
+        (*pool).size_bytes -= hidden_bytes;
+        let stack = mappings::with_decommit_as_unmap(|| real_take_stack(pool));
+        (*pool).size_bytes = (*pool).size_bytes.wrapping_add(hidden_bytes);
+        stack
+    }
+}
+
+/// Wraps `StackPool::ReleaseFinishedStacks`.
+#[unsafe(export_name = "__wrap__ZN2v88internal4wasm9StackPool21ReleaseFinishedStacksEv")]
+#[unsafe(link_section = ".wrap.release_stacks")]
+unsafe extern "C" fn release_stacks(pool: *mut StackPool) {
+    // SAFETY: the pool is the caller's, and the call decommits nothing but deleted stacks.
+    unsafe { mappings::with_decommit_as_unmap(|| real_release_stacks(pool)) };
+}

@@ -1,0 +1,134 @@
+// Loads the Python interpreter on demand, and converts its replies for Rust (`../../python.rs`). The interpreter and
+// its glue code come from the node; `crates/service/src/python/glue/host.d.ts` defines their interface.
+
+const { RangeError, ReflectApply, define, globalThis, list } = internal.primordials;
+const { importModule, pauseHooks } = internal;
+const { requireBuiltin } = internal.modules;
+const { cutMiddle } = internal.text;
+const { abortPython, fillSeed, markPythonLoaded, print, utf8Length } = host;
+// A session may replace these globals before it loads the interpreter.
+const { clearTimeout, fetch, setTimeout, signal, sleep } = /** @type {any} */ (globalThis);
+
+/** The global property that holds the interpreter. Replacing it tries other glue code without a rebuild. */
+const INTERPRETER = Symbol.for("mcp-v8.python");
+/** `STACK_BYTES` in isolate/wasm_stacks.rs. */
+const WASM_STACK_BYTES = 64 << 20;
+// Values of `ConsoleLevel`.
+const LOG_LEVEL = 0;
+const ERROR_LEVEL = 4;
+const WASM_PAGE_BYTES = 65536;
+const ERROR_TEXT_BYTES_MAX = 1 << 17;
+const VARIABLES_MAX = 10000;
+
+/** The memory limit of the Python run in progress, or 0 if there is none. */
+let memoryBytesMax = 0;
+/** The most recent reply with a Python exception, which is also the reason of that run's rejection. @type {Prelude.PythonReply | undefined} */
+let failedReply;
+
+/** @returns {Prelude.PythonInterpreter | undefined} */
+const currentInterpreter = () => /** @type {any} */ (globalThis)[INTERPRETER];
+
+/** @param {string} text @param {number} bytesMax */
+const fits = (text, bytesMax) => text.length * 3 <= bytesMax || utf8Length(text) <= bytesMax;
+
+/** @param {string} text @param {number} bytesMax */
+const clip = (text, bytesMax) => (fits(text, bytesMax) ? text : cutMiddle(text, bytesMax));
+
+// The node limits only the memory that one run adds, and kills the process. This bounds the interpreter's total, and
+// lets it raise `MemoryError`.
+const limitMemoryGrowth = () => {
+  const { prototype } = /** @type {any} */ (globalThis).WebAssembly.Memory;
+  const { grow: original } = prototype;
+  const { grow } = {
+    /** @this {{ buffer: ArrayBuffer }} @param {number | bigint} pages */
+    grow(pages) {
+      const isLimited = memoryBytesMax > 0 && typeof pages === "number" && pages > 0;
+      if (isLimited && this.buffer.byteLength + pages * WASM_PAGE_BYTES > memoryBytesMax) {
+        throw new RangeError("WebAssembly.Memory.grow(): the memory would exceed the limit `memory_mb`");
+      }
+      return ReflectApply(original, this, [pages]);
+    },
+  };
+  define(prototype, "grow", grow, true);
+};
+
+/** @returns {Promise<Prelude.PythonInterpreter>} */
+const load = async () => {
+  const runtime = requireBuiltin("internal:python_runtime").open();
+  const glue = /** @type {Prelude.PythonGlue} */ (await importModule(`${runtime.glueDirectory}/main.js`, list(), undefined));
+  const interpreter = await glue.start({
+    ...runtime,
+    builtins: { clearTimeout, fetch, setTimeout, signal, sleep },
+    fatal: abortPython,
+    fillSeed,
+    stackBytes: WASM_STACK_BYTES,
+    tools: () => ({ callTool: requireBuiltin("internal:tools/call").callTool, globals: requireBuiltin("internal:tools/globals") }),
+    write: (/** @type {1 | 2} */ fd, /** @type {string} */ text) => print(fd === 2 ? ERROR_LEVEL : LOG_LEVEL, text, true),
+  });
+  limitMemoryGrowth();
+  define(globalThis, INTERPRETER, interpreter, false);
+  return interpreter;
+};
+
+internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes) => {
+  let interpreter = currentInterpreter();
+  let reply;
+  memoryBytesMax = memoryBytes;
+  try {
+    interpreter ??= await load();
+    markPythonLoaded();
+    reply = await interpreter.run(source, { inputJson, resultBytesMax });
+  } catch (error) {
+    // Python's own exceptions are replies, so the interpreter is in an unknown state.
+    const message = internal.describeError(error)[1];
+    return abortPython(interpreter === undefined ? `the interpreter could not be loaded: ${message}` : message);
+  } finally {
+    memoryBytesMax = 0;
+  }
+  if (reply.error) {
+    failedReply = reply;
+    throw reply;
+  }
+  const { json, text } = reply;
+  const isJsonTooLong = typeof json === "string" && !fits(json, resultBytesMax);
+  const textBytes = utf8Length(text);
+  const isTruncated = reply.isTruncated === true || isJsonTooLong || textBytes > resultBytesMax;
+  return [isJsonTooLong ? undefined : json, clip(text, resultBytesMax), isTruncated, textBytes, reply.picture, reply.warnings];
+};
+
+// Other runs may use the heap of a paused program before it resumes.
+pauseHooks[pauseHooks.length] = () => {
+  const bytesMax = memoryBytesMax;
+  const resumeInterpreter = currentInterpreter()?.pause();
+  memoryBytesMax = 0;
+  return () => {
+    memoryBytesMax = bytesMax;
+    resumeInterpreter?.();
+  };
+};
+
+internal.describePythonError = (thrown) => {
+  const reply = failedReply;
+  failedReply = undefined;
+  if (reply?.error === undefined || thrown !== reply) return undefined;
+  const { kind, name, message, stack, line, column } = reply.error;
+  return [
+    kind === "syntax", clip(name, ERROR_TEXT_BYTES_MAX), clip(message, ERROR_TEXT_BYTES_MAX), clip(stack, ERROR_TEXT_BYTES_MAX),
+    line, column, reply.warnings,
+  ];
+};
+
+internal.pythonVariables = () => {
+  const variables = currentInterpreter()?.variables() ?? list();
+  const items = list();
+  for (let i = 0; i < variables.length && i < VARIABLES_MAX; i++) {
+    items[2 * i] = variables[i].name;
+    items[2 * i + 1] = variables[i].text;
+  }
+  return items;
+};
+
+internal.pythonLocation = () => {
+  const location = currentInterpreter()?.location();
+  return location ? [clip(location.stack, ERROR_TEXT_BYTES_MAX), location.line] : undefined;
+};

@@ -55,6 +55,16 @@ pub struct CachedPages {
 impl CachedPages {
     /// Maximum number of pages cached per process (1 MiB).
     const PAGES_MAX: usize = 256;
+    /// The maximum for a [large program](crate::Backing::has_large_program), whose smallest runs write more (3 MiB).
+    const LARGE_PROGRAM_PAGES_MAX: usize = 768;
+
+    fn pages_max(has_large_program: bool) -> usize {
+        if has_large_program {
+            Self::LARGE_PROGRAM_PAGES_MAX
+        } else {
+            Self::PAGES_MAX
+        }
+    }
 
     /// Returns the number of cached pages.
     pub fn count(&self) -> u64 {
@@ -175,7 +185,7 @@ fn xor_changed_pages(
     differing: &[(usize, &[u8; PAGE])],
 ) -> (Vec<u8>, CachedPages) {
     let pages = own.bytes.as_chunks::<PAGE>().0;
-    if pages.len() <= CachedPages::PAGES_MAX {
+    if pages.len() <= CachedPages::LARGE_PROGRAM_PAGES_MAX {
         let mut xor = Vec::with_capacity(differing.len() * PAGE);
         for (index, old) in differing {
             let both = pages[*index].iter().zip(*old);

@@ -60,6 +60,10 @@ pub fn plan(image: &ImageHeader, ground: InitialMemory<'_>) -> Vec<Step> {
             .expect("the page is in the image");
         plan.step(StepKind::MapFile, bytes(range), offset);
     }
+    // A file is always mapped for reading and writing.
+    for range in image.mapped_code().ranges() {
+        plan.step(StepKind::Protect, bytes(range), Protection::CODE.bits());
+    }
     plan.steps.append(&mut plan.protect);
     plan.step(StepKind::Resume, 0..0, 0);
     plan.steps

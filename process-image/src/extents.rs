@@ -13,6 +13,10 @@ const GAP_PAGES_MAX: u64 = 64;
 /// Maximum number of extents. Even with a full worker table, this stays far below the kernel's limit on mappings.
 const EXTENTS_MAX: usize = 4096;
 
+/// The minimum size of an extent if code is mapped. A large program has megabytes in small extents, which each of its
+/// sessions would otherwise copy.
+const LARGE_PROGRAM_PAGES_MIN: u64 = 8;
+
 /// Thresholds for mapping pages from a file. Each mapping adds a small cost to every run of the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extents {
@@ -22,6 +26,8 @@ pub struct Extents {
     pub together_min: u64,
     /// Whether an extent may span absent pages without limit, and so be mostly empty.
     pub allows_sparse: bool,
+    /// Minimum number of pages of compiled code for mapping code too. The file must then allow executable mappings.
+    pub code_pages_min: u64,
 }
 
 impl Extents {
@@ -30,6 +36,13 @@ impl Extents {
         pages_min: 32,
         together_min: 256,
         allows_sparse: false,
+        // Only a large WebAssembly program, such as the Python interpreter, has 4 MiB of code.
+        code_pages_min: 1024,
+    };
+    /// For a file on disk, whose file system may be mounted with `noexec`.
+    pub const ON_DISK: Self = Self {
+        code_pages_min: u64::MAX,
+        ..Self::LARGE
     };
     /// For the base image of stateless runs. Its heap has many gaps that no run touches, and an extent for each
     /// part between them would add two mappings to every fork.
@@ -42,14 +55,25 @@ impl Extents {
         pages_min: u64::MAX,
         together_min: u64::MAX,
         allows_sparse: false,
+        code_pages_min: u64::MAX,
     };
 
     /// Selects the extents and lays out the file for them. An extent is writable arena memory, normally with at least
     /// half of its pages present. It excludes the `shared` pages, which all processes of the engine have in common.
     pub(crate) fn lay_out(self, header: ImageHeader, shared: &PageSet) -> ImageHeader {
+        let code = header.table().pages_with(Protection::CODE);
+        let own_code = header.present().intersection(&code).difference(shared);
+        let maps_code = own_code.count() >= self.code_pages_min;
+        let pages_min = if maps_code {
+            self.pages_min.min(LARGE_PROGRAM_PAGES_MIN)
+        } else {
+            self.pages_min
+        };
         let mut writable = PageSet::new();
         for it in header.table().mappings() {
-            if it.protection == Protection::READ_WRITE && it.start >= ARENA_START as u64 {
+            let is_mappable = it.protection == Protection::READ_WRITE
+                || (maps_code && it.protection == Protection::CODE);
+            if is_mappable && it.start >= ARENA_START as u64 {
                 writable.push_range(it.start / PAGE as u64..it.end / PAGE as u64);
             }
         }
@@ -67,7 +91,7 @@ impl Extents {
             let extent = ranges[0].start..ranges[ranges.len() - 1].end;
             let pages: u64 = ranges.iter().map(|it| it.end - it.start).sum();
             let is_dense = 2 * pages >= extent.end - extent.start;
-            (pages >= self.pages_min && (is_dense || self.allows_sparse)).then_some(extent)
+            (pages >= pages_min && (is_dense || self.allows_sparse)).then_some(extent)
         });
         let mut mapped = PageSet::new();
         worthy
@@ -108,7 +132,7 @@ mod tests {
         let extents = Extents {
             pages_min: 2,
             together_min: 0,
-            allows_sparse: false,
+            ..Extents::LARGE
         };
         let sparse = Extents {
             allows_sparse: true,

@@ -156,6 +156,12 @@ impl ImageHeader {
         &self.mapped
     }
 
+    /// Returns the [mapped](Self::mapped) pages that hold compiled code.
+    pub fn mapped_code(&self) -> PageSet {
+        let code = self.table().pages_with(crate::Protection::CODE);
+        self.mapped.intersection(&code)
+    }
+
     /// Returns the pages that have an offset in the file: the present pages and the holes within mapped ranges.
     pub fn in_file(&self) -> PageSet {
         self.present.union(&self.mapped)

@@ -19,6 +19,8 @@ impl Protection {
     pub const READ: Self = Self(1);
     /// Read and write access.
     pub const READ_WRITE: Self = Self(3);
+    /// All access rights, which V8 gives to compiled code.
+    pub const CODE: Self = Self(7);
 
     /// Converts from the kernel's `PROT_*` bits. Returns `None` if any bit other than read, write or execute is set.
     pub fn from_bits(bits: u64) -> Option<Self> {
@@ -183,6 +185,17 @@ impl MappingTable {
             }
         }
         pages
+    }
+
+    /// Returns the pages that have exactly this protection.
+    pub fn pages_with(&self, protection: Protection) -> PageSet {
+        let mut set = PageSet::new();
+        for mapping in &self.0 {
+            if mapping.protection == protection {
+                set.push_range(mapping.start / PAGE_BYTES..mapping.end / PAGE_BYTES);
+            }
+        }
+        set
     }
 
     /// Returns the mapped pages as a set.

@@ -18,6 +18,9 @@ const IDLE_PAGES_MAX: u64 = 96;
 /// walks these entries, so above this limit the parent is not reused.
 const SHED_PAGES_MAX: u64 = 1024;
 
+/// Both limits are this many times as high for a [large program](Backing::has_large_program), whose forks cost more.
+const LARGE_PROGRAM_FACTOR: u64 = 8;
+
 /// The pages that must be written into a parent process to give it the same state as its child.
 #[derive(Debug)]
 pub struct CatchUp {
@@ -31,9 +34,15 @@ impl CatchUp {
     /// page.
     pub fn of(parent: &Backing, scan: &Scan, encoded: &CapturedDelta) -> Option<Self> {
         let (apart, changed) = (scan.unshared.count(), encoded.changed.count());
-        let is_small = apart + encoded.dropped.count() <= CachedPages::PAGES_MAX as u64
-            && apart - changed + encoded.dropped.count() <= IDLE_PAGES_MAX
-            && parent.shed_pages <= SHED_PAGES_MAX;
+        let factor = if parent.has_large_program {
+            LARGE_PROGRAM_FACTOR
+        } else {
+            1
+        };
+        let cached_max = CachedPages::pages_max(parent.has_large_program) as u64;
+        let is_small = apart + encoded.dropped.count() <= cached_max
+            && apart - changed + encoded.dropped.count() <= factor * IDLE_PAGES_MAX
+            && parent.shed_pages <= factor * SHED_PAGES_MAX;
         let has_same_mappings = !scan.unshared.contains((TABLE_START / PAGE) as u64);
         (is_small && has_same_mappings).then(|| Self {
             changed: encoded.changed.clone(),

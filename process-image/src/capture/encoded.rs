@@ -1,7 +1,6 @@
 //! Captures and encodes the delta between two processes. A large delta is read, compared and compressed in parallel
 //! parts, so its pages are never all in memory at once.
 
-use std::ops::RangeInclusive;
 use std::time::Instant;
 
 use super::{CachedPages, Child, Parent, delta, delta_without_contents, is_zeros};
@@ -14,9 +13,6 @@ use crate::page_set::PageSet;
 use crate::process::ScanError;
 
 const PART_PAGES: u64 = (PART_BYTES / PAGE) as u64;
-/// The numbers of unshared pages that are too many to cache, but certain to fit the sparse format.
-const STREAMED_PAGES: RangeInclusive<u64> =
-    CachedPages::PAGES_MAX as u64 + 1..=(SPARSE_BYTES_MAX / PAGE) as u64;
 /// A chunk of this size and the parent's pages for it stay in the CPU's cache.
 const CHUNK_PAGES: u64 = 32;
 
@@ -62,10 +58,13 @@ pub fn encoded(
     parent: Parent<'_>,
     child: Child<'_>,
     pages_max: u64,
+    has_large_program: bool,
     deadline: Instant,
 ) -> Result<CapturedDelta, ScanError> {
     let own = child.unshared(pages_max)?;
-    if STREAMED_PAGES.contains(&own.count()) {
+    // Too many to cache, but certain to fit the sparse format.
+    let streamed_pages = CachedPages::pages_max(has_large_program) + 1..=SPARSE_BYTES_MAX / PAGE;
+    if streamed_pages.contains(&(own.count() as usize)) {
         streamed(engine, parent, child, CHUNK_PAGES, deadline)
     } else if own.count() <= 2 * PART_PAGES {
         let own = child.own_pages(pages_max, deadline)?;

@@ -182,7 +182,7 @@ fn rejects_too_many_unshared_pages() {
 /// Covers both paths of `xor_changed_pages`: a few pages are XORed into a new buffer, and many are XORed in place.
 #[test]
 fn xors_small_and_large_sets_and_caches_first_pages() {
-    const MAX: usize = CachedPages::PAGES_MAX;
+    const MAX: usize = CachedPages::LARGE_PROGRAM_PAGES_MAX;
     for pages in [3, MAX, MAX + 3] {
         let own = CachedPages {
             pages: (5..5 + pages as u64).collect(),
@@ -200,7 +200,12 @@ fn xors_small_and_large_sets_and_caches_first_pages() {
             .collect();
         let (xor, kept) = xor_changed_pages(own.clone(), &differing);
         assert!(xor == expected, "{pages} pages");
-        assert_eq!(kept.iter().count(), pages.min(MAX));
-        assert!(kept.iter().eq(own.iter().take(MAX)));
+        let cached = if pages <= MAX {
+            pages
+        } else {
+            CachedPages::PAGES_MAX
+        };
+        assert_eq!(kept.iter().count(), cached);
+        assert!(kept.iter().eq(own.iter().take(cached)));
     }
 }

@@ -27,6 +27,9 @@ pub struct Backing {
     pub carried_pages: u64,
     /// Number of file pages read in unwritten chunks. A fork does not inherit their page table entries.
     pub shed_pages: u64,
+    /// The file holds the code of a large program, such as an interpreter. Even its smallest runs read thousands of pages,
+    /// so a new process would soon have the same page table entries again.
+    pub has_large_program: bool,
 }
 
 impl ProcessMemory {
@@ -52,7 +55,10 @@ impl ProcessMemory {
             let (start, pages) = (range.start * PAGE_BYTES, range.end - range.start);
             return Err(ScanError::NotPrivate { start, pages });
         }
-        self.scan_file_backed(mapped, &parent.written, table, pages_max, deadline)
+        let (scan, mut backing) =
+            self.scan_file_backed(mapped, &parent.written, table, pages_max, deadline)?;
+        backing.has_large_program = parent.has_large_program;
+        Ok((scan, backing))
     }
 
     /// Like [`Self::scan_backed`], for a process whose backing is unknown.

@@ -53,7 +53,14 @@ pub fn successor(
         scan: &scan,
     };
     let pages_max = limits.pages_max.saturating_add(ready.pages_apart);
-    let encoded = capture::encoded(engine.id(), before, after, pages_max, deadline);
+    let encoded = capture::encoded(
+        engine.id(),
+        before,
+        after,
+        pages_max,
+        backing.has_large_program,
+        deadline,
+    );
     let encoded = encoded.map_err(CommitRefusal::scan)?;
     let (bytes, bytes_max) = (encoded.bytes.len() as u64, limits.delta_bytes_max);
     if bytes > bytes_max {

@@ -10,7 +10,7 @@ use common::erased::spawn_blocking;
 use process_image::capture::CachedPages;
 use process_image::entry_plan::{InitialMemory, plan};
 use process_image::layout::PAGE;
-use process_image::{Backing, ImageHeader, PageSet, ProcessMemory, Shadow};
+use process_image::{Backing, Extents, ImageHeader, PageSet, ProcessMemory, Shadow};
 use worker_protocol::{Step, from_worker};
 
 use super::{HeapFile, Origin, SessionError, SessionProcess, process_group};
@@ -88,6 +88,7 @@ pub async fn open(
             backing: Backing {
                 mapped: header.mapped().clone(),
                 anonymous_pages: header.present().difference(header.mapped()).count(),
+                has_large_program: header.mapped_code().count() >= Extents::LARGE.code_pages_min,
                 ..Backing::default()
             },
             known: CachedPages::default(),

@@ -11,6 +11,10 @@ const PAGES_MIN: u64 = 1536;
 /// Copying a page into a file costs about as much as carrying it through this many runs.
 const RUNS_PER_COPY: u64 = 16;
 
+/// A [large program](Backing::has_large_program) may keep entries for this fraction of its file. Remapping would not
+/// remove them for long, and would replace a file that sessions share with a private one.
+const WORKING_SET_DIVISOR: u64 = 3;
+
 /// Growth by this much (32 MiB) makes a small run a quarter slower.
 const LARGE_GROWTH_PAGES: u64 = 8192;
 
@@ -43,9 +47,15 @@ pub struct PageOverhead {
 impl PageOverhead {
     /// Starts tracking a process that has just loaded its image.
     pub fn new(backing: &Backing) -> Self {
+        let mapped_pages = backing.mapped.count();
+        let working_set_pages = if backing.has_large_program {
+            mapped_pages / WORKING_SET_DIVISOR
+        } else {
+            0
+        };
         Self {
-            mapped_pages: backing.mapped.count(),
-            floor: backing.anonymous_pages,
+            mapped_pages,
+            floor: backing.anonymous_pages + working_set_pages,
             pages: 0,
             paid: 0,
         }
@@ -91,6 +101,22 @@ mod tests {
         assert!(!is_large_growth(2000, 8000));
         assert!(!is_large_growth(100_000, 110_000));
         assert!(!is_large_growth(100_000, 2000));
+    }
+
+    #[test]
+    fn a_large_program_keeps_its_working_set() {
+        let mut backing = Backing {
+            mapped: (0..60_000).collect(),
+            has_large_program: true,
+            ..Backing::default()
+        };
+        let mut overhead = PageOverhead::new(&backing);
+        backing.carried_pages = 10_000;
+        (0..1000).for_each(|_| overhead.record_run(&backing));
+        assert_eq!(overhead.due(60_000), None);
+        backing.anonymous_pages = 20_000;
+        overhead.record_run(&backing);
+        assert_eq!(overhead.due(80_000), Some(RemapUrgency::WhenIdle));
     }
 
     #[test]

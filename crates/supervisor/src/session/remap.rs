@@ -138,7 +138,12 @@ impl Session {
         is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<Arc<HeapFile>, SessionError> {
         let folded = self
-            .folded(file, Extents::LARGE, self.parked.as_base.clone(), is_wanted)
+            .folded(
+                file,
+                Extents::ON_DISK,
+                self.parked.as_base.clone(),
+                is_wanted,
+            )
             .await?;
         let engine = Arc::clone(self.engine());
         let is_whole = self.limits.verify;

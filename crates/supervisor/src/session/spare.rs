@@ -35,7 +35,7 @@ pub fn prepare(
     })
 }
 
-/// Writes the changed pages to the parked process. This is quick: at most 1 MiB, resident on both sides.
+/// Writes the changed pages to the parked process. This is quick: at most 3 MiB, resident on both sides.
 fn update_spare(
     before: SessionProcess,
     catch_up: &CatchUp,

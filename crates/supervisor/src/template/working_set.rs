@@ -95,6 +95,7 @@ impl Sampler<'_> {
         let header = &self.state.header;
         let mut steps = plan(header, InitialMemory::Program);
         let resume = steps.pop();
+        let mapped_code = header.mapped_code();
         for page in anonymous.pages() {
             let step = |kind, value| Step {
                 kind,
@@ -102,7 +103,12 @@ impl Sampler<'_> {
                 bytes: PAGE as u64,
                 value,
             };
-            steps.push(step(StepKind::Map, Protection::READ_WRITE.bits()));
+            let protection = if mapped_code.contains(page) {
+                Protection::CODE
+            } else {
+                Protection::READ_WRITE
+            };
+            steps.push(step(StepKind::Map, protection.bits()));
             steps.extend(
                 header
                     .offset_of(page)

@@ -78,6 +78,28 @@ async fn rule_23_mapped_file_is_immutable() {
     workers.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn mapped_code_runs_and_can_be_extended() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    // The function loads a word from a memory of one page. V8 compiles it at its first call.
+    let code = "const hex = '0061736d0100000001060160017f017f030201000503010001070501016600000a0901070020002802000b'; \
+        var { f } = new WebAssembly.Instance(new WebAssembly.Module(Buffer.from(hex, 'hex'))).exports; 0";
+    run_and_commit(&mut session, code).await;
+    for _ in 0..2 {
+        remap_heap(&mut session).await;
+        let file = session.file().expect("the heap is mapped");
+        assert!(!file.header.mapped_code().is_empty());
+        let code = "try { f(-1) } catch (error) { error.name + f(0) }";
+        assert_eq!(
+            run_and_commit(&mut session, code).await.0,
+            "'RuntimeError0'"
+        );
+    }
+    session.close().await;
+    workers.shutdown().await;
+}
+
 /// The cost of a run depends on how many page table entries its process has.
 #[tokio::test(flavor = "multi_thread")]
 async fn mapped_heap_is_not_resident_after_a_full_read() {

@@ -161,6 +161,7 @@ pub const EVERYTHING: Extents = Extents {
     pages_min: 1,
     together_min: 1,
     allows_sparse: false,
+    code_pages_min: 1,
 };
 
 /// Remaps a session's heap from a file.

@@ -60,7 +60,9 @@ fn quorum_problems(report: &ClusterReport<'_>) -> Vec<ClusterProblem> {
     let missing = || all().filter(|voter| report.member_status(voter).is_none());
     let count = all().count();
     if count == 0 {
-        return Vec::new();
+        // A new member knows no voters until a leader has sent it the log. Other phases have their own problem.
+        let is_member = report.overview.phase == "member";
+        return Vec::from_iter(is_member.then(|| NO_LEADER.in_general()));
     }
     let answering = count - missing().count();
     let majority = count / 2 + 1;
@@ -194,4 +196,24 @@ fn expiring_certificate(
         format!("expired {time} ago")
     };
     Some(CERTIFICATE_EXPIRES.in_cluster(format!("the {subject} of {} {when}", status.name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_knows_no_voters_is_never_healthy() {
+        for (phase, expected) in [("member", NO_LEADER), ("waiting", NOT_MEMBER)] {
+            let status = NodeStatusReply {
+                phase: phase.to_owned(),
+                ..NodeStatusReply::default()
+            };
+            let found = problems(&ClusterReport {
+                overview: &status,
+                statuses: vec![&status],
+            });
+            assert!(found.iter().any(|problem| problem.code == expected.code));
+        }
+    }
 }

@@ -48,10 +48,10 @@ class Cells(NotebookTest):
         self.assertEqual(self.result("input", input=1), 1)
         self.assertEqual(self.result("input"), "mine")
 
-    def test_output_is_exact_and_stays_in_its_run(self):
+    def test_unfinished_lines_stay_in_their_run(self):
         reply = self.cell("import sys\nprint('é%s')\nprint('b', file=sys.stderr)\ndisplay('c')\nprint('d', end='')")
-        self.assertEqual(reply["output"], "é%s\nb\n'c'\nd")
-        self.assertEqual(self.cell("print('e', end=''); sys.stdout.close(); 1 / 0")["output"], "e")
+        self.assertEqual(reply["output"], "é%s\n[ERROR] b\n'c'\nd\n")
+        self.assertEqual(self.cell("print('e', end=''); sys.stdout.close(); 1 / 0")["output"], "e\n")
         self.assertEqual(self.cell("print('f')")["output"], "f\n")
 
     def test_definitions_and_settings_outlast_their_run(self):
@@ -91,6 +91,12 @@ class Asyncio(NotebookTest):
         self.assertEqual(reply["output"], "cleaned up\n")
         self.assert_warns(reply, "asyncio tasks: poll")
         self.assertIs(self.result("task.cancelled()"), True)
+
+    def test_only_a_failure_that_nothing_awaits_gives_a_warning(self):
+        start = "import asyncio\nasync def fail(): 1 / 0\ntask = asyncio.create_task(fail())\nawait asyncio.sleep(0.01)\n"
+        self.assert_warns(self.cell(start), "ZeroDivisionError")
+        reply = self.cell(start + "await task")
+        self.assertEqual((reply["error"]["name"], reply["output"], reply.get("warnings", [])), ("ZeroDivisionError", "", []))
 
     def test_a_run_that_never_settles_does_not_continue_later(self):
         error = self.error("import asyncio\nevent = asyncio.Event()\nn = 1\nawait event.wait()\nn = 2", input=5)
@@ -204,6 +210,7 @@ class Errors(NotebookTest):
     def test_a_timeout_names_the_line(self):
         error = self.alice.error("def spin():\n    while True: pass\nspin()", timeout_ms=1000)
         self.assertEqual((error["code"], error.get("line")), ("timeout", 2), error)
+        self.assertNotIn("Traceback", error["message"])
 
     def test_fatal_errors_are_never_committed(self):
         self.result("import asyncio, ctypes, js, os\nfrom pyodide.ffi import create_proxy\nn = 1\njs.crash = create_proxy(os.abort)")
@@ -222,12 +229,12 @@ class Errors(NotebookTest):
                 import ast, functools, json, pickle, re, sys
                 count = functools.cache(lambda n: n and count(n - 1) + 1)
                 def endless(): endless()
-                def nest():
-                    return functools.reduce(lambda inner, _: [inner], range(200_000), [])
+                def nest(wrap=lambda inner: [inner]):
+                    return functools.reduce(lambda inner, _: wrap(inner), range(200_000), [])
                 def outcome(code):
                     try:
                         eval(code)
-                    except (RecursionError, MemoryError, SyntaxError) as error:
+                    except (RecursionError, SyntaxError, json.JSONDecodeError) as error:
                         return type(error).__name__
                 outcomes = [count(900), *map(outcome, input)]
                 sys.setrecursionlimit(1_000_000)
@@ -237,13 +244,15 @@ class Errors(NotebookTest):
                 "ast.parse('1' + '+1' * 50_000)",
                 "ast.parse('(' * 100_000)",
                 "json.loads('[' * 100_000)",
-                "repr(nest())",
+                "json.loads('[' * 1_000_000)",
+                # The repr of nested lists takes quadratic time.
+                "repr(nest(slice))",
                 "nest() == nest()",
                 "pickle.dumps(nest())",
                 "re.compile('(' * 100_000)",
             ],
         )
-        self.assertEqual(outcomes, [900, None, "SyntaxError", *["RecursionError"] * 7])
+        self.assertEqual(outcomes, [900, None, "SyntaxError", "JSONDecodeError", *["RecursionError"] * 7])
 
 
 class Packages(NotebookTest):

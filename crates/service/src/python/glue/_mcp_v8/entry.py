@@ -60,8 +60,8 @@ def run(source: str, input_json: str | None, result_bytes_max: int) -> str | Non
                 _set_input(state, json.loads(input_json))
             value = _evaluate(source, state)
         finally:
-            if state.tasks:
-                event_loop.cancel_leftovers(state)
+            if state.tasks or state.failed_tasks:
+                event_loop.end_run(state)
         reply = _context.run(_describe_result, value, state)
     except BaseException as error:
         reply = {"error": tracebacks.describe(error, cell, is_compiled=state.is_compiled)}

@@ -14,11 +14,12 @@ from _mcp_v8_core import schedule
 from pyodide.ffi import run_sync
 from pyodide.webloop import PyodideFuture, PyodideTask, WebLoop
 
-from . import runs
+from . import runs, texts
 from .timers import _result_of
 
 CANCEL_GRACE_SECS = 5
 TASKS_NAMED_MAX = 5
+WARNING_BYTES_MAX = 1000
 
 type TaskSet = dict[asyncio.Task[Any], None]
 
@@ -64,7 +65,30 @@ def run_callback(callback_id: int) -> None:
         handle._run()
 
 
-def cancel_leftovers(state: runs.Run) -> None:
+def end_run(state: runs.Run) -> None:
+    _cancel_leftovers(state)
+    # asyncio would log these when it frees the tasks, which can be in a later run or never.
+    errors = [task.exception() for task in (*state.failed_tasks, *state.tasks) if _has_unseen_error(task)]
+    state.failed_tasks.clear()
+    if errors:
+        described = texts.describe(errors[:TASKS_NAMED_MAX], WARNING_BYTES_MAX)[0]
+        state.warnings.append(f"{len(errors)} of the run's asyncio tasks failed without being awaited: {described}")
+
+
+def _has_unseen_error(task: asyncio.Task[Any]) -> bool:
+    return task._log_traceback
+
+
+def _note_failure(task: asyncio.Task[Any]) -> None:
+    if _has_unseen_error(task):
+        failed = runs.current.failed_tasks
+        # Usually the code has awaited the previous failure by now, and a long program must not keep them all.
+        while failed and not _has_unseen_error(failed[-1]):
+            failed.pop()
+        failed.append(task)
+
+
+def _cancel_leftovers(state: runs.Run) -> None:
     tasks = _leftovers(state)
     if not tasks:
         return
@@ -114,6 +138,7 @@ def _call_soon(loop: Any, callback: Callable[..., object], *args: object, contex
 def _create_task(loop: Any, coro: Coroutine[Any, Any, Any], **options: Any) -> asyncio.Task[Any]:
     factory = loop.get_task_factory()
     task: asyncio.Task[Any] = factory(loop, coro, **options) if factory else PyodideTask(coro, loop=loop, **options)
+    task.add_done_callback(_note_failure)
     for tasks in runs.current.tasks, _scope.get():
         if tasks is not None:
             tasks[task] = None

@@ -18,6 +18,7 @@ class Run:
         self.images: list[bytes] = []
         # The unfinished tasks, in the order of their creation.
         self.tasks: dict[Task[Any], None] = {}
+        self.failed_tasks: list[Task[Any]] = []
 
     def warn_once(self, warning: str) -> None:
         if warning not in self.warnings:

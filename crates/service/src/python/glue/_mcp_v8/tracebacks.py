@@ -37,6 +37,8 @@ def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str,
             hint = _syntax_hint(lines[error.lineno - 1].strip())
     else:
         hint = _import_hint(error) or _await_hint(error, summary.stack)
+        if isinstance(error, MemoryError):
+            hint = "Delete large variables, process the data in parts, or raise `memory_mb`."
         frame = next((frame for frame in reversed(summary.stack) if frame.filename == cell), None)
         if frame and frame.lineno and frame.lineno <= len(lines):
             line = lines[frame.lineno - 1].encode()
@@ -46,7 +48,7 @@ def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str,
                 hint = "`input` holds the request's input data. A run cannot prompt for text."
     stack = "".join(summary.format()).rstrip()
     suffix = f"\n{hint}" if hint else ""
-    description["message"] = texts.cut(message + suffix, MESSAGE_BYTES_MAX)[0]
+    description["message"] = texts.cut(message + suffix if message else suffix.lstrip(), MESSAGE_BYTES_MAX)[0]
     description["stack"] = texts.cut(stack + suffix, STACK_BYTES_MAX)[0]
     return description
 

@@ -9,7 +9,7 @@ from io import StringIO
 
 from _mcp_v8_core import locate
 
-from . import cells, figures, packages, randomness, runs, texts, tracebacks, values
+from . import cells, figures, packages, randomness, runs, texts, tracebacks, tuning, values
 
 # The standard library comes as source code, so each import has to compile it.
 STANDARD_MODULES = (
@@ -32,11 +32,13 @@ async def warm_up() -> None:
         for name, exercise in ("numpy", _exercise_numpy), ("pandas", _exercise_pandas), ("matplotlib", _exercise_matplotlib):
             if name in sys.modules:
                 exercise()
+        tuning.exercise_interpreter()
         await _exercise_glue()
     randomness.forget_seeds()
     cells.forget_all()
     vars(sys.modules["__main__"]).pop("_mcp_v8", None)
     gc.collect()
+    tuning.fill_heap_gaps()
     # A collection writes to every object that it visits, which would copy the template's pages into each session.
     gc.freeze()
 

@@ -49,6 +49,7 @@ export type Reply =
   | { error: RunError; warnings?: string[] };
 
 export interface SourceLocation {
+  /** One line for each frame, innermost first, as in JavaScript. */
   stack: string;
   line: number;
 }

@@ -45,9 +45,9 @@ export class FrameReader {
     const { line } = frames.find((frame) => frame.file === cell?.file) ?? frames[0];
     const entries = frames.slice(0, FRAMES_SHOWN_MAX).map((frame) => {
       const source = frame.source.trim().slice(0, SOURCE_CHARS_MAX);
-      return `  File "${frame.file}", line ${frame.line}, in ${frame.name}${source && `\n    ${source}`}`;
+      return `    at ${frame.name} (${frame.file}:${frame.line})${source && `: ${source}`}`;
     });
-    return { stack: ["Traceback (most recent call last):", ...entries.reverse()].join("\n"), line };
+    return { stack: entries.join("\n"), line };
   }
 
   /** @param {number} address @param {number} field @returns {number} */

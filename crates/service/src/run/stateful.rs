@@ -119,10 +119,15 @@ async fn commit_run(
         RunOutcome::Refused { end, position } => {
             let (ended, refused) = *end;
             record.record_cpu(ended.cpu);
-            let reply = match refused.code() {
+            let mut reply = match refused.code() {
                 Some(_) => outcome::not_committed(&refused, record.called_out()),
                 None => outcome::reply(ended.outcome, limits, &inner.config),
             };
+            if record.context.could_use_python_template && workspace.has_opened_python() {
+                reply
+                    .warnings
+                    .push(super::python::SLOW_START_WARNING.to_owned());
+            }
             return Ok(ExecutionEnd {
                 duration: Some(ended.duration),
                 position: Some(position),

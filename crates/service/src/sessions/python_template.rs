@@ -90,7 +90,7 @@ impl Sessions {
     /// Whether any node has built a Python template.
     pub(crate) fn has_python_templates(&self) -> bool {
         let is_python = |record: &TemplateRecord| {
-            record.shared && record.name.starts_with(PYTHON_TEMPLATE_PREFIX)
+            !record.preload.is_empty() && record.name.starts_with(PYTHON_TEMPLATE_PREFIX)
         };
         self.inner.cluster.state().templates().all().any(is_python)
     }

@@ -255,6 +255,11 @@ impl Workspace {
         }
     }
 
+    /// Whether the run has asked for the Python interpreter. A killed worker cannot report that itself.
+    pub(crate) fn has_opened_python(&self) -> bool {
+        self.recorded_count(r#"python {"operation":"open"}"#) > 0
+    }
+
     /// Answers a request for the Python interpreter or its wheels. A repeated or replayed request gets the first answer.
     async fn python(&self, request: &str, is_replayed: bool) -> Result<Value, Failure> {
         let key = format!("python {request}");

@@ -57,6 +57,7 @@ impl Fixture {
                 let (id, summary) = (ExecutionId::new(1, 1), RequestSummary::default());
                 let context = RunContext {
                     resembles_python: false,
+                    could_use_python_template: false,
                     client: None,
                     origin: None,
                     marker: None,

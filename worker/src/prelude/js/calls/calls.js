@@ -161,7 +161,7 @@ internal.callAnswered = (id, reply, hasPiece, piece, end) => {
   call.isAnswered = true;
   count(call, 1);
   if (told.error !== undefined) forget(call);
-  call.listener.answered(told);
+  call.listener.answered(told, reply);
   // The listener may have closed it.
   if (hasPiece && MapPrototypeGet(open, id) === call) pieceCame(call, piece, end);
 };

@@ -2,10 +2,10 @@
 // its glue code come from the node; `crates/service/src/python/glue/host.d.ts` defines their interface.
 
 const { RangeError, ReflectApply, define, globalThis, list } = internal.primordials;
-const { importModule, pauseHooks } = internal;
+const { RUN, importModule, pauseHooks } = internal;
 const { requireBuiltin } = internal.modules;
 const { cutMiddle } = internal.text;
-const { abortPython, fillSeed, markPythonLoaded, print, utf8Length } = host;
+const { abortPython, fillSeed, markPythonLoaded, print, shared, utf8Length } = host;
 // A session may replace these globals before it loads the interpreter.
 const { clearTimeout, fetch, setTimeout, signal, sleep } = /** @type {any} */ (globalThis);
 
@@ -20,8 +20,8 @@ const WASM_PAGE_BYTES = 65536;
 const ERROR_TEXT_BYTES_MAX = 1 << 17;
 const VARIABLES_MAX = 10000;
 
-/** The memory limit of the Python run in progress, or 0 if there is none. */
-let memoryBytesMax = 0;
+/** The memory limit of the most recent Python run, and that run's number. */
+const memoryLimit = { bytes: 0, run: 0 };
 /** The most recent reply with a Python exception, which is also the reason of that run's rejection. @type {Prelude.PythonReply | undefined} */
 let failedReply;
 
@@ -34,6 +34,15 @@ const fits = (text, bytesMax) => text.length * 3 <= bytesMax || utf8Length(text)
 /** @param {string} text @param {number} bytesMax */
 const clip = (text, bytesMax) => (fits(text, bytesMax) ? text : cutMiddle(text, bytesMax));
 
+/** Returns 0 outside a Python run. */
+const currentMemoryLimit = () => (memoryLimit.run === shared[RUN] ? memoryLimit.bytes : 0);
+
+/** @param {number} bytes */
+const setMemoryLimit = (bytes) => {
+  memoryLimit.bytes = bytes;
+  memoryLimit.run = shared[RUN];
+};
+
 // The node limits only the memory that one run adds, and kills the process. This bounds the interpreter's total, and
 // lets it raise `MemoryError`.
 const limitMemoryGrowth = () => {
@@ -42,6 +51,7 @@ const limitMemoryGrowth = () => {
   const { grow } = {
     /** @this {{ buffer: ArrayBuffer }} @param {number | bigint} pages */
     grow(pages) {
+      const memoryBytesMax = currentMemoryLimit();
       const isLimited = memoryBytesMax > 0 && typeof pages === "number" && pages > 0;
       if (isLimited && this.buffer.byteLength + pages * WASM_PAGE_BYTES > memoryBytesMax) {
         throw new RangeError("WebAssembly.Memory.grow(): the memory would exceed the limit `memory_mb`");
@@ -73,7 +83,7 @@ const load = async () => {
 internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes) => {
   let interpreter = currentInterpreter();
   let reply;
-  memoryBytesMax = memoryBytes;
+  setMemoryLimit(memoryBytes);
   try {
     interpreter ??= await load();
     markPythonLoaded();
@@ -82,8 +92,6 @@ internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes) => {
     // Python's own exceptions are replies, so the interpreter is in an unknown state.
     const message = internal.describeError(error)[1];
     return abortPython(interpreter === undefined ? `the interpreter could not be loaded: ${message}` : message);
-  } finally {
-    memoryBytesMax = 0;
   }
   if (reply.error) {
     failedReply = reply;
@@ -98,11 +106,10 @@ internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes) => {
 
 // Other runs may use the heap of a paused program before it resumes.
 pauseHooks[pauseHooks.length] = () => {
-  const bytesMax = memoryBytesMax;
+  const bytesMax = currentMemoryLimit();
   const resumeInterpreter = currentInterpreter()?.pause();
-  memoryBytesMax = 0;
   return () => {
-    memoryBytesMax = bytesMax;
+    setMemoryLimit(bytesMax);
     resumeInterpreter?.();
   };
 };

@@ -18,6 +18,8 @@ const { DOMException } = globalThis;
 const SIGNAL = 3;
 // Maximum number of withdrawn waits that can be awaited again. Older ones never settle.
 const WITHDRAWN_MAX = 1000;
+// With this option, a wait resolves to the JSON of the node's reply. Python parses it without rounding integers.
+const RAW_REPLY = Symbol.for("mcp-v8.rawReply");
 
 // What the last step recorded of a wait's call.
 const UNRECORDED = 0;
@@ -41,6 +43,7 @@ const HAS_DELIVERABLE_SIGNAL = 2048;
  * @property {() => void} unlisten removes the listener from its AbortSignal
  * @property {{ id: number } | null} call its open call
  * @property {number} recorded UNRECORDED, ASKED or WITHDRAWN
+ * @property {boolean} wantsRawReply
  * @property {boolean} isSettled
  * @property {boolean} isActive neither settled nor withdrawn, as of the last look at its consumers
  */
@@ -50,6 +53,7 @@ const HAS_DELIVERABLE_SIGNAL = 2048;
  * @typedef {object} Received
  * @property {Wait} addressee the wait to which the cluster assigned it
  * @property {unknown} value
+ * @property {string} replyJson
  * @property {number} sentMs
  */
 
@@ -88,14 +92,14 @@ const open = (wait) => {
     close(wait);
     settle(wait, wait.reject, reason);
   };
-  /** @param {{ error?: { name?: string, message: string }, value?: unknown, sent_ms?: number }} reply */
-  const answered = ({ error, value, sent_ms: sentMs }) => {
+  /** @param {{ error?: { name?: string, message: string }, value?: unknown, sent_ms?: number }} reply @param {string} replyJson */
+  const answered = ({ error, value, sent_ms: sentMs }, replyJson) => {
     if (error !== undefined) {
       return ended(error.name === undefined ? new TypeError(error.message) : new DOMException(error.message, error.name));
     }
     close(wait);
     // A node of 0.2.0 does not report when the signal was sent.
-    receive({ addressee: wait, value, sentMs: sentMs ?? DateNow() });
+    receive({ addressee: wait, value, replyJson, sentMs: sentMs ?? DateNow() });
   };
   wait.call = openCall(SIGNAL, wait.request, undefined, { what: wait.what, isSignal: true, answered, ended });
 };
@@ -140,7 +144,7 @@ const deliverNext = () => {
   if (next === undefined) return false;
   const taker = /** @type {Wait} */ (takerOf(next));
   inbox = filtered(inbox, (received) => received !== next);
-  settle(taker, taker.resolve, next.value);
+  settle(taker, taker.resolve, taker.wantsRawReply ? next.replyJson : next.value);
   return true;
 };
 
@@ -193,7 +197,7 @@ internal.withdrawnSignals = () => {
 const { signal } = {
   /**
    * @param {string} name
-   * @param {{ question?: string, schema?: object, timeout?: number | string | Date, signal?: AbortSignal }} [options]
+   * @param {{ question?: string, schema?: object, timeout?: number | string | Date, signal?: AbortSignal, [RAW_REPLY]?: true }} [options]
    * @returns {Promise<unknown>}
    */
   signal: (name, options = undefined) => {
@@ -219,6 +223,7 @@ const { signal } = {
         unlisten: abortable(options, (reason) => settle(created, reject, reason)),
         call: null,
         recorded: UNRECORDED,
+        wantsRawReply: options?.[RAW_REPLY] === true,
         isSettled: false,
         isActive: true,
       };

@@ -42,7 +42,6 @@ interface Outcome {
   status: string;
   output: string;
   result?: Json;
-  result_truncated?: boolean;
   result_text?: string;
   exit_code?: number;
   error?: RunError;

@@ -15,6 +15,8 @@ import { dataTable, pictureView, valueTree, valueView } from "./value.js";
 const LIVE_LINES_MAX = 2000;
 /** Output with a table is cut later, because only a whole table can be parsed. */
 const TABLE_PREVIEW_LINES = 1100;
+/** The text of a result that only stands for its picture. */
+const IMAGE_TEXT = /^(?:<Buffer |Uint8|ArrayBuffer |DataView |(?:Blob|File) \{|b['"]|bytearray\(|\[?<(?:Figure|Axes|matplotlib|PIL)\b)/;
 
 /**
  * @param {string} text
@@ -126,10 +128,10 @@ function isLossy(result, text) {
  * @param {Partial<Outcome>} outcome
  * @returns {Child}
  */
-function resultView({ picture, result, result_text, result_truncated, result_file }) {
+function resultView({ picture, result, result_text, result_file }) {
   if (picture) {
-    // Python can draw a figure and also return data. An image's own bytes have no JSON.
-    const hasData = result !== undefined || result_truncated;
+    // Python can draw a figure and also return data.
+    const hasData = !IMAGE_TEXT.test(result_text ?? "");
     return [hasData && resultView({ result, result_text }), pictureView(picture, "The result, an image")];
   }
   // Its download stands for it.

@@ -27,6 +27,9 @@ export function describeVariable(text) {
   if (pythonKind || /^(?:@|(?:async )?def )/.test(text)) return { isCode: true, type: pythonKind ?? "function" };
   const [, shape] = /\n\[(\d+ rows x \d+ columns)\]$/.exec(text) ?? [];
   if (shape) return { isCode: false, type: `DataFrame, ${shape}` };
+  if (/\n(?:.*, )?dtype: .+$/.test(text)) return { isCode: false, type: "Series" };
+  // The titles of its columns are indented by the width of the index.
+  if (/^ {2,}\S.*\n/.test(text)) return { isCode: false, type: "DataFrame" };
   if (/^class\b/.test(text)) return { isCode: true, type: "class" };
   if (FUNCTION_SOURCE.test(text)) return { isCode: true, type: "function" };
   const [, bytes, moreBytes = 0] = /^<Buffer((?: [0-9a-f]{2})+)(?: \.{3} (\d+))?/.exec(text) ?? [];

@@ -21,7 +21,7 @@ use crate::wire::{GapBody, LineBody};
 #[openapi(
     info(
         title = "mcp-v8",
-        description = "Runs JavaScript and TypeScript, each run in its own sandboxed V8 \
+        description = "Runs JavaScript, TypeScript and Python, each run in its own sandboxed V8 \
                        process.\n\nA script that fails still counts as a finished execution: the \
                        response is 200, with a `status` other than `completed`. A rejected request \
                        returns a problem document (RFC 9457) with a stable `code`.\n\nEach node \

@@ -19,16 +19,20 @@ const TOOLS: [&str; 6] = [
 ];
 const LIST_BYTES_MAX: usize = 1500;
 
-/// Adds the argument `template` to the tools that accept it, and lists the templates in the description of run_js.
+/// Adds the argument `template` to the tools that accept it, and lists the templates in the description of the first.
 pub(super) fn announce(tools: &mut [Tool], templates: &[Template]) {
     if templates.is_empty() {
         return;
     }
-    for tool in tools.iter_mut().filter(|it| TOOLS.contains(&&*it.name)) {
+    for (index, tool) in tools
+        .iter_mut()
+        .filter(|tool| TOOLS.contains(&&*tool.name))
+        .enumerate()
+    {
         if let Some(properties) = Arc::make_mut(&mut tool.input_schema).get_mut("properties") {
             properties["template"] = json!({ "type": "string" });
         }
-        if tool.name == "run_js"
+        if index == 0
             && let Some(description) = &mut tool.description
         {
             // Some clients truncate long descriptions, so the list follows the first line.

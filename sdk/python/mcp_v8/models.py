@@ -29,8 +29,8 @@ from .records import (
 )
 
 Contents = Annotated[bytes, BeforeValidator(lambda data: base64.b64decode(data["base64"]) if isinstance(data, dict) else data)]
-# A line of a stack trace, without the punctuation that separates it from the error's properties.
 PYTHON_FRAME = re.compile(r'^[ |]+File "', re.MULTILINE)
+# A line of a stack trace, without the punctuation that separates it from the error's properties.
 STACK_FRAME = re.compile(r"\n +(?:at |\.\.\. \d+ lines matching ).*?(?=(?: {|,)?$)", re.MULTILINE)
 
 

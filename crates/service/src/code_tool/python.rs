@@ -75,7 +75,7 @@ fn introduction(config: &RunConfig) -> String {
     format!(
         "Runs Python like a notebook cell, and returns the last expression and printed output. A matplotlib figure \
          becomes an image. You can import {}. There is no pip, threading or socket. The working directory is \
-         /workspace.",
+         /workspace. NumPy's default integer has 32 bits, so use int64.",
         bounded_list(modules, PACKAGES_BYTES_MAX)
     )
 }

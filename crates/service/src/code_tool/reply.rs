@@ -22,6 +22,18 @@ pub const ERROR_BYTES_MAX: usize = 6 << 10;
 const RESULT_BYTES_MAX: usize = 12 << 10;
 /// Maximum size of the list of files, and of the warnings.
 const LIST_BYTES_MAX: usize = 3 << 10;
+/// How JavaScript and Python print binary data.
+const BYTES_PREFIXES: [&str; 9] = [
+    "<Buffer ",
+    "Uint8",
+    "ArrayBuffer ",
+    "DataView ",
+    "Blob {",
+    "File {",
+    "b'",
+    "b\"",
+    "bytearray(",
+];
 
 /// The outcome of a run, ready to be passed to a language model as a tool result.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -236,9 +248,12 @@ fn result(reply: &StoredReply) -> Option<Cow<'_, str>> {
     let console_text = reply.result_text.as_deref()?;
     let text = || result_text::compact(reply.result.as_deref(), console_text);
     let attachments = reply.delivered.as_deref();
-    // Python can draw a figure and also return data. An image's own bytes have no JSON.
+    // Python can draw a figure and also return data.
     let has_both = attachments.is_some_and(|attachments| attachments.picture.is_some())
-        && (reply.result.is_some() || reply.result_truncated);
+        && console_text != "None"
+        && !BYTES_PREFIXES
+            .iter()
+            .any(|prefix| console_text.starts_with(prefix));
     Some(match attachments.and_then(attachment_label) {
         Some(label) if has_both => format!("{}\n{label}", text()).into(),
         Some(label) => label.into(),

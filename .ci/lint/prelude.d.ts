@@ -67,7 +67,7 @@ declare namespace Prelude {
     what: string;
     isBackground?: boolean;
     isSignal?: boolean;
-    answered: (reply: Reply) => void;
+    answered: (reply: Reply, replyJson: string) => void;
     came?: (piece: Uint8Array | string | undefined, end: { error?: unknown } | undefined) => void;
     wanted?: () => void;
     ended: (reason: Error) => void;

@@ -33,6 +33,9 @@ CALL_FORMS = [
     "async def limited(call):\n    async with asyncio.Semaphore():\n        return await call\nawait limited(CALL)",
     "calls = {1: CALL}\n{key: await call for key, call in calls.items()}[1]",
     "if json:\n    pending = CALL\nelse:\n    pending = sleep(0)\nawait pending",
+    "state = {}\nstate['value'] = CALL\nstate['job'] = sleep(0)\nawait state['job']\nstate['value']",
+    "state = {'value': CALL, 'job': sleep(0)}\nawait state['job']\nstate['value']",
+    "state = [CALL, sleep(0)]\nawait state[-1]\nstate[0]",
     "await asyncio.to_thread(lambda: CALL)",
 ]
 
@@ -88,7 +91,7 @@ class Calls(ToolTest):
                     return error
             failed = failure(tools.shop.reply, result={"isError": True, "content": [{"type": "text", "text": "sold out"}]})
             assert (type(failed), str(failed), failed.tool) == (ToolError, "shop.reply: sold out", "shop.reply")
-            assert failed.result["isError"]
+            assert failed.result["isError"] and "await it" in str(failure(bool, sleep(0, wait=False)))
             errors = [failed, failure(tools.shop.other), failure(tools.shop.get_sum, frist=1), failure(tools.shop.pay, invoice="1"),
                       failure(tools.shop.hang, {}, {"timeout": 0.1}), failure(tools.shop.hang, 1), failure(tools.shop.hang, {}, {"x": 1}),
                       failure(tools.shop.hang, value=float("nan")), failure(sleep, "soon"), failure(sleep, "3d"), failure(signal, "go")]
@@ -147,13 +150,13 @@ class Tasks(ToolTest):
             with raises(TimeoutError):
                 await asyncio.wait_for(signal("go"), 0.6)
             assert time.monotonic() - started >= 0.6
-            [int(signal.SIGINT), signal("go", question="Really?", schema={"type": "object"}), await signal("more")]
+            [int(signal.SIGINT), signal("go", question="Really?", schema={"type": "object"}), repr(await signal("more"))]
         """
         task = self.alice.task(dedent(code))
         wait_until("the question", lambda: "Really?" in json.dumps(task.waiting("signals")))
         task.signal("go", {"ok": None})
-        task.signal("more", False)
-        self.assertEqual(task.result(), [2, {"ok": None}, False])
+        task.signal("more", [2**53 + 1, 1.0])
+        self.assertEqual(task.result(), [2, {"ok": None}, "[9007199254740993, 1.0]"])
 
     def test_waits_park_and_cancellation_runs_finally(self):
         waits = ["time.sleep(86400)", "await asyncio.sleep(90 * 86400)", "sleep('3d')", "signal('go')", "tools.shop.pay(invoice='x')"]

@@ -4,9 +4,10 @@
 // node, so it would report deleted files and old file types. Here each lookup creates a node that no cache retains.
 
 import fs from "node:fs";
+import process from "node:process";
 
 const SHARED_DIRECTORIES = ["workspace", "tmp", "mnt"];
-const NEW_FILE_PERMISSIONS = 0o644;
+const NEW_FILE_PERMISSIONS = 0o666;
 const PERMISSION_BITS = 0o7777;
 const SEEK_CUR = 1;
 const SEEK_END = 2;
@@ -20,6 +21,7 @@ const {
   readdirSync, readlinkSync, renameSync, rmdirSync, statSync, statfsSync, symlinkSync, truncateSync, unlinkSync,
   utimesSync, writeSync,
 } = fs;
+const { umask } = process;
 const { O_APPEND, O_RDWR, O_WRONLY, S_IFDIR, S_IFREG } = fs.constants;
 
 /** The inode and what changes with the contents. It is empty if the file cannot be read. @param {string} path */
@@ -104,9 +106,11 @@ export function mountSessionFiles(module, onMapped) {
       const path = FS.getPath(node);
       if (mode !== undefined) {
         if (FS.isLink(node.mode)) throw errnoError("ENOTSUP");
-        // `open` sets the mode of a file that it has created in a second step, which some mounts refuse.
+        // `open` sets the mode of a file that it has created in a second step, and applies no umask. Some mounts refuse
+        // that step, so it is skipped for the default mode.
         const permissions = mode & PERMISSION_BITS;
-        if (!node.isNew || permissions !== NEW_FILE_PERMISSIONS) chmodSync(path, permissions);
+        if (!node.isNew) chmodSync(path, permissions);
+        else if (permissions !== NEW_FILE_PERMISSIONS) chmodSync(path, permissions & ~umask());
       }
       // Unlike `truncate`, opening with O_TRUNC also discards the log of a SQLite database that is being replaced.
       if (size === 0) closeSync(openSync(path, "w"));

@@ -45,7 +45,7 @@ export function createOperations(host) {
         if (error.name !== "RangeError") throw error;
         return operations.timer(delayMs, signal, undefined);
       }),
-    signal: async ({ name, ...options }, signal) => stringify((await waitForSignal(name, { ...options, signal })) ?? null),
+    signal: ({ name, ...options }, signal) => waitForSignal(name, { ...options, signal, [Symbol.for("mcp-v8.rawReply")]: true }),
     callTool: (name, signal, json) => host.tools().callTool(name, parseExactly(json), { signal }),
     listTools: async () => stringify(host.tools().globals.ALL_TOOLS),
     searchTools: async ({ query, limit }, signal) => stringify(await host.tools().globals.searchTools(query, { limit, signal })),

@@ -25,6 +25,8 @@ def install() -> None:
     vars(builtins).update(
         tools=tools.Tools(),
         search_tools=tools.search_tools,
+        # The node's error messages use this spelling.
+        searchTools=tools.search_tools,
         describe_tool=tools.describe_tool,
         list_tools=tools.list_tools,
         ToolError=tools.ToolError,

@@ -91,10 +91,26 @@ class Source:
     def _reaches_await(self, start: ast.Call) -> bool:
         holders: list[Holder] = [(start, 0)]
         for node, depth in islice(holders, STEPS_MAX):
+            if isinstance(node, ast.Subscript) and not self._may_select(node.slice, start):
+                continue
             if self._is_consumed(node, depth):
                 return True
             holders.extend(holder for holder in self._next_holders(node, depth) if holder[1] >= 0 and holder not in holders)
         return False
+
+    def _may_select(self, index: ast.expr, start: ast.Call) -> bool:
+        """A collection may mix results and awaitables, so a literal index must be that of the call."""
+        if not isinstance(index, ast.Constant | ast.UnaryOp):
+            return True
+        match self._parents[start]:
+            case ast.Assign(targets=[ast.Subscript(slice=key)]):
+                return ast.compare(key, index)
+            case ast.Dict(keys=keys, values=values):
+                return any(value is start and key and ast.compare(key, index) for key, value in zip(keys, values, strict=True))
+            case ast.List(elts=values) | ast.Tuple(elts=values):
+                return ast.unparse(index) in (str(values.index(start)), str(values.index(start) - len(values)))
+            case parent:
+                return isinstance(parent, ast.ListComp | ast.DictComp)
 
     def _is_consumed(self, node: ast.AST, depth: int) -> bool:
         match self._parents[node]:

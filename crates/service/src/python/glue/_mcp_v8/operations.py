@@ -51,6 +51,10 @@ class Operation(asyncio.Future[Any]):
         request_json = json.dumps(request, allow_nan=False)
         self._controller = _mcp_v8_bridge.start_operation(name, request_json, payload, create_once_callable(self._settle))
 
+    def __bool__(self) -> bool:
+        # Otherwise `if answer:` would take a pending signal for a yes.
+        raise TypeError('this call returned a future; await it, or make it block with the option "wait" set to True')
+
     def cancel(self, msg: object = None) -> bool:
         if not self.done():
             self._controller.abort()

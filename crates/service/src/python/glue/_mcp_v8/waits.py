@@ -47,9 +47,9 @@ def signal(
     return call_sites.call(lambda: Operation("signal", request, convert=_receive_signal), wait)
 
 
-def _receive_signal(text: str) -> object:
+def _receive_signal(reply: str) -> object:
     Timer.signals_received += 1
-    return json.loads(text)
+    return json.loads(reply).get("value")
 
 
 def _to_javascript(duration: Duration) -> float | str:

@@ -68,7 +68,7 @@ class Sources(SetupTest):
 
             self.source.requests.clear()
             self.source.files[wheel] = intact[wheel]
-            node.wait_until("Python to recover", lambda: python_reply(node.client)[0] == 200, interval_secs=0.5)
+            node.wait_until("the next attempt", lambda: "building the Python template" in node.log())
             self.assertEqual(node.client.result("import six\nsix.__version__"), "1.17.0")
             self.assertEqual(set(self.source.requests), {wheel})
 

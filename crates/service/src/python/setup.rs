@@ -29,6 +29,7 @@ use crate::templates::Templates;
 
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
+const QUIET_RETRY_DELAY_MAX: Duration = Duration::from_secs(4);
 const QUEUE_POLL_PERIOD: Duration = Duration::from_millis(250);
 /// How long a node waits for other builders before it builds anyway.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(480);
@@ -121,6 +122,12 @@ impl PythonSetup {
             ready.ok().await;
             match self.attempt(store, &mut sources, previous.clone()).await {
                 Ok(record) => return record,
+                // An election should not fail the requests that are waiting.
+                Err(Error::Cluster(error)) if delay <= QUIET_RETRY_DELAY_MAX => {
+                    tracing::info!(%error, "retrying the Python set-up");
+                    sleep(delay).await;
+                    delay *= 2;
+                }
                 Err(error) => {
                     store
                         .sessions
@@ -196,6 +203,7 @@ impl PythonSetup {
         }
         sources.reuse(store.distributions(previous).await, store.blobs.clone());
         self.publish(sources).await?;
+        store.sessions.set_python_template(PythonTemplate::Building);
         tracing::info!(template = name, "building the Python template");
         store.build(name, &self.config.packages).await
     }

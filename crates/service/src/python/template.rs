@@ -116,6 +116,8 @@ impl TemplateStore {
             preload: Some(format!("pyodide@{PYODIDE_VERSION}")),
         };
         let heap = Box::pin(self.templates.build(request)).await?;
+        // A follower may not have applied the commit yet.
+        self.sessions.refresh().await?;
         for warning in self.reply(heap).await?.warnings {
             tracing::warn!(
                 template = name,

@@ -4,7 +4,14 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from fixtures import PythonNode, PythonTest, program, services_config, shared_cluster
+from fixtures import (
+    IS_SOAK,
+    PythonNode,
+    PythonTest,
+    program,
+    services_config,
+    shared_cluster,
+)
 from python_runtime import RuntimeServer
 from testbed import ROOT, Node
 
@@ -67,42 +74,6 @@ class NodeTests(PythonTest):
                 client.result("n", language="javascript", session="old"), 1
             )
 
-    def test_migration_and_rebuild_replay_python(self):
-        with PythonNode() as node:
-            client = node.client
-            node.environment["MCP_V8_URL"] = node.url
-            client.call(
-                "/api/templates/shop",
-                {"language": "python", "code": "prices = {'tea': 3}"},
-                method="PUT",
-            )
-            client.result(
-                "prices['cake'] = input\nprices", input=4, template="shop", session="s"
-            )
-            old_engine = client.call("/api/sessions/s")["engine"]
-            self.assertEqual(node.stop(), 0)
-            engine = node.directory / "other.engine"
-            subprocess.run(
-                [program(), "engine", "--v8-flags=--no-opt", "--save", engine],
-                check=True,
-                capture_output=True,
-            )
-            node.flags.append(f"--engine-file={engine}")
-            node.restart()
-
-            self.assertEqual(client.result("prices['cake']", session="s"), 4)
-            node.cli("session", "migrate", "s")
-            self.assertNotEqual(client.call("/api/sessions/s")["engine"], old_engine)
-            self.assertEqual(
-                client.result("prices", session="s"), {"tea": 3, "cake": 4}
-            )
-            self.assertTrue(
-                client.call("/api/templates/shop/rebuild", method="POST")[
-                    "engine_current"
-                ]
-            )
-            self.assertEqual(client.result("prices", template="shop"), {"tea": 3})
-
     def test_a_node_without_python_passes_it_on(self):
         cluster = shared_cluster()
         first, second, plain = cluster.clients
@@ -136,3 +107,47 @@ class NodeTests(PythonTest):
         self.assertEqual(
             plain.result("kept", language="javascript", session=self.session), 1
         )
+
+    # This loads the interpreter three times.
+    if IS_SOAK:
+
+        def test_migration_and_rebuild_replay_python(self):
+            with PythonNode() as node:
+                client = node.client
+                node.environment["MCP_V8_URL"] = node.url
+                client.call(
+                    "/api/templates/shop",
+                    {"language": "python", "code": "prices = {'tea': 3}"},
+                    method="PUT",
+                )
+                client.result(
+                    "prices['cake'] = input\nprices",
+                    input=4,
+                    template="shop",
+                    session="s",
+                )
+                old_engine = client.call("/api/sessions/s")["engine"]
+                self.assertEqual(node.stop(), 0)
+                engine = node.directory / "other.engine"
+                subprocess.run(
+                    [program(), "engine", "--v8-flags=--no-opt", "--save", engine],
+                    check=True,
+                    capture_output=True,
+                )
+                node.flags.append(f"--engine-file={engine}")
+                node.restart()
+
+                self.assertEqual(client.result("prices['cake']", session="s"), 4)
+                node.cli("session", "migrate", "s")
+                self.assertNotEqual(
+                    client.call("/api/sessions/s")["engine"], old_engine
+                )
+                self.assertEqual(
+                    client.result("prices", session="s"), {"tea": 3, "cake": 4}
+                )
+                self.assertTrue(
+                    client.call("/api/templates/shop/rebuild", method="POST")[
+                        "engine_current"
+                    ]
+                )
+                self.assertEqual(client.result("prices", template="shop"), {"tea": 3})

@@ -3,7 +3,7 @@
 import json
 
 from client import Client, Task
-from fixtures import PythonNode, PythonTest, unique
+from fixtures import IS_SOAK, PythonNode, PythonTest, unique
 
 MILLION_ROWS = """
 import numpy as np, pandas as pd
@@ -57,7 +57,7 @@ class SessionTests(PythonTest):
         self.assertFalse(has_slow_start(reply))
         self.assertEqual(reply["result"], 3)
 
-    def test_pandas_loads_into_a_session_that_began_with_an_upload(self):
+    def test_python_loads_into_a_session_that_began_with_an_upload(self):
         self.alice.upload(self.session, "a.csv", b"n\n1\n2\n")
         hurried = self.alice.run(
             "while True: pass", session=self.session, timeout_ms=2000

@@ -97,7 +97,9 @@ pub fn frame(request: RunRequest) -> ToWorker {
                 stack_bytes: limits.stack_bytes_max,
                 result_bytes: limits.result_bytes_max,
                 timeout_ms: u64::try_from(limits.timeout.as_millis()).unwrap_or(u64::MAX),
-                memory_bytes: limits.memory_bytes_max,
+                memory_bytes: limits
+                    .memory_bytes_max
+                    .saturating_add(limits.template_bytes),
                 young_bytes: match request.ask {
                     RunAction::Run => limits.memory_bytes_max / YOUNG_SHARE,
                     _ => 0,
@@ -295,6 +297,7 @@ mod tests {
             array_buffer_bytes_max: u64::MAX,
             memory_bytes_max: u64::MAX,
             stack_bytes_max: u64::MAX,
+            template_bytes: 0,
             result_bytes_max: u64::MAX,
         };
         let mut monitor = RunMonitor::stateless(&process);

@@ -53,6 +53,9 @@ pub struct RunLimits {
     pub memory_bytes_max: u64,
     /// Maximum size of the JavaScript call stack.
     pub stack_bytes_max: u64,
+    /// The memory of the run's template, which a Python interpreter may have beyond `memory_bytes_max`.
+    #[serde(default)]
+    pub template_bytes: u64,
     /// Maximum size of the rendered result, applied to the JSON and the text separately.
     pub result_bytes_max: u64,
 }
@@ -69,6 +72,7 @@ impl RunLimits {
             memory_bytes_max: self.memory_bytes_max + template_bytes.min(headroom_bytes),
             heap_bytes_max: self.heap_bytes_max.saturating_add(template_bytes),
             array_buffer_bytes_max: self.array_buffer_bytes_max.saturating_add(template_bytes),
+            template_bytes,
             ..self
         }
     }

@@ -141,6 +141,7 @@ fn request(code: &str) -> RunRequest {
             array_buffer_bytes_max: limits.array_buffer_mb.default << 20,
             memory_bytes_max: limits.memory_mb.default << 20,
             stack_bytes_max: limits.stack_kb.default << 10,
+            template_bytes: 0,
             result_bytes_max: limits.result_bytes.default,
         },
         reproducible: None,

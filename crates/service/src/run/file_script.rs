@@ -33,6 +33,7 @@ const LIMITS: RunLimits = RunLimits {
     array_buffer_bytes_max: 64 * MIB,
     memory_bytes_max: 256 * MIB,
     stack_bytes_max: 900 << 10,
+    template_bytes: 0,
     result_bytes_max: 8 * MIB,
 };
 

@@ -42,6 +42,7 @@ impl Limits {
                 array_buffer_bytes_max: limits.array_buffer_mb.saturating_mul(MIB),
                 memory_bytes_max: limits.memory_mb.saturating_mul(MIB),
                 stack_bytes_max: limits.stack_kb.max(STACK_KB_MIN).saturating_mul(KIB),
+                template_bytes: 0,
                 result_bytes_max: limits.result_bytes,
             },
             output_bytes_max: limits.output_bytes,

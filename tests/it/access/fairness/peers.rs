@@ -47,6 +47,7 @@ async fn inspections(fleet: &Fleet, modest: &Person) {
         array_buffer_bytes_max: 64 << 20,
         memory_bytes_max: 128 << 20,
         stack_bytes_max: 512 << 10,
+        template_bytes: 0,
         result_bytes_max: 1000,
     };
     let inspect = |owner: &str, code: &str| {

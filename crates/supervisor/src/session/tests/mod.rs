@@ -73,6 +73,7 @@ pub fn run_limits() -> RunLimits {
         array_buffer_bytes_max: 256 << 20,
         memory_bytes_max: 512 << 20,
         stack_bytes_max: 1 << 20,
+        template_bytes: 0,
         result_bytes_max: 1 << 20,
     }
 }

@@ -242,6 +242,7 @@ impl Matcher<'_> {
                 array_buffer_bytes_max: MIB,
                 memory_bytes_max: 128 * MIB,
                 stack_bytes_max: 900 << 10,
+                template_bytes: 0,
                 result_bytes_max: MIB,
             },
             reproducible: None,

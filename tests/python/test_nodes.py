@@ -4,14 +4,7 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from fixtures import (
-    IS_SOAK,
-    PythonNode,
-    PythonTest,
-    program,
-    services_config,
-    shared_cluster,
-)
+from fixtures import IS_SOAK, PythonNode, PythonTest, program, services_config, shared_cluster
 from python_runtime import RuntimeServer
 from testbed import ROOT, Node
 
@@ -37,42 +30,28 @@ class NodeTests(PythonTest):
         node = PythonNode("--runs-max=1", source=source, is_prepared=False)
         client = node.client
         released = node.directory / "released"
-        subprocess.run(
-            [ROOT.parent / "shared/formats/released.py", "4", "mcp-v8", released],
-            check=True,
-        )
+        subprocess.run([ROOT.parent / "shared/formats/released.py", "4", "mcp-v8", released], check=True)
         with Node(released, directory=node.directory, port=node.port) as old_node:
             before = client.run("let n = 1", language="javascript", session="old")
+            old_node.wait_until("its engine to be stored", lambda: "stored the engine" in old_node.log())
             self.assertEqual(old_node.stop(), 0)
 
         with node:
-            waiting = [
-                pool.submit(client.result, "7 // 2", **fields)
-                for fields in ({}, {"session": "new"})
-            ]
+            waiting = [pool.submit(client.result, "7 // 2", **fields) for fields in ({}, {"session": "new"})]
             task = client.task("7 // 2")
             self.assertEqual(client.result("1 + 2", language="javascript"), 3)
             self.assertEqual(client.task("1 + 2", language="javascript").result(), 3)
             self.assertFalse(any(request.done() for request in waiting))
             source.files.released.set()
-            self.assertEqual(
-                [request.result() for request in (*waiting, task)], [3, 3, 3]
-            )
+            self.assertEqual([request.result() for request in (*waiting, task)], [3, 3, 3])
 
             # The code is also valid JavaScript.
-            status, problem = client.send(
-                "/api/exec", {"language": "python", "code": "n = 2", "session": "old"}
-            )
+            status, problem = client.send("/api/exec", {"language": "python", "code": "n = 2", "session": "old"})
             self.assertEqual((status, problem["code"]), (409, "engine_unavailable"))
             self.assertIn("session migrate", problem["detail"])
-            self.assertEqual(
-                client.task("n = 2", session="old").end()["report"]["error"]["code"],
-                "engine_unavailable",
-            )
+            self.assertEqual(client.task("n = 2", session="old").end()["report"]["error"]["code"], "engine_unavailable")
             self.assertEqual(client.call("/api/sessions/old")["heap"], before["heap"])
-            self.assertEqual(
-                client.result("n", language="javascript", session="old"), 1
-            )
+            self.assertEqual(client.result("n", language="javascript", session="old"), 1)
 
     def test_a_node_without_python_passes_it_on(self):
         cluster = shared_cluster()
@@ -82,18 +61,11 @@ class NodeTests(PythonTest):
         self.addCleanup(setattr, node, "flags", node.flags)
         self.addCleanup(node.kill)
         (node.directory / "plain.toml").write_text(services_config(cluster.directory))
-        node.flags = [
-            flag.replace("../config.toml", "plain.toml")
-            for flag in node.flags
-            if flag != "--python"
-        ]
+        node.flags = [flag.replace("../config.toml", "plain.toml") for flag in node.flags if flag != "--python"]
         node.restart()
 
         self.assertEqual(plain.result("7 // 2"), 3)
-        self.assertEqual(
-            [task.result() for task in [plain.task("7 // 2") for _ in range(3)]],
-            [3, 3, 3],
-        )
+        self.assertEqual([task.result() for task in [plain.task("7 // 2") for _ in range(3)]], [3, 3, 3])
         first.call("/api/sessions", {"name": self.session, "template": "python"})
         plain.result("let kept = 1", language="javascript", session=self.session)
         self.assertEqual(plain.call(f"/api/sessions/{self.session}")["node"], "n3")
@@ -104,9 +76,7 @@ class NodeTests(PythonTest):
         node.cli(*admin, "drain", owner)
         self.addCleanup(node.cli, *admin, "undrain", owner)
         self.assertEqual(plain.result("n", session=self.session), 3)
-        self.assertEqual(
-            plain.result("kept", language="javascript", session=self.session), 1
-        )
+        self.assertEqual(plain.result("kept", language="javascript", session=self.session), 1)
 
     # This loads the interpreter three times.
     if IS_SOAK:
@@ -115,39 +85,18 @@ class NodeTests(PythonTest):
             with PythonNode() as node:
                 client = node.client
                 node.environment["MCP_V8_URL"] = node.url
-                client.call(
-                    "/api/templates/shop",
-                    {"language": "python", "code": "prices = {'tea': 3}"},
-                    method="PUT",
-                )
-                client.result(
-                    "prices['cake'] = input\nprices",
-                    input=4,
-                    template="shop",
-                    session="s",
-                )
+                client.call("/api/templates/shop", {"language": "python", "code": "prices = {'tea': 3}"}, method="PUT")
+                client.result("prices['cake'] = input\nprices", input=4, template="shop", session="s")
                 old_engine = client.call("/api/sessions/s")["engine"]
                 self.assertEqual(node.stop(), 0)
                 engine = node.directory / "other.engine"
-                subprocess.run(
-                    [program(), "engine", "--v8-flags=--no-opt", "--save", engine],
-                    check=True,
-                    capture_output=True,
-                )
+                subprocess.run([program(), "engine", "--v8-flags=--no-opt", "--save", engine], check=True, capture_output=True)
                 node.flags.append(f"--engine-file={engine}")
                 node.restart()
 
                 self.assertEqual(client.result("prices['cake']", session="s"), 4)
                 node.cli("session", "migrate", "s")
-                self.assertNotEqual(
-                    client.call("/api/sessions/s")["engine"], old_engine
-                )
-                self.assertEqual(
-                    client.result("prices", session="s"), {"tea": 3, "cake": 4}
-                )
-                self.assertTrue(
-                    client.call("/api/templates/shop/rebuild", method="POST")[
-                        "engine_current"
-                    ]
-                )
+                self.assertNotEqual(client.call("/api/sessions/s")["engine"], old_engine)
+                self.assertEqual(client.result("prices", session="s"), {"tea": 3, "cake": 4})
+                self.assertTrue(client.call("/api/templates/shop/rebuild", method="POST")["engine_current"])
                 self.assertEqual(client.result("prices", template="shop"), {"tea": 3})

@@ -16,11 +16,10 @@ use super::distribution::Distribution;
 use super::error::Error;
 use super::{claims, glue_files};
 use crate::blobs::Blobs;
-use crate::run::{ExecutionRequest, Language, StoredReply};
+use crate::run::{ExecutionRequest, Language, PYTHON_SETUP_CODE, StoredReply};
 use crate::sessions::{self, HeapId, PYTHON_TEMPLATE_PREFIX, Sessions};
 use crate::templates::{TemplateOptions, TemplateSource, Templates, is_python_template};
 
-const SETUP_CODE: &str = "await __import__('_mcp_v8').warm_up()";
 /// The key under which a run records the distribution that it loaded.
 const DISTRIBUTION_KEY: &str = r#"python {"operation":"open"}"#;
 /// How much of the package list the description repeats.
@@ -39,7 +38,7 @@ pub fn template_name(engine: EngineId, packages: &[String]) -> String {
     let mut packages = packages.to_vec();
     packages.sort();
     let inputs = format!(
-        "{} {PYODIDE_VERSION} {} {SETUP_CODE} {}",
+        "{} {PYODIDE_VERSION} {} {PYTHON_SETUP_CODE} {}",
         hex::encode(&engine.0),
         glue_files::id(),
         packages.join(",")
@@ -98,7 +97,7 @@ impl TemplateStore {
     pub async fn build(&self, name: &str, packages: &[String]) -> Result<(), Error> {
         let caller = Caller::anonymous_admin();
         let request = ExecutionRequest {
-            code: SETUP_CODE.to_owned(),
+            code: PYTHON_SETUP_CODE.to_owned(),
             language: Language::Python,
             // Otherwise the run would wait for the template that it builds.
             template: Some(String::new()),

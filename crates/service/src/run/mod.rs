@@ -85,6 +85,7 @@ pub(crate) use marker::Marker;
 pub use outcome::is_permanent_error;
 pub(crate) use outcome::with_commit_hint;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};
+pub(crate) use python::PYTHON_SETUP_CODE;
 pub use python::python_defaults;
 pub use reply::{RunInputs, StoredReply};
 pub use request_wire::RequestWire;

@@ -1,5 +1,7 @@
 //! The limits and preconditions of Python runs.
 
+use std::time::Duration;
+
 use common::config::{Bound, PerLimit, RunConfig};
 
 use super::limits::Limits;
@@ -9,6 +11,10 @@ use crate::sessions::{self, PythonError};
 
 /// Enough to load the interpreter and pandas on a slow machine.
 const TIMEOUT_MS: u64 = 120_000;
+/// The code that builds the Python template.
+pub(crate) const PYTHON_SETUP_CODE: &str = "await __import__('_mcp_v8').warm_up()";
+/// Independent of `--timeout-secs-max`, which may be shorter than any build.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// The warning for a run that had to load the interpreter, although the node has a template for that.
 pub(super) const SLOW_START_WARNING: &str = "this run had to load Python, which is slow and takes storage, because its \
@@ -51,12 +57,25 @@ impl Inner {
     pub(super) fn python_limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
         // An older member can decode neither the forwarded request nor the task.
         self.require_level(cluster::state::PYTHON)?;
-        let limits = Limits::resolve_python(&self.config, &request.options.limits)?;
+        let mut limits = Limits::resolve_python(&self.config, &request.options.limits)?;
+        if is_template_build(request) {
+            limits.run.timeout = limits.run.timeout.max(SETUP_TIMEOUT);
+        }
         match self.config.python {
             Some(_) => Ok(limits),
             None => Err(PythonError::Off.into()),
         }
     }
+}
+
+/// In an empty heap without files, the set-up code can run nothing that a caller wrote.
+fn is_template_build(request: &ExecutionRequest) -> bool {
+    request.code == PYTHON_SETUP_CODE
+        && request.owner.is_admin()
+        && request.template.as_deref() == Some("")
+        && request.target.is_none()
+        && request.files.is_none()
+        && request.replies_of.is_none()
 }
 
 impl From<PythonError> for Error {

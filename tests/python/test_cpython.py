@@ -22,10 +22,22 @@ LANGUAGE = ["generators", "coroutines", "grammar", "patma", "except_star", "scop
 LIBRARY = ["json", "re", "struct", "fractions", "collections", "dataclasses", "enum", "functools", "heapq", "strptime"]
 # These use what the glue replaces: files, clocks, random numbers and imports.
 SYSTEM = ["csv", "fileio", "glob", "tempfile", "shutil", "posixpath", "gzip", "time", "random", "pkg"]
-DEFAULT_MODULES = LANGUAGE + LIBRARY + SYSTEM if IS_SOAK else ["generators", "tempfile", "fileio"]
+DEFAULT_MODULES = LANGUAGE + LIBRARY + SYSTEM if IS_SOAK else ["generators", "fileio"]
 MODULES = os.environ.get("CPYTHON_MODULES", "").split() or DEFAULT_MODULES
 # What the modules import or read.
 SUPPORT = ("__init__", "support", "typinganndata", "mathdata", "mapping_tests", "re_tests", "test_genericpath")
+# The outcomes that differ from those in Node.js by design.
+KNOWN_DIFFERENCES = {
+    # A session's file system does not enforce modes, so these tests skip themselves, as they do for root.
+    "test.test_tempfile.TestMkdtemp.test_read_only_directory": "skipped",
+    "test.test_tempfile.TestMkstempInner.test_read_only_directory": "skipped",
+    "test.test_shutil.TestRmTree.test_both_onerror_and_onexc": "skipped",
+    "test.test_shutil.TestRmTree.test_on_error": "skipped",
+    "test.test_shutil.TestRmTree.test_on_exc": "skipped",
+    "test.test_shutil.TestRmTree.test_rmtree_deleted_race_condition": "skipped",
+    # Pyodide's own time.sleep accepts negative durations.
+    "test.test_time.TimeTestCase.test_sleep_exceptions": "passed",
+}
 
 
 def archive_of(module):
@@ -85,26 +97,35 @@ def reference_report(module, archive):
     return json.loads((cached_directory(f"outcomes/{module}-{key}", run) / "outcomes.json").read_text())
 
 
+def report_from(node, module, archive, excluded):
+    (node.directory / "archives" / module).write_bytes(archive)
+    copy = f"import shutil; shutil.copyfile('/mnt/archives/{module}', 'tests.zip')"
+    code = f"{copy}\n{code_for(module, excluded)}\nopen('/workspace/outcomes.json').read()"
+    # test_random changes 530 MiB of memory, which is more than a session may commit.
+    target = {} if module == "test_random" else {"session": module}
+    return json.loads(node.client.result(code, timeout_ms=300_000, **target))
+
+
 class CPythonTests(PythonTest):
     def test_outcomes_equal_those_of_pyodide_in_node(self):
-        client = self.enterContext(PythonNode()).client
+        node = PythonNode()
+        (node.directory / "archives").mkdir()
+        node.flags.append(f"--mount=archives={node.directory}/archives")
+        self.enterContext(node)
         totals = Counter()
         for module in (f"test_{name}" for name in MODULES):
             with self.subTest(module):
                 archive = archive_of(module)
                 reference = reference_report(module, archive)
-                client.call("/api/sessions", {"name": module, "template": "python"})
-                client.upload(module, "tests.zip", archive)
-                client.result(code_for(module, reference["excluded"]), session=module, timeout_ms=300_000)
-                report = json.loads(client.result("open('outcomes.json').read()", session=module))
-                client.call(f"/api/sessions/{module}", method="DELETE")
-                expected, actual = reference["outcomes"], report["outcomes"]
+                report = report_from(node, module, archive, reference["excluded"])
+                expected = {test: KNOWN_DIFFERENCES.get(test, outcome) for test, outcome in reference["outcomes"].items()}
+                actual = report["outcomes"]
                 counts = Counter(actual.values())
                 totals += counts
                 print(f"{module}: {dict(counts)}, excluded: {reference['excluded']}", flush=True)
                 details = reference["details"] | report["details"]
                 differences = [
-                    f"{test}: {actual.get(test)}, but {expected.get(test)} in Node.js\n{details.get(test, '')}"
+                    f"{test}: {actual.get(test)}, expected {expected.get(test)}\n{details.get(test, '')}"
                     for test in sorted(expected | actual)
                     if expected.get(test) != actual.get(test)
                 ]

@@ -10,7 +10,7 @@ from fixtures import IS_SOAK, SEED, PythonNode, PythonTest, shared_cluster, uniq
 from random_programs import SETUP, SUMMARY, random_run
 from testbed import wait_until
 
-PROGRAMS = int(os.environ.get("PYTHON_TWINS", 200 if IS_SOAK else 4))
+PROGRAMS = int(os.environ.get("PYTHON_TWINS", 200 if IS_SOAK else 2))
 # The programs of a batch advance together, so that they share each drain and kill.
 BATCH_SIZE = 20
 

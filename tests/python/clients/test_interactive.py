@@ -14,12 +14,17 @@ class ReplTest(terminal.TerminalTest, fixtures.PythonTest):
     def test_blocks_completion_and_undo(self):
         self.program = str(fixtures.program())
         self.environment["MCP_V8_TOKEN"] = self.alice.key
-        repl = self.terminal("repl", "--language=python", "--url", self.node.url)
+        repl = self.terminal("repl", "--language=python", "--url", self.node.url, "--session", self.session)
         repl.until_prompt()
         for line in "basket = []", "for n in 1, 2:", "\tbasket.append(n)", "else:", "    basket.append(3)", "":
             self.assertEqual(repl.enter(line), "")
-        # The editor abandons a completion that takes too long on a busy machine.
-        wait_until("the completion", lambda: repl.enter("bask\t.po\t()") == "3")
+
+        def completes():
+            # Attributes are listed in a branch. On a busy machine, a heap's first branch outlasts the editor's 5 seconds.
+            self.alice.result("1", heap=self.alice.call(f"/api/sessions/{self.session}")["heap"])
+            return repl.enter("bask\t.po\t()") == "3"
+
+        wait_until("the completion", completes)
         self.assertIn("basket.pop()", repl.enter(".undo"))
         self.assertRegex(repl.enter(".vars"), r"basket +.*\[1, 2, 3\]")
         self.assertRegex(repl.enter(".log 1"), r"LANGUAGE.*\n.* python ")

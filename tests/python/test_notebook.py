@@ -125,6 +125,18 @@ class Values(NotebookTest):
         reply = self.alice.run(f"{self.IMPORTS}[{', '.join(cases)}]")
         self.assertEqual((reply.get("result"), reply.get("warnings", [])), (list(cases.values()), []), reply)
 
+    def test_integer_totals_do_not_wrap_at_32_bits(self):
+        cases = {
+            "pd.Series([3e9, 1]).astype(int).tolist()": [3 * 10**9, 1],
+            "(pd.DataFrame({'a': [10**9]}, dtype=int).a * 3).tolist()": [3 * 10**9],
+            "pd.read_csv(io.StringIO('a\\n3000000000'), dtype={'a': int}).a[0]": 3 * 10**9,
+            "[np.full(3, 10**9).sum(), np.sum([10**9] * 3), np.cumsum([10**9] * 3)[-1]]": [3 * 10**9] * 3,
+            "np.full((2, 1), 10**5).prod(axis=0)": [10**10],
+            "np.repeat([7, 8], np.cumsum([1, 1]))": [7, 8, 8],
+            "np.full(2, 2**30).sum(dtype='int32')": -(2**31),
+        }
+        self.assertEqual(self.result(f"import io\n{self.IMPORTS}[{', '.join(cases)}]"), list(cases.values()))
+
     def test_every_change_has_a_warning(self):
         for code, expected, warning in [
             ("{'a': [float('nan')]}", {"a": [None]}, "result['a'][0] (nan)"),

@@ -25,6 +25,7 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/hooks.py",
     "_mcp_v8/http_socket.py",
     "_mcp_v8/httpx_transport.py",
+    "_mcp_v8/integers.py",
     "_mcp_v8/mapped_files.py",
     "_mcp_v8/operations.py",
     "_mcp_v8/packages.py",

@@ -8,7 +8,7 @@ from contextvars import Context
 from types import CoroutineType
 from typing import Any, TextIO
 
-from . import bridge, cells, event_loop, figures, hooks, packages, randomness, runs, texts, tracebacks, values
+from . import bridge, cells, event_loop, figures, hooks, integers, packages, randomness, runs, texts, tracebacks, values
 from .event_loop import awaiting_frames, run_callback
 from .randomness import reseed
 
@@ -33,7 +33,7 @@ def install() -> None:
     _namespace.pop("_pyodide_core", None)
     _namespace["input"] = None
     _builtins.update(display=display, exit=sys.exit, quit=sys.exit)
-    for module in hooks, cells, event_loop, packages, randomness, figures, texts, bridge:
+    for module in hooks, cells, event_loop, packages, randomness, integers, figures, texts, bridge:
         module.install()
 
 

@@ -1,0 +1,72 @@
+"""Prevents the most common silent overflows of NumPy's default integer, which has only 32 bits in WebAssembly.
+
+Element-wise arithmetic and the methods `ndarray.cumsum` and `ndarray.dot` are implemented in C, and still wrap around.
+"""
+
+import sys
+from collections.abc import Callable
+from functools import wraps
+from typing import Any
+
+from . import hooks
+
+WIDE_BYTES = 8
+
+
+def install() -> None:
+    hooks.after_import("numpy", _widen_reductions)
+    hooks.after_import("pandas", _widen_pandas_int)
+
+
+def _widen_pandas_int(pandas: Any) -> None:
+    """Makes `int` mean int64 wherever pandas accepts a dtype."""
+    original = pandas.api.types.pandas_dtype
+
+    @wraps(original)
+    def pandas_dtype(dtype: object) -> object:
+        return original("int64" if dtype is int or (type(dtype) is str and dtype == "int") else dtype)
+
+    for name, module in list(sys.modules.items()):
+        if name.startswith("pandas.") and vars(module).get("pandas_dtype") is original:
+            vars(module)["pandas_dtype"] = pandas_dtype
+
+
+def _widen_reductions(numpy: Any) -> None:
+    """Computes sums and products in 64 bits. A result that fits keeps its usual type, because NumPy rejects int64 as an index type."""
+    methods = numpy._core._methods
+    functions = numpy._core.fromnumeric
+    original_reduction = functions._wrapreduction
+    original_call = functions._wrapfunc
+
+    def compute(data: Any, dtype: object, out: object, operation: Callable[[Any, object], Any]) -> Any:
+        if type(data) in (list, tuple, range):
+            data = numpy.asarray(data)
+        is_narrow = type(data) is numpy.ndarray and data.dtype.kind in "iu" and data.itemsize < WIDE_BYTES
+        if not is_narrow or dtype is not None or out is not None:
+            return operation(data, dtype)
+        is_signed = data.dtype.kind == "i"
+        wide = operation(data, numpy.int64 if is_signed else numpy.uint64)
+        narrow = wide.astype(numpy.intp if is_signed else numpy.uintp)
+        return narrow if (narrow == wide).all() else wide
+
+    def widen_method(reduce: Callable[..., object]) -> Callable[..., object]:
+        def widened(data: object, axis: object = 0, dtype: object = None, out: object = None, *args: object, **kwargs: object) -> object:
+            return compute(data, dtype, out, lambda array, chosen: reduce(array, axis, chosen, out, *args, **kwargs))
+
+        return widened
+
+    def reduction(data: object, ufunc: object, method: str, axis: object, dtype: object, out: object, *args: Any, **kwargs: Any) -> object:
+        if method not in ("sum", "prod"):
+            return original_reduction(data, ufunc, method, axis, dtype, out, *args, **kwargs)
+        return compute(data, dtype, out, lambda array, chosen: original_reduction(array, ufunc, method, axis, chosen, out, *args, **kwargs))
+
+    def call(data: object, method: str, *args: object, **kwargs: object) -> object:
+        if method not in ("cumsum", "cumprod") or args:
+            return original_call(data, method, *args, **kwargs)
+        dtype = kwargs.pop("dtype", None)
+        return compute(data, dtype, kwargs.get("out"), lambda array, chosen: original_call(array, method, dtype=chosen, **kwargs))
+
+    methods.umr_sum = widen_method(methods.umr_sum)
+    methods.umr_prod = widen_method(methods.umr_prod)
+    functions._wrapreduction = reduction
+    functions._wrapfunc = call

@@ -124,18 +124,6 @@ pub const PROBES: &[Probe] = &[
         expected: "await then all allSettled race older rejected closure cell generator fromAsync subclass",
     },
     Probe {
-        hook: "TryHandleWebAssemblyTrapPosix",
-        source_file: "isolate/wasm_traps.rs",
-        purpose: Purpose::Correctness,
-        // `f(address)` loads from a memory of one page.
-        scripts: &["const hex = '0061736d0100000001060160017f017f030201000503010001070501016600000a0901070020002802000b';
-            const { f } = new WebAssembly.Instance(new WebAssembly.Module(Buffer.from(hex, 'hex'))).exports;
-            for (const address of [65536, -1, 0]) {
-                try { console.log(f(address)) } catch (error) { console.log(error.name) }
-            }"],
-        expected: "RuntimeError RuntimeError 0",
-    },
-    Probe {
         hook: "StackPool::GetOrAllocate",
         source_file: "isolate/wasm_stacks.rs",
         purpose: Purpose::Correctness,

@@ -21,6 +21,7 @@ mod run;
 mod source;
 mod stateless;
 mod warm_up;
+mod wasm_flags;
 mod wasm_stacks;
 mod wasm_tiering;
 mod wasm_traps;
@@ -47,17 +48,14 @@ use crate::run_state::State;
 /// * Code is optimized later than by default, because no background thread does the compiling.
 /// * A running loop goes directly to Turbofan. Without a background thread, it would stay in Maglev's slower code.
 /// * Code has type feedback from its first call. Without it, reading a global searches one context per earlier run.
-/// * Suspendable WebAssembly stacks have the size `wasm_stacks::STACK_BYTES`, which takes both stack flags. The main
-///   stack's limit is set separately.
+/// * The stack size is only an upper bound for `wasm_stacks`. The main stack's limit is set separately.
 /// * Collections keep WebAssembly's baseline code. Every fork of a template would otherwise compile it again.
-/// * Optimized WebAssembly code is never discarded, because a run would have to wait for its recompilation.
-/// * WebAssembly functions are not inlined. Counting calls for that would double the pages that a Python run changes.
 const FLAGS: &str = "--single-threaded --hash-seed=20261 --random-seed=20261 \
     --no-freeze-flags-after-init --no-incremental-marking \
     --no-detect-ineffective-gcs-near-heap-limit --heap-growing-percent=100 \
     --max-semi-space-size=16 --invocation-count-for-maglev=3000 --invocation-count-for-turbofan=12000 \
     --no-maglev-osr --no-lazy-feedback-allocation \
-    --stack-size=65536 --wasm-stack-switching-stack-size=65536 --no-flush-liftoff-code --no-wasm-deopt --no-wasm-inlining";
+    --stack-size=65536 --no-flush-liftoff-code";
 
 /// The complete V8 flags, including the extra ones that the node requested.
 pub fn flags(more: &str) -> String {
@@ -85,6 +83,7 @@ impl Isolate<'_, '_, '_> {
         flags: &str,
         body: impl FnOnce(&mut Isolate<'_, '_, '_>) -> std::convert::Infallible,
     ) -> ! {
+        wasm_flags::locate();
         let given = std::iter::once("").chain(flags.split_whitespace());
         let unknown = v8::V8::set_flags_from_command_line(given.map(str::to_owned).collect());
         assert!(
@@ -97,9 +96,11 @@ impl Isolate<'_, '_, '_> {
             true
         });
         v8::V8::set_fatal_error_handler(limits::on_fatal);
-        wasm_traps::enable();
+        wasm_traps::prepare();
         let platform = platform::initialize();
         let mut isolate = v8::Isolate::new(limits::create_params());
+        // SAFETY: the isolate is new.
+        unsafe { wasm_traps::set_enabled(false) };
         limits::limit_stack(&mut isolate, limits::STACK_BYTES_INITIAL);
         let state = State::current();
         isolate.set_microtasks_policy(v8::MicrotasksPolicy::Explicit);
@@ -107,6 +108,7 @@ impl Isolate<'_, '_, '_> {
         isolate.set_capture_stack_trace_for_uncaught_exceptions(true, 32);
         isolate.set_host_import_module_dynamically_callback(prelude::on_import);
         isolate.set_host_initialize_import_meta_object_callback(prelude::fill_import_meta);
+        isolate.set_allow_wasm_code_generation_callback(prelude::may_compile_wasm);
         isolate.set_oom_error_handler(limits::on_oom);
         state.platform.replace(Some(platform));
 

@@ -3,6 +3,7 @@
 use worker_protocol::{Done, FatalKind, Run};
 
 use super::run::{Evaluator, Settled};
+use super::{wasm_flags, wasm_stacks};
 use crate::prelude::Prelude;
 use crate::run_state::exit_fatally;
 
@@ -10,6 +11,11 @@ impl<'s> Evaluator<'_, 's, '_> {
     pub(super) fn start_python(&mut self, source: &str, run: &Run) -> Settled<'s> {
         self.state.is_python_run.set(true);
         self.state.is_template_setup.set(run.compile_eagerly);
+        wasm_stacks::use_large_stacks();
+        if !self.state.has_compiled_wasm.get() {
+            // SAFETY: these flags only affect WebAssembly modules, and there are none yet.
+            unsafe { wasm_flags::NO_FEEDBACK.apply() };
+        }
         let Some(promise) = Prelude::start_python(self.scope, source, run) else {
             let message = "the run could not start within its stack and memory limits";
             exit_fatally(FatalKind::Interpreter, message.to_owned());

@@ -7,7 +7,7 @@ use worker_protocol::{Done, ErrorKind, Language, Run, RunAction};
 use super::drain::DrainOutcome;
 use super::errors::{Failure, Thrown};
 use super::repl::Evaluation;
-use super::{Isolate, deadline, limits, old_generation, wasm_stacks, young_generation};
+use super::{Isolate, deadline, limits, old_generation, wasm_stacks, wasm_traps, young_generation};
 use crate::address_space::{clock, fresh_pages};
 use crate::nondeterminism;
 use crate::positions::SCRIPT_NAME;
@@ -60,6 +60,10 @@ impl Isolate<'_, '_, '_> {
         }
         if self.state.started_ns.get() == 0 {
             self.state.started_ns.set(clock::monotonic_ns());
+            if run.python_source.is_some() && !self.state.has_compiled_wasm.get() {
+                // SAFETY: this is the heap's first run, and the base image contains no WebAssembly.
+                unsafe { wasm_traps::set_enabled(true) };
+            }
         }
         if let Some(bounds) = &run.limits {
             limits::apply(self.scope, bounds);

@@ -1,15 +1,16 @@
 //! Manages V8's pool of secondary stacks, on which WebAssembly code runs if it may suspend (JSPI).
 //!
-//! V8's own pool holds 4 MiB, which is less than one of our stacks, so every call would map a new one. V8 also never
+//! V8's own pool holds 4 MiB, which is less than one Python stack, so every call would map a new one. V8 also never
 //! releases the addresses of a stack that it frees, so a session would eventually reach its address space limit.
 
 use core::cell::Cell;
 use core::ffi::c_void;
 
+use super::wasm_flags;
 use crate::address_space::layout::PAGE;
 use crate::address_space::mappings;
 
-/// The size of each stack, as set in `FLAGS`. CPython checks only its own stack in linear memory, and uses up to 18 times
+/// The size of each stack in a Python heap. CPython checks only its own stack in linear memory, and uses up to 18 times
 /// as much of this one. Stacks are reused across runs, so they cannot follow a run's limit.
 const STACK_BYTES: usize = 64 << 20;
 /// Added to the pool's capacity. A full garbage collection empties the pool.
@@ -18,6 +19,7 @@ const EXTRA_POOL_BYTES: usize = 8 * STACK_BYTES;
 const KEPT_DEPTH_BYTES: usize = 256 << 10;
 
 thread_local! {
+    static USES_LARGE_STACKS: Cell<bool> = const { Cell::new(false) };
     /// The pool, if a stack was taken since the last call of [`release_deep_stacks`].
     static USED_POOL: Cell<Option<*mut StackPool>> = const { Cell::new(None) };
 }
@@ -29,6 +31,14 @@ struct StackPool {
     free_end: *const *const c_void,
     free_capacity_end: *const *const c_void,
     size_bytes: usize,
+}
+
+impl StackPool {
+    /// Whether the pool has a stack from before [`use_large_stacks`].
+    fn has_small_stack(&self) -> bool {
+        let count = (self.free_end.addr() - self.free_begin.addr()) / size_of::<usize>();
+        self.size_bytes != count * STACK_BYTES
+    }
 }
 
 // `build.rs` has the linker provide the originals of wrapped functions under these names.
@@ -45,6 +55,14 @@ unsafe extern "C" {
     fn stack_start(stack: *const c_void) -> *const u8;
 }
 
+/// Gives all further calls stacks of [`STACK_BYTES`], instead of about 1 MiB.
+pub fn use_large_stacks() {
+    if !USES_LARGE_STACKS.replace(true) {
+        // SAFETY: each existing stack knows its own size.
+        unsafe { wasm_flags::LARGE_STACKS.apply() };
+    }
+}
+
 /// Empties the pool after a deep recursion, whose stale frames would otherwise be stored with the session.
 ///
 /// # Safety
@@ -57,8 +75,8 @@ pub unsafe fn release_deep_stacks() {
     unsafe {
         let mut entry = (*pool).free_begin;
         while entry != (*pool).free_end {
-            let page = stack_start(*entry).add(STACK_BYTES - KEPT_DEPTH_BYTES);
-            if *page.cast::<[u8; PAGE]>() != [0; PAGE] {
+            let page = stack_start(*entry).wrapping_add(STACK_BYTES - KEPT_DEPTH_BYTES);
+            if (*pool).has_small_stack() || *page.cast::<[u8; PAGE]>() != [0; PAGE] {
                 mappings::with_decommit_as_unmap(|| real_release_stacks(pool));
                 return;
             }
@@ -71,10 +89,17 @@ pub unsafe fn release_deep_stacks() {
 #[unsafe(export_name = "__wrap__ZN2v88internal4wasm9StackPool13GetOrAllocateEv")]
 #[unsafe(link_section = ".wrap.take_stack")]
 unsafe extern "C" fn take_stack(pool: *mut StackPool) -> *mut c_void {
+    if !USES_LARGE_STACKS.get() {
+        // SAFETY: the pool is the caller's, and the call decommits nothing but deleted stacks.
+        return unsafe { mappings::with_decommit_as_unmap(|| real_take_stack(pool)) };
+    }
     USED_POOL.set(Some(pool));
     // SAFETY: the pool is the caller's. Both sizes are multiples of the stack size, so V8's loop ends at 0. Its last
     // subtraction may wrap around, which the addition undoes. The call decommits nothing but deleted stacks.
     unsafe {
+        if (*pool).has_small_stack() {
+            mappings::with_decommit_as_unmap(|| real_release_stacks(pool));
+        }
         let hidden_bytes = (*pool).size_bytes.min(EXTRA_POOL_BYTES);
         (*pool).size_bytes -= hidden_bytes;
         let stack = mappings::with_decommit_as_unmap(|| real_take_stack(pool));

@@ -19,7 +19,8 @@ use calls::CallCallbacks;
 pub use calls::EndedCalls;
 use files::FILES;
 pub use host::{
-    fill_import_meta, map_stack_traces, on_import, wipe_random_buffer, with_source_positions,
+    fill_import_meta, map_stack_traces, may_compile_wasm, on_import, wipe_random_buffer,
+    with_source_positions,
 };
 pub use program::ProgramEvent;
 use shared::SharedWords;

@@ -38,6 +38,8 @@ pub struct State {
     pub handled_late: RefCell<Vec<v8::Global<v8::Promise>>>,
     /// Suppresses console output during the warm-up.
     pub muted: Cell<bool>,
+    /// Code in this heap has asked V8 to compile a WebAssembly module.
+    pub has_compiled_wasm: Cell<bool>,
     /// The Python interpreter has been loaded into this heap.
     pub has_python: Cell<bool>,
     /// The current run, or the program that it resumes, is written in Python.

@@ -45,6 +45,7 @@ pub use module_text::with_source_positions;
 pub use modules::on_import;
 pub use prepared::set_eager_compilation;
 pub use stack_trace::map_stack_traces;
+pub use vm::may_compile_wasm;
 
 /// The prefix of the prelude's script names, which distinguishes their stack frames from the user's.
 pub const SCRIPT_PREFIX: &str = "internal:";

@@ -384,7 +384,10 @@ async fn rule_14_late_result_is_ignored() {
 async fn rule_15_suspendable_stacks_release_their_addresses() {
     let workers = workers().await;
     let mut session = open(&workers).await;
-    // `f()` calls its import, which suspends. Leaking the stacks beyond the pool would take 2,000 GiB.
+    let mappings = session.parked.table.mappings().iter();
+    let bytes: u64 = mappings.map(|mapping| mapping.end - mapping.start).sum();
+    session.limits.address_bytes_max = bytes + (4 << 30);
+    // `f()` calls its import, which suspends. Leaking the stacks beyond the pool would take over 30 GiB.
     let code = "const hex = '0061736d010000000105016000017f020701016d0167000003020100070501016600010a0601040010000b'; \
         const imports = { m: { g: new WebAssembly.Suspending(async () => 1) } }; \
         const { f } = new WebAssembly.Instance(new WebAssembly.Module(Buffer.from(hex, 'hex')), imports).exports; \
@@ -392,6 +395,16 @@ async fn rule_15_suspendable_stacks_release_their_addresses() {
         while (calls < 40000) calls += (await Promise.all(Array.from({ length: 40 }, WebAssembly.promising(f)))).length; \
         calls";
     assert_eq!(run_and_commit(&mut session, code).await.0, "40000");
+    session.close().await;
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_15_small_memories_reserve_few_addresses() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    let code = "var kept = Array.from({ length: 1500 }, () => new WebAssembly.Memory({ initial: 1, maximum: 2 })); kept.length";
+    assert_eq!(run_and_commit(&mut session, code).await.0, "1500");
     session.close().await;
     workers.shutdown().await;
 }

@@ -34,7 +34,6 @@ pub fn create<'s>(
         let (mark, yes) = (forbids_wasm_key(scope), v8::Boolean::new(scope, true));
         let extras = context.get_extras_binding_object(scope);
         extras.set_private(scope, mark, yes.into());
-        scope.set_allow_wasm_code_generation_callback(may_compile_wasm);
     }
     route_imports(scope);
 
@@ -62,12 +61,16 @@ fn forbids_wasm_key<'s>(scope: &v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Priva
     v8::Private::for_api(scope, v8::String::new(scope, FORBIDS_WASM))
 }
 
-unsafe extern "C" fn may_compile_wasm(
+/// V8 calls this before it compiles any WebAssembly module.
+pub unsafe extern "C" fn may_compile_wasm(
     context: v8::Local<'_, v8::Context>,
     _source: v8::Local<'_, v8::String>,
 ) -> bool {
     v8::callback_scope!(unsafe scope, context);
     v8::scope!(let scope, scope);
+    crate::run_state::State::current()
+        .has_compiled_wasm
+        .set(true);
     let extras = context.get_extras_binding_object(scope);
     extras.has_private(scope, forbids_wasm_key(scope)) == Some(false)
 }

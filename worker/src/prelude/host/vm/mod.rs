@@ -8,6 +8,8 @@ mod interceptors;
 mod script;
 mod timeout;
 
+pub use context::may_compile_wasm;
+
 /// Adds this module's functions to `host`.
 pub fn install<'s>(scope: &mut v8::PinScope<'s, '_>, host: v8::Local<'s, v8::Object>) {
     define!(scope, host, {

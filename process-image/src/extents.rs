@@ -13,9 +13,11 @@ const GAP_PAGES_MAX: u64 = 64;
 /// Maximum number of extents. Even with a full worker table, this stays far below the kernel's limit on mappings.
 const EXTENTS_MAX: usize = 4096;
 
-/// The minimum size of an extent if code is mapped. A large program has megabytes in small extents, which each of its
+/// The minimum size of an extent in a large program. It has megabytes in small or sparse extents, which each of its
 /// sessions would otherwise copy.
 const LARGE_PROGRAM_PAGES_MIN: u64 = 8;
+/// How many times as long as its present pages an extent of a large program may be.
+const LARGE_PROGRAM_SPAN_FACTOR_MAX: u64 = 8;
 
 /// Thresholds for mapping pages from a file. Each mapping adds a small cost to every run of the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,12 +61,21 @@ impl Extents {
     };
 
     /// Selects the extents and lays out the file for them. An extent is writable arena memory, normally with at least
-    /// half of its pages present. It excludes the `shared` pages, which all processes of the engine have in common.
+    /// half of its pages present. It excludes the `shared` pages, which all processes of the engine have in common,
+    /// except in a large program, whose own pages are interleaved with them. The file must get those before it is mapped.
     pub(crate) fn lay_out(self, header: ImageHeader, shared: &PageSet) -> ImageHeader {
         let code = header.table().pages_with(Protection::CODE);
         let own_code = header.present().intersection(&code).difference(shared);
         let maps_code = own_code.count() >= self.code_pages_min;
-        let pages_min = if maps_code {
+        let is_large_program = maps_code && own_code.count() >= Self::LARGE.code_pages_min;
+        let none = PageSet::new();
+        let shared = if is_large_program { &none } else { shared };
+        let span_factor_max = if is_large_program {
+            LARGE_PROGRAM_SPAN_FACTOR_MAX
+        } else {
+            2
+        };
+        let pages_min = if is_large_program {
             self.pages_min.min(LARGE_PROGRAM_PAGES_MIN)
         } else {
             self.pages_min
@@ -90,7 +101,7 @@ impl Extents {
         let worthy = near.filter_map(|ranges| {
             let extent = ranges[0].start..ranges[ranges.len() - 1].end;
             let pages: u64 = ranges.iter().map(|it| it.end - it.start).sum();
-            let is_dense = 2 * pages >= extent.end - extent.start;
+            let is_dense = span_factor_max * pages >= extent.end - extent.start;
             (pages >= pages_min && (is_dense || self.allows_sparse)).then_some(extent)
         });
         let mut mapped = PageSet::new();

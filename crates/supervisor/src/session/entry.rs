@@ -209,7 +209,10 @@ fn prepare(
     if let Some(folded) = &target.folded {
         let missing = match verify {
             true => target.as_base.clone(),
-            false => target.as_base.difference(&same),
+            // Mapping the file replaces pages that the process already has.
+            false => target
+                .as_base
+                .difference(&same.difference(target.header.mapped())),
         };
         folded
             .complete(engine, &missing)

@@ -73,9 +73,10 @@ impl HeapFile {
         self.pages() * PAGE as u64
     }
 
-    /// Number of pages, excluding those that match the base image.
+    /// Number of pages, excluding those that match the base image and are not mapped.
     pub fn pages(&self) -> u64 {
-        self.header.in_file().difference(&self.as_base).count()
+        let holes = self.as_base.difference(self.header.mapped());
+        self.header.in_file().difference(&holes).count()
     }
 
     /// Copies in the base image pages that a process `lacks`. All forks of one zygote lack the same pages.

@@ -23,9 +23,8 @@ class Worker(PythonTest):
         self.assertEqual(len(self.delta_sizes()), 1)
 
     def test_the_memory_limit_raises_and_ends_with_its_run(self):
-        limits = {"memory_mb": 300}
-        self.assertEqual(self.error("kept = 7\nbytearray(900 << 20)", limits=limits)["name"], "MemoryError")
-        self.assertEqual(self.error("import asyncio\nawait asyncio.Event().wait()", limits=limits)["code"], "never_settles")
+        self.assertEqual(self.error("kept = 7\nbytearray(900 << 20)", memory_mb=300)["name"], "MemoryError")
+        self.assertEqual(self.error("import asyncio\nawait asyncio.Event().wait()", memory_mb=300)["code"], "never_settles")
         self.assertEqual(self.result("new WebAssembly.Memory({initial: 1}).grow(14400)", language="javascript"), 1)
         self.assertEqual(self.result("kept"), 7)
 

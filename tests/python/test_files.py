@@ -83,10 +83,10 @@ class Files(SessionTest):
             shutil.rmtree("copy")
             assert os.listdir("/tmp") == [] and os.listdir("../workspace/unpacked") == ["a"] and shutil.disk_usage(".").free > 0
             [errno_of(open, "copy"), errno_of(open, "unpacked"), errno_of(os.rmdir, "unpacked"), errno_of(os.mkdir, "moved/a"),
-             errno_of(open, "moved", "x"), errno_of(open, "n" * 256, "w"), errno_of(os.truncate, "moved", 2**40),
-             errno_of(os.pwrite, duplicate, b"x", 2**40), errno_of(os.rmdir, "/tmp")]
+             errno_of(open, "moved", "x"), errno_of(open, "n" * 256, "w"), errno_of(os.truncate, "moved", 2**48),
+             errno_of(os.pwrite, duplicate, b"x", 2**48), errno_of(os.rmdir, "/tmp")]
         """
-        expected = ["ENOENT", "EISDIR", "ENOTEMPTY", "ENOTDIR", "EEXIST", "ENAMETOOLONG", "ENOSPC", "ENOSPC", "EBUSY"]
+        expected = ["ENOENT", "EISDIR", "ENOTEMPTY", "ENOTDIR", "EEXIST", "ENAMETOOLONG", "EFBIG", "EFBIG", "EBUSY"]
         self.assertEqual(self.alice.result(ERRNO + dedent(code)), expected)
 
     def test_a_mapping_writes_only_its_changes_and_only_to_its_file(self):
@@ -101,6 +101,11 @@ class Files(SessionTest):
         """)
         self.assertEqual(self.javascript('fs.writeFileSync("mapped", "J", {flag: "r+"}); fs.readFileSync("mapped", "utf8")'), "JXaa")
         self.assertEqual(self.python('array[3] = ord("Y"); del array; Path("mapped").read_text(), other.read()'), ["JXaY", ""])
+
+    def test_a_full_workspace_gives_enospc(self):
+        code = 'from pathlib import Path; [errno_of(Path("file").write_bytes, b"x" * size) for size in (2**21, 1)]'
+        with fixtures.PythonNode("--workspace-mb=1") as node:
+            self.assertEqual(node.client.result(ERRNO + code), ["ENOSPC", None])
 
     def test_mounts(self):
         directory = self.node.readonly_mount / self.session

@@ -6,7 +6,6 @@ use std::time::Duration;
 use common::caller::RequestId;
 use common::erased::{self, boxed};
 use common::fair_semaphore::FairPermit;
-use common::util::json_text;
 use supervisor::{RunAction, RunRequest};
 use tokio::time::Instant;
 use tracing::{Instrument as _, field};
@@ -16,6 +15,7 @@ use super::context::RunContext;
 use super::drive::{ExecutionFuture, FinishGuard, drive_inline, run_stateless};
 use super::key::Digest;
 use super::marker::MarkerWriter;
+use super::python::json_for_code;
 use super::record::{ExecutionRecord, Retention};
 use super::registry::Inserted;
 use super::stateful::run_stateful;
@@ -257,7 +257,7 @@ impl Runs {
             language: request.language,
             input_json: request
                 .input
-                .map(|input| json_text::for_javascript(input.get()).into_owned()),
+                .map(|input| json_for_code(input.get(), limits.is_python)),
             limits: limits.run,
             reproducible: None,
             ask: RunAction::Run,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use common::config::{Bound, PerLimit, RunConfig};
+use common::util::json_text;
 
 use super::limits::Limits;
 use super::runs::Inner;
@@ -31,6 +32,15 @@ pub fn python_defaults(config: &RunConfig) -> PerLimit<u64> {
         timeout_ms: raised(limits.timeout_ms, TIMEOUT_MS),
         memory_mb: raised(limits.memory_mb, config.python_memory_mb),
         ..limits.map(|bound| bound.default)
+    }
+}
+
+/// Prepares an input or a signal for the code. Only JavaScript needs large integers as strings.
+pub(super) fn json_for_code(json: &str, is_python: bool) -> String {
+    if is_python {
+        json.to_owned()
+    } else {
+        json_text::for_javascript(json).into_owned()
     }
 }
 

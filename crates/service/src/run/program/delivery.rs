@@ -10,7 +10,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cluster::proto::{LetterKind, TaskAsk, TaskLetter};
-use common::util::json_text;
 use serde_json::{Value, json};
 use worker_protocol::Pause;
 use worker_protocol::to_worker::Frame;

@@ -4,6 +4,7 @@ import contextlib
 import hashlib
 import json
 import os
+import re
 import shutil
 import sys
 import time
@@ -103,8 +104,12 @@ def prepared_data(packages):
     """A data directory that holds the template of these packages. It is built once for each binary."""
 
     def build(directory):
-        with PythonNode(packages=packages, is_prepared=False, directory=directory, name="the node that builds a template") as node:
-            assert node.client.result("1 + 2") == 3
+        # The time limit of runs must not apply to the build.
+        flags = "--timeout-secs=1", "--timeout-secs-max=1"
+        with PythonNode(*flags, packages=packages, is_prepared=False, directory=directory, name="the node that builds a template") as node:
+            node.timeout_secs *= 5
+            node.wait_until("the template", lambda: re.search("Python is ready|cannot set up Python", node.log()), interval_secs=0.5)
+            assert "Python is ready" in node.log()
             assert node.stop() == 0
 
     key = hashlib.sha256(repr(list(packages)).encode()).hexdigest()[:16]

@@ -158,6 +158,11 @@ class Tasks(ToolTest):
         task.signal("more", [2**53 + 1, 1.0])
         self.assertEqual(task.result(), [2, {"ok": None}, "[9007199254740993, 1.0]"])
 
+    def test_large_integers_in_the_input_stay_integers(self):
+        numbers = [2**53 + 1, -(2**63) - 1, 10**30 + 1]
+        self.assertEqual(self.alice.result("repr(input)", input=numbers), repr(numbers))
+        self.assertEqual(self.alice.task("repr(input)", input=numbers).result(), repr(numbers))
+
     def test_waits_park_and_cancellation_runs_finally(self):
         waits = ["time.sleep(86400)", "await asyncio.sleep(90 * 86400)", "sleep('3d')", "signal('go')", "tools.shop.pay(invoice='x')"]
         for wait in waits:

@@ -12,7 +12,7 @@ use crate::sessions::{self, PythonError};
 
 /// Enough to load the interpreter and pandas on a slow machine.
 const TIMEOUT_MS: u64 = 120_000;
-/// The code that builds the Python template.
+/// The code that builds the Python template. The console's notebook recognizes this text.
 pub(crate) const PYTHON_SETUP_CODE: &str = "await __import__('_mcp_v8').warm_up()";
 /// Independent of `--timeout-secs-max`, which may be shorter than any build.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(1800);

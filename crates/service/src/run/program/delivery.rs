@@ -17,6 +17,7 @@ use worker_protocol::to_worker::Frame;
 use super::pending_calls::PendingCalls;
 use super::schema::{self, Matcher};
 use super::step::{DiscardedSignals, complete_answer};
+use crate::run::python::json_for_code;
 use crate::sessions::Error;
 
 /// Maximum time for the patterns of a stored signal. It is longer than the time for one that is being sent, so that a
@@ -24,8 +25,10 @@ use crate::sessions::Error;
 pub(super) const MATCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of delivery for one program.
-#[derive(Default)]
-pub(super) struct Delivery(Mutex<State>);
+pub(super) struct Delivery {
+    state: Mutex<State>,
+    is_python: bool,
+}
 
 #[derive(Default)]
 struct State {
@@ -35,8 +38,15 @@ struct State {
 }
 
 impl Delivery {
+    pub fn new(is_python: bool) -> Self {
+        Self {
+            state: Mutex::default(),
+            is_python,
+        }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Restores the list of discarded signals from an earlier step.
@@ -77,7 +87,7 @@ impl Delivery {
     ) -> Result<(), Error> {
         let answer = |call, reply: Value| {
             let mut answer = complete_answer(call, &reply, Vec::new());
-            answer.reply = json_text::for_javascript(&answer.reply).into_owned();
+            answer.reply = json_for_code(&answer.reply, self.is_python);
             pending_calls
                 .table()
                 .deliver_message(call, message.time_ms, Frame::Answer(answer));

@@ -124,7 +124,7 @@ pub(in crate::run) fn drive(
                 CallFactory::new(egress.clone(), call_context.clone()),
                 config,
             ),
-            delivery: Delivery::default(),
+            delivery: Delivery::new(limits.is_python),
             guard,
             sessions,
             inbox,

@@ -1,6 +1,5 @@
 """Analysis scripts give the same values in a session as in native CPython with the same package versions."""
 
-import ctypes
 import json
 import math
 import random
@@ -15,8 +14,6 @@ ANALYSES = Path(__file__).parent / "analyses"
 # Each function of these modules is one script.
 SOURCES = {module: (ANALYSES / f"{module}.py").read_text() for module in ("sales", "measurements", "workbooks", "records")}
 SCRIPTS = [f"{module}.{name}" for module, source in SOURCES.items() for name in re.findall(r"^def (\w+)", source, re.M)]
-# A known difference: NumPy's default integer has 32 bits in WebAssembly, so the sum after `astype(int)` wraps around.
-OVERFLOWING_SCRIPT = "records.traffic_in_chunks"
 NATIVE_RUNNER = """
 import json, pkgutil, sys
 from loading import plain
@@ -56,10 +53,6 @@ class AnalysisTests(PythonTest):
                 code = f"{SOURCES[module]}\nimport json\njson.dumps(loading.plain({name}()))"
                 actual = json.loads(self.alice.result(code, session=self.session))
                 self.assertTrue(expected[script])
-                if script == OVERFLOWING_SCRIPT:
-                    *others, total = expected[script]
-                    self.assertEqual(actual, [*others, ctypes.c_int32(total).value])
-                    continue
                 self.assertEqual(list(differences(expected[script], actual))[:5], [])
                 equal += 1
                 identical += actual == expected[script]

@@ -39,6 +39,8 @@ def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str,
         hint = _import_hint(error) or _await_hint(error, summary.stack)
         if isinstance(error, MemoryError):
             hint = "Delete large variables, process the data in parts, or raise `memory_mb`."
+        if isinstance(error, NameError) and error.name == "__file__":
+            hint = "Submitted code runs like a notebook cell. Use paths relative to /workspace, the working directory."
         frame = next((frame for frame in reversed(summary.stack) if frame.filename == cell), None)
         if frame and frame.lineno and frame.lineno <= len(lines):
             line = lines[frame.lineno - 1].encode()

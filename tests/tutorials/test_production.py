@@ -56,10 +56,10 @@ class Checklist(unittest.TestCase):
             first = cluster.nodes[0]
             environment = {**tls, "MCP_V8_ENDPOINTS": cluster.endpoints, "CURL_CA_BUNDLE": ca, "BACKUP_DIR": backups}
             wait_until("a healthy cluster", lambda: not run_blocks([("mcp-v8 admin status", "")], environment), interval_secs=1)
-            for variable, role in ("MCP_V8_TOKEN", "admin"), ("USER_TOKEN", "user"):
+            for variable, role in ("MCP_V8_TOKEN", "admin"), ("USER_TOKEN", "user"), ("METRICS_TOKEN", "viewer"):
                 environment[variable] = first.cli("key", "create", f"test-{role}", "--role", role, "--endpoints", cluster.endpoints)
             environment["MCP_V8_URL"] = f"https://{first.address}"
-            environment["PROMETHEUS_URL"] = self.start_prometheus(cluster.nodes, environment["MCP_V8_TOKEN"])
+            environment["PROMETHEUS_URL"] = self.start_prometheus(cluster.nodes, environment["METRICS_TOKEN"])
             [scrape] = [check for check in self.checks if "/api/v1/query" in check[0]]
             wait_until("the first scrapes", lambda: not run_blocks([scrape], environment), interval_secs=1)
             for check in self.checks:

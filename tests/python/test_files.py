@@ -103,8 +103,9 @@ class Files(SessionTest):
         self.assertEqual(self.python('array[3] = ord("Y"); del array; Path("mapped").read_text(), other.read()'), ["JXaY", ""])
 
     def test_a_full_workspace_gives_enospc(self):
-        code = 'from pathlib import Path; [errno_of(Path("file").write_bytes, b"x" * size) for size in (2**21, 1)]'
-        with fixtures.PythonNode("--workspace-mb=1") as node:
+        code = 'from pathlib import Path; [errno_of(Path("file").write_bytes, b"x" * size) for size in (2**25 + 1, 1)]'
+        # The runtime's files count towards the limit.
+        with fixtures.PythonNode("--workspace-mb=32") as node:
             self.assertEqual(node.client.result(ERRNO + code), ["ENOSPC", None])
 
     def test_mounts(self):

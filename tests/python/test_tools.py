@@ -155,9 +155,8 @@ class Tasks(ToolTest):
         task = self.alice.task(dedent(code))
         wait_until("the question", lambda: "Really?" in json.dumps(task.waiting("signals")))
         task.signal("go", {"ok": None})
-        # The node stores an integer beyond 2^53 as a string, in any language.
         task.signal("more", [2**53 + 1, 1.0])
-        self.assertEqual(task.result(), [2, {"ok": None}, "['9007199254740993', 1.0]"])
+        self.assertEqual(task.result(), [2, {"ok": None}, "[9007199254740993, 1.0]"])
 
     def test_large_integers_in_the_input_stay_integers(self):
         numbers = [2**53 + 1, -(2**63) - 1, 10**30 + 1]

@@ -9,8 +9,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from documentation import BLOCK
 from testbed import LOG_TAIL_CHARACTERS, ROOT, TIMEOUT_SECS
+
+from documentation import BLOCK
 
 PROGRAM = os.environ["PROGRAM"]
 

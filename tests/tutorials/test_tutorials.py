@@ -5,10 +5,11 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from documentation import own_network
 from pages import blocks_of, run_blocks
 from python_runtime import RuntimeServer, runtime_directory
 from testbed import ScriptedModel
+
+from documentation import own_network
 
 FAULTY_LINE = "return sum(price for price, quantity in items)"
 LOOP = "result = 0\n    for price, quantity in items:\n        result += price * quantity\n    return result"

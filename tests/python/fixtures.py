@@ -181,6 +181,8 @@ def _cluster():
 def shared_cluster():
     """A cluster without packages. A test may kill its nodes, because this function restarts them."""
     cluster = _cluster()
+    # Idle debug nodes would slow down the tests of other modules.
+    unittest.addModuleCleanup(cluster.kill)
     cluster.start()
     return cluster
 

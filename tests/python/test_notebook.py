@@ -222,7 +222,7 @@ class Errors(NotebookTest):
     def test_a_timeout_names_the_line(self):
         error = self.alice.error("def spin():\n    while True: pass\nspin()", timeout_ms=1000)
         self.assertEqual((error["code"], error.get("line")), ("timeout", 2), error)
-        self.assertIn("at spin (<cell-1>:2): while True: pass", error["message"])
+        self.assertIn("at spin (<cell-1>:2): while True: pass", error["stack"])
 
     def test_fatal_errors_are_never_committed(self):
         self.result("import asyncio, ctypes, js, os\nfrom pyodide.ffi import create_proxy\nn = 1\njs.crash = create_proxy(os.abort)")

@@ -69,6 +69,9 @@ class ConsoleTest(browser.ConsoleTest):
         editor.press("Control+Enter")
         expect(page.locator(".cells").get_by_text("most recent call last")).to_be_visible()
         expect(page.locator(".cells .failed-line")).to_have_text("print(1 / n)")
+        # The panel is dimmed while it loads the variables of the new run.
+        expect(variables.locator(".variable-name").get_by_text("n", exact=True)).to_be_visible()
+        expect(page.locator(".inspected[aria-busy]")).to_have_count(0)
         self.check_accessibility()
 
         # Another tab takes the language from the history.

@@ -201,7 +201,7 @@ fn timed_out(report: &TimeoutReport, limits: &Limits, config: &RunConfig) -> Sto
     let innermost = report.stack.lines().next().map(str::trim);
     let (activity, advice) = match (report.waiting_for.as_str(), innermost) {
         ("", None) => (String::new(), ""),
-        // A Python traceback does not start with its innermost frame.
+        // A Python frame also quotes its source, which belongs in the stack.
         ("", Some(_)) if limits.is_python && report.line == 0 => (String::new(), ""),
         ("", Some(_)) if limits.is_python => (
             format!(" while running line {}", report.line),

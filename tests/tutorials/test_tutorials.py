@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pages import blocks_of, run_blocks
 from python_runtime import RuntimeServer, runtime_directory
-from testbed import ScriptedModel
+from testbed import RELAXED_TIMING, ScriptedModel
 
 from documentation import own_network
 
@@ -56,4 +56,5 @@ class Tutorials(unittest.TestCase):
             self.follow(blocks_of("tutorials/coding-agent"), model.node_environment)
 
     def test_three_nodes(self):
-        self.follow(blocks_of("tutorials/three-nodes"))
+        config = self.file_with("\n".join(flag.removeprefix("--") for flag in RELAXED_TIMING))
+        self.follow(blocks_of("tutorials/three-nodes"), {"MCP_V8_CONFIG": config})

@@ -53,6 +53,11 @@ async fn python_waits_for_older_members() {
     };
     let mut fleet = Fleet::three_nodes_unstarted();
     fleet.members[2].program = older;
+    // With `runtime`, the node downloads nothing. It does not read the directory before the upgrade is complete.
+    let table = format!("[python]\nruntime = {:?}", fleet.path("runtime"));
+    let config = fleet.path("python.toml");
+    std::fs::write(&config, table).unwrap();
+    fleet.members[0].flags.push(format!("--config={config}"));
     fleet.start_all().await;
     assert_python_is_refused(&Person::at(fleet.members[0].url("")), "older_member").await;
 }

@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import logging
+import time
 from collections.abc import Mapping
 from typing import Any, TypeGuard
 
@@ -24,6 +25,8 @@ APPROVER_HINT = "give the code tool `approver=`, a client with an approver's key
 # A program with an open connection never parks.
 PARK_SECS_MAX = 10
 PARK_POLL_SECS = 0.05
+# How far the server's clock may be ahead.
+CLOCK_SKEW_SECS = 1
 REASON_BYTES_MAX = 1024
 logger = logging.getLogger("mcp_v8")
 
@@ -80,7 +83,10 @@ class CodeTask(Task[Mode]):
 
     def _is_idle(self, info: TaskInfo) -> bool:
         has_work = any(call["state"] != "in_doubt" and call["tool"] in self._tools for call in info.waiting.client_calls)
-        return info.waiting.parked and not has_work
+        # A decision or a result only makes the task due. It stays parked until a node resumes it.
+        until = info.waiting.until
+        is_due = until is not None and until.timestamp() <= time.time() + CLOCK_SKEW_SECS
+        return info.waiting.parked and not has_work and not is_due
 
     async def _approvals(self, info: TaskInfo) -> list[Approval]:
         """Returns the open approvals with all their arguments, which a task omits if they are long."""

@@ -10,6 +10,8 @@ const APPROVER_HINT = "give the code tool an `approver`, a client with an approv
 /** A program with an open connection never parks. */
 const PARK_MS_MAX = 10_000;
 const PARK_POLL_MS = 50;
+/** How far the server's clock may be ahead. */
+const CLOCK_SKEW_MS = 1000;
 const REASON_BYTES_MAX = 1024;
 
 /** By approval id: true approves the call, false denies it, and a string denies it with that reason. */
@@ -68,7 +70,9 @@ export class CodeTask extends Task {
 
   #isIdle({ waiting }: TaskInfo): boolean {
     const hasCalls = waiting?.client_calls?.some(({ state, tool }) => state !== "in_doubt" && Object.hasOwn(this.tools, tool));
-    return Boolean(waiting?.parked) && !hasCalls;
+    // A decision or a result only makes the task due. It stays parked until a node resumes it.
+    const isDue = Date.parse(waiting?.until ?? "") <= Date.now() + CLOCK_SKEW_MS;
+    return Boolean(waiting?.parked) && !hasCalls && !isDue;
   }
 
   /** Returns the open approvals with all their arguments, which a task omits if they are long. */

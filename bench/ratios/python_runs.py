@@ -88,8 +88,8 @@ def small_runs(node: Node, rounds: int) -> list[Row]:
     ]
 
 
-def session_memory(node: Node) -> Row:
-    """Opens sessions that use pandas. The first one, which may load the shared heap, is not counted."""
+def session_memory(node: Node) -> list[Row]:
+    """Opens sessions that use pandas, and forks them. The first one, which may load the shared heap, is not counted."""
 
     def memory_mb() -> float:
         # Idle sessions may still remap their heaps.
@@ -111,7 +111,15 @@ def session_memory(node: Node) -> Row:
     added_mb = memory_mb() - before_mb
     assert len(footprint.processes(node.process.pid)) >= before_processes + 2 * WARM_SESSIONS, "the sessions did not stay warm"
     print(f"{WARM_SESSIONS} sessions added {added_mb:.0f} MB", file=sys.stderr)
-    return ("Memory of a further warm session with pandas", f"{added_mb / WARM_SESSIONS:.1f} MB", "at most 25 MB")
+    forks = []
+    for index in range(WARM_SESSIONS):
+        Client(node.address).call("/api/sessions", {"name": f"fork-{index}", "from": f"warm-{index}"})
+        forks.append(on_node(node, session=f"fork-{index}").measure(SMALLEST))
+    forks_mb = memory_mb() - before_mb - added_mb
+    return [
+        ("Memory of a further warm session with pandas", f"{added_mb / WARM_SESSIONS:.1f} MB", "at most 25 MB"),
+        ("First run in a fork of such a session", f"{wall_ms(forks):.0f} ms, {forks_mb / WARM_SESSIONS:.1f} MB", ""),
+    ]
 
 
 def compare(name: str, code: str, systems: dict[str, System], rounds: int) -> Rounds:
@@ -180,7 +188,7 @@ def main() -> None:
     with node:
         setup = on_node(node).measure(SMALLEST)
         print(f"The template took {setup.wall_ms / 1000:.0f} s, and {setup.cpu.total_ms / 1000:.0f} s of CPU time.\n", flush=True)
-        goals = [*small_runs(node, arguments.rounds), session_memory(node), *scripts(node, native, python, arguments.rounds)]
+        goals = [*small_runs(node, arguments.rounds), *session_memory(node), *scripts(node, native, python, arguments.rounds)]
     print_table("Goals", ("Measure", "Result", "Goal"), goals)
     print(f"Load average: {os.getloadavg()[0]:.1f} on {os.cpu_count()} CPUs.")
 

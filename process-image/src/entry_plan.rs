@@ -9,6 +9,10 @@ use crate::layout::{PAGE, REGION_END, REGION_START};
 use crate::mapping_table::{Mapping, MappingTable, Protection};
 use crate::page_set::PageSet;
 
+mod overlay;
+
+pub use overlay::OverlayPlan;
+
 const PAGE_BYTES: u64 = PAGE as u64;
 
 /// The memory that a process has before it loads an image.
@@ -229,7 +233,7 @@ mod tests {
                             *protection = step.value;
                         }
                     }
-                    StepKind::Resume => panic!("Resume must be the last step"),
+                    StepKind::Resume | StepKind::Receive => panic!("unexpected {step:?}"),
                 }
             }
         }

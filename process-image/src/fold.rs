@@ -17,9 +17,11 @@ use crate::page_set::PageSet;
 
 mod huge_pages;
 mod of_process;
+mod overlay;
 mod restoring;
 
 use huge_pages::HugePages;
+pub use overlay::Overlay;
 pub use restoring::StateRestorer;
 
 /// Number of pages read from the base image at once. It is small because a run's changes are scattered.
@@ -352,6 +354,8 @@ struct BasePages<'a> {
     buffer: Vec<u8>,
     /// The byte range of the file that `buffer` holds.
     buffered: Range<u64>,
+    /// The pages that the file lacks, and their reader.
+    holes: Option<(&'a PageSet, Box<Self>)>,
 }
 
 impl<'a> BasePages<'a> {
@@ -361,29 +365,29 @@ impl<'a> BasePages<'a> {
             file,
             buffer: Vec::new(),
             buffered: 0..0,
+            holes: None,
         }
     }
 
     fn read(&mut self, page: u64) -> io::Result<&[u8]> {
+        if let Some((holes, reader)) = &mut self.holes
+            && holes.contains(page)
+        {
+            return reader.read(page);
+        }
         let offset = self
             .header
             .offset_of(page)
             .expect("the page is in the image");
         if !self.buffered.contains(&offset) {
-            let last = self
-                .header
-                .present()
-                .ranges()
-                .last()
-                .expect("the image is not empty")
-                .end
-                - 1;
-            let end = self.header.offset_of(last).expect("the last page") + PAGE as u64;
-            let end = end.min(offset + READ_PAGES * PAGE as u64);
             self.buffered = 0..0;
-            self.buffer.resize((end - offset) as usize, 0);
-            self.file.read_exact_at(&mut self.buffer, offset)?;
-            self.buffered = offset..end;
+            self.buffer.resize(READ_PAGES as usize * PAGE, 0);
+            // The file may end after this page.
+            let pages = self.file.read_at(&mut self.buffer, offset)? / PAGE;
+            if pages == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            self.buffered = offset..offset + (pages * PAGE) as u64;
         }
         let start = (offset - self.buffered.start) as usize;
         Ok(&self.buffer[start..start + PAGE])

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::time::Instant;
 
 use crate::delta::Delta;
+use crate::fold::Overlay;
 use crate::image::ImageHeader;
 use crate::layout::PAGE;
 use crate::mapping_table::MappingTable;
@@ -40,6 +41,20 @@ impl Shadow {
             pages,
             is_proven: false,
         })
+    }
+
+    /// Applies an overlay to the image that was loaded.
+    pub fn overlay(&mut self, overlay: &Overlay) {
+        self.pages
+            .retain(|page, _| overlay.header.present().contains(*page));
+        let contents = overlay
+            .bytes
+            .as_chunks::<PAGE>()
+            .0
+            .iter()
+            .copied()
+            .map(Box::new);
+        self.pages.extend(overlay.changed.pages().zip(contents));
     }
 
     /// Applies `delta`. The caller must have checked with [`Shadow::differences`] that the result matches the process.

@@ -1,6 +1,7 @@
 """Python in sessions, tasks, schedules and templates, with its limits and owners."""
 
 import json
+import re
 
 from client import Client, Task
 from fixtures import IS_SOAK, PythonNode, PythonTest, unique
@@ -19,6 +20,24 @@ def has_slow_start(reply):
 
 
 class SessionTests(PythonTest):
+    def test_restored_sessions_share_the_memory_of_their_template(self):
+        def restore(number):
+            self.assertEqual(node.client.result("number", session=f"s{number}"), number)
+            return int(re.search(rb"^mcp_v8_session_warm_bytes (\d+)", node.client.call("/metrics"), re.M)[1])
+
+        with PythonNode("--verify-states=true", environment={"RUST_LOG": "mcp_v8_service::sessions=debug"}) as node:
+            for number in range(3):
+                node.client.result("number = input", input=number, session=f"s{number}")
+            # The second delta makes an image due, which the restore then reads.
+            for size in 10**6, 2 * 10**6:
+                node.client.result("import os, zlib; data = os.urandom(input); checksum = zlib.crc32(data)", input=size, session="s0")
+            node.wait_until("an image", lambda: "stored an image" in node.log())
+            node.restart()
+            first, _, total = map(restore, range(3))
+            self.assertTrue(node.client.result("checksum == zlib.crc32(data)", session="s0"))
+            self.assertLess(first, total)
+            self.assertLess(total, 1.5 * first)
+
     def test_fork_reset_and_retry(self):
         first = self.alice.run("numbers = (n * n for n in range(1, 9))", session=self.session)
         for _ in range(2):

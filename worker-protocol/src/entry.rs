@@ -22,6 +22,9 @@ pub enum StepKind {
     /// Replace the range with a private, writable mapping of the image, starting at offset `value`. Valid only for
     /// workers that advertise [`MAPS_FILES`](crate::layout::MAPS_FILES), and only within the arena.
     MapFile = 7,
+    /// Fill the range with the bytes that follow this step on the channel. Valid only for workers that advertise
+    /// [`RECEIVES_PAGES`](crate::layout::RECEIVES_PAGES).
+    Receive = 8,
 }
 
 /// One step of entering an image. Steps are sent over the channel back to back, without framing, because the process

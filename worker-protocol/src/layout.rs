@@ -38,6 +38,9 @@ pub const MAPS_FILES: u64 = 2;
 /// for [`MAPS_FILES`].
 pub const CONTINUES_IN_PLACE: u64 = 4;
 
+/// Capability: the worker supports [`Receive`](crate::StepKind::Receive).
+pub const RECEIVES_PAGES: u64 = 8;
+
 /// File mappings are split into separate kernel mappings at multiples of this size, because a fork does not copy the
 /// page tables of a mapping that was never written to.
 pub const FILE_MAPPING_CHUNK_BYTES: usize = 4 << 20;

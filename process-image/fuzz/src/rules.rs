@@ -110,7 +110,7 @@ pub fn steps(header: &ImageHeader, steps: &[Step], bounds: &Bounds) {
                     "{step:x?} reads past the end of the file"
                 );
             }
-            StepKind::Unmap | StepKind::Drop => assert_eq!(step.value, 0),
+            StepKind::Unmap | StepKind::Drop | StepKind::Receive => assert_eq!(step.value, 0),
             StepKind::Resume => panic!("Resume must be the last step"),
         }
     }
@@ -139,6 +139,7 @@ pub fn plan_for_new_process(header: &ImageHeader, plan: &[Step], bounds: &Bounds
                 }
             }
             StepKind::Drop => panic!("a new process has no pages to drop"),
+            StepKind::Receive => panic!("only an overlay sends pages"),
             StepKind::Resume => {}
         }
     }

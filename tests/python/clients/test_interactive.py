@@ -19,12 +19,7 @@ class ReplTest(terminal.TerminalTest, fixtures.PythonTest):
         for line in "basket = []", "for n in 1, 2:", "\tbasket.append(n)", "else:", "    basket.append(3)", "":
             self.assertEqual(repl.enter(line), "")
 
-        def completes():
-            # Attributes are listed in a branch. On a busy machine, a heap's first branch outlasts the editor's 5 seconds.
-            self.alice.result("1", heap=self.alice.call(f"/api/sessions/{self.session}")["heap"])
-            return repl.enter("bask\t.po\t()") == "3"
-
-        wait_until("the completion", completes)
+        wait_until("the completion", lambda: repl.enter("bask\t.po\t()") == "3")
         self.assertIn("basket.pop()", repl.enter(".undo"))
         self.assertRegex(repl.enter(".vars"), r"basket +.*\[1, 2, 3\]")
         self.assertRegex(repl.enter(".log 1"), r"LANGUAGE.*\n.* python ")

@@ -141,6 +141,13 @@ unsafe extern "C" fn execute_plan() -> ! {
             if !fits || !(step.start | step.bytes).is_multiple_of(PAGE) {
                 exit(EXIT_PLAN);
             }
+            if step.kind == StepKind::Receive as u32 {
+                let buffered_bytes = step.bytes.min(filled - used);
+                // SAFETY: the range is unused, as below, and the buffer has that many bytes left.
+                unsafe { receive(step, at + used, buffered_bytes) };
+                used += buffered_bytes;
+                continue;
+            }
             // SAFETY: the range is within the region or the executable's variables, and this code uses neither.
             if !unsafe { execute_step(step) } {
                 exit(EXIT_PLAN);
@@ -233,6 +240,40 @@ unsafe fn execute_step(step: RawStep) -> bool {
             false
         }
     }
+}
+
+/// Fills a step's range from the channel. Its first `buffered_bytes` have already been read to the address `buffered`.
+///
+/// # Safety
+/// No memory in the step's range may be in use, and the buffered bytes must be readable.
+#[inline(always)]
+unsafe fn receive(step: RawStep, buffered: usize, buffered_bytes: usize) {
+    for offset in 0..buffered_bytes {
+        // SAFETY: the caller guarantees both addresses. Volatile accesses keep the compiler from calling `memcpy`.
+        unsafe {
+            let byte = ((buffered + offset) as *const u8).read_volatile();
+            ((step.start + offset) as *mut u8).write_volatile(byte);
+        }
+    }
+    let mut done = buffered_bytes;
+    while done < step.bytes {
+        let rest = [
+            fd::CHANNEL as usize,
+            step.start + done,
+            step.bytes - done,
+            0,
+            0,
+            0,
+        ];
+        // SAFETY: the kernel writes only to the rest of the range.
+        let read = unsafe { syscall(libc::SYS_read, rest) };
+        if read <= 0 {
+            exit(EXIT_PLAN);
+        }
+        done += read as usize;
+    }
+    // SAFETY: the range has just been written, so it is mapped.
+    unsafe { flush_instruction_cache(step.start, step.start + step.bytes) };
 }
 
 /// # Safety

@@ -11,8 +11,9 @@ use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::huge_pool;
 use super::layout::{
-    ARENA_START, CAPABILITIES_OFFSET, CONTINUES_IN_PLACE, MAPS_FILES, PAGE, REGION_END,
-    REGION_START, TABLE_BYTES, TABLE_ENTRIES_MAX, TABLE_HEADER_BYTES, TABLE_START, pages,
+    ARENA_START, CAPABILITIES_OFFSET, CONTINUES_IN_PLACE, MAPS_FILES, PAGE, RECEIVES_PAGES,
+    REGION_END, REGION_START, TABLE_BYTES, TABLE_ENTRIES_MAX, TABLE_HEADER_BYTES, TABLE_START,
+    pages,
 };
 use super::table::{Entry, Table, TableError};
 use crate::arch::{syscall, touch, zero_pages};
@@ -73,7 +74,10 @@ pub(super) fn with_table<T>(body: impl FnOnce(&mut Table<'_>) -> T) -> T {
             unsafe { syscall(libc::SYS_exit_group, [70, 0, 0, 0, 0, 0]) };
         }
         // SAFETY: the header was just mapped, and the lock is held.
-        unsafe { (*(TABLE_START as *mut TableHeader)).abilities = MAPS_FILES | CONTINUES_IN_PLACE };
+        unsafe {
+            (*(TABLE_START as *mut TableHeader)).abilities =
+                MAPS_FILES | CONTINUES_IN_PLACE | RECEIVES_PAGES;
+        };
         STATE.started.store(true, Ordering::Relaxed);
     }
     // Dirtying this page signals to the node that the kernel's mappings may have changed, even if the table has not.

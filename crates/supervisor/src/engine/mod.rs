@@ -22,7 +22,7 @@ use process_image::{Bounds, EngineId, Extents, ImageHeader};
 use rustix::fs::MemfdFlags;
 use serde::{Deserialize, Serialize};
 use worker_protocol::layout::{
-    CAPABILITIES_OFFSET, CONTINUES_IN_PLACE, MAPS_FILES, PAGE, TABLE_START,
+    CAPABILITIES_OFFSET, CONTINUES_IN_PLACE, MAPS_FILES, PAGE, RECEIVES_PAGES, TABLE_START,
 };
 use worker_protocol::{Step, ZygoteReady};
 
@@ -267,6 +267,11 @@ impl Engine {
     /// Whether the engine and this kernel support mapping heaps from a [file](Self::heap_file).
     pub fn maps_files(&self) -> bool {
         self.has_ability(MAPS_FILES) && maps_privately()
+    }
+
+    /// Whether a session can start from [an overlay](crate::session::Origin::Overlaid).
+    pub fn supports_overlays(&self) -> bool {
+        self.maps_files() && self.has_ability(RECEIVES_PAGES)
     }
 
     /// Whether a parked process can be reused as a spare, which takes the next run in place of a fork.

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use common::erased::spawn_blocking;
 use process_image::capture::CachedPages;
-use process_image::entry_plan::{InitialMemory, plan};
+use process_image::entry_plan::{InitialMemory, OverlayPlan, plan};
+use process_image::fold::Overlay;
 use process_image::layout::PAGE;
 use process_image::{Backing, Extents, ImageHeader, PageSet, ProcessMemory, Shadow};
 use worker_protocol::{Step, from_worker};
@@ -36,6 +37,8 @@ pub struct OpenedImage {
     /// The heap file that the process maps, if any.
     pub file: Option<Arc<HeapFile>>,
     pub shadow: Option<Shadow>,
+    /// The number of pages that came from an overlay.
+    pub overlay_pages: u64,
 }
 
 /// Forks the zygote and loads `origin` into the fork. Only pages that differ from the base image are copied.
@@ -49,7 +52,7 @@ pub async fn open(
         let target = match origin {
             Origin::Image(_) => blocking(move || Target::of(&engine, origin)).await?,
             // These need no file I/O, so they do not block.
-            Origin::Base | Origin::Folded(_) => Target::of(&engine, origin)?,
+            Origin::Base | Origin::Folded(_) | Origin::Overlaid(..) => Target::of(&engine, origin)?,
         };
         let file = target.folded.clone();
         let file = file.filter(|file| !file.header.mapped().is_empty());
@@ -68,7 +71,9 @@ pub async fn open(
             memory,
             steps,
             as_base,
+            backing,
             shadow,
+            overlay_pages,
         } = prepared;
         let channel = &mut child.get_mut().child;
         channel
@@ -85,12 +90,7 @@ pub async fn open(
             table: header.table().clone(),
             present: header.present().clone(),
             as_base,
-            backing: Backing {
-                mapped: header.mapped().clone(),
-                anonymous_pages: header.present().difference(header.mapped()).count(),
-                has_large_program: header.mapped_code().count() >= Extents::LARGE.code_pages_min,
-                ..Backing::default()
-            },
+            backing,
             known: CachedPages::default(),
             changed: PageSet::new(),
             page_table_bytes: OnceLock::new(),
@@ -101,6 +101,7 @@ pub async fn open(
             parked,
             file,
             shadow,
+            overlay_pages,
         })
     };
     let timed_out = || Err(SessionError::Entry(io::ErrorKind::TimedOut.into()));
@@ -125,6 +126,8 @@ struct Target {
     as_base: PageSet,
     /// Set if the file has holes in place of those pages.
     folded: Option<Arc<HeapFile>>,
+    /// The changes to apply after loading the image.
+    overlay: Option<Box<Overlay>>,
 }
 
 impl Target {
@@ -136,6 +139,7 @@ impl Target {
                 file: engine.image_file().map_err(SessionError::Entry)?,
                 as_base: engine.base().present().clone(),
                 folded: None,
+                overlay: None,
             }),
             Origin::Image(file) => {
                 let header = read_header(engine, &file)?;
@@ -145,6 +149,7 @@ impl Target {
                     file,
                     as_base,
                     folded: None,
+                    overlay: None,
                 })
             }
             Origin::Folded(folded) => {
@@ -154,8 +159,13 @@ impl Target {
                     file: folded.file().try_clone().map_err(SessionError::Entry)?,
                     as_base: folded.as_base.clone(),
                     folded: Some(folded),
+                    overlay: None,
                 })
             }
+            Origin::Overlaid(folded, overlay) => Ok(Self {
+                overlay: Some(overlay),
+                ..Self::of(engine, Origin::Folded(folded))?
+            }),
         }
     }
 }
@@ -190,7 +200,30 @@ struct PreparedEntry {
     steps: Vec<u8>,
     /// The pages that the process keeps from the zygote.
     as_base: PageSet,
+    backing: Backing,
+    overlay_pages: u64,
     shadow: Option<Shadow>,
+}
+
+impl PreparedEntry {
+    /// Makes the process continue from the image, which `steps` load, to the state of `overlay`.
+    fn add_overlay(&mut self, steps: Vec<Step>, overlay: Overlay) {
+        let plan = OverlayPlan::new(steps, &self.header, &overlay);
+        let present = overlay.header.present();
+        self.steps = plan.encoded;
+        self.overlay_pages = plan.written.count();
+        self.as_base = self.as_base.intersection(present).difference(&plan.written);
+        self.backing.anonymous_pages = present
+            .difference(&plan.mapped)
+            .union(&plan.written)
+            .count();
+        self.backing.written = plan.written.intersection(&plan.mapped);
+        self.backing.mapped = plan.mapped;
+        if let Some(shadow) = &mut self.shadow {
+            shadow.overlay(&overlay);
+        }
+        self.header = overlay.header;
+    }
 }
 
 fn prepare(
@@ -218,7 +251,12 @@ fn prepare(
             .complete(engine, &missing)
             .map_err(SessionError::Entry)?;
     }
-    let Target { header, file, .. } = target;
+    let Target {
+        header,
+        file,
+        overlay,
+        ..
+    } = target;
     let present = base.present().union(&scan.present);
     let ground = InitialMemory::Process {
         table: &table,
@@ -235,13 +273,24 @@ fn prepare(
         }
         false => None,
     };
-    Ok(PreparedEntry {
-        steps: steps.into_iter().flat_map(Step::encode).collect(),
+    let mut entry = PreparedEntry {
+        steps: steps.iter().copied().flat_map(Step::encode).collect(),
+        backing: Backing {
+            mapped: header.mapped().clone(),
+            anonymous_pages: header.present().difference(header.mapped()).count(),
+            has_large_program: header.mapped_code().count() >= Extents::LARGE.code_pages_min,
+            ..Backing::default()
+        },
         header,
         memory,
         as_base: same,
+        overlay_pages: 0,
         shadow,
-    })
+    };
+    if let Some(overlay) = overlay {
+        entry.add_overlay(steps, *overlay);
+    }
+    Ok(entry)
 }
 
 /// The pages that are present and identical in both the image and the base image.

@@ -5,9 +5,9 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use process_image::fold::FoldedState;
+use process_image::fold::{DeltaFolder, FoldedState};
 use process_image::layout::PAGE;
-use process_image::{ImageHeader, PageSet, cores};
+use process_image::{ImageHeader, PageSet, StateId, cores};
 
 use crate::engine::Engine;
 use crate::engine::sealed_file::seal;
@@ -62,6 +62,30 @@ impl HeapFile {
     pub fn into_image(folded: FoldedState, engine: &Engine) -> io::Result<(ImageHeader, File)> {
         let whole = Self::on_disk(folded, engine, true)?;
         Ok((whole.header.clone(), whole.file().try_clone()?))
+    }
+
+    /// The id of the state in the file.
+    pub fn state(&self) -> StateId {
+        self.header.state()
+    }
+
+    /// Calls `body` with a folder that starts from this heap.
+    ///
+    /// # Errors
+    /// The base image cannot be opened.
+    pub fn fold<T>(
+        &self,
+        engine: &Engine,
+        body: impl FnOnce(DeltaFolder<'_>) -> T,
+    ) -> io::Result<T> {
+        let header = self.header.with_engine(engine.id());
+        let base_file = engine.image_file()?;
+        let folder = DeltaFolder::new(&header, self.file(), engine.bounds());
+        Ok(body(folder.with_holes(
+            &self.as_base,
+            engine.base(),
+            &base_file,
+        )))
     }
 
     pub(super) fn file(&self) -> &File {

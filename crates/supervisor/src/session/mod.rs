@@ -55,6 +55,7 @@ use prefork::{PreforkTask, ReadyProcess};
 use probe::ProcessProbe;
 use process_group::GroupGuard;
 use process_image::capture::CatchUp;
+use process_image::fold::Overlay;
 use process_image::{ImageHeader, PageSet, Shadow, StateId};
 pub use remap::StateSource;
 use rustix::process::Pid;
@@ -87,6 +88,8 @@ pub enum Origin {
     Image(File),
     /// The base image with deltas applied.
     Folded(Arc<HeapFile>),
+    /// A heap with later changes applied. The engine must [support](Engine::supports_overlays) that.
+    Overlaid(Arc<HeapFile>, Box<Overlay>),
 }
 
 /// A session with a live process.
@@ -134,6 +137,7 @@ impl Session {
                 Arc::new(opened.parked),
             )
         };
+        session.overhead.lower_baseline(opened.overlay_pages);
         session.prepare();
         Ok(session)
     }

@@ -11,8 +11,8 @@ const PAGES_MIN: u64 = 1536;
 /// Copying a page into a file costs about as much as carrying it through this many runs.
 const RUNS_PER_COPY: u64 = 16;
 
-/// A [large program](Backing::has_large_program) may keep entries for this fraction of its file. Remapping would not
-/// remove them for long, and would replace a file that sessions share with a private one.
+/// A [large program](Backing::has_large_program) may have this fraction of its file's size in anonymous pages,
+/// because remapping would replace a file that sessions share with a private one.
 const WORKING_SET_DIVISOR: u64 = 3;
 
 /// Growth by this much (32 MiB) makes a small run a quarter slower.
@@ -61,11 +61,22 @@ impl PageOverhead {
         }
     }
 
+    /// Declares that remapping would remove this many of the pages that the process has loaded.
+    pub fn lower_baseline(&mut self, pages: u64) {
+        self.floor = self.floor.saturating_sub(pages);
+    }
+
     /// Records a committed run.
     pub fn record_run(&mut self, backing: &Backing) {
         // Unmapped file pages cost no time, but their memory is freed only with the whole file.
         let stale = self.mapped_pages - backing.mapped.count();
-        let all = backing.anonymous_pages + backing.carried_pages + stale;
+        // A large program would soon read the same pages of a new file.
+        let carried = if backing.has_large_program {
+            0
+        } else {
+            backing.carried_pages
+        };
+        let all = backing.anonymous_pages + carried + stale;
         self.pages = all.saturating_sub(self.floor);
         if self.pages >= PAGES_MIN {
             self.paid = self.paid.saturating_add(self.pages);
@@ -111,10 +122,10 @@ mod tests {
             ..Backing::default()
         };
         let mut overhead = PageOverhead::new(&backing);
-        backing.carried_pages = 10_000;
+        backing.carried_pages = 30_000;
         (0..1000).for_each(|_| overhead.record_run(&backing));
         assert_eq!(overhead.due(60_000), None);
-        backing.anonymous_pages = 20_000;
+        backing.anonymous_pages = 30_000;
         overhead.record_run(&backing);
         assert_eq!(overhead.due(80_000), Some(RemapUrgency::WhenIdle));
     }

@@ -64,7 +64,8 @@ impl MappedHeaps {
         chain: &Chain,
         bytes: &Total,
     ) -> Option<Arc<SharedHeapFile>> {
-        let (file, heap) = (session.file()?, HeapId(session.state().0));
+        let file = session.file()?;
+        let heap = HeapId(file.state().0);
         let mut files = lock(&self.files);
         let known = files.get(&heap).and_then(Weak::upgrade);
         if let Some(known) = known.filter(|known| Arc::ptr_eq(&known.heap.file, file)) {
@@ -75,7 +76,12 @@ impl MappedHeaps {
             heap: LocalHeap {
                 file: Arc::clone(file),
                 engine: session.engine().id(),
-                chain: chain.branch(),
+                // The file beneath an overlay is a template's, whose deltas are never counted.
+                chain: if file.state() == session.state() {
+                    chain.branch()
+                } else {
+                    Chain::default()
+                },
             },
         });
         files.retain(|_, shared| shared.strong_count() > 0);

@@ -2,23 +2,26 @@
 //! from the engine's base image, so the memory that all sessions have in common is stored only once. The image
 //! of a heap that descends from a template is a delta from the template's heap.
 //!
+//! * `images`: creates images.
 //! * `mapped`, `heap_cache`: heaps in local files, which open without reading deltas.
+//! * `overlay`: restores on top of a template's file.
 //! * `renewals`: remaps heaps that have grown, between runs.
 //! * `memory_budget`: the memory that concurrent restores share.
 
 pub(super) mod heap_cache;
+mod images;
 pub(super) mod mapped;
 pub(super) mod memory_budget;
+mod overlay;
 pub(super) mod renewals;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use cluster::node::DiskLevel;
-use cluster::proto::command::Kind;
-use cluster::proto::{CommitRecord, PutImage};
+use cluster::proto::CommitRecord;
 use common::erased::{TrackerExt as _, spawn_blocking};
 use common::util::error_chain::error_chain;
 use futures::future::OptionFuture;
@@ -26,34 +29,25 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use process_image::fold::{DeltaFolder, FoldError, FoldedState, StateRestorer};
 use process_image::{Delta, DeltaLimits, Extents};
 use storage::BlobId;
+use supervisor::Engine;
 use supervisor::session::{HeapFile, Origin, Session, SessionError};
-use supervisor::{Engine, EngineId};
 
 use self::memory_budget::HeapSizeLimit;
 use super::warm::{Chain, WarmProcess};
-use super::{Error, HeapId, Inner, Sessions};
+use super::{Error, HeapId, Inner};
 use crate::internal_error::{BrokenInvariant, RecordKey};
-use crate::proposal::Proposal;
 
 /// Limits for decoding a committed delta. The committing node enforced its own, so these only contain corruption.
 const DELTA_LIMITS: DeltaLimits = DeltaLimits {
     body_bytes_max: 8 << 30,
     pages_max: 1 << 21,
 };
-/// Minimum number of deltas before a new image is due, unless the deltas are large.
-const IMAGE_DELTAS_MIN: u64 = 1024;
-/// The cost of restoring one delta (a row read plus its changed pages), expressed in bytes of an image.
-const IMAGE_BYTES_PER_DELTA: u64 = 4 << 10;
-/// A new image is also due when the total size of the deltas exceeds both this value and the last image.
-const IMAGE_DELTA_BYTES_MIN: u64 = 2 << 20;
 /// If a delta takes this much memory, restores of its heap are serialized, so that later ones map the first one's file.
 const SHARED_RESTORE_BYTES_MIN: u64 = 8 << 20;
 /// Number of commits read per batch, which is at most 16 MiB.
 const COMMITS_AT_ONCE: usize = 256;
 /// Maximum number of delta blobs fetched concurrently.
 const BLOBS_AT_ONCE: usize = 4;
-/// Time limit for creating and storing an image.
-const IMAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// An encoded delta and the heap that it produces.
 struct Link {
@@ -79,6 +73,19 @@ impl Inner {
         let started = Instant::now();
         if let Some(process) = Box::pin(self.open_file(engine, heap, started)).await {
             return Ok(process);
+        }
+        if let Some(heap) = heap {
+            match self.open_overlay(heap).await {
+                Ok(Some(process)) => {
+                    self.metrics.restored(started.elapsed());
+                    return Ok(process);
+                }
+                Ok(None) => {}
+                // A full restore depends on no local file, and reports any other cause again.
+                Err(error) => {
+                    tracing::debug!(%heap, %error, "cannot restore on the template's file")
+                }
+            }
         }
         let (heap_engine, links, chain) = self.chain(heap).await?;
         let mut _restore_lock = None;
@@ -158,12 +165,18 @@ impl Inner {
     /// Evicts idle processes until `more` new ones fit. They are stopped in the background.
     pub(super) fn evict_excess(&self, more: usize) {
         for (session, chain, owner) in self.warm.take_excess(more) {
-            let is_mapped = self.warm.mapped.get(HeapId(session.state().0)).is_some();
+            let heap = HeapId(session.state().0);
+            let is_mapped = self.warm.mapped.get(heap).is_some();
             let is_roomy = self.cluster.disk_level() == DiskLevel::Roomy;
             let cache = Arc::clone(&self.heap_cache);
+            let cluster = self.cluster.clone();
             self.tasks.spawn_boxed(async move {
-                if is_roomy && !is_mapped {
+                if is_roomy && !is_mapped && !overlay::fits_overlay(&cluster, &session).await {
                     cache.put(&session, chain, owner).await;
+                    // An erasure may have searched the cache before the write began.
+                    if matches!(cluster.state().commit(&heap.0).await, Ok(None)) {
+                        cache.remove(heap);
+                    }
                 }
                 session.close().await;
             });
@@ -173,6 +186,15 @@ impl Inner {
 
     /// Returns the heap's engine, the deltas that lead to the heap (oldest first), and their totals.
     async fn chain(&self, heap: Option<HeapId>) -> Result<(Vec<u8>, Vec<Link>, Chain), Error> {
+        self.chain_since(None, heap).await
+    }
+
+    /// Like [`Self::chain`], without the deltas that lead to `ancestor`. Fails if an image bypasses it.
+    async fn chain_since(
+        &self,
+        ancestor: Option<HeapId>,
+        heap: Option<HeapId>,
+    ) -> Result<(Vec<u8>, Vec<Link>, Chain), Error> {
         let state = self.cluster.state();
         let mut engine = Vec::new();
         let mut links = Vec::new();
@@ -181,7 +203,7 @@ impl Inner {
         let mut is_counted = true;
         let template = self.template_base(heap).await?;
         let mut next = heap;
-        while let Some(heap) = next {
+        while let Some(heap) = next.filter(|_| next != ancestor) {
             let mut image_error = None;
             if let Some(image) = state.image(&heap.0).await? {
                 match self.blob(heap, &image.blob).await {
@@ -210,6 +232,14 @@ impl Inner {
             let oldest = commits.last().ok_or(Error::HeapNotFound { heap })?;
             engine.clone_from(&oldest.engine_id);
             next = HeapId::parent_of(oldest)?;
+            if let Some(ancestor) = ancestor
+                && let Some(position) = commits
+                    .iter()
+                    .position(|commit| commit.heap_id == ancestor.0)
+            {
+                next = Some(ancestor);
+                commits.truncate(position);
+            }
             if let Some(position) = commits.iter().position(CommitRecord::requires_image) {
                 if let Some(error) = image_error.filter(|_| position == 0) {
                     return Err(error);
@@ -233,8 +263,20 @@ impl Inner {
                 links.push(link);
             }
         }
+        if let Some(heap) = ancestor.filter(|_| next.is_none()) {
+            return Err(Error::HeapNotFound { heap });
+        }
         links.reverse();
         Ok((engine, links, chain))
+    }
+
+    /// Applies `links` to the engine's base image, within the memory budget of restores.
+    async fn fold(&self, engine: Arc<Engine>, links: Vec<Link>) -> Result<FoldedState, Error> {
+        let scratch = self.scratch.clone();
+        let capacity = self.restore_budget.largest;
+        let _budget = self.restore_budget.take(memory_bytes(&links)).await;
+        let folded = spawn_blocking(move || restore_to_file(&engine, &links, capacity, &scratch));
+        folded.await.expect("folding does not panic")
     }
 
     /// Reads a blob that the commit of `heap` references.
@@ -247,142 +289,6 @@ impl Inner {
             false => unavailable(&error),
         })
     }
-}
-
-impl Sessions {
-    /// Creates an image of `heap` in the background if enough deltas have accumulated since the last image.
-    pub(super) fn fold_if_due(&self, heap: HeapId, chain: &Chain) {
-        let image = &chain.image;
-        let deltas = chain.deltas - image.deltas.load(Ordering::Relaxed);
-        let bytes = chain.bytes - image.delta_bytes.load(Ordering::Relaxed);
-        let is_due = is_image_due(deltas, bytes, image.bytes.load(Ordering::Relaxed));
-        if !is_due || image.is_making.swap(true, Ordering::Relaxed) {
-            return;
-        }
-        let (sessions, image) = (self.clone(), Arc::clone(image));
-        let (deltas, delta_bytes) = (chain.deltas, chain.bytes);
-        self.inner.tasks.spawn_boxed(async move {
-            let made = sessions.inner.make_image(heap).await;
-            // Reset the counters even on failure, so that the next attempt waits as long as it would after an image.
-            image.deltas.store(deltas, Ordering::Relaxed);
-            image.delta_bytes.store(delta_bytes, Ordering::Relaxed);
-            match made {
-                Ok(bytes) => {
-                    image.bytes.store(bytes, Ordering::Relaxed);
-                    tracing::debug!(%heap, bytes, "stored an image");
-                }
-                Err(error) => tracing::warn!(%heap, %error, "failed to create an image"),
-            }
-            image.is_making.store(false, Ordering::Relaxed);
-        });
-    }
-}
-
-impl Inner {
-    /// Squashes the deltas that lead to `heap`, followed by `then`, into one delta from the engine's base image.
-    pub(super) async fn image(
-        &self,
-        heap: HeapId,
-        then: Option<bytes::Bytes>,
-    ) -> Result<(EngineId, Vec<u8>), Error> {
-        let (engine, mut links, _) = self.chain(Some(heap)).await?;
-        // The heap that `then` produces has no id yet. Squashing does not need one, so reuse the parent's.
-        links.extend(then.map(|encoded| Link { heap, encoded }));
-        self.squash(&engine, Vec::new(), links).await
-    }
-
-    /// Squashes `links` into one delta from the state that `base` leads to.
-    async fn squash(
-        &self,
-        engine: &[u8],
-        base: Vec<Link>,
-        links: Vec<Link>,
-    ) -> Result<(EngineId, Vec<u8>), Error> {
-        let engine = Arc::clone(self.workers(engine).await?.engine());
-        let (id, capacity) = (engine.id(), self.restore_budget.largest);
-        let _budget = self
-            .restore_budget
-            .take(memory_bytes(&base).saturating_add(memory_bytes(&links)))
-            .await;
-        let scratch = self.scratch.clone();
-        let encoded =
-            spawn_blocking(move || squash_links(&engine, &base, links, capacity, &scratch)).await;
-        Ok((id, encoded.expect("folding does not panic")?))
-    }
-
-    /// Creates a heap's image unless it has one, and checks that the heap can be restored from it.
-    pub(super) async fn ensure_image(&self, heap: HeapId) -> Result<(), Error> {
-        let state = self.cluster.state();
-        if state.image(&heap.0).await?.is_none() {
-            Box::pin(self.make_image(heap)).await?;
-        }
-        let image = state
-            .image(&heap.0)
-            .await?
-            .ok_or(Error::HeapNotFound { heap })?;
-        let (_, mut links, _) = self
-            .chain(HeapId::from_record(
-                RecordKey::Image(&heap.0),
-                "base_heap",
-                &image.base_heap,
-            )?)
-            .await?;
-        let encoded = self.blob(heap, &image.blob).await?;
-        links.push(Link { heap, encoded });
-        let engine = Arc::clone(self.workers(&image.engine_id).await?.engine());
-        self.fold(engine, links).await.map(drop)
-    }
-
-    /// Applies `links` to the engine's base image, within the memory budget of restores.
-    async fn fold(&self, engine: Arc<Engine>, links: Vec<Link>) -> Result<FoldedState, Error> {
-        let scratch = self.scratch.clone();
-        let capacity = self.restore_budget.largest;
-        let _budget = self.restore_budget.take(memory_bytes(&links)).await;
-        let folded = spawn_blocking(move || restore_to_file(&engine, &links, capacity, &scratch));
-        folded.await.expect("folding does not panic")
-    }
-
-    async fn make_image(&self, heap: HeapId) -> Result<u64, Error> {
-        let deadline = Instant::now() + IMAGE_TIMEOUT;
-        // This node may not have applied the heap's commit yet.
-        self.cluster.linearizable(deadline).await?;
-        let template = self
-            .template_base(Some(heap))
-            .await?
-            .filter(|base| *base != heap);
-        let (engine, mut base, _) = self.chain(Some(heap)).await?;
-        let template_at = base.iter().position(|link| Some(link.heap) == template);
-        let links = base.split_off(template_at.map_or(0, |at| at + 1));
-        let base_heap = HeapId::to_record(base.last().map(|link| link.heap));
-        let (engine_id, image) = self.squash(&engine, base, links).await?;
-        let size = image.len() as u64;
-        let _references = self.blobs.reference_guard();
-        // An erasure may have deleted the heap meanwhile. From here on, it waits for the guard.
-        if self.cluster.state().commit(&heap.0).await?.is_none() {
-            return Err(Error::HeapNotFound { heap });
-        }
-        let blob = self.blobs.put(image, deadline).await;
-        let put = PutImage {
-            heap_id: heap.0.to_vec(),
-            blob: blob.map_err(Error::not_durable)?.0.to_vec(),
-            size,
-            engine_id: engine_id.0.to_vec(),
-            base_heap,
-        };
-        Proposal::internal(&self.cluster, Kind::PutImage(put), deadline)
-            .applied_locally()
-            .commit(|refused| Error::refused(refused, ""))
-            .await?;
-        Ok(size)
-    }
-}
-
-/// Returns whether restoring the deltas since the last image costs as much as restoring that image. Images are retained
-/// as long as their history, so each must be justified by deltas of comparable cost. That limits image storage to a few
-/// KiB per run, however large the heap is.
-fn is_image_due(deltas: u64, delta_bytes: u64, image_bytes: u64) -> bool {
-    deltas >= IMAGE_DELTAS_MIN.max(image_bytes / IMAGE_BYTES_PER_DELTA)
-        || delta_bytes > IMAGE_DELTA_BYTES_MIN.max(image_bytes)
 }
 
 /// Returns the memory that the deltas need in the worst case, where no two of them change the same page.
@@ -410,42 +316,6 @@ fn reserve_delta(
         *bytes_max = delta_bytes.saturating_add(counted());
     }
     capacity.fits(*bytes_max)
-}
-
-/// Squashes `links` into one delta from the state after `base`, which is the base image if `base` is empty.
-fn squash_links(
-    engine: &Engine,
-    base: &[Link],
-    links: Vec<Link>,
-    capacity: HeapSizeLimit,
-    scratch: &Path,
-) -> Result<Vec<u8>, Error> {
-    // Re-encoding a single delta would split it differently, and it would be stored as a second blob.
-    if let [only] = &links[..] {
-        return Ok(only.encoded.to_vec());
-    }
-    let start = match base {
-        [] => engine
-            .image_file()
-            .map(|file| (engine.base().with_engine(engine.id()), file)),
-        _ => HeapFile::into_image(restore_to_file(engine, base, capacity, scratch)?, engine),
-    };
-    let (base, image) = start.map_err(|error| unavailable(&error))?;
-    let mut folding = DeltaFolder::new(&base, &image, engine.bounds());
-    let mut bytes_max = 0;
-    for link in links {
-        reserve_delta(&mut bytes_max, &link, capacity, || folding.memory_bytes())?;
-        let Link { heap, encoded } = link;
-        let delta = Delta::decode(&encoded, &DELTA_LIMITS, engine.bounds());
-        let delta = delta.map_err(|error| damaged(heap, &error))?;
-        drop(encoded);
-        let added = folding.add(HeapId::state(Some(heap)), delta);
-        added.map_err(|error| fold_error(heap, error))?;
-    }
-    Ok(folding
-        .squash()
-        .map_err(|error| unavailable(&error))?
-        .encode())
 }
 
 /// Applies `links` and writes the resulting heap to a private, unnamed file.
@@ -505,42 +375,5 @@ fn open_error(heap: Option<HeapId>, error: &SessionError) -> Error {
     match (error, heap) {
         (SessionError::Image(_), Some(heap)) => damaged(heap, error),
         _ => unavailable(error),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MIB: u64 = 1 << 20;
-
-    #[test]
-    fn image_is_due_when_deltas_cost_as_much() {
-        assert!(!is_image_due(1023, MIB, 0));
-        assert!(is_image_due(1024, MIB, 0));
-        assert!(is_image_due(1, 3 * MIB, 0));
-        // A large heap that changes little.
-        assert!(!is_image_due(25_599, 99 * MIB, 100 * MIB));
-        assert!(is_image_due(25_600, 99 * MIB, 100 * MIB));
-        assert!(is_image_due(2, 101 * MIB, 100 * MIB));
-    }
-
-    #[test]
-    fn images_take_a_few_kib_for_each_run() {
-        for image_bytes in [MIB, 100 * MIB, 10_000 * MIB] {
-            let (mut stored, mut since) = (image_bytes, 0);
-            const RUNS: u64 = 3_000_000;
-            for _ in 0..RUNS {
-                since += 1;
-                if is_image_due(since, since * 100, image_bytes) {
-                    stored += image_bytes;
-                    since = 0;
-                }
-            }
-            assert!(
-                stored - image_bytes <= RUNS * IMAGE_BYTES_PER_DELTA,
-                "{stored}"
-            );
-        }
     }
 }

@@ -20,6 +20,7 @@ async fn rule_17_entry_touches_nothing_outside() {
         (StepKind::Unmap, text, page),
         (StepKind::Read, text, page),
         (StepKind::MapFile, text, page),
+        (StepKind::Receive, text, page),
         (StepKind::Protect, variables.start - page, page),
         (
             StepKind::Map,

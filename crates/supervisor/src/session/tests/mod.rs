@@ -8,6 +8,7 @@ mod in_place;
 mod listening;
 mod mapped;
 mod memory;
+mod overlays;
 mod programs;
 mod rules;
 mod shared_base;

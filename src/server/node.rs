@@ -38,7 +38,7 @@ pub(super) struct Node {
     schedule: Option<Schedule>,
     webhooks: [Option<Dispatcher>; 2],
     preloader: Option<Preloader>,
-    python_setup: Option<AbortOnDropHandle<()>>,
+    python_setup: AbortOnDropHandle<()>,
     project_recovery: ProjectRecovery,
     packer: Packer,
     erasure_coordinator: Coordinator,
@@ -173,13 +173,15 @@ impl Node {
     }
 }
 
-fn start_python(services: &Services) -> Option<AbortOnDropHandle<()>> {
-    let setup = PythonSetup::new(
+fn start_python(services: &Services) -> AbortOnDropHandle<()> {
+    let Some(setup) = PythonSetup::new(
         services.executions.runs(),
         &services.config.net,
         &services.egress,
-    )?;
-    Some(match services.sessions.clone() {
+    ) else {
+        return PythonSetup::withdraw(services.ready.clone(), services.cluster.clone());
+    };
+    match services.sessions.clone() {
         Some(sessions) => setup.start(
             services.ready.clone(),
             services.cluster.clone(),
@@ -188,7 +190,7 @@ fn start_python(services: &Services) -> Option<AbortOnDropHandle<()>> {
             services.templates.clone(),
         ),
         None => setup.start_stateless(),
-    })
+    }
 }
 
 /// Starts the two slowest components. Returns `None` if shutdown is requested while restoring from the bucket.

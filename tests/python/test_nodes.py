@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from fixtures import IS_SOAK, PythonNode, PythonTest, program, services_config, shared_cluster
 from python_runtime import RuntimeServer
-from testbed import ROOT, Node
+from testbed import ROOT, Node, wait_until
 
 
 class HeldFiles(dict):
@@ -53,16 +53,27 @@ class NodeTests(PythonTest):
             self.assertEqual(client.call("/api/sessions/old")["heap"], before["heap"])
             self.assertEqual(client.result("n", language="javascript", session="old"), 1)
 
-    def test_a_node_without_python_passes_it_on(self):
-        cluster = shared_cluster()
-        first, second, plain = cluster.clients
-        self.assertEqual((first.result("1"), second.result("1")), (1, 1))
-        node = cluster.nodes[2]
+    def turn_python_off(self, cluster, node):
         self.addCleanup(setattr, node, "flags", node.flags)
         self.addCleanup(node.kill)
         (node.directory / "plain.toml").write_text(services_config(cluster.directory))
         node.flags = [flag.replace("../config.toml", "plain.toml") for flag in node.flags if flag != "--python"]
         node.restart()
+
+    def test_tasks_are_refused_once_no_node_has_python(self):
+        cluster = shared_cluster()
+        self.assertEqual([client.result("1") for client in cluster.clients], [1, 1, 1])
+        for node in cluster.nodes:
+            self.turn_python_off(cluster, node)
+        request = {"language": "python", "code": "1"}
+        wait_until("a refusal", lambda: cluster.clients[0].send("/api/tasks", request)[1].get("code") == "python_off", interval_secs=1)
+
+    def test_a_node_without_python_passes_it_on(self):
+        cluster = shared_cluster()
+        first, second, plain = cluster.clients
+        self.assertEqual((first.result("1"), second.result("1")), (1, 1))
+        node = cluster.nodes[2]
+        self.turn_python_off(cluster, node)
 
         self.assertEqual(plain.result("7 // 2"), 3)
         self.assertEqual([task.result() for task in [plain.task("7 // 2") for _ in range(3)]], [3, 3, 3])

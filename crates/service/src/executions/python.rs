@@ -39,14 +39,19 @@ impl Executions {
         request.language == Language::Python || self.sessions.as_ref().is_some_and(names_template)
     }
 
-    /// Whether a node of the cluster is likely to run Python. Only the leader knows the capabilities of other nodes.
-    pub(crate) fn has_python_node(&self) -> bool {
-        self.runs.config().python.is_some()
-            || (self.cluster.state().known_nodes().len() > 1
-                && self
-                    .sessions
-                    .as_ref()
-                    .is_some_and(Sessions::has_python_templates))
+    /// Checks that some member of the cluster has Python, if the request uses it.
+    #[boxed]
+    pub(crate) async fn require_python_node(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Result<(), Error> {
+        if self.runs.config().python.is_none()
+            && self.uses_python(request)
+            && !crate::python::has_python_peer(&self.cluster).await?
+        {
+            return Err(PythonError::Off.into());
+        }
+        Ok(())
     }
 
     /// Prepares a request that [uses Python](Self::uses_python). Returns its execution if a peer has taken it.

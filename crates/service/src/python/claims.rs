@@ -51,6 +51,26 @@ pub async fn announce(cluster: &Cluster, template: &str, is_building: bool) -> R
     .await
 }
 
+/// Deletes this node's claim, if it has one.
+#[boxed]
+pub async fn withdraw(cluster: &Cluster) -> Result<(), Error> {
+    for claim in read_all(cluster).await? {
+        if Some(claim.node) == cluster.node() {
+            let name = format!("{SETTING_PREFIX}{}", claim.node);
+            write(cluster, name, String::new()).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether another member had Python when it last ran.
+pub(crate) async fn has_python_peer(cluster: &Cluster) -> Result<bool, Error> {
+    let claims = read_all(cluster).await?;
+    Ok(claims
+        .iter()
+        .any(|claim| Some(claim.node) != cluster.node()))
+}
+
 #[boxed]
 pub async fn read_all(cluster: &Cluster) -> Result<Vec<Claim>, Error> {
     let mut claims = Vec::new();

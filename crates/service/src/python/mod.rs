@@ -17,4 +17,5 @@ mod setup;
 mod sources;
 mod template;
 
+pub(crate) use self::claims::has_python_peer;
 pub use self::setup::PythonSetup;

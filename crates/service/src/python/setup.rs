@@ -57,6 +57,17 @@ impl PythonSetup {
         })
     }
 
+    /// Tells the cluster that this node no longer has Python, if it once had. Dropping the handle stops the task.
+    pub fn withdraw(ready: Readiness, cluster: Cluster) -> AbortOnDropHandle<()> {
+        AbortOnDropHandle::new(erased::spawn(async move {
+            ready.ok().await;
+            while let Err(error) = claims::withdraw(&cluster).await {
+                tracing::debug!(%error, "cannot withdraw the claim to a Python template");
+                sleep(QUIET_RETRY_DELAY_MAX).await;
+            }
+        }))
+    }
+
     /// Obtains the distribution for a process without a node, in one attempt.
     ///
     /// # Errors

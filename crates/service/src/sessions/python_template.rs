@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::proto::TemplateRecord;
 use cluster::state::PYTHON;
 use common::caller::Owner;
 use common::error_code::{CallerError, ErrorCode};
@@ -85,14 +84,6 @@ impl Sessions {
             let templates = self.inner.cluster.state().templates();
             templates.resolve(owner.record(), PYTHON_TEMPLATE).is_none()
         }
-    }
-
-    /// Whether any node has built a Python template.
-    pub(crate) fn has_python_templates(&self) -> bool {
-        let is_python = |record: &TemplateRecord| {
-            !record.preload.is_empty() && record.name.starts_with(PYTHON_TEMPLATE_PREFIX)
-        };
-        self.inner.cluster.state().templates().all().any(is_python)
     }
 
     /// Returns the Python template without waiting for it.

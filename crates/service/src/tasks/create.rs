@@ -163,6 +163,7 @@ impl Tasks {
     async fn admit(&self, caller: &Caller, new: &NewTask) -> Result<(), Error> {
         let inner = &*self.inner;
         inner.require_approval_support(&new.request)?;
+        inner.executions.require_python_node(&new.request).await?;
         if let Some(Target::Heap(heap)) = new.request.target {
             inner.executions.require_heap_access(caller, heap).await?;
         }
@@ -175,9 +176,8 @@ impl Tasks {
         if new.request.template.is_some() {
             match Box::pin(inner.executions.template_of(&new.request)).await {
                 // The task waits for a node whose Python is ready.
-                Err(sessions::Error::Python(_)) if inner.executions.has_python_node() => {}
+                Ok(_) | Err(sessions::Error::Python(_)) => {}
                 Err(error) => return Err(error.into()),
-                Ok(_) => {}
             }
         }
         if !inner.pace.take(&caller.owner, Instant::now()) {
@@ -214,8 +214,7 @@ impl Tasks {
         let request = &new.request;
         match self.inner.executions.runs().check(request) {
             // The cluster assigns the task to a node that has Python.
-            Err(crate::run::Error::Session(sessions::Error::Python(_)))
-                if self.inner.executions.has_python_node() => {}
+            Err(crate::run::Error::Session(sessions::Error::Python(_))) => {}
             checked => checked?,
         }
         if request.code.is_empty() {

@@ -159,6 +159,82 @@ class Files(SessionTest):
         self.assertEqual(self.alice.error('first.execute("commit")', session=self.session)["name"], "OperationalError")
         self.assertEqual(self.python('first.close(); second.close(); count(sqlite3.connect("db"))'), 4)
 
+    def test_replacing_a_database_discards_the_log_of_an_open_transaction(self):
+        self.python('import sqlite3; sqlite3.connect("backup").executescript("create table t(n); insert into t values (200)");')
+        replacements = (
+            lambda name: self.alice.upload(self.session, name, self.alice.download(self.session, "backup")),
+            lambda name: self.javascript(f'fs.copyFileSync("backup", "{name}")'),
+            lambda name: self.javascript(f'fs.writeFileSync("{name}", fs.readFileSync("backup"))'),
+        )
+        for mode in "wal", "delete":
+            for number, replace in enumerate(replacements):
+                name = f"{mode}-{number}"
+                self.python(f"""
+                    db = sqlite3.connect("{name}")
+                    db.executescript("pragma journal_mode = {mode}; pragma synchronous = off; create table t(n); insert into t values (7)")
+                    db.execute("insert into t values (1)");
+                """)
+                replace(name)
+                total = f'new (require("node:sqlite").DatabaseSync)("{name}").prepare("select sum(n) n from t").get().n'
+                self.assertEqual(self.javascript(total), 200, name)
+                self.assertEqual(self.python(f'db.close(); sqlite3.connect("{name}").execute("select sum(n) from t").fetchone()'), [200])
+
+    def test_an_overtaken_transaction_damages_nothing(self):
+        self.python("""
+            import sqlite3
+            connections = {}
+            def sql(name, text):
+                if name not in connections:
+                    connections[name] = sqlite3.connect(name, autocommit=True)
+                try:
+                    return [list(map(str, connections[name].execute(part).fetchone() or ())) for part in text.split(";")][-1]
+                except sqlite3.Error as error:
+                    return str(error)
+        """)
+        self.javascript("""
+            var connections = {};
+            function sql(name, text) {
+                const db = connections[name] ??= new (require("node:sqlite").DatabaseSync)(name);
+                try { return text.split(";").map(part => Object.values(db.prepare(part).get() ?? {}).map(String)).at(-1) }
+                catch (error) { return error.message }
+            }
+        """)
+        spill = "pragma cache_size = 2; begin; " + "; ".join(["insert into t values (100, zeroblob(30000))"] * 5)
+        lost = "insert into t(n) values (100)"
+        scenarios = [
+            (f"begin; {lost}", "commit"),
+            (f"begin; {lost}", "rollback"),
+            ("begin immediate", f"{lost}; commit"),
+            ("begin; select * from t", f"{lost}; commit"),
+            (spill, "commit"),
+        ]
+        languages = self.python, self.javascript
+        for holder, writer in languages, languages[::-1]:
+            modes = {f"{holder.__name__}-{mode}.db": mode for mode in ("delete", "truncate", "persist")}
+
+            def sql(run, text, modes=modes):
+                return run(f"[{', '.join(f'sql({name!r}, {text.format(mode)!r})' for name, mode in modes.items())}]")
+
+            sql(holder, "pragma journal_mode = {}; create table t(n, padding)")
+            sql(writer, "pragma journal_mode = {}")
+            for total, (opening, ending) in enumerate(scenarios, 1):
+                context = holder.__name__, opening, ending
+                sql(holder, opening)
+                self.assertEqual(sql(writer, "insert into t(n) values (1)"), [[]] * 3, context)
+                self.assertEqual(sql(holder, ending), [[] if ending == "rollback" else "disk I/O error"] * 3, context)
+                for run in languages:
+                    checked = sql(run, "select (select sum(n) from t), * from pragma_integrity_check")
+                    self.assertEqual(checked, [[str(total), "ok"]] * 3, context)
+            backups = {name: self.alice.download(self.session, name) for name in modes}
+            sql(holder, f"{lost}; {spill}")
+            for name, content in backups.items():
+                self.alice.upload(self.session, name, content)
+            self.assertEqual(sql(holder, "commit"), ["disk I/O error"] * 3)
+            # A reader does not disturb a transaction.
+            sql(holder, f"begin; {lost}")
+            self.assertEqual(sql(writer, "select sum(n) from t"), [["5"]] * 3)
+            self.assertEqual(sql(holder, "commit; select sum(n) from t"), [["105"]] * 3)
+
     def test_time_zones(self):
         code = """
             import datetime, zoneinfo, pandas

@@ -132,10 +132,26 @@ class Values(NotebookTest):
             "pd.read_csv(io.StringIO('a\\n3000000000'), dtype={'a': int}).a[0]": 3 * 10**9,
             "[np.full(3, 10**9).sum(), np.sum([10**9] * 3), np.cumsum([10**9] * 3)[-1]]": [3 * 10**9] * 3,
             "np.full((2, 1), 10**5).prod(axis=0)": [10**10],
+            "[np.array([value]).astype(int)[0] for value in (3e9, '3000000000', np.datetime64(3 * 10**9, 's'))]": [3 * 10**9] * 3,
+            "np.bincount(np.ones(2).astype(int))": [0, 2],
             "np.repeat([7, 8], np.cumsum([1, 1]))": [7, 8, 8],
             "np.full(2, 2**30).sum(dtype='int32')": -(2**31),
         }
         self.assertEqual(self.result(f"import io\n{self.IMPORTS}[{', '.join(cases)}]"), list(cases.values()))
+
+    def test_an_overflow_of_the_default_integer_has_a_warning(self):
+        for expression in (
+            "a + a", "-a - a", "a * a.T", "a ** 2", "a ** 3", "a << 4", "a.cumsum(axis=0)", "a[0].cumprod()", "a.trace()",
+            "a @ a[::-1].T", "np.stack([a, a.T]) @ a[:, :2]", "a.dot(a)", "np.convolve(a[0], a[1])", "np.add(a, a, out=a)",
+        ):  # fmt: skip
+            for start, warnings in (-4, 0), (2**30, 1):
+                reply = self.alice.run(
+                    f"import numpy as np; compute = lambda a: {expression}; a = np.arange({start}, {start + 9}).reshape(3, 3)\n"
+                    "np.array_equal(compute(a.astype('int64')).astype('int32'), compute(a))"
+                )
+                self.assertEqual((reply.get("result"), str(reply.get("warnings")).count("overflowed")), (True, warnings), expression)
+        self.alice.run("import numpy as np; np.full(2, 2**30) * 2", session=self.session)
+        self.assertFalse(self.alice.run("np.full(2, 2**30, 'uint32') * 2", session=self.session).get("warnings"))
 
     def test_every_change_has_a_warning(self):
         for code, expected, warning in [

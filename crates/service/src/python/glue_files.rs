@@ -50,10 +50,12 @@ const FILES: &[(&str, &str)] = embed![
     "location.js",
     "main.js",
     "operations.js",
+    "overflows.js",
     "packages.js",
     "randomness.js",
     "recursion.js",
     "scheduler.js",
+    "transactions.js",
 ];
 
 /// The id of the glue's archive. Its version is a hash of the files.

@@ -14,6 +14,8 @@ declare namespace Bridge {
       setTimeout: typeof setTimeout;
       clearTimeout: typeof clearTimeout;
     };
+    /** Appends to the run's output without adding a line break. */
+    write(fd: 1 | 2, text: string): void;
     tools(): {
       /** Resolves to the JSON of the `CallToolResult`. */
       callTool(name: string, values: unknown, options: Abortable): Promise<string>;
@@ -34,6 +36,9 @@ declare namespace Bridge {
   interface EmscriptenModule {
     ERRNO_CODES: Record<string, number>;
     HEAPU8: Uint8Array;
+    HEAPU32: Uint32Array;
+    /** loader.js calls this before each fcntl(2). */
+    onFileControl?(fd: number, command: number, argumentsAddress: number): void;
     mmapAlloc(length: number): number;
     FS: {
       ErrnoError: new (errno: number) => { errno: number };

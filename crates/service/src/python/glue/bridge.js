@@ -5,6 +5,7 @@ import { runCommand } from "./commands.js";
 import { trackDatabases } from "./databases.js";
 import { fileVersion, mountSessionFiles } from "./files.js";
 import { createOperations } from "./operations.js";
+import { trackTransactions } from "./transactions.js";
 
 /** The placeholders of the current run's secrets, as lines of NAME=PLACEHOLDER. */
 function listSecrets() {
@@ -33,15 +34,24 @@ export function installBridge(pyodide, host) {
   };
 
   const databases = trackDatabases(pyodide._module, (path) => callPython("databases.checkpoint", path));
-  mountSessionFiles(pyodide._module, databases.onMapped);
+  const transactions = trackTransactions(pyodide._module, host);
+  const publish = () => {
+    databases.publish();
+    transactions.publish();
+  };
+  const refresh = () => {
+    transactions.refresh();
+    databases.refresh();
+  };
+  mountSessionFiles(pyodide._module, databases.onMapped, transactions.isOutdated);
   pyodide.registerJsModule("_mcp_v8_bridge", {
     ...createOperations(host),
     file_version: fileVersion,
     /** @param {string} requestJson @param {Uint8Array} input */
     run_command(requestJson, input) {
-      databases.publish();
+      publish();
       const result = runCommand(requestJson, input);
-      databases.refresh();
+      refresh();
       return result;
     },
   });
@@ -49,13 +59,13 @@ export function installBridge(pyodide, host) {
   let knownSecrets = "";
   return {
     beforeRun() {
-      databases.refresh();
+      refresh();
       // Comparing here saves a call into Python in all runs whose secrets are unchanged.
       const secrets = listSecrets();
       if (secrets === knownSecrets) return;
       callPython("bridge.set_secrets", knownSecrets, secrets);
       knownSecrets = secrets;
     },
-    afterRun: databases.publish,
+    afterRun: publish,
   };
 }

@@ -4,7 +4,7 @@
 // alone, Python would overwrite the transactions of JavaScript and of commands, and a download would lack Python's.
 
 import fs from "node:fs";
-import { fileVersion } from "./files.js";
+import { fileVersion, inodeOf } from "./files.js";
 
 // SQLite rebuilds an index whose header is invalid.
 const INDEX_HEADER_BYTES = 96;
@@ -22,8 +22,6 @@ const { O_CREAT, O_RDWR } = fs.constants;
 
 /** @param {string} path */
 const versionOf = (path) => `${fileVersion(path)} ${fileVersion(`${path}-wal`)}`;
-/** @param {string} path */
-const inodeOf = (path) => fileVersion(path).split(" ")[0];
 
 /**
  * @param {Bridge.EmscriptenModule} module

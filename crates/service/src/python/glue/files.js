@@ -34,6 +34,9 @@ export function fileVersion(path) {
   }
 }
 
+/** @param {string} path */
+export const inodeOf = (path) => fileVersion(path).split(" ")[0];
+
 /**
  * Writes the bytes that differ from `original`, and updates it. A mapping is only a copy of its file, so writing all of
  * it would undo what others have written since.
@@ -54,8 +57,9 @@ function writeChanges(descriptor, position, original, changed) {
 /**
  * @param {Bridge.EmscriptenModule} module
  * @param {(stream: Bridge.FileStream, address: number) => void} onMapped called when the start of a file is mapped
+ * @param {(stream: Bridge.FileStream) => boolean} isOutdated whether its operations must fail
  */
-export function mountSessionFiles(module, onMapped) {
+export function mountSessionFiles(module, onMapped, isOutdated) {
   const { ERRNO_CODES, FS } = module;
   // All three directories have one mount, because Emscripten refuses to rename between mounts.
   const mount = { opts: { root: "/workspace" } };
@@ -160,6 +164,12 @@ export function mountSessionFiles(module, onMapped) {
    */
   const mappings = new WeakMap();
 
+  /** @param {Bridge.FileStream} stream */
+  const descriptorOf = (stream) => {
+    if (stream.shared.isOutdated || isOutdated(stream)) throw errnoError("ESTALE");
+    return stream.shared.descriptor;
+  };
+
   /** @type {Bridge.StreamOperations} */
   const streamOperations = withErrno(/** @satisfies {Bridge.StreamOperations} */ ({
     open(stream) {
@@ -182,18 +192,15 @@ export function mountSessionFiles(module, onMapped) {
     close({ shared }) {
       if (--shared.references === 0) closeSync(shared.descriptor);
     },
-    getattr({ shared }) {
-      if (shared.isOutdated) throw errnoError("ESTALE");
-      return fstatSync(shared.descriptor);
+    getattr: (stream) => fstatSync(descriptorOf(stream)),
+    setattr(stream, { mode, size }) {
+      if (mode !== undefined) fchmodSync(descriptorOf(stream), mode & PERMISSION_BITS);
+      if (size !== undefined) ftruncateSync(descriptorOf(stream), size);
     },
-    setattr({ shared }, { mode, size }) {
-      if (mode !== undefined) fchmodSync(shared.descriptor, mode & PERMISSION_BITS);
-      if (size !== undefined) ftruncateSync(shared.descriptor, size);
-    },
-    read: ({ shared }, view, offset, length, position) =>
-      readSync(shared.descriptor, bytesOf(view, offset, length), 0, length, position),
-    write: ({ shared }, view, offset, length, position) =>
-      writeSync(shared.descriptor, bytesOf(view, offset, length), 0, length, position),
+    read: (stream, view, offset, length, position) =>
+      readSync(descriptorOf(stream), bytesOf(view, offset, length), 0, length, position),
+    write: (stream, view, offset, length, position) =>
+      writeSync(descriptorOf(stream), bytesOf(view, offset, length), 0, length, position),
     llseek(stream, offset, whence) {
       let position = offset;
       if (whence === SEEK_CUR) position += stream.position;

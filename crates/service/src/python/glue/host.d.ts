@@ -21,8 +21,6 @@ export interface Host extends Bridge.Host {
   listPackages(): Package[];
   /** Returns the path of the package's archive. */
   installPackage(name: string): string;
-  /** Appends to the run's output without adding a line break. */
-  write(fd: 1 | 2, text: string): void;
   /** Writes random bytes, without recording that the run has read any. */
   fillSeed(bytes: Uint8Array): void;
   /** Ends the process, so that the run is never committed. */

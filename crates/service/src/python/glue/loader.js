@@ -41,6 +41,21 @@ function copyGluePackage({ FS, _api: api }, host) {
   }
 }
 
+/**
+ * Emscripten ignores file locks without telling the file system, so the system call itself has to be observed.
+ * @param {Record<string, any> | undefined} imports @param {() => Bridge.EmscriptenModule | undefined} loadedModule
+ */
+function observeFileControl(imports, loadedModule) {
+  const original = imports?.__syscall_fcntl64;
+  if (imports === undefined || original === undefined) return;
+  /** @param {number} fd @param {number} command @param {number} argumentsAddress */
+  const observed = (fd, command, argumentsAddress) => {
+    loadedModule()?.onFileControl?.(fd, command, argumentsAddress);
+    return original(fd, command, argumentsAddress);
+  };
+  imports.__syscall_fcntl64 = Object.assign(observed, original);
+}
+
 /** @param {Host} host @returns {Promise<Pyodide>} */
 export async function loadRuntime(host) {
   const { loadPyodide } = await import(`${host.runtimeDirectory}/pyodide.mjs`);
@@ -48,6 +63,14 @@ export async function loadRuntime(host) {
   const { binding } = process;
   // Emscripten reads the flags of open(2) through this deprecated function of Node.js, once.
   process.binding = () => ({ fs: constants });
+  /** @type {Bridge.EmscriptenModule | undefined} */
+  let module;
+  const { instantiate } = WebAssembly;
+  /** @param {any} source @param {any} [imports] @returns {Promise<any>} */
+  WebAssembly.instantiate = (source, imports) => {
+    observeFileControl(imports?.env, () => module);
+    return instantiate(source, imports);
+  };
   try {
     /** @type {Pyodide} */
     const pyodide = await loadPyodide({
@@ -60,11 +83,13 @@ export async function loadRuntime(host) {
       // With a constant hash seed, a replay iterates over sets in the original order.
       env: { MPLBACKEND: "Agg", PYTHONHASHSEED: "0" },
     });
+    module = pyodide._module;
     interceptFatalErrors(pyodide, host);
     copyGluePackage(pyodide, host);
     return pyodide;
   } finally {
     process.binding = binding;
+    WebAssembly.instantiate = instantiate;
   }
 }
 

@@ -7,6 +7,7 @@ import { installBridge } from "./bridge.js";
 import { installDevices } from "./devices.js";
 import { loadRuntime, suspendable } from "./loader.js";
 import { FrameReader } from "./location.js";
+import { OVERFLOW_WARNING, OverflowDetector } from "./overflows.js";
 import { createInstaller } from "./packages.js";
 import { Reseeder } from "./randomness.js";
 import { limitRecursion } from "./recursion.js";
@@ -32,6 +33,7 @@ export async function start(host) {
   const endOutput = installDevices(pyodide, host);
   const reseeder = new Reseeder(module, host, (id) => reseed(id));
   const scheduler = createScheduler((id) => runCallback(id));
+  const overflows = new OverflowDetector(module);
   const bridge = installBridge(pyodide, host);
   pyodide.registerJsModule("_mcp_v8_core", {
     list_packages: () => stringify(host.listPackages()),
@@ -40,6 +42,9 @@ export async function start(host) {
     locate: () => void frames.location(undefined),
     track_generator: reseeder.track.bind(reseeder),
     set_seeded: reseeder.setSeeded.bind(reseeder),
+    watch_ufunc: overflows.watchUfunc.bind(overflows),
+    watch_dot: overflows.watchDot.bind(overflows),
+    type_modified: (/** @type {number} */ address) => void module._PyType_Modified(address),
   });
 
   const entry = pyodide.pyimport("_mcp_v8.entry");
@@ -58,9 +63,11 @@ export async function start(host) {
       current = run;
       reseeder.startRun();
       scheduler.startRun();
+      overflows.hasOverflowed &&= false;
       bridge.beforeRun();
       try {
-        return decodeReply(await execute(source, inputJson, resultBytesMax));
+        const reply = decodeReply(await execute(source, inputJson, resultBytesMax));
+        return overflows.hasOverflowed ? { ...reply, warnings: [...(reply.warnings ?? []), OVERFLOW_WARNING] } : reply;
       } catch (error) {
         // The glue itself has raised, for example because memory is exhausted or the code has replaced a built-in.
         const { type = "RuntimeError", message: stack } = /** @type {Error & { type?: string }} */ (error);
@@ -83,8 +90,10 @@ export async function start(host) {
       entry.pause();
       bridge.afterRun();
       reseeder.endRun();
+      const { hasOverflowed } = overflows;
       return () => {
         current = run;
+        overflows.hasOverflowed = hasOverflowed;
         reseeder.startRun();
         bridge.beforeRun();
         entry.resume();

@@ -31,7 +31,7 @@ const fullPath = (given) => {
 };
 
 /**
- * In the order of `Ask` in `host/sqlite/callbacks.rs`; `length` is that of the bytes in the room.
+ * In the order of `FileOperation` in `host/sqlite/callbacks.rs`; `length` is that of the bytes in the room.
  * @type {((length: number, a: number, b: number) => number | void)[]}
  */
 const calls = Object.values({
@@ -50,6 +50,7 @@ const calls = Object.values({
   },
   realpath: (length) => room.write(fullPath(path(length))),
   refresh: (_, fd) => Number(openFiles.refresh(fd)),
+  lock: (_, fd, isFirst) => openFiles.lock(fd, isFirst !== 0),
 });
 
 /** @type {{ failure: import("../workspace/failures").Failure, name: string } | undefined} */

@@ -1,5 +1,5 @@
-// The files that SQLite has open. Uploads, commands and programs on the host share neither its locks nor its index of a
-// write-ahead log, so this module notices when they change a database that is open in WAL mode.
+// The files that SQLite has open. Uploads, Python, commands and programs on the host share neither its locks nor its
+// index of a write-ahead log, so this module notices when they change a database that is locked or open in WAL mode.
 
 const contents = require("internal:workspace/contents");
 const { LOG_SUFFIX, attach, markChanged } = require("internal:workspace/database_logs");
@@ -22,6 +22,7 @@ const { add, removeFile } = require("internal:workspace/tree");
  * @property {Node} node the file itself or, for the log of a workspace database, that database
  * @property {boolean} isReadOnly
  * @property {{ file: Node | undefined }} [mountedLog] set for a log on a read-only mount, which may come and go
+ * @property {Node} [lockedDatabase] the workspace database whose lock should protect this file: itself, or a journal's
  * @property {unknown} [version] the state of the files when the connection last checked
  * @property {number} [checkedOperation]
  */
@@ -30,12 +31,15 @@ const O_RDONLY = 0;
 const O_RDWR = 0o2;
 const O_CREAT = 0o100;
 const MODE = 0o644;
+const JOURNAL_SUFFIX = "-journal";
 const CHANGED = because(EBUSY, "another program changed the database while it was locked; end all transactions and retry, or reopen it");
 
 /** By descriptor. @type {Map<number, OpenFile>} */
 const files = new Map();
 /** By database. @type {Map<Node, OpenLog>} */
 const openLogs = new Map();
+/** The `change` of each database and rollback journal, as long as only SQLite writes it. @type {WeakMap<Node, number>} */
+const expectedChanges = new WeakMap();
 let operation = 0;
 /** A log that SQLite is about to delete, although another program has written it. @type {string | undefined} */
 let foreignLogPath;
@@ -74,6 +78,45 @@ const relink = (openLog) => {
 /** @param {OpenLog} openLog */
 const isOutdated = ({ log }) => !log.isCurrent() || log.database.log !== log;
 
+/** @param {Node} node */
+const acceptChanges = (node) => void expectedChanges.set(node, node.change);
+/** @param {Node} node */
+const isUnchanged = (node) => expectedChanges.get(node) === node.change;
+
+/**
+ * Fails a transaction that another program has overtaken, unless it is in WAL mode. Its commit, and also its rollback,
+ * would write outdated pages.
+ * @param {OpenFile} file
+ */
+const requireUnchanged = ({ lockedDatabase: database, node }) => {
+  if (database === undefined || openLogs.has(database)) return;
+  if (isUnchanged(database) && isUnchanged(node)) return;
+  // Another SQLite would have consumed the journal. So the database was replaced, and must not be rolled back.
+  for (const [fd, file] of files) {
+    const isJournal = file.lockedDatabase === database && file.node !== database;
+    if (isJournal && !file.isReadOnly && isUnchanged(file.node)) descriptors.truncate(fd, 0);
+  }
+  throw CHANGED;
+};
+
+/** @param {OpenFile} journal */
+const protectJournal = (journal) => {
+  const path = journal.path.slice(0, -JOURNAL_SUFFIX.length);
+  const database = find(path, FOLLOW).node;
+  if (database?.mounted !== null || !expectedChanges.has(database)) return;
+  journal.lockedDatabase = database;
+  // Otherwise the journal may be the other program's.
+  if (isUnchanged(database)) acceptChanges(journal.node);
+};
+
+/** Called when a connection begins to use a database. @param {number} fd @param {boolean} isFirst whether no other has a lock */
+exports.lock = (fd, isFirst) => {
+  const file = fileOf(fd);
+  if (file.node.mounted !== null) return;
+  file.lockedDatabase = file.node;
+  if (isFirst) acceptChanges(file.node);
+};
+
 /** @param {string} path @param {number} flags @param {boolean} isLog */
 exports.open = (path, flags, isLog) => {
   const isReadOnly = (flags & O_RDWR) === 0;
@@ -91,6 +134,7 @@ exports.open = (path, flags, isLog) => {
   const node = descriptors.nodeOf(fd);
   const isWorkspaceLog = database?.contents && database.mounted === null;
   files.set(fd, { path, node: isWorkspaceLog ? database : node, isReadOnly });
+  if (path.endsWith(JOURNAL_SUFFIX)) protectJournal(fileOf(fd));
   if (known !== undefined) known.fds.add(fd);
   else if (isWorkspaceLog) openLogs.set(database, { log: attach(database, node), path: databasePath, fds: new Set([fd]) });
   return fd;
@@ -104,6 +148,8 @@ exports.close = (fd) => {
   if (openLog?.fds.delete(fd) && openLog.fds.size === 0) {
     openLogs.delete(node);
     if (isOutdated(openLog)) foreignLogPath = path;
+    // A connection that leaves WAL mode keeps its lock.
+    else acceptChanges(node);
   }
   descriptors.close(fd);
 };
@@ -115,7 +161,9 @@ exports.unlink = (path) => {
 
 /** @param {number} fd */
 exports.size = (fd) => {
-  const { mountedLog, path } = fileOf(fd);
+  const file = fileOf(fd);
+  requireUnchanged(file);
+  const { mountedLog, path } = file;
   if (mountedLog === undefined) return descriptors.nodeOf(fd).contents?.size;
   mountedLog.file = find(path, FOLLOW).node;
   return mountedLog.file?.contents?.size;
@@ -123,11 +171,10 @@ exports.size = (fd) => {
 
 /** @param {number} fd @param {Uint8Array} target @param {number} position */
 exports.read = (fd, target, position) => {
-  const { mountedLog, node, path, version } = fileOf(fd);
-  if (mountedLog !== undefined) {
-    const file = mountedLog.file ?? get(path, FOLLOW);
-    return contents.read(file.contents, position, target);
-  }
+  const file = fileOf(fd);
+  requireUnchanged(file);
+  const { mountedLog, node, path, version } = file;
+  if (mountedLog !== undefined) return contents.read((mountedLog.file ?? get(path, FOLLOW)).contents, position, target);
   const openLog = openLogs.get(node);
   // A new connection reads the database's header before it uses the log.
   if (openLog !== undefined && isOutdated(openLog) && (version !== undefined || openLog.fds.has(fd))) throw CHANGED;
@@ -136,8 +183,17 @@ exports.read = (fd, target, position) => {
 
 /** Writes to a file or truncates it. @param {number} fd @param {() => number | void} action */
 exports.modify = (fd, action) => {
-  const openLog = openLogs.get(fileOf(fd).node);
-  if (openLog === undefined) return action();
+  const file = fileOf(fd);
+  const openLog = openLogs.get(file.node);
+  if (openLog === undefined) {
+    requireUnchanged(file);
+    try {
+      return action();
+    } finally {
+      // A failed write must not prevent the rollback.
+      acceptChanges(file.node);
+    }
+  }
   if (isOutdated(openLog)) throw CHANGED;
   relink(openLog);
   const result = action();

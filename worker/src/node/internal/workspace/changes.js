@@ -66,7 +66,7 @@ const kinds = {
     const node = place.node ?? makeFile(0o644);
     if (node.contents === null) throw EISDIR;
     if (place.node === undefined) tree.add(place, node);
-    discardLog(node);
+    discardLog(node, `${ROOT}/${path}`);
     resize(node.contents, 0);
     node.contents = stored(parts);
     touchContents(node);
@@ -82,7 +82,7 @@ const kinds = {
     const { node } = placeOf(path, NAME);
     if (node === undefined) throw ENOENT;
     check(conditions, node.target !== null && conditions?.if_match ? get(`${ROOT}/${path}`, FOLLOW) : node);
-    if (node.links === 1) discardLog(node);
+    if (node.links === 1) discardLog(node, `${ROOT}/${path}`);
     (node.entries === null ? tree.removeFile : tree.removeAll)(`${ROOT}/${path}`);
   },
 };

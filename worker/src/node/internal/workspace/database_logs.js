@@ -3,14 +3,18 @@
 // cannot do that job: an open reader blocks it, and a download must not change the session.
 
 const { PrivateMap } = require("internal:workspace/builtins");
-const { resize } = require("internal:workspace/contents");
+const { read, resize } = require("internal:workspace/contents");
 const nodes = require("internal:workspace/nodes");
+const { FOLLOW, find } = require("internal:workspace/paths");
 
 /** @typedef {import("./nodes").Node} Node @typedef {import("./wal").WriteAheadLog} WriteAheadLog */
 
 const LOG_SUFFIX = "-wal";
 exports.LOG_SUFFIX = LOG_SUFFIX;
 const PAGE_BYTES_MIN = 512;
+/** The first three bytes of a write-ahead log and of a rollback journal. */
+const LOG_MAGIC = 0x377f06;
+const JOURNAL_MAGIC = 0xd9d505;
 
 /** The logs that have changed in this run, by database. @type {Map<Node, WriteAheadLog>} */
 const changed = new PrivateMap();
@@ -65,9 +69,29 @@ exports.tagOf = (node) => {
   return log === undefined ? nodes.tagOf(node) : `${nodes.tagOf(node)}-${log.checksum[0]}-${log.checksum[1]}`;
 };
 
-/** Empties the log of a database that is being replaced, because SQLite would apply it to the new one. @param {Node} node */
-exports.discardLog = (node) => {
-  if (node.mounted !== null || !node.log?.isCurrent()) return;
+/** Empties a file that an open connection has written. @param {Node | undefined} file @param {number} magic */
+const discardIfOpen = (file, magic) => {
+  if (!file?.contents || file.opened === 0 || file.tag !== null) return;
+  const start = new Uint8Array(3);
+  read(file.contents, 0, start);
+  if (((start[0] << 16) | (start[1] << 8) | start[2]) !== magic) return;
+  resize(file.contents, 0);
+  nodes.touchContents(file);
+};
+
+/**
+ * Empties the log of a database that is being replaced, because SQLite would apply it to the new one.
+ * @param {Node} node @param {string} path
+ */
+exports.discardLog = (node, path) => {
+  if (node.mounted !== null) return;
+  // Rollback journals and Python's logs are not attached.
+  if (node.opened > 0) {
+    const { directory, name } = find(path, FOLLOW);
+    discardIfOpen(directory.entries?.get(`${name}-journal`), JOURNAL_MAGIC);
+    if (!node.log?.isCurrent()) discardIfOpen(directory.entries?.get(name + LOG_SUFFIX), LOG_MAGIC);
+  }
+  if (!node.log?.isCurrent()) return;
   resize(node.log.file.contents, 0);
   nodes.touchContents(node.log.file);
   node.log = null;

@@ -72,7 +72,7 @@ exports.open = (path, flags, mode) => {
   if (node.entries !== null && (flags & (ACCESS | O_TRUNC)) !== 0) throw EISDIR;
   if (node.mounted !== null && (flags & ACCESS) !== 0) mounts.change(node, { do: "may_write" });
   if ((flags & O_TRUNC) !== 0) {
-    discardLog(node);
+    discardLog(node, path);
     resize(node.contents, 0);
     touchContents(node);
   }
@@ -159,7 +159,7 @@ exports.copyFile = (from, to, isNew) => {
   try {
     const { node } = opened(fd);
     if (node === source || (node.mounted && source.mounted && node.number === source.number)) return;
-    discardLog(node);
+    discardLog(node, to);
     copy(source.contents, node.contents);
     logOf(source)?.applyTo(node.contents);
     node.mode = source.mode;

@@ -119,6 +119,7 @@ pub enum FileOperation {
     Exists,
     FullPath,
     Refresh,
+    Lock,
 }
 
 /// The size of the transfer buffer, which limits the bytes per workspace read or write.

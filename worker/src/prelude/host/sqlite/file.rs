@@ -205,6 +205,12 @@ unsafe extern "C" fn size(file: *mut sqlite3_file, size: *mut i64) -> c_int {
 unsafe extern "C" fn lock(file: *mut sqlite3_file, level: c_int) -> c_int {
     // SAFETY: `open` initialized `file`.
     let file = unsafe { *file.cast::<File>() };
+    if level == ffi::SQLITE_LOCK_SHARED {
+        let is_first = !file.holder.is_locked(level);
+        if ask(FileOperation::Lock, file.descriptor, is_first.into()).is_err() {
+            return ffi::SQLITE_IOERR_LOCK;
+        }
+    }
     if file.holder.lock(level) {
         SQLITE_OK
     } else {
@@ -221,7 +227,12 @@ unsafe extern "C" fn unlock(file: *mut sqlite3_file, level: c_int) -> c_int {
 
 unsafe extern "C" fn is_reserved(file: *mut sqlite3_file, answer: *mut c_int) -> c_int {
     // SAFETY: `open` initialized `file`, and SQLite passes a valid output pointer.
-    unsafe { *answer = (*file.cast::<File>()).holder.is_reserved().into() };
+    unsafe {
+        *answer = (*file.cast::<File>())
+            .holder
+            .is_locked(ffi::SQLITE_LOCK_RESERVED)
+            .into()
+    };
     SQLITE_OK
 }
 

@@ -80,14 +80,14 @@ impl Holder {
         self.with(|own, _| own.level = own.level.min(level));
     }
 
-    /// Returns whether any holder has a reserved or stronger lock.
-    pub fn is_reserved(self) -> bool {
+    /// Returns whether any holder has a lock of at least `level`.
+    pub fn is_locked(self, level: c_int) -> bool {
         self.with(|own, others| {
             others
                 .holdings
                 .values()
                 .chain([&*own])
-                .any(|any| any.level >= RESERVED)
+                .any(|any| any.level >= level)
         })
     }
 

@@ -1,21 +1,58 @@
-"""Prevents the most common silent overflows of NumPy's default integer, which has only 32 bits in WebAssembly.
+"""Prevents silent overflows of NumPy's default integer, which has only 32 bits in WebAssembly.
 
-Element-wise arithmetic and the methods `ndarray.cumsum` and `ndarray.dot` are implemented in C, and still wrap around.
+Totals and conversions use 64 bits where they need them. Other arithmetic wraps around, and overflows.js warns of that.
 """
 
+import gc
 import sys
 from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
+from _mcp_v8_core import type_modified, watch_dot, watch_ufunc
+
 from . import hooks
 
 WIDE_BYTES = 8
+WATCHED_UFUNCS = ("add", "subtract", "multiply", "square", "power", "left_shift", "matmul")
 
 
 def install() -> None:
-    hooks.after_import("numpy", _widen_reductions)
+    for adapt in _widen_reductions, _widen_astype, _watch_arithmetic:
+        hooks.after_import("numpy", adapt)
     hooks.after_import("pandas", _widen_pandas_int)
+
+
+def _is_default_integer(dtype: object) -> bool:
+    return dtype is int or (type(dtype) is str and dtype == "int")
+
+
+def _watch_arithmetic(numpy: Any) -> None:
+    # C's int and long have separate loops, and NumPy uses either for its default integer.
+    for dtype in numpy.dtype("i"), numpy.dtype("l"):
+        for name in WATCHED_UFUNCS:
+            ufunc = getattr(numpy, name)
+            watch_ufunc(name, id(ufunc), ufunc.types.index(f"{dtype.char * ufunc.nin}->{dtype.char}"))
+        watch_dot(id(numpy._core._multiarray_umath._ARRAY_API), id(dtype))
+
+
+def _widen_astype(numpy: Any) -> None:
+    """Makes `array.astype(int)` return int64 if a value needs it."""
+    original = numpy.ndarray.astype
+
+    @wraps(original)
+    def astype(array: Any, /, dtype: object, *args: object, **kwargs: object) -> object:
+        if not _is_default_integer(dtype) or numpy.can_cast(array.dtype, int):
+            return original(array, dtype, *args, **kwargs)
+        wide = original(array, numpy.int64, *args, **kwargs)
+        narrow = original(wide, int)
+        return narrow if numpy.array_equal(narrow, wide) else wide
+
+    # A type that is defined in C refuses assignments, but its read-only view refers to an ordinary dictionary.
+    [members] = gc.get_referents(vars(numpy.ndarray))
+    astype.__module__ = "numpy"
+    members["astype"] = astype
+    type_modified(id(numpy.ndarray))
 
 
 def _widen_pandas_int(pandas: Any) -> None:
@@ -24,7 +61,7 @@ def _widen_pandas_int(pandas: Any) -> None:
 
     @wraps(original)
     def pandas_dtype(dtype: object) -> object:
-        return original("int64" if dtype is int or (type(dtype) is str and dtype == "int") else dtype)
+        return original("int64" if _is_default_integer(dtype) else dtype)
 
     for name, module in list(sys.modules.items()):
         if name.startswith("pandas.") and vars(module).get("pandas_dtype") is original:

@@ -78,6 +78,10 @@ def _exercise_numpy() -> None:
 
     matrix = np.random.default_rng(0).normal(size=(4, 4)) + np.random.rand(4, 4)
     _render(matrix @ matrix, matrix.mean(), np.sort(matrix).std(axis=0), np.percentile(matrix, 50), np.unique(np.arange(4)))
+    # V8 optimizes the loops of overflows.js.
+    numbers = np.arange(1000)
+    for _ in range(1000):
+        (numbers**2 - numbers * numbers + 1) @ numbers
 
 
 def _exercise_pandas() -> None:

@@ -11,7 +11,7 @@ use super::routing::Origin;
 use crate::run::{
     Error, Execution, ExecutionError, ExecutionRequest, Language, LimitOverrides, RoutingState,
 };
-use crate::sessions::{PythonError, Sessions, TemplateHeap};
+use crate::sessions::{PythonError, Sessions, TemplateHeap, python_claims};
 
 /// How often a waiting request checks whether the node drains.
 const DRAIN_POLL_PERIOD: Duration = Duration::from_millis(250);
@@ -47,7 +47,7 @@ impl Executions {
     ) -> Result<(), Error> {
         if self.runs.config().python.is_none()
             && self.uses_python(request)
-            && !crate::python::has_python_peer(&self.cluster).await?
+            && !python_claims::has_python_peer(&self.cluster).await?
         {
             return Err(PythonError::Off.into());
         }

@@ -1,11 +1,10 @@
 //! Obtains Pyodide and its packages, serves them to runs, and builds the Python template. See `DESIGN.md`.
 //!
-//! * `setup`: the background task; `claims`: which node builds; `template`: the stored templates.
+//! * `setup`: the background task; `template`: the stored templates.
 //! * `resolver`: chooses the wheels; `sources`: downloads and verifies them; `lock_file`, `index`: their formats.
 //! * `distribution`: the result; `provider`: answers a worker's requests for it.
 //! * `glue_files`: embeds `glue/`, which runs in the worker.
 
-mod claims;
 mod distribution;
 mod error;
 mod glue_files;
@@ -17,5 +16,4 @@ mod setup;
 mod sources;
 mod template;
 
-pub(crate) use self::claims::has_python_peer;
 pub use self::setup::PythonSetup;

@@ -13,7 +13,6 @@ use supervisor::EngineId;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::claims;
 use super::distribution::UnstoredPacks;
 use super::error::Error;
 use super::provider::Provider;
@@ -24,7 +23,7 @@ use crate::Readiness;
 use crate::blobs::Blobs;
 use crate::packages::Downloader;
 use crate::run::Runs;
-use crate::sessions::{self, PythonTemplate, Sessions};
+use crate::sessions::{self, PythonTemplate, Sessions, python_claims as claims};
 use crate::templates::Templates;
 
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);

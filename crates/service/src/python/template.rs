@@ -14,10 +14,10 @@ use supervisor::EngineId;
 
 use super::distribution::Distribution;
 use super::error::Error;
-use super::{claims, glue_files};
+use super::glue_files;
 use crate::blobs::Blobs;
 use crate::run::{ExecutionRequest, Language, PYTHON_SETUP_CODE, StoredReply};
-use crate::sessions::{self, HeapId, PYTHON_TEMPLATE_PREFIX, Sessions};
+use crate::sessions::{self, HeapId, PYTHON_TEMPLATE_PREFIX, Sessions, python_claims as claims};
 use crate::templates::{TemplateOptions, TemplateSource, Templates, is_python_template};
 
 /// The key under which a run records the distribution that it loaded.

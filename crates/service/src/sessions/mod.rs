@@ -13,7 +13,7 @@
 //! * `usage`, `zygote_memory`: their resource usage; `system_limits`: how many the operating system allows.
 //! * `heap_reuse`: detects the heaps that many runs start from.
 //! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
-//! * `python_template`: the template that Python runs start from.
+//! * `python_template`: the template that Python runs start from; `python_claims`: which nodes use and build it.
 //! * `stopped_engines`: stops the processes of suspended and retired engines.
 //! * `deletions`: stops the processes of deleted sessions; `erase_cached`: also removes their cached heaps.
 //!
@@ -34,6 +34,7 @@ mod identity;
 mod lock;
 mod metrics;
 mod ownership;
+pub(crate) mod python_claims;
 mod python_template;
 mod restore;
 mod stopped_engines;

@@ -64,7 +64,7 @@ pub async fn withdraw(cluster: &Cluster) -> Result<(), Error> {
 }
 
 /// Whether another member had Python when it last ran.
-pub(crate) async fn has_python_peer(cluster: &Cluster) -> Result<bool, Error> {
+pub async fn has_python_peer(cluster: &Cluster) -> Result<bool, Error> {
     let claims = read_all(cluster).await?;
     Ok(claims
         .iter()

@@ -70,6 +70,9 @@ impl Inner {
         let mut limits = Limits::resolve_python(&self.config, &request.options.limits)?;
         if is_template_build(request) {
             limits.run.timeout = limits.run.timeout.max(SETUP_TIMEOUT);
+        } else if request.code == PYTHON_SETUP_CODE {
+            // A replay repeats the build's recorded limit, which the build itself may have exceeded.
+            limits.run.timeout = Duration::from_millis(self.config.limits.timeout_ms.max);
         }
         match self.config.python {
             Some(_) => Ok(limits),

@@ -22,6 +22,10 @@ finish() {
 }
 tell() { :; } # STATUS: what else there is to say at the end
 trap finish EXIT
+# After a fatal signal, `finish` would see the status of the last completed command, and report success.
+trap 'exit 129' HUP
+trap 'exit 130' INT
+trap 'exit 143' TERM
 
 # step 'headline' command…
 step() {

@@ -23,6 +23,7 @@ finish() {
     exit "$status"
 }
 trap finish EXIT
+trap 'exit 130' INT TERM
 
 ok() { echo "ok: $*"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }

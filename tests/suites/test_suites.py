@@ -61,3 +61,13 @@ class EntryPoint(unittest.TestCase):
         ended = entry_point("--suite", "projects", PROGRAM="/bin/false")
         self.assertEqual(ended.returncode, 1)
         self.assertIn("Suite projects FAILED", ended.stdout)
+
+
+class Steps(unittest.TestCase):
+    def test_an_interrupted_run_is_reported_as_failed(self):
+        for name in "HUP", "INT", "TERM":
+            command = ["env", "--default-signal", "bash", "-ec", f"source .ci/steps.sh; step first true; kill -{name} $$; step second true"]
+            ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+            self.assertNotEqual(ended.returncode, 0, name)
+            self.assertIn("FAILED after", ended.stdout)
+            self.assertNotIn("all passed", ended.stdout)

@@ -2,7 +2,7 @@
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::fd::AsFd as _;
+use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -45,7 +45,7 @@ impl Destination {
 
     /// Appends one line, which must include its newline.
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        if self.is_stale && self.file.metadata()?.nlink() == 0 {
+        if self.is_stale && is_deleted(&self.file)? {
             return Err(io::Error::other(
                 "the file was deleted and cannot be created again",
             ));
@@ -114,6 +114,18 @@ fn open(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+/// Whether an open file has been deleted. Its link count is not enough: fuse-overlayfs keeps reporting 1, and NFS and
+/// libfuse give the file a hidden name until it is closed.
+fn is_deleted(file: &File) -> io::Result<bool> {
+    if file.metadata()?.nlink() == 0 {
+        return Ok(true);
+    }
+    let path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_hidden = name.starts_with(".nfs") || name.starts_with(".fuse_hidden");
+    Ok(is_hidden || name.ends_with(" (deleted)"))
+}
+
 /// Whether a crash or a full disk has left the last line incomplete. False if the node may not read the file.
 fn ends_in_partial_line(path: &Path) -> bool {
     let last_byte = || {
@@ -127,4 +139,36 @@ fn ends_in_partial_line(path: &Path) -> bool {
         Some(byte[0])
     };
     last_byte().is_some_and(|byte| byte != b'\n')
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_log_that_cannot_be_reopened_is_written_until_it_is_deleted() {
+        let deletions: [fn(&Path) -> io::Result<()>; 4] = [
+            |path| fs::remove_file(path),
+            // The second link keeps the count at 1, as fuse-overlayfs does.
+            |path| fs::hard_link(path, path.with_extension("link")).and(fs::remove_file(path)),
+            |path| fs::rename(path, path.with_file_name(".nfs0001")),
+            |path| fs::rename(path, path.with_file_name(".fuse_hidden0001")),
+        ];
+        for (index, delete) in deletions.into_iter().enumerate() {
+            let directory = tempfile::tempdir().expect("a directory");
+            let path = directory.path().join("audit");
+            let rotated = directory.path().join("rotated");
+            let mut destination = Destination::open(&path).expect("a new file");
+            fs::rename(&path, &rotated).expect("the file exists");
+            fs::create_dir(&path).expect("the name is free");
+            destination.reopen_if_rotated(true);
+            destination.write(b"kept\n").expect("the file has a name");
+            assert_eq!(fs::read(&rotated).expect("the file exists"), b"kept\n");
+
+            delete(&rotated).expect("the file exists");
+            assert!(destination.write(b"lost\n").is_err(), "deletion {index}");
+        }
+    }
 }

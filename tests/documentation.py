@@ -60,6 +60,12 @@ def shell(script, home, log):
             process.wait()
 
 
+def matches(output: str, documented: str) -> bool:
+    """Whether a block printed its documented output, if it has any."""
+    pattern = ".*".join(map(re.escape, "".join(documented.split()).split("…")))
+    return not documented or re.fullmatch(pattern, "".join(output.split())) is not None
+
+
 def run(page, home):
     """What is wrong with the commands of a page."""
     blocks = BLOCK.findall(page.read_text())
@@ -74,8 +80,7 @@ def run(page, home):
         return
     for number, (commands, shown) in enumerate(blocks):
         printed = (home / str(number)).read_text()
-        pattern = ".*".join(map(re.escape, "".join(shown.split()).split("…")))
-        if shown and not re.fullmatch(pattern, "".join(printed.split())):
+        if not matches(printed, shown):
             yield f"{page.name}:\n{commands}printed\n{printed}\nand not\n{shown}"
 
 

@@ -2,13 +2,13 @@
 """Uses a binary through its commands and HTTP API, with patience for emulation: product.py PROGRAM DIRECTORY CHECK…
 
 `create` leaves a session in DIRECTORY, and `migrate` takes it over on a machine of the other architecture.
+`python` needs Pyodide's files in DIRECTORY/pyodide.
 """
 
 import contextlib
 import json
 import os
 import platform
-import re
 import signal
 import subprocess
 import sys
@@ -23,12 +23,21 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 from testbed import Node, reserve_port, wait_until
 
-from documentation import BLOCK, ROOT
+from documentation import BLOCK, ROOT, matches
 
 PROGRAM, SHARED, *CHECKS = sys.argv[1:]
 TIMEOUT_SECS = 900
 POLLING = {"timeout_secs": TIMEOUT_SECS, "interval_secs": 0.5}
 NODE_ARCH = {"aarch64": "arm64", "x86_64": "x64"}[platform.machine()]
+# `f(address)` loads from a memory of one page.
+OUT_OF_BOUNDS_LOAD = """const hex = '0061736d0100000001060160017f017f030201000503010001070501016600000a0901070020002802000b';
+    const { f } = new WebAssembly.Instance(new WebAssembly.Module(Buffer.from(hex, 'hex'))).exports;
+    try { f(65536) } catch (error) { error.name }"""
+RECURSIVE_FUNCTIONS = """import functools, json, sys
+sys.setrecursionlimit(1_000_000)
+count = functools.cache(lambda n: n and count(n - 1) + 1)
+nest = lambda wrap: functools.reduce(lambda inner, _: wrap(inner), range(200_000), [])
+"""
 
 
 def command(*arguments):
@@ -77,8 +86,7 @@ def readme(directory):
     for number, (commands, shown) in enumerate(blocks):
         printed = Path(directory, f"{number}.out").read_text()
         print(printed)
-        pattern = ".*".join(map(re.escape, "".join(shown.split()).split("…")))
-        assert not shown or re.fullmatch(pattern, "".join(printed.split())), commands
+        assert matches(printed, shown), commands
 
 
 def crash(directory):
@@ -107,6 +115,31 @@ def features(directory):
         call(f"{url}{task}/signals/go", 2)
         wait_until("the task to end", lambda: call(url + task)["status"] in ("succeeded", "failed"), **POLLING)
         assert call(url + task)["report"]["result"] == 42
+
+
+def python(directory):
+    """Covers the code that depends on the architecture: stack switching, traps, and compiled WebAssembly in an image."""
+    config = Path(directory, "config.toml")
+    config.write_text(f'[python]\nruntime = "{SHARED}/pyodide"\npackages = []\n')
+    with node(directory, "--config", config) as url:
+        # The template's build outlasts the ten minutes that a request waits for it.
+        probe = {"code": "0", "language": "python"}
+        wait_until("the template", lambda: call(f"{url}/api/exec", probe).get("code") != "python_unavailable", timeout_secs=1800)
+        print("the Python template is ready", flush=True)
+        code = "import asyncio; totals = (sum(range(n)) for n in range(4, 9)); next(totals)"
+        assert run(url, code, language="python") == 6
+        assert run(url, "asyncio.run(asyncio.sleep(0.01, 42))", language="python") == 42
+        assert run(url, "sum(n % 7 for n in range(70_000))", language="python") == 210_000
+        assert run(url, OUT_OF_BOUNDS_LOAD) == "RuntimeError"
+        for code in "json.loads('[' * 1_000_000)", "repr(nest(slice))", "count(500_000)":
+            reply = call(f"{url}/api/exec", {"code": RECURSIVE_FUNCTIONS + code, "language": "python"})
+            assert reply["error"]["name"] == "RecursionError", reply
+        reply = call(f"{url}/api/exec", {"code": "while True: pass", "language": "python", "session": "s", "timeout_ms": 5000})
+        assert reply["status"] == "timed_out", reply
+    with node(directory, "--config", config) as url:
+        command("session", "fork", "s", "copy", "--url", url)
+        for session in "copy", "s":
+            assert run(url, "await asyncio.sleep(0.01, next(totals))", language="python", session=session) == 10
 
 
 def create(_directory):

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -11,7 +10,7 @@ from pathlib import Path
 
 from testbed import LOG_TAIL_CHARACTERS, ROOT, TIMEOUT_SECS
 
-from documentation import BLOCK
+from documentation import BLOCK, matches
 
 PROGRAM = os.environ["PROGRAM"]
 
@@ -45,8 +44,7 @@ def run_blocks(blocks, environment=None):
             return failure + "".join(f"\n--- {log.name}\n{log.read_text()[-LOG_TAIL_CHARACTERS:]}" for log in logs)
         for number, (commands, expected) in enumerate(blocks):
             output = (home / f"{number}.log").read_text()
-            pattern = ".*".join(map(re.escape, "".join(expected.split()).split("…")))
-            if expected and not re.fullmatch(pattern, "".join(output.split())):
+            if not matches(output, expected):
                 return f"{commands}printed\n{output}\ninstead of\n{expected}"
     return None
 

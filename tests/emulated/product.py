@@ -79,7 +79,10 @@ def readme(directory):
     script = "".join(f"exec >{number}.out\n{commands}\n" for number, (commands, _) in enumerate(blocks))
     with node(directory, port=8080), subprocess.Popen(["bash", "-euc", script], cwd=directory, start_new_session=True) as shell:
         try:
-            assert shell.wait(TIMEOUT_SECS) == 0, "".join(log.read_text() for log in Path(directory).glob("*.log"))
+            # The failover example waits forever for a node that has exited, and only that node's log says why.
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                shell.wait(TIMEOUT_SECS)
+            assert shell.returncode == 0, "".join(log.read_text() for log in Path(directory).glob("*.log"))
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)

@@ -26,6 +26,11 @@ async fn connections_lock_each_other_and_recover_from_journals() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn transactions_without_a_journal_can_be_recovered() {
+    assert_script_passes(include_str!("sqlite/journals.js")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn hostile_code_and_failing_files_get_errors() {
     assert_script_passes(include_str!("sqlite/hostile.js")).await;
 }

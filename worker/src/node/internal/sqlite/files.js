@@ -38,7 +38,7 @@ const calls = Object.values({
   open: (length, flags, isLog) => openFiles.open(path(length), flags, isLog !== 0),
   close: (_, fd) => openFiles.close(fd),
   read: (length, fd, position) => openFiles.read(fd, bytes(length), position),
-  write: (length, fd, position) => openFiles.modify(fd, () => descriptors.write(fd, bytes(length), position)),
+  write: (length, fd, position) => openFiles.write(fd, bytes(length), position),
   ftruncate: (_, fd, size) => openFiles.modify(fd, () => descriptors.truncate(fd, size)),
   size: (_, fd) => openFiles.size(fd),
   identity: (_, fd) => descriptors.nodeOf(fd).number,
@@ -51,6 +51,7 @@ const calls = Object.values({
   realpath: (length) => room.write(fullPath(path(length))),
   refresh: (_, fd) => Number(openFiles.refresh(fd)),
   lock: (_, fd, isFirst) => openFiles.lock(fd, isFirst !== 0),
+  fsync: (_, fd) => openFiles.sync(fd),
 });
 
 /** @type {{ failure: import("../workspace/failures").Failure, name: string } | undefined} */

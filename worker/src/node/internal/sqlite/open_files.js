@@ -1,6 +1,7 @@
 // The files that SQLite has open. Uploads, Python, commands and programs on the host share neither its locks nor its
 // index of a write-ahead log, so this module notices when they change a database that is locked or open in WAL mode.
 
+const { JournalWriter, isHot } = require("internal:sqlite/rollback_journal");
 const contents = require("internal:workspace/contents");
 const { LOG_SUFFIX, attach, markChanged } = require("internal:workspace/database_logs");
 const descriptors = require("internal:workspace/descriptors");
@@ -25,11 +26,14 @@ const { add, removeFile } = require("internal:workspace/tree");
  * @property {Node} [lockedDatabase] the workspace database whose lock should protect this file: itself, or a journal's
  * @property {unknown} [version] the state of the files when the connection last checked
  * @property {number} [checkedOperation]
+ * @property {boolean} [isWriting] whether the current transaction has written to this database
+ * @property {{ fd: number, writer: InstanceType<typeof JournalWriter> }} [fallbackJournal] replaces a journal that SQLite omits
  */
 
 const O_RDONLY = 0;
 const O_RDWR = 0o2;
 const O_CREAT = 0o100;
+const O_TRUNC = 0o1000;
 const MODE = 0o644;
 const JOURNAL_SUFFIX = "-journal";
 const CHANGED = because(EBUSY, "another program changed the database while it was locked; end all transactions and retry, or reopen it");
@@ -109,12 +113,68 @@ const protectJournal = (journal) => {
   if (isUnchanged(database)) acceptChanges(journal.node);
 };
 
+/** @param {string} path */
+const nodeAt = (path) => {
+  try {
+    return find(path, FOLLOW).node;
+  } catch {
+    return undefined;
+  }
+};
+
+/** @param {number} fd */
+const deleteJournal = (fd) => {
+  const { node, path } = fileOf(fd);
+  // The journal must not stay hot if it has been moved.
+  descriptors.truncate(fd, 0);
+  if (nodeAt(path) === node) removeFile(path);
+};
+
+/** Makes sure that a transaction has a journal file if it needs one. @param {OpenFile} file @param {number} pageBytes @param {number} position */
+const beginWriting = (file, pageBytes, position) => {
+  const path = file.path + JOURNAL_SUFFIX;
+  if ([...files.values()].some((other) => other.path === path) || nodeAt(file.path) !== file.node) return;
+  // With `journal_mode` off, SQLite does not roll back another program's transaction.
+  if (isHot(nodeAt(path))) throw CHANGED;
+  // Only a commit starts at the first page, and no other program runs before it ends.
+  if (position === 0) return;
+  const fd = exports.open(path, O_RDWR | O_CREAT | O_TRUNC, false);
+  /** @param {Uint8Array} bytes @param {number} start */
+  const write = (bytes, start) => exports.write(fd, bytes, start);
+  try {
+    file.fallbackJournal = { fd, writer: new JournalWriter(file.node, pageBytes, write) };
+  } catch (failure) {
+    deleteJournal(fd);
+    exports.close(fd);
+    throw failure;
+  }
+};
+
+/** If the transaction has failed, its journal stays for the next reader. @param {OpenFile} file */
+const endWriting = (file) => {
+  if (file.fallbackJournal !== undefined) exports.close(file.fallbackJournal.fd);
+  file.fallbackJournal = undefined;
+  file.isWriting = false;
+};
+
+/** Called when a commit or a rollback has written all its pages. @param {number} fd */
+exports.sync = (fd) => {
+  const file = fileOf(fd);
+  if (file.fallbackJournal !== undefined) {
+    requireUnchanged(file);
+    deleteJournal(file.fallbackJournal.fd);
+  }
+  endWriting(file);
+};
+
 /** Called when a connection begins to use a database. @param {number} fd @param {boolean} isFirst whether no other has a lock */
 exports.lock = (fd, isFirst) => {
   const file = fileOf(fd);
   if (file.node.mounted !== null) return;
   file.lockedDatabase = file.node;
-  if (isFirst) acceptChanges(file.node);
+  if (!isFirst) return;
+  acceptChanges(file.node);
+  for (const other of files.values()) if (other.node === file.node) endWriting(other);
 };
 
 /** @param {string} path @param {number} flags @param {boolean} isLog */
@@ -142,7 +202,9 @@ exports.open = (path, flags, isLog) => {
 
 /** @param {number} fd */
 exports.close = (fd) => {
-  const { node, path } = fileOf(fd);
+  const file = fileOf(fd);
+  const { node, path } = file;
+  endWriting(file);
   files.delete(fd);
   const openLog = openLogs.get(node);
   if (openLog?.fds.delete(fd) && openLog.fds.size === 0) {
@@ -201,6 +263,18 @@ exports.modify = (fd, action) => {
   markChanged(openLog.log);
   return result;
 };
+
+/** @param {number} fd @param {Uint8Array} source @param {number} position */
+exports.write = (fd, source, position) =>
+  exports.modify(fd, () => {
+    const file = fileOf(fd);
+    if (!file.isWriting && file.lockedDatabase === file.node && !openLogs.has(file.node)) {
+      beginWriting(file, source.length, position);
+      file.isWriting = true;
+    }
+    file.fallbackJournal?.writer.savePage(source, position);
+    return descriptors.write(fd, source, position);
+  });
 
 /** @param {OpenFile} file */
 const refreshMounted = (file) => {

@@ -120,6 +120,7 @@ pub enum FileOperation {
     FullPath,
     Refresh,
     Lock,
+    Sync,
 }
 
 /// The size of the transfer buffer, which limits the bytes per workspace read or write.

@@ -236,8 +236,17 @@ unsafe extern "C" fn is_reserved(file: *mut sqlite3_file, answer: *mut c_int) ->
     SQLITE_OK
 }
 
-extern "C" fn control(_: *mut sqlite3_file, _what: c_int, _: *mut c_void) -> c_int {
-    ffi::SQLITE_NOTFOUND
+unsafe extern "C" fn control(file: *mut sqlite3_file, request: c_int, _: *mut c_void) -> c_int {
+    // Unlike the method `sync`, this request also comes with `synchronous = off`.
+    if request != ffi::SQLITE_FCNTL_SYNC {
+        return ffi::SQLITE_NOTFOUND;
+    }
+    // SAFETY: `open` initialized `file`.
+    let file = unsafe { *file.cast::<File>() };
+    code_of(
+        ask(FileOperation::Sync, file.descriptor, 0),
+        ffi::SQLITE_IOERR_FSYNC,
+    )
 }
 
 extern "C" fn characteristics(_: *mut sqlite3_file) -> c_int {

@@ -210,7 +210,7 @@ class Files(SessionTest):
         ]
         languages = self.python, self.javascript
         for holder, writer in languages, languages[::-1]:
-            modes = {f"{holder.__name__}-{mode}.db": mode for mode in ("delete", "truncate", "persist")}
+            modes = {f"{holder.__name__}-{mode}.db": mode for mode in ("delete", "truncate", "persist", "memory", "off")}
 
             def sql(run, text, modes=modes):
                 return run(f"[{', '.join(f'sql({name!r}, {text.format(mode)!r})' for name, mode in modes.items())}]")
@@ -220,20 +220,30 @@ class Files(SessionTest):
             for total, (opening, ending) in enumerate(scenarios, 1):
                 context = holder.__name__, opening, ending
                 sql(holder, opening)
-                self.assertEqual(sql(writer, "insert into t(n) values (1)"), [[]] * 3, context)
-                self.assertEqual(sql(holder, ending), [[] if ending == "rollback" else "disk I/O error"] * 3, context)
+                self.assertEqual(sql(writer, "insert into t(n) values (1)"), [[]] * len(modes), context)
+                self.assertEqual(sql(holder, ending), [[] if ending == "rollback" else "disk I/O error"] * len(modes), context)
                 for run in languages:
                     checked = sql(run, "select (select sum(n) from t), * from pragma_integrity_check")
-                    self.assertEqual(checked, [[str(total), "ok"]] * 3, context)
+                    self.assertEqual(checked, [[str(total), "ok"]] * len(modes), context)
             backups = {name: self.alice.download(self.session, name) for name in modes}
             sql(holder, f"{lost}; {spill}")
             for name, content in backups.items():
                 self.alice.upload(self.session, name, content)
-            self.assertEqual(sql(holder, "commit"), ["disk I/O error"] * 3)
+            self.assertEqual(sql(holder, "commit"), ["disk I/O error"] * len(modes))
             # A reader does not disturb a transaction.
             sql(holder, f"begin; {lost}")
-            self.assertEqual(sql(writer, "select sum(n) from t"), [["5"]] * 3)
-            self.assertEqual(sql(holder, "commit; select sum(n) from t"), [["105"]] * 3)
+            self.assertEqual(sql(writer, "select sum(n) from t"), [["5"]] * len(modes))
+            self.assertEqual(sql(holder, "commit; select sum(n) from t"), [["105"]] * len(modes))
+
+    def test_every_database_file_keeps_a_journal(self):
+        code = """
+            import sqlite3
+            file, memory = sqlite3.connect("file.db"), sqlite3.connect(":memory:")
+            memory.executescript("attach 'other.db' as other; pragma journal_mode = off")
+            pragmas = (file, "journal_mode = OFF"), (file, "journal_mode('mem')"), (memory, "other.journal_mode"), (memory, "journal_mode")
+            [db.execute(f"pragma {text}").fetchone()[0] for db, text in pragmas]
+        """
+        self.assertEqual(self.python(code), ["delete", "delete", "delete", "memory"])
 
     def test_time_zones(self):
         code = """

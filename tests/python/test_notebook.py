@@ -133,6 +133,10 @@ class Values(NotebookTest):
             "[np.full(3, 10**9).sum(), np.sum([10**9] * 3), np.cumsum([10**9] * 3)[-1]]": [3 * 10**9] * 3,
             "np.full((2, 1), 10**5).prod(axis=0)": [10**10],
             "[np.array([value]).astype(int)[0] for value in (3e9, '3000000000', np.datetime64(3 * 10**9, 's'))]": [3 * 10**9] * 3,
+            "[np.einsum('i->', np.full(3, 10**9)), np.einsum('ij,jk', [[3]], [[10**9]])[0, 0]]": [3 * 10**9] * 2,
+            "np.einsum('ii->i', square := np.eye(2, dtype=int)).base is square": True,
+            "[kind([3e9]).to_numpy(dtype=int).item() for kind in (pd.Series, pd.DataFrame, pd.Index, pd.array)]": [3 * 10**9] * 4,
+            "np.bincount(pd.Series([1, 1]).to_numpy(int))": [0, 2],
             "np.bincount(np.ones(2).astype(int))": [0, 2],
             "np.repeat([7, 8], np.cumsum([1, 1]))": [7, 8, 8],
             "np.full(2, 2**30).sum(dtype='int32')": -(2**31),
@@ -143,6 +147,8 @@ class Values(NotebookTest):
         for expression in (
             "a + a", "-a - a", "a * a.T", "a ** 2", "a ** 3", "a << 4", "a.cumsum(axis=0)", "a[0].cumprod()", "a.trace()",
             "a @ a[::-1].T", "np.stack([a, a.T]) @ a[:, :2]", "a.dot(a)", "np.convolve(a[0], a[1])", "np.add(a, a, out=a)",
+            "np.vecdot(a, a.T)", "np.matvec(a[:2], a[2])", "np.vecmat(a[0], a[:, :2])", "np.lcm(a, 7)",
+            "np.add.at(a[0], [0, 0], a[1, 0]) or a", "np.einsum('ij,jk', a, a, out=a.copy())",
         ):  # fmt: skip
             for start, warnings in (-4, 0), (2**30, 1):
                 reply = self.alice.run(
@@ -152,6 +158,22 @@ class Values(NotebookTest):
                 self.assertEqual((reply.get("result"), str(reply.get("warnings")).count("overflowed")), (True, warnings), expression)
         self.alice.run("import numpy as np; np.full(2, 2**30) * 2", session=self.session)
         self.assertFalse(self.alice.run("np.full(2, 2**30, 'uint32') * 2", session=self.session).get("warnings"))
+
+    def test_a_conversion_that_overflows_has_a_warning(self):
+        def warnings(expression, value):
+            reply = self.alice.run(f"{self.IMPORTS}n = {value}; wide = np.array([1, n], 'int64'); small = np.arange(2)\n{expression};")
+            self.assertEqual(reply["status"], "completed", reply)
+            return str(reply.get("warnings")).count("overflowed")
+
+        sources = "int64", ">i8", "uint32", "uint64", "float32", "float64", "datetime64[s]", "timedelta64[s]"
+        for expression in (
+            *(f"np.array(wide.astype('{source}'), dtype=int)" for source in sources),
+            "small[:] = wide[::-1]", "small += wide", "np.where(small, n, 0)", "np.arange(0, n, n // 9, dtype=int)",
+            "wide.astype(np.int_)", "pd.Series(wide).astype(np.int_)",
+        ):  # fmt: skip
+            self.assertEqual([warnings(expression, value) for value in (2 * 10**9, 3 * 10**9)], [0, 1], expression)
+        exact = "wide.astype(int), np.ma.array(wide, mask=[1, 0]).astype(int), pd.to_numeric(wide, downcast='integer')"
+        self.assertEqual(warnings(f"{exact}, pd.Series(np.full(2, 2**30)).groupby([0, 0]).sum()", 3 * 10**9), 0)
 
     def test_every_change_has_a_warning(self):
         for code, expected, warning in [

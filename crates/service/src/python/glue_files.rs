@@ -46,6 +46,7 @@ const FILES: &[(&str, &str)] = embed![
     "databases.js",
     "devices.js",
     "files.js",
+    "journals.js",
     "loader.js",
     "location.js",
     "main.js",

@@ -5,6 +5,7 @@
 import { Buffer } from "node:buffer";
 import { installBridge } from "./bridge.js";
 import { installDevices } from "./devices.js";
+import { requireJournalFiles } from "./journals.js";
 import { loadRuntime, suspendable } from "./loader.js";
 import { FrameReader } from "./location.js";
 import { OVERFLOW_WARNING, OverflowDetector } from "./overflows.js";
@@ -30,6 +31,7 @@ export async function start(host) {
   const pyodide = await loadRuntime(host);
   const module = pyodide._module;
   limitRecursion(module, host.stackBytes);
+  requireJournalFiles(module);
   const endOutput = installDevices(pyodide, host);
   const reseeder = new Reseeder(module, host, (id) => reseed(id));
   const scheduler = createScheduler((id) => runCallback(id));
@@ -43,7 +45,9 @@ export async function start(host) {
     track_generator: reseeder.track.bind(reseeder),
     set_seeded: reseeder.setSeeded.bind(reseeder),
     watch_ufunc: overflows.watchUfunc.bind(overflows),
-    watch_dot: overflows.watchDot.bind(overflows),
+    watch_dtype: overflows.watchDtype.bind(overflows),
+    watch_cast: overflows.watchCast.bind(overflows),
+    watch_time_cast: overflows.watchTimeCast.bind(overflows),
     type_modified: (/** @type {number} */ address) => void module._PyType_Modified(address),
   });
 

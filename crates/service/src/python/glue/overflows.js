@@ -1,4 +1,4 @@
-// Notices when arithmetic overflows NumPy's default integer, which has 32 bits here and 64 in native Python.
+// Notices when arithmetic or a conversion overflows NumPy's default integer, which has 32 bits here and 64 in native Python.
 //
 // NumPy calls its inner loops through the function table. The replacements compute the same wrapped values.
 
@@ -9,11 +9,32 @@ export const OVERFLOW_WARNING =
   "An operation on a NumPy array overflowed, so its result is wrong. NumPy's default integer has only 32 bits here: " +
   'create the array with dtype="int64", or convert it with .astype("int64").';
 
-/** Indexes in NumPy 2's ABI: of `functions` in a ufunc, of `_PyDataType_GetArrFuncs` in the API, and of `dotfunc` in its result. */
+/** Indexes in NumPy 2's ABI: of `functions` in a ufunc, of `_PyDataType_GetArrFuncs` in the API, and of `dotfunc` and `fill` in its result. */
 const UFUNC_LOOPS = 6;
 const GET_ARRAY_FUNCTIONS = 365;
 const DOT_FUNCTION = 27;
+const FILL_FUNCTION = 31;
+/** Indexes in private structures: of `_loops` in a ufunc, of `method` in a bound ArrayMethod, and of that method's loops. */
+const UFUNC_METHODS = 32;
+const BOUND_METHOD = 3;
+const STRIDED_LOOPS = [12, 13, 14, 15];
+const INDEXED_LOOP = 16;
 const { abs, clz32, imul } = Math;
+
+/** NaN and values beyond 64 bits are invalid in native NumPy too. @param {number} value */
+const needs64Bits = (value) => (value >= 2 ** 31 || value <= -(2 ** 31) - 1) && abs(value) < 2 ** 63;
+
+/** Whether the value at an address is too large for 32 bits. @type {Record<string, (memory: DataView, address: number) => boolean>} */
+const RANGE_CHECKS = {
+  int64: (memory, address) => memory.getInt32(address + 4, true) !== memory.getInt32(address, true) >> 31,
+  uint64: (memory, address) => memory.getInt32(address + 4, true) !== 0 || memory.getInt32(address, true) < 0,
+  uint32: (memory, address) => memory.getInt32(address, true) < 0,
+  float64: (memory, address) => needs64Bits(memory.getFloat64(address, true)),
+  float32: (memory, address) => needs64Bits(memory.getFloat32(address, true)),
+};
+
+/** @param {number} a @param {number} b @returns {number} */
+const greatestCommonDivisor = (a, b) => (b === 0 ? a : greatestCommonDivisor(b, a % b));
 
 /** Returns 0 if the power clearly fits, because `**` is slow. @param {number} base @param {number} exponent */
 const estimatePower = (base, exponent) => ((32 - clz32(abs(base))) * exponent < 32 ? 0 : base ** exponent);
@@ -84,16 +105,76 @@ export class OverflowDetector {
       square: this.#elementWise(multiply, 1),
       power: this.#checked(original, estimatePower),
       left_shift: this.#checked(original, (value, bits) => value * (bits < 32 ? (1 << bits) >>> 0 : 2 ** 32)),
-      matmul: this.#matmul.bind(this),
+      lcm: this.#checked(original, (a, b) => abs((a / greatestCommonDivisor(a, b)) * b)),
+      matmul: this.#product((sizes, strides) => [sizes, strides]),
+      vecdot: this.#product(([terms], [left, right]) => [[1, terms, 1], [0, left, right, 0, 0, 0]]),
+      matvec: this.#product(([rows, terms], [row, left, right, output]) => [[rows, terms, 1], [row, left, right, 0, output, 0]]),
+      vecmat: this.#product(([terms, columns], [left, right, column, output]) => [[1, terms, columns], [0, left, right, column, 0, output]]),
     };
     this.#replace(slot, loops[name], "viiii");
+    // Without a loop of its own, `ufunc.at` uses the replacement.
+    const typesAndMethod = this.#module._PyList_GetItem(this.#word(ufunc, UFUNC_METHODS), loopIndex);
+    this.#wordsAt(this.#module._PyTuple_GetItem(typesAndMethod, 1))[INDEXED_LOOP] = 0;
   }
 
-  /** Covers `dot`, `inner` and `convolve`. @param {number} capsule the address of NumPy's C API @param {number} dtype */
-  watchDot(capsule, dtype) {
-    const api = this.#module._PyCapsule_GetPointer(capsule, 0);
-    const functions = this.#module.getWasmTableEntry(this.#word(api, GET_ARRAY_FUNCTIONS))(dtype);
+  /** Covers `dot`, `inner`, `convolve` and `arange`. @param {number} capsule the address of NumPy's C API @param {number} dtype */
+  watchDtype(capsule, dtype) {
+    const functions = this.#arrayFunctions(capsule, dtype);
     this.#replace(this.#word(functions, DOT_FUNCTION), this.#dot.bind(this), "viiiiiii");
+    const slot = this.#word(functions, FILL_FUNCTION);
+    const original = this.#module.getWasmTableEntry(slot);
+    /** Continues the sequence of the first two values. @param {number} values @param {number} count @param {number} array */
+    const fill = (values, count, array) => {
+      const first = this.#word(values, 0);
+      if (needs64Bits(first + (count - 1) * (this.#word(values, 1) - first))) this.hasOverflowed = true;
+      return original(values, count, array);
+    };
+    this.#replace(slot, fill, "iiii");
+  }
+
+  /**
+   * @param {string} source the name of the source's dtype
+   * @param {number} cast the address of its bound ArrayMethod
+   * @param {number} trialFlag the address of a word that is set while the caller checks the result itself
+   */
+  watchCast(source, cast, trialFlag) {
+    const method = this.#word(cast, BOUND_METHOD);
+    for (const slot of new Set(STRIDED_LOOPS.map((index) => this.#word(method, index)))) {
+      const original = this.#module.getWasmTableEntry(slot);
+      /** @type {(...addresses: number[]) => number} */
+      const loop = (context, operands, sizes, strides, data) => {
+        if (!this.#word(trialFlag, 0)) this.#checkRange(source, this.#word(operands, 0), this.#word(strides, 0), this.#word(sizes, 0));
+        return original(context, operands, sizes, strides, data);
+      };
+      this.#replace(slot, loop, "iiiiii");
+    }
+  }
+
+  /** Dates and durations use NumPy's older interface for casts. @param {number} capsule @param {number} dtype @param {number} targetNumber */
+  watchTimeCast(capsule, dtype, targetNumber) {
+    const slot = this.#word(this.#arrayFunctions(capsule, dtype), targetNumber);
+    const original = this.#module.getWasmTableEntry(slot);
+    /** @type {(...addresses: number[]) => void} */
+    const loop = (source, target, count, ...arrays) => {
+      this.#checkRange("int64", source, BigInt64Array.BYTES_PER_ELEMENT, count);
+      original(source, target, count, ...arrays);
+    };
+    this.#replace(slot, loop, "viiiii");
+  }
+
+  /** @param {number} capsule @param {number} dtype @returns {number} */
+  #arrayFunctions(capsule, dtype) {
+    const api = this.#module._PyCapsule_GetPointer(capsule, 0);
+    return this.#module.getWasmTableEntry(this.#word(api, GET_ARRAY_FUNCTIONS))(dtype);
+  }
+
+  /** @param {string} type @param {number} address @param {number} stride @param {number} count */
+  #checkRange(type, address, stride, count) {
+    const memory = new DataView(this.#module.HEAP32.buffer);
+    const isTooLarge = RANGE_CHECKS[type];
+    for (; count > 0; count--, address += stride) {
+      if (isTooLarge(memory, address >>> 0)) this.hasOverflowed = true;
+    }
   }
 
   /** @param {number} slot @param {Function} replacement @param {string} signature */
@@ -155,20 +236,27 @@ export class OverflowDetector {
     values[output >>> 2] = wrapped;
   }
 
-  /** @param {number} operands @param {number} sizes @param {number} strides */
-  #matmul(operands, sizes, strides) {
-    const [left, right, output] = this.#wordsAt(operands);
-    const [matrices, rows, terms, columns] = this.#wordsAt(sizes);
-    const [leftMatrix, rightMatrix, outputMatrix, leftRow, leftTerm, rightTerm, rightColumn, outputRow, outputColumn] =
-      this.#wordsAt(strides);
-    for (let matrix = 0; matrix < matrices; matrix++) {
-      for (let row = 0; row < rows; row++) {
-        const rowStart = left + matrix * leftMatrix + row * leftRow;
-        for (let column = 0; column < columns; column++) {
-          const target = output + matrix * outputMatrix + row * outputRow + column * outputColumn;
-          this.#dot(rowStart, leftTerm, right + matrix * rightMatrix + column * rightColumn, rightTerm, target, terms);
+  /**
+   * @param {(sizes: Int32Array, strides: Int32Array) => Iterable<number>[]} asMatrices converts the core dimensions to those of `matmul`
+   * @returns {InnerLoop}
+   */
+  #product(asMatrices) {
+    return (operands, sizes, strides) => {
+      const [left, right, output] = this.#wordsAt(operands);
+      const [matrices] = this.#wordsAt(sizes);
+      const [leftMatrix, rightMatrix, outputMatrix] = this.#wordsAt(strides);
+      const [coreSizes, coreStrides] = asMatrices(this.#wordsAt(sizes).subarray(1), this.#wordsAt(strides).subarray(3));
+      const [rows, terms, columns] = coreSizes;
+      const [leftRow, leftTerm, rightTerm, rightColumn, outputRow, outputColumn] = coreStrides;
+      for (let matrix = 0; matrix < matrices; matrix++) {
+        for (let row = 0; row < rows; row++) {
+          const rowStart = left + matrix * leftMatrix + row * leftRow;
+          for (let column = 0; column < columns; column++) {
+            const target = output + matrix * outputMatrix + row * outputRow + column * outputColumn;
+            this.#dot(rowStart, leftTerm, right + matrix * rightMatrix + column * rightColumn, rightTerm, target, terms);
+          }
         }
       }
-    }
+    };
   }
 }

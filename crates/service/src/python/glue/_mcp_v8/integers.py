@@ -1,39 +1,71 @@
 """Prevents silent overflows of NumPy's default integer, which has only 32 bits in WebAssembly.
 
-Totals and conversions use 64 bits where they need them. Other arithmetic wraps around, and overflows.js warns of that.
+Totals and `astype(int)` use 64 bits where they need them. Other operations wrap around, and overflows.js warns of that.
 """
 
 import gc
 import sys
+from array import array as word_array
 from collections.abc import Callable
 from functools import wraps
+from types import FrameType
 from typing import Any
 
-from _mcp_v8_core import type_modified, watch_dot, watch_ufunc
+from _mcp_v8_core import type_modified, watch_cast, watch_dtype, watch_time_cast, watch_ufunc
 
 from . import hooks
 
 WIDE_BYTES = 8
-WATCHED_UFUNCS = ("add", "subtract", "multiply", "square", "power", "left_shift", "matmul")
+WATCHED_UFUNCS = ("add", "subtract", "multiply", "square", "power", "left_shift", "lcm", "matmul", "vecdot", "matvec", "vecmat")
+# C's int and long have separate loops, and NumPy uses either for its default integer.
+DEFAULT_INTEGERS = ("intc", "long")
+WIDER_NUMBERS = ("uintc", "ulong", "int64", "uint64", "float32", "float64")
+
+# Tells overflows.js that the caller of a conversion checks its result. Calling JavaScript would slow down every `astype`.
+_trial_flag = word_array("i", [False])
 
 
 def install() -> None:
-    for adapt in _widen_reductions, _widen_astype, _watch_arithmetic:
+    for adapt in _widen_reductions, _widen_astype, _widen_einsum, _watch_arithmetic, _watch_casts:
         hooks.after_import("numpy", adapt)
-    hooks.after_import("pandas", _widen_pandas_int)
+    for adapt_pandas in _widen_pandas_int, _widen_to_numpy:
+        hooks.after_import("pandas", adapt_pandas)
 
 
 def _is_default_integer(dtype: object) -> bool:
     return dtype is int or (type(dtype) is str and dtype == "int")
 
 
+def _narrow_if_exact(wide: Any, dtype: object = "intp") -> Any:
+    """A result that fits keeps its usual type, because NumPy rejects int64 as an index type."""
+    narrow = wide.astype(dtype)
+    return narrow if (narrow.__array__() == wide.__array__()).all() else wide
+
+
+def _is_trial(caller: FrameType | None) -> bool:
+    """Libraries call `astype` to find out whether values fit. One module of pandas calls it on the user's behalf."""
+    if caller is None:
+        return False
+    path = caller.f_code.co_filename
+    return caller.f_globals is globals() or (path.startswith("/lib/") and not path.endswith("/pandas/core/dtypes/astype.py"))
+
+
 def _watch_arithmetic(numpy: Any) -> None:
-    # C's int and long have separate loops, and NumPy uses either for its default integer.
-    for dtype in numpy.dtype("i"), numpy.dtype("l"):
+    for dtype in map(numpy.dtype, DEFAULT_INTEGERS):
         for name in WATCHED_UFUNCS:
             ufunc = getattr(numpy, name)
             watch_ufunc(name, id(ufunc), ufunc.types.index(f"{dtype.char * ufunc.nin}->{dtype.char}"))
-        watch_dot(id(numpy._core._multiarray_umath._ARRAY_API), id(dtype))
+        watch_dtype(id(numpy._core._multiarray_umath._ARRAY_API), id(dtype))
+
+
+def _watch_casts(numpy: Any) -> None:
+    core = numpy._core._multiarray_umath
+    for target in map(numpy.dtype, DEFAULT_INTEGERS):
+        for source in map(numpy.dtype, WIDER_NUMBERS):
+            cast = core._get_castingimpl(type(source), type(target))
+            watch_cast(source.name, id(cast), _trial_flag.buffer_info()[0])
+        for source in numpy.dtype("datetime64"), numpy.dtype("timedelta64"):
+            watch_time_cast(id(core._ARRAY_API), id(source), target.num)
 
 
 def _widen_astype(numpy: Any) -> None:
@@ -42,17 +74,61 @@ def _widen_astype(numpy: Any) -> None:
 
     @wraps(original)
     def astype(array: Any, /, dtype: object, *args: object, **kwargs: object) -> object:
-        if not _is_default_integer(dtype) or numpy.can_cast(array.dtype, int):
+        if _is_default_integer(dtype) and not numpy.can_cast(array.dtype, int):
+            return _narrow_if_exact(original(array, numpy.int64, *args, **kwargs))
+        was_trial = _trial_flag[0]
+        _trial_flag[0] = _is_trial(sys._getframe().f_back)
+        try:
             return original(array, dtype, *args, **kwargs)
-        wide = original(array, numpy.int64, *args, **kwargs)
-        narrow = original(wide, int)
-        return narrow if numpy.array_equal(narrow, wide) else wide
+        finally:
+            _trial_flag[0] = was_trial
 
     # A type that is defined in C refuses assignments, but its read-only view refers to an ordinary dictionary.
     [members] = gc.get_referents(vars(numpy.ndarray))
     astype.__module__ = "numpy"
     members["astype"] = astype
     type_modified(id(numpy.ndarray))
+
+
+def _widen_einsum(numpy: Any) -> None:
+    """Repeats in 64 bits an `einsum` that has computed default integers."""
+    original = numpy._core.einsumfunc.c_einsum
+
+    def has_default_integers(value: object) -> bool:
+        return isinstance(value, numpy.ndarray | numpy.generic) and value.dtype == numpy.intp
+
+    def widened(*operands: object, **options: object) -> Any:
+        result = original(*operands, **options)
+        # A view, such as a diagonal, must stay one.
+        if not has_default_integers(result) or result.base is not None:
+            return result
+        return _narrow_if_exact(original(*operands, **options | {"dtype": numpy.int64}))
+
+    def einsum(*operands: object, out: Any = None, **options: object) -> object:
+        if out is None:
+            return widened(*operands, **options)
+        if has_default_integers(out):
+            # The output cannot be widened, but this conversion reports the overflow.
+            numpy.copyto(numpy.empty_like(out), numpy.asarray(widened(*operands, **options)), casting="unsafe")
+        return original(*operands, out=out, **options)
+
+    numpy._core.einsumfunc.c_einsum = einsum
+
+
+def _widen_to_numpy(pandas: Any) -> None:
+    """Makes `to_numpy(int)` return int64 if a value needs it."""
+
+    def widen(original: Callable[..., object]) -> Callable[..., object]:
+        @wraps(original)
+        def to_numpy(data: object, /, dtype: object = None, *args: object, **kwargs: object) -> object:
+            if _is_default_integer(dtype):
+                return _narrow_if_exact(original(data, "int64", *args, **kwargs))
+            return original(data, dtype, *args, **kwargs)
+
+        return to_numpy
+
+    for owner in pandas.DataFrame, pandas.core.base.IndexOpsMixin, pandas.core.arrays.BaseMaskedArray:
+        owner.to_numpy = widen(owner.to_numpy)
 
 
 def _widen_pandas_int(pandas: Any) -> None:
@@ -69,7 +145,7 @@ def _widen_pandas_int(pandas: Any) -> None:
 
 
 def _widen_reductions(numpy: Any) -> None:
-    """Computes sums and products in 64 bits. A result that fits keeps its usual type, because NumPy rejects int64 as an index type."""
+    """Computes sums and products in 64 bits."""
     methods = numpy._core._methods
     functions = numpy._core.fromnumeric
     original_reduction = functions._wrapreduction
@@ -83,8 +159,7 @@ def _widen_reductions(numpy: Any) -> None:
             return operation(data, dtype)
         is_signed = data.dtype.kind == "i"
         wide = operation(data, numpy.int64 if is_signed else numpy.uint64)
-        narrow = wide.astype(numpy.intp if is_signed else numpy.uintp)
-        return narrow if (narrow == wide).all() else wide
+        return _narrow_if_exact(wide, numpy.intp if is_signed else numpy.uintp)
 
     def widen_method(reduce: Callable[..., object]) -> Callable[..., object]:
         def widened(data: object, axis: object = 0, dtype: object = None, out: object = None, *args: object, **kwargs: object) -> object:

@@ -31,6 +31,13 @@ async fn transactions_without_a_journal_can_be_recovered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn full_workspace_leaves_databases_unchanged() {
+    let node = Node::start(&["--workspace-mb", "1"]).await;
+    let reply = run(&node, "s", include_str!("sqlite/full_workspace.js")).await;
+    assert_eq!(reply["status"], "completed", "{reply}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn hostile_code_and_failing_files_get_errors() {
     assert_script_passes(include_str!("sqlite/hostile.js")).await;
 }

@@ -27,6 +27,7 @@ const { add, removeFile } = require("internal:workspace/tree");
  * @property {unknown} [version] the state of the files when the connection last checked
  * @property {number} [checkedOperation]
  * @property {boolean} [isWriting] whether the current transaction has written to this database
+ * @property {number} [syncedOperation] the operation in which its last transaction under the current lock was written
  * @property {{ fd: number, writer: InstanceType<typeof JournalWriter> }} [fallbackJournal] replaces a journal that SQLite omits
  */
 
@@ -37,6 +38,7 @@ const O_TRUNC = 0o1000;
 const MODE = 0o644;
 const JOURNAL_SUFFIX = "-journal";
 const CHANGED = because(EBUSY, "another program changed the database while it was locked; end all transactions and retry, or reopen it");
+const UNFINISHED = because(EBUSY, "the database has an unfinished transaction that this connection cannot roll back; reopen it");
 
 /** By descriptor. @type {Map<number, OpenFile>} */
 const files = new Map();
@@ -134,8 +136,8 @@ const deleteJournal = (fd) => {
 const beginWriting = (file, pageBytes, position) => {
   const path = file.path + JOURNAL_SUFFIX;
   if ([...files.values()].some((other) => other.path === path) || nodeAt(file.path) !== file.node) return;
-  // With `journal_mode` off, SQLite does not roll back another program's transaction.
-  if (isHot(nodeAt(path))) throw CHANGED;
+  // With `journal_mode` off, SQLite ignores a hot journal.
+  if (isHot(nodeAt(path))) throw UNFINISHED;
   // Only a commit starts at the first page, and no other program runs before it ends.
   if (position === 0) return;
   const fd = exports.open(path, O_RDWR | O_CREAT | O_TRUNC, false);
@@ -155,6 +157,7 @@ const endWriting = (file) => {
   if (file.fallbackJournal !== undefined) exports.close(file.fallbackJournal.fd);
   file.fallbackJournal = undefined;
   file.isWriting = false;
+  file.syncedOperation = undefined;
 };
 
 /** Called when a commit or a rollback has written all its pages. @param {number} fd */
@@ -165,6 +168,22 @@ exports.sync = (fd) => {
     deleteJournal(file.fallbackJournal.fd);
   }
   endWriting(file);
+  file.syncedOperation = operation;
+};
+
+/** @param {number} fd a locked database @param {Uint8Array} source @param {number} position */
+const prepareWrite = (fd, source, position) => {
+  const file = fileOf(fd);
+  try {
+    if (!file.isWriting) beginWriting(file, source.length, position);
+    file.isWriting = true;
+    file.fallbackJournal?.writer.savePage(source, position);
+  } catch (failure) {
+    // SQLite undoes a commit that then fails for an attached database. That must work without space for a journal.
+    if (failure === UNFINISHED || file.syncedOperation !== operation) throw failure;
+    exports.sync(fd);
+    file.isWriting = true;
+  }
 };
 
 /** Called when a connection begins to use a database. @param {number} fd @param {boolean} isFirst whether no other has a lock */
@@ -268,11 +287,7 @@ exports.modify = (fd, action) => {
 exports.write = (fd, source, position) =>
   exports.modify(fd, () => {
     const file = fileOf(fd);
-    if (!file.isWriting && file.lockedDatabase === file.node && !openLogs.has(file.node)) {
-      beginWriting(file, source.length, position);
-      file.isWriting = true;
-    }
-    file.fallbackJournal?.writer.savePage(source, position);
+    if (file.lockedDatabase === file.node && !openLogs.has(file.node)) prepareWrite(fd, source, position);
     return descriptors.write(fd, source, position);
   });
 

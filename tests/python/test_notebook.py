@@ -136,6 +136,7 @@ class Values(NotebookTest):
             "[np.einsum('i->', np.full(3, 10**9)), np.einsum('ij,jk', [[3]], [[10**9]])[0, 0]]": [3 * 10**9] * 2,
             "np.einsum('ii->i', square := np.eye(2, dtype=int)).base is square": True,
             "[kind([3e9]).to_numpy(dtype=int).item() for kind in (pd.Series, pd.DataFrame, pd.Index, pd.array)]": [3 * 10**9] * 4,
+            "[np.einsum('i->', np.full(2, 2**30), **options) for options in ({'dtype': 'int32'}, {'casting': 'no'})]": [-(2**31), 2**31],
             "np.bincount(pd.Series([1, 1]).to_numpy(int))": [0, 2],
             "np.bincount(np.ones(2).astype(int))": [0, 2],
             "np.repeat([7, 8], np.cumsum([1, 1]))": [7, 8, 8],
@@ -153,7 +154,7 @@ class Values(NotebookTest):
             for start, warnings in (-4, 0), (2**30, 1):
                 reply = self.alice.run(
                     f"import numpy as np; compute = lambda a: {expression}; a = np.arange({start}, {start + 9}).reshape(3, 3)\n"
-                    "np.array_equal(compute(a.astype('int64')).astype('int32'), compute(a))"
+                    "np.array_equal(compute(a.astype('int64')).astype('uint32').view('int32'), compute(a))"
                 )
                 self.assertEqual((reply.get("result"), str(reply.get("warnings")).count("overflowed")), (True, warnings), expression)
         self.alice.run("import numpy as np; np.full(2, 2**30) * 2", session=self.session)
@@ -173,7 +174,7 @@ class Values(NotebookTest):
         ):  # fmt: skip
             self.assertEqual([warnings(expression, value) for value in (2 * 10**9, 3 * 10**9)], [0, 1], expression)
         exact = "wide.astype(int), np.ma.array(wide, mask=[1, 0]).astype(int), pd.to_numeric(wide, downcast='integer')"
-        self.assertEqual(warnings(f"{exact}, pd.Series(np.full(2, 2**30)).groupby([0, 0]).sum()", 3 * 10**9), 0)
+        self.assertEqual(warnings(f"{exact}, wide.astype('int32'), pd.Series(np.full(2, 2**30)).groupby([0, 0]).sum()", 3 * 10**9), 0)
 
     def test_every_change_has_a_warning(self):
         for code, expected, warning in [

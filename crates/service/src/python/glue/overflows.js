@@ -135,15 +135,15 @@ export class OverflowDetector {
   /**
    * @param {string} source the name of the source's dtype
    * @param {number} cast the address of its bound ArrayMethod
-   * @param {number} trialFlag the address of a word that is set while the caller checks the result itself
+   * @param {number} muteFlag the address of a word that is set while the caller expects overflows
    */
-  watchCast(source, cast, trialFlag) {
+  watchCast(source, cast, muteFlag) {
     const method = this.#word(cast, BOUND_METHOD);
     for (const slot of new Set(STRIDED_LOOPS.map((index) => this.#word(method, index)))) {
       const original = this.#module.getWasmTableEntry(slot);
       /** @type {(...addresses: number[]) => number} */
       const loop = (context, operands, sizes, strides, data) => {
-        if (!this.#word(trialFlag, 0)) this.#checkRange(source, this.#word(operands, 0), this.#word(strides, 0), this.#word(sizes, 0));
+        if (!this.#word(muteFlag, 0)) this.#checkRange(source, this.#word(operands, 0), this.#word(strides, 0), this.#word(sizes, 0));
         return original(context, operands, sizes, strides, data);
       };
       this.#replace(slot, loop, "iiiiii");

@@ -21,8 +21,8 @@ WATCHED_UFUNCS = ("add", "subtract", "multiply", "square", "power", "left_shift"
 DEFAULT_INTEGERS = ("intc", "long")
 WIDER_NUMBERS = ("uintc", "ulong", "int64", "uint64", "float32", "float64")
 
-# Tells overflows.js that the caller of a conversion checks its result. Calling JavaScript would slow down every `astype`.
-_trial_flag = word_array("i", [False])
+# Tells overflows.js that the caller of a conversion expects overflows. Calling JavaScript would slow down every `astype`.
+_mute_flag = word_array("i", [False])
 
 
 def install() -> None:
@@ -34,6 +34,11 @@ def install() -> None:
 
 def _is_default_integer(dtype: object) -> bool:
     return dtype is int or (type(dtype) is str and dtype == "int")
+
+
+def _is_int32(dtype: object) -> bool:
+    """Whether the caller has clearly asked for 32 bits. `numpy.int32` is the same object as `numpy.int_` here."""
+    return type(dtype) is str and dtype in ("int32", "i4", "<i4", ">i4")
 
 
 def _narrow_if_exact(wide: Any, dtype: object = "intp") -> Any:
@@ -63,7 +68,7 @@ def _watch_casts(numpy: Any) -> None:
     for target in map(numpy.dtype, DEFAULT_INTEGERS):
         for source in map(numpy.dtype, WIDER_NUMBERS):
             cast = core._get_castingimpl(type(source), type(target))
-            watch_cast(source.name, id(cast), _trial_flag.buffer_info()[0])
+            watch_cast(source.name, id(cast), _mute_flag.buffer_info()[0])
         for source in numpy.dtype("datetime64"), numpy.dtype("timedelta64"):
             watch_time_cast(id(core._ARRAY_API), id(source), target.num)
 
@@ -76,12 +81,12 @@ def _widen_astype(numpy: Any) -> None:
     def astype(array: Any, /, dtype: object, *args: object, **kwargs: object) -> object:
         if _is_default_integer(dtype) and not numpy.can_cast(array.dtype, int):
             return _narrow_if_exact(original(array, numpy.int64, *args, **kwargs))
-        was_trial = _trial_flag[0]
-        _trial_flag[0] = _is_trial(sys._getframe().f_back)
+        was_muted = _mute_flag[0]
+        _mute_flag[0] = _is_int32(dtype) or _is_trial(sys._getframe().f_back)
         try:
             return original(array, dtype, *args, **kwargs)
         finally:
-            _trial_flag[0] = was_trial
+            _mute_flag[0] = was_muted
 
     # A type that is defined in C refuses assignments, but its read-only view refers to an ordinary dictionary.
     [members] = gc.get_referents(vars(numpy.ndarray))
@@ -100,9 +105,9 @@ def _widen_einsum(numpy: Any) -> None:
     def widened(*operands: object, **options: object) -> Any:
         result = original(*operands, **options)
         # A view, such as a diagonal, must stay one.
-        if not has_default_integers(result) or result.base is not None:
+        if not has_default_integers(result) or result.base is not None or _is_int32(options.get("dtype")):
             return result
-        return _narrow_if_exact(original(*operands, **options | {"dtype": numpy.int64}))
+        return _narrow_if_exact(original(*operands, **options | {"dtype": numpy.int64, "casting": "unsafe"}))
 
     def einsum(*operands: object, out: Any = None, **options: object) -> object:
         if out is None:

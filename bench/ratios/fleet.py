@@ -2,7 +2,8 @@
 """Finds the largest number of agents for which a node adds under 100 ms to 99% of their runs.
 
 The fleet grows by a quarter at each step, until two consecutive steps miss the goal. With --hold, it keeps its size instead, and
-the benchmark fails if a run fails or the node's memory, descriptors or processes keep growing. See bench/README.md.
+the benchmark fails if a run fails or the node's memory, descriptors or processes keep growing. With --sizing, it
+reports the resources that each agent needs. See bench/README.md.
 """
 
 import argparse
@@ -82,15 +83,15 @@ class Step:
 
 
 @contextlib.contextmanager
-def start(program: str, options: argparse.Namespace, seed: int, *flags: str) -> Iterator[tuple[Fleet, int]]:
-    """Runs a node, and yields its empty fleet and its process id."""
+def start(program: str, options: argparse.Namespace, seed: int, *flags: str) -> Iterator[tuple[Fleet, Node]]:
+    """Runs a node, and yields it with its empty fleet."""
     with tempfile.TemporaryDirectory(dir=options.work) as name:
         directory = Path(name)
         with Node(program, slow_tool.config_flag(directory), *flags, *options.flag, directory=directory, environment=ERRORS_ONLY) as node:
             store_engine(node.address)
             client = Client(node.address)
             client.run("await tools.slow.wait({ ms: 0 })")
-            yield Fleet(node.port, calibrate(client), seed), node.process.pid
+            yield Fleet(node.port, calibrate(client), seed), node
 
 
 async def find_capacity(fleet: Fleet, node: int, agents: int, seconds: float) -> int:
@@ -136,10 +137,29 @@ async def hold(fleet: Fleet, node: int, agents: int, seconds: float) -> bool:
     return not errors and all(trend.is_flat() for trend in trends)
 
 
+async def print_sizing(fleet: Fleet, node: Node, agents: int, seconds: float) -> None:
+    pid = node.process.pid
+
+    def resources() -> tuple[float, float, float, float]:
+        # Snapshots bound the Raft log.
+        stored_mib = footprint.disk_mib(node.data) - footprint.disk_mib(node.data / "raft")
+        return footprint.cpu_time(pid).total_ms, footprint.total_memory_mib(pid), len(footprint.descriptors(pid)), stored_mib
+
+    idle = resources()
+    fleet.grow_to(agents)
+    turns = await fleet.observe(seconds)
+    cpu_ms, memory_mib, descriptors, stored_mib = (after - before for before, after in zip(idle, resources(), strict=True))
+    if error := max((turn.error for turn in turns), default="no run ended"):
+        sys.exit(error)
+    print(f"{agents} agents made {len(turns):,} runs in {seconds:.0f} s. Each run stored {stored_mib * 1024 / len(turns):.0f} KiB.")
+    millicores = cpu_ms / seconds / agents
+    print(f"Each agent used {millicores:.1f} millicores, {memory_mib / agents:.1f} MiB and {descriptors / agents:.1f} open files.")
+
+
 def measure(program: str, agents: int, options: argparse.Namespace, seed: int) -> float:
     print(f"\n{program}, seed {seed}:\n\n{TABLE_HEAD}", flush=True)
     with start(program, options, seed) as (fleet, node):
-        capacity = asyncio.run(find_capacity(fleet, node, agents, options.seconds))
+        capacity = asyncio.run(find_capacity(fleet, node.process.pid, agents, options.seconds))
     if not capacity:
         sys.exit(f"{agents} agents already miss the goal: start with fewer, on an idle machine")
     print(f"\nThe node serves {capacity} agents.")
@@ -154,7 +174,9 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--baseline-agents", type=int, default=50, help="the size of its first step")
     parser.add_argument("--seconds", type=int, default=30, help=f"the measured time of a step, extended until {STEP_RUNS_MIN} runs end")
     parser.add_argument("--rounds", type=int, default=1)
-    parser.add_argument("--hold", type=int, metavar="SECONDS", help="keep --agents agents for this long")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--hold", type=int, metavar="SECONDS", help="keep --agents agents for this long")
+    mode.add_argument("--sizing", action="store_true", help="run --agents agents for --seconds, and report their resources")
     parser.add_argument("--flag", action="append", default=[], help="a flag for the node, such as --flag=--runs-max=8")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     parser.add_argument("--work", type=Path, default=TARGET, help="where to create the node's directory")
@@ -174,8 +196,13 @@ def main() -> None:
     if options.hold:
         print(f"Seed {options.seed}.", flush=True)
         with start(options.program, options, options.seed, *endurance.RETENTION_FLAGS) as (fleet, node):
-            is_steady = asyncio.run(hold(fleet, node, options.agents, options.hold))
+            is_steady = asyncio.run(hold(fleet, node.process.pid, options.agents, options.hold))
         sys.exit(0 if is_steady else 1)
+    if options.sizing:
+        print(f"Seed {options.seed}.", flush=True)
+        with start(options.program, options, options.seed) as (fleet, node):
+            asyncio.run(print_sizing(fleet, node, options.agents, options.seconds))
+        return
     comparison = Comparison("Agents that one node serves ÷ baseline", "agents", [], [], "≥ 5")
     for seed in range(options.seed, options.seed + options.rounds):
         comparison.measured.append(measure(options.program, options.agents, options, seed))

@@ -160,6 +160,25 @@ class Values(NotebookTest):
         self.alice.run("import numpy as np; np.full(2, 2**30) * 2", session=self.session)
         self.assertFalse(self.alice.run("np.full(2, 2**30, 'uint32') * 2", session=self.session).get("warnings"))
 
+    def test_negating_the_smallest_default_integer_has_a_warning(self):
+        for expression in "-a", "abs(a)", "np.negative(a, out=a)", "-pd.Series(a)":
+            for value, expected in (1 - 2**31, ([1, 2**31 - 1], 0)), (-(2**31), ([1, -(2**31)], 1)):
+                reply = self.alice.run(f"{self.IMPORTS}a = np.array([-1, {value}]); ({expression}).tolist()")
+                self.assertEqual((reply.get("result"), str(reply.get("warnings")).count("overflowed")), expected, expression)
+
+    def test_integers_in_a_text_are_parsed_exactly(self):
+        cases = {
+            "np.fromstring('1 3000000000', dtype=int, sep=' ')": ["int64", 1, 3 * 10**9],
+            "np.fromstring('1 2', int, sep=' ')": ["int32", 1, 2],
+            "np.fromstring('1 2.5', sep=' ')": ["float64", 1, 2.5],
+            "np.fromfile('a.txt', np.int_, 2, ',')": ["int64", 1, -3 * 10**9],
+            "np.fromfile(file='a.txt', dtype='int', sep=',')": ["int64", 1, -3 * 10**9, 5],
+            "np.fromfile('a.bin', int)": ["int32", 0, 1],
+        }
+        files = "import pathlib; pathlib.Path('a.txt').write_text('1,-3000000000,5'); np.arange(2).tofile('a.bin')\n"
+        code = f"{self.IMPORTS}{files}[[a.dtype.name, *a.tolist()] for a in ({', '.join(cases)})]"
+        self.assertEqual(self.result(code), list(cases.values()))
+
     def test_a_conversion_that_overflows_has_a_warning(self):
         def warnings(expression, value):
             reply = self.alice.run(f"{self.IMPORTS}n = {value}; wide = np.array([1, n], 'int64'); small = np.arange(2)\n{expression};")

@@ -106,6 +106,8 @@ export class OverflowDetector {
       power: this.#checked(original, estimatePower),
       left_shift: this.#checked(original, (value, bits) => value * (bits < 32 ? (1 << bits) >>> 0 : 2 ** 32)),
       lcm: this.#checked(original, (a, b) => abs((a / greatestCommonDivisor(a, b)) * b)),
+      negative: this.#checked(original, (value) => -value),
+      absolute: this.#checked(original, abs),
       matmul: this.#product((sizes, strides) => [sizes, strides]),
       vecdot: this.#product(([terms], [left, right]) => [[1, terms, 1], [0, left, right, 0, 0, 0]]),
       matvec: this.#product(([rows, terms], [row, left, right, output]) => [[rows, terms, 1], [row, left, right, 0, output, 0]]),
@@ -204,7 +206,11 @@ export class OverflowDetector {
     };
   }
 
-  /** @param {InnerLoop} original @param {(a: number, b: number) => number} estimate @returns {InnerLoop} */
+  /**
+   * @param {InnerLoop} original
+   * @param {(a: number, b: number) => number} estimate ignores `b` if the operator is unary
+   * @returns {InnerLoop}
+   */
   #checked(original, estimate) {
     return (operands, sizes, strides, data) => {
       const values = this.#module.HEAP32;

@@ -16,7 +16,10 @@ from _mcp_v8_core import type_modified, watch_cast, watch_dtype, watch_time_cast
 from . import hooks
 
 WIDE_BYTES = 8
-WATCHED_UFUNCS = ("add", "subtract", "multiply", "square", "power", "left_shift", "lcm", "matmul", "vecdot", "matvec", "vecmat")
+WATCHED_UFUNCS = (
+    *("add", "subtract", "multiply", "square", "power", "left_shift", "lcm", "negative", "absolute"),
+    *("matmul", "vecdot", "matvec", "vecmat"),
+)
 # C's int and long have separate loops, and NumPy uses either for its default integer.
 DEFAULT_INTEGERS = ("intc", "long")
 WIDER_NUMBERS = ("uintc", "ulong", "int64", "uint64", "float32", "float64")
@@ -26,7 +29,7 @@ _mute_flag = word_array("i", [False])
 
 
 def install() -> None:
-    for adapt in _widen_reductions, _widen_astype, _widen_einsum, _watch_arithmetic, _watch_casts:
+    for adapt in _widen_reductions, _widen_astype, _widen_einsum, _widen_parsers, _watch_arithmetic, _watch_casts:
         hooks.after_import("numpy", adapt)
     for adapt_pandas in _widen_pandas_int, _widen_to_numpy:
         hooks.after_import("pandas", adapt_pandas)
@@ -118,6 +121,25 @@ def _widen_einsum(numpy: Any) -> None:
         return original(*operands, out=out, **options)
 
     numpy._core.einsumfunc.c_einsum = einsum
+
+
+def _widen_parsers(numpy: Any) -> None:
+    """Makes `fromstring` and `fromfile` return int64 if a number in a text needs it."""
+
+    def widen(original: Callable[..., object]) -> Callable[..., object]:
+        @wraps(original)
+        def parse(*args: object, **kwargs: object) -> object:
+            options = dict(zip(("dtype", "count", "sep", "offset"), args[1:], strict=False), **kwargs)
+            dtype = options.get("dtype")
+            # Without a separator, the data is binary and the dtype describes its layout.
+            if not options.get("sep") or _is_int32(dtype) or numpy.dtype(dtype) != numpy.intp:
+                return original(*args, **kwargs)
+            return _narrow_if_exact(original(*args[:1], **options | {"dtype": numpy.int64}))
+
+        return parse
+
+    numpy.fromstring = widen(numpy.fromstring)
+    numpy.fromfile = widen(numpy.fromfile)
 
 
 def _widen_to_numpy(pandas: Any) -> None:

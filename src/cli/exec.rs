@@ -22,6 +22,7 @@ use service::python::PythonSetup;
 use service::run::{Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
 use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::args::{ExecArgs, LanguageArg};
 use super::excerpt::RunSource;
@@ -148,16 +149,17 @@ async fn local(
         files: (!files.inline.is_empty()).then(|| Arc::new(files)),
         ..ExecutionRequest::new(&Caller::anonymous_admin())
     };
+    // `ctrl_c()` would install the handler only when it is polled, which can be after the first output.
+    let mut interrupts = signal(SignalKind::interrupt())?;
     let taken = runs.run(request, None, Some(Duration::ZERO)).await?;
     let id = taken.id;
     let mut events = runs.events(&id)?;
-    let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
     let mut interrupted = false;
     let execution = loop {
         let event = tokio::select! {
             event = events.next() => event,
             // Keep reading after cancelling: the final state also arrives as an event.
-            _ = &mut interrupt, if !interrupted => {
+            _ = interrupts.recv(), if !interrupted => {
                 interrupted = true;
                 runs.cancel(&id)?;
                 continue;

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use cluster::peers::{Credentials, HttpCertificate, TlsError, ValidityError};
 use common::config::HttpConfig;
 use common::erased::spawn_blocking;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::Signal;
 
 /// How often the certificate files are checked for changes.
 const PERIOD: Duration = Duration::from_secs(10);
@@ -24,8 +24,8 @@ pub(super) fn load_http_certificate(
 pub(super) async fn watch_certificates(
     credentials: Credentials,
     http: Option<HttpCertificate>,
-) -> anyhow::Result<()> {
-    let mut hangup = signal(SignalKind::hangup())?;
+    mut hangup: Signal,
+) {
     let mut beat = tokio::time::interval(PERIOD);
     let mut cluster_reloader = Reloader::new("cluster");
     let mut http_reloader = Reloader::new("http");

@@ -28,6 +28,7 @@ use common::config::Config;
 use common::erased;
 use service::Services;
 use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -67,6 +68,10 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         },
     };
     let Some(mut home) = home else { return Ok(()) };
+    // Startup can take minutes, and without a handler, a request to reload would kill the node.
+    let listen_for_hangup = || signal(SignalKind::hangup()).context("can't listen for SIGHUP");
+    let certificate_reloads = listen_for_hangup()?;
+    let secret_reloads = listen_for_hangup()?;
     log_data_directory(&home);
     log_auth_mode(&config);
     descriptors::raise_limit();
@@ -86,8 +91,12 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     let certificates = erased::spawn(certificates::watch_certificates(
         credentials,
         certificate.clone(),
+        certificate_reloads,
     ));
-    let secrets = erased::spawn(secrets::reload_on_sighup(services.egress.clone()));
+    let secrets = erased::spawn(secrets::reload_on_sighup(
+        services.egress.clone(),
+        secret_reloads,
+    ));
     let mut follow = erased::spawn(cluster::track_readiness(services.clone()));
     if services.config.cluster.is_single_node() {
         // A single node depends on no peers, so wait briefly and be ready for the first request.

@@ -1,12 +1,16 @@
 //! Tests of the worker process lifecycle: crashes, zygote replacement, reaping and shutdown.
 
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use rustix::process::Signal;
 use serde_json::json;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::time::timeout;
 
 use super::server::{TestServer, ZYGOTES, children, process, signal, wait_until};
+use super::support::{PATIENCE, program};
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -175,6 +179,30 @@ async fn everything_dies_with_the_node() {
     })
     .await;
     println!("all workers ended {:?} after the node", start.elapsed());
+}
+
+#[tokio::test]
+async fn sighup_during_startup_causes_a_reload() {
+    let temporary = tempfile::tempdir().expect("a directory for temporary files");
+    let mut node = program()
+        .args(["--http-port", "0"])
+        .env("TMPDIR", temporary.path())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("spawn the process");
+    let pid = node.id().and_then(|id| i32::try_from(id).ok());
+    let mut log = BufReader::new(node.stderr.take().expect("the stream is piped")).lines();
+    let mut wait_for_line = async |text: &str| loop {
+        let line = timeout(PATIENCE, log.next_line()).await.expect(text);
+        let line = line.expect("UTF-8 output").expect("the node is running");
+        if line.contains(text) {
+            break;
+        }
+    };
+    wait_for_line("data in").await;
+    signal(pid.expect("a process id"), Signal::HUP);
+    wait_for_line("reloaded the secrets").await;
 }
 
 /// On SIGTERM the node reports not ready, finishes active runs and exits with code 0.

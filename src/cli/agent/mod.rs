@@ -17,6 +17,7 @@ use service::agents::{
     AppliedChanges, NewAgent, RefreshedWorkspace,
 };
 use service::workspace::Base64;
+use tokio::signal::unix::{SignalKind, signal};
 
 pub use self::args::AgentArgs;
 use self::args::AgentCommand;
@@ -214,6 +215,7 @@ impl AgentClient {
 
     /// Shows the events after number `after` until the agent stops, and then its diff.
     async fn watch(&self, agent: &Agent, after: u64, detach: bool) -> anyhow::Result<Exit> {
+        let mut interrupts = signal(SignalKind::interrupt())?;
         let id = &agent.agent_id;
         self.server.print_console_address(&format!("agents/{id}"));
         if detach {
@@ -223,7 +225,7 @@ impl AgentClient {
         transcript.remark(&format!("Agent {id} ({})", agent.model))?;
         let agent = tokio::select! {
             agent = follow::follow(&self.server.url, id, after, &mut transcript) => agent?,
-            _ = tokio::signal::ctrl_c() => {
+            _ = interrupts.recv() => {
                 eprintln!("\nThe agent continues. Use `mcp-v8 agent log -f {id}` or `mcp-v8 agent cancel {id}`.");
                 return Ok(Exit::Cancelled);
             }

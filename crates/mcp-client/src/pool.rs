@@ -11,6 +11,7 @@ use common::caller::Owner;
 use common::config::ServerSharing;
 use common::erased::TrackerExt as _;
 use common::fair_semaphore::FairSemaphore;
+use common::util::backoff::Backoff;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::DropGuard;
@@ -70,8 +71,20 @@ struct Slot {
 /// Shared between a slot and its leases, so the slot is in use while it has other references.
 struct Usage {
     last_used: Instant,
-    /// Failed starts and exits since the last successful call.
-    failures: u32,
+    /// Advances with each restart since the last successful call.
+    backoff: Backoff,
+    /// The delay between a failure and the next restart. It is drawn once, so that all callers see the same jitter.
+    restart_delay: Duration,
+}
+
+impl Usage {
+    fn new() -> Self {
+        Self {
+            last_used: Instant::now(),
+            backoff: Backoff::new(BACKOFF_MIN, BACKOFF_MAX),
+            restart_delay: Duration::ZERO,
+        }
+    }
 }
 
 /// Keeps a slot from being evicted.
@@ -80,7 +93,9 @@ pub(crate) struct Lease(Arc<Mutex<Usage>>);
 impl Lease {
     /// Resets the backoff.
     pub fn record_success(&self) {
-        lock(&self.0).failures = 0;
+        let mut usage = lock(&self.0);
+        usage.backoff.reset();
+        usage.restart_delay = Duration::ZERO;
     }
 }
 
@@ -141,10 +156,7 @@ impl Pool {
                     other.server != key.server || other.login == key.login || slot.is_leased()
                 });
                 free_slot_for(&mut slots, owner, server.host.limits.connections_max)?;
-                let usage = Usage {
-                    last_used: Instant::now(),
-                    failures: 0,
-                };
+                let usage = Usage::new();
                 let delay = Duration::ZERO;
                 (Job::Start { delay }, Arc::new(Mutex::new(usage)))
             }
@@ -251,13 +263,13 @@ impl Slot {
             SlotState::Ready(_) => ("it keeps exiting", usage.last_used),
             SlotState::Failed { reason, at } => (reason.as_str(), *at),
         };
-        let delay = backoff(usage.failures).saturating_sub(failed_at.elapsed());
+        let delay = usage.restart_delay.saturating_sub(failed_at.elapsed());
         if delay > RESTART_WAIT_MAX {
             let seconds = delay.as_secs() + 1;
             let reason = format!("{reason}; the next attempt is possible in {seconds} s");
             return Err(ErrorKind::Unavailable { reason });
         }
-        usage.failures = usage.failures.saturating_add(1);
+        usage.restart_delay = usage.backoff.next_delay();
         Ok(Some(Job::Start { delay }))
     }
 
@@ -282,14 +294,6 @@ impl Ready {
     fn is_stale(&self) -> bool {
         let connection = &self.connection;
         connection.is_suspect() || connection.is_list_stale() || self.listed_at.elapsed() > LIST_TTL
-    }
-}
-
-/// The delay before a restart, given the number of earlier restarts that did not lead to a successful call.
-fn backoff(restarts: u32) -> Duration {
-    match restarts.checked_sub(1) {
-        None => Duration::ZERO,
-        Some(doublings) => (BACKOFF_MIN * (1 << doublings.min(16))).min(BACKOFF_MAX),
     }
 }
 
@@ -383,7 +387,14 @@ mod tests {
 
     #[test]
     fn backoff_doubles_up_to_its_limit() {
-        let delays = [0, 1, 2, 3, 8, u32::MAX].map(|restarts| backoff(restarts).as_millis());
-        assert_eq!(delays, [0, 250, 500, 1000, 30_000, 30_000]);
+        assert_eq!(Usage::new().restart_delay, Duration::ZERO);
+        let delays = [0, 1, 2, 7, u32::MAX].map(|retries| {
+            Usage::new()
+                .backoff
+                .after(retries)
+                .nominal_delay()
+                .as_millis()
+        });
+        assert_eq!(delays, [250, 500, 1000, 30_000, 30_000]);
     }
 }

@@ -10,6 +10,7 @@ use common::config::{ModelOptions, ModelsConfig, NetConfig};
 use common::net::authorities::{CaFileError, read_ca_file};
 use common::net::http_client::HttpClient;
 use common::net::proxy::Proxies;
+use common::util::backoff::Backoff;
 use prometheus::Registry;
 use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
@@ -239,6 +240,7 @@ impl Models {
         guard: &CallGuard<'_>,
     ) -> Result<Reply, ModelError> {
         let mut retries = 0;
+        let mut backoff = Backoff::new(RETRY_DELAY_FIRST, RETRY_DELAY_MAX);
         loop {
             let error = match self.attempt(model, &body, on_delta).await {
                 Err(error) if error.is_transient() && retries < self.retries_max => error,
@@ -252,7 +254,8 @@ impl Models {
                 }
                 result => return result,
             };
-            let delay = error.retry_after().unwrap_or_else(|| backoff(retries));
+            let default_delay = backoff.next_delay();
+            let delay = error.retry_after().unwrap_or(default_delay);
             if delay > RETRY_AFTER_MAX {
                 return Err(error);
             }
@@ -283,11 +286,4 @@ impl Models {
         reply.stop_detail = reply.stop_detail.map(|text| failure::quote(model, &text));
         Ok(reply)
     }
-}
-
-/// An exponential delay, shortened by up to a quarter so that clients that failed together do not retry together.
-fn backoff(retries: u8) -> Duration {
-    let delay = RETRY_DELAY_FIRST.saturating_mul(2_u32.saturating_pow(retries.into()));
-    let random = f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX);
-    delay.min(RETRY_DELAY_MAX).mul_f64(1.0 - random / 4.0)
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use common::erased::TrackerExt as _;
+use common::util::backoff::Backoff;
 use futures::FutureExt;
 use futures::future::{Fuse, FusedFuture};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -375,7 +376,7 @@ impl ForkPool {
     }
 
     async fn restart_zygote(&self) -> Option<Zygote> {
-        let mut delay = RESTART_DELAY_MIN;
+        let mut backoff = Backoff::new(RESTART_DELAY_MIN, RESTART_DELAY_MAX);
         loop {
             let started = tokio::select! {
                 started = self.start_zygote() => started,
@@ -386,10 +387,9 @@ impl ForkPool {
                 Err(error) => error!(%error, "failed to start a zygote"),
             }
             tokio::select! {
-                () = tokio::time::sleep(delay) => {}
+                () = backoff.sleep() => {}
                 () = self.stop.cancelled() => return None,
             }
-            delay = (delay * 2).min(RESTART_DELAY_MAX);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Small helpers that depend on nothing else in the node.
 
+pub mod backoff;
 pub mod clock;
 pub mod code_summary;
 pub mod duration;

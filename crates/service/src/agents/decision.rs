@@ -1,5 +1,8 @@
 //! Decides what an agent does next. The decision has no state of its own, so any node can continue a conversation.
 
+use std::time::Duration;
+
+use common::util::backoff::Backoff;
 use models::StopReason;
 
 use super::WaitReason;
@@ -10,8 +13,8 @@ use super::stall::Stall;
 const COMPACTION_THRESHOLD: f64 = 0.8;
 /// How many identical calls may precede a call before its result says so.
 const REPEATS_NOTICED: u32 = 2;
-const OVERLOAD_DELAY_MS_MIN: u64 = 5000;
-const OVERLOAD_DELAY_MS_MAX: u64 = 300_000;
+const OVERLOAD_DELAY_MIN: Duration = Duration::from_secs(5);
+const OVERLOAD_DELAY_MAX: Duration = Duration::from_secs(300);
 /// About a day of retries.
 const OVERLOADS_MAX: u32 = 288;
 /// About five minutes of retries.
@@ -171,10 +174,11 @@ fn recover(failure: Failure, state: &LoopState) -> Action {
             ))
         }
         FailureKind::Overload => {
-            let ms = OVERLOAD_DELAY_MS_MIN
-                .saturating_mul(2_u64.saturating_pow(state.overloads))
-                .min(OVERLOAD_DELAY_MS_MAX)
-                .max(failure.retry_after_ms);
+            // No jitter, so that every node decides alike. The retries of the failed call already had jitter.
+            let delay = Backoff::new(OVERLOAD_DELAY_MIN, OVERLOAD_DELAY_MAX)
+                .after(state.overloads)
+                .nominal_delay();
+            let ms = (delay.as_millis() as u64).max(failure.retry_after_ms);
             Action::Sleep { ms, text }
         }
     }

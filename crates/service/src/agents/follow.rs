@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use common::caller::Caller;
 use common::erased::boxed;
+use common::util::backoff::Backoff;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use tokio::sync::{broadcast, watch};
@@ -53,7 +54,7 @@ impl DeltaChannels {
 struct OutputCursor {
     call: RunningCall,
     offset: u64,
-    delay: Duration,
+    backoff: Backoff,
     due: Instant,
 }
 
@@ -107,13 +108,12 @@ impl Follower {
             .agents
             .latest_output(&self.caller, &cursor.call, cursor.offset, OUTPUT_BYTES_MAX)
             .await;
-        cursor.delay = (cursor.delay * 2).min(POLL_DELAY_MAX);
         if let Some(output) = output {
             cursor.offset = output.offset + output.text.len() as u64;
-            cursor.delay = POLL_DELAY_MIN;
+            cursor.backoff.reset();
             self.ready.push_back(AgentUpdate::Output(output));
         }
-        cursor.due = Instant::now() + cursor.delay;
+        cursor.due = Instant::now() + cursor.backoff.next_delay();
     }
 
     /// Queues what has happened since the last call. Returns false if more events remain.
@@ -139,7 +139,7 @@ impl Follower {
             self.output = call.map(|call| OutputCursor {
                 call,
                 offset: 0,
-                delay: POLL_DELAY_MIN,
+                backoff: Backoff::new(POLL_DELAY_MIN, POLL_DELAY_MAX).after(1),
                 due: Instant::now() + POLL_DELAY_MIN,
             });
         }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use common::config::BackupConfig;
 use common::erased::{self, spawn_blocking};
+use common::util::backoff::Backoff;
 use common::util::clock::now_ms;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -52,7 +53,7 @@ impl Schedule {
 }
 
 async fn take_loop(backups: &Backups, config: &BackupConfig) {
-    let mut retry_delay = RETRY_DELAY_MIN;
+    let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
     let mut retry_at = Instant::now();
     loop {
         tokio::time::sleep(CHECK_PERIOD).await;
@@ -81,10 +82,9 @@ async fn take_loop(backups: &Backups, config: &BackupConfig) {
             continue;
         }
         if attempt(backups, config, record).await {
-            retry_delay = RETRY_DELAY_MIN;
+            backoff.reset();
         } else {
-            retry_at = Instant::now() + retry_delay.min(config.period);
-            retry_delay = (retry_delay * 2).min(RETRY_DELAY_MAX);
+            retry_at = Instant::now() + backoff.next_delay().min(config.period);
         }
     }
 }

@@ -10,6 +10,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{BlobRecord, BlobVersion, DiscardBlobs, Reason};
 use cluster::state::{PAGE_ROWS_MAX, PURGED_MAX};
 use common::erased::{boxed, spawn_blocking};
+use common::util::backoff::Backoff;
 use futures::future::join_all;
 use storage::{BlobId, BlobStore as _};
 
@@ -131,7 +132,7 @@ impl Blobs {
         mut ids: Vec<BlobId>,
         deadline: Instant,
     ) -> Result<(), BlobErasureError> {
-        let mut delay = RETRY_DELAY_MIN;
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         while !ids.is_empty() {
             if Instant::now() >= deadline {
                 return Err(BlobErasureError::InUse { blobs: ids.len() });
@@ -149,8 +150,7 @@ impl Blobs {
                     blobs = ids.len(),
                     "an erasure waits for blobs that a backup, an import or an upload uses"
                 );
-                tokio::time::sleep(delay).await;
-                delay = RETRY_DELAY_MAX.min(delay * 2);
+                backoff.sleep().await;
             }
         }
         Ok(())

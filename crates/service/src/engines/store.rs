@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use cluster::proto::{EngineRecord, EngineState};
 use cluster::state::StoreError;
 use common::erased::{TrackerExt as _, boxed};
+use common::util::backoff::Backoff;
 use supervisor::EngineId;
 
 use super::parts::Parts;
@@ -179,14 +180,13 @@ async fn delay(engines: &Engines) {
 
 async fn store_loop(engines: &Engines) {
     delay(engines).await;
-    let mut retry_delay = RETRY_MIN;
+    let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
     loop {
         match store_if_missing(engines).await {
             Ok(()) => return,
             Err(error) => {
                 tracing::warn!(%error, "failed to store the engine; will retry");
-                tokio::time::sleep(retry_delay).await;
-                retry_delay = RETRY_MAX.min(retry_delay * 2);
+                backoff.sleep().await;
             }
         }
     }

@@ -10,6 +10,7 @@ use cluster::proto::{
     AdvanceErasure, ConfirmErasure, ErasurePhase, ErasureRecord, ErasureStep, Reason,
 };
 use common::erased::{self, boxed};
+use common::util::backoff::Backoff;
 use common::util::error_chain::error_chain;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -155,7 +156,7 @@ impl DutyRunner {
             return;
         };
         let mut erasures = self.cluster.state().watch_erasures();
-        let mut delay = RETRY_DELAY_MIN;
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         while erasures
             .wait_for(|erasures| !duty.select(erasures, node).is_empty())
             .await
@@ -172,10 +173,9 @@ impl DutyRunner {
                     error = error_chain(&error),
                     "an erasure cannot proceed on this node; will retry"
                 );
-                tokio::time::sleep(delay).await;
-                delay = RETRY_DELAY_MAX.min(delay * 2);
+                backoff.sleep().await;
             } else {
-                delay = RETRY_DELAY_MIN;
+                backoff.reset();
             }
         }
     }

@@ -8,6 +8,7 @@ use cluster::proto::TemplateRecord;
 use cluster::state::PYTHON;
 use common::config::{NetConfig, PythonConfig};
 use common::erased::{self, boxed};
+use common::util::backoff::Backoff;
 use egress::Egress;
 use supervisor::EngineId;
 use tokio::time::{sleep, timeout};
@@ -79,9 +80,9 @@ impl PythonSetup {
     pub fn start_stateless(self) -> AbortOnDropHandle<()> {
         AbortOnDropHandle::new(erased::spawn(async move {
             let mut sources = self.sources();
-            let mut delay = RETRY_DELAY_MIN;
+            let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
             while let Err(error) = self.publish(&mut sources).await {
-                self.back_off(error, &mut delay).await;
+                self.back_off(error, &mut backoff).await;
             }
             tracing::warn!(
                 "Python is ready, but a --stateless node has no template, so every run loads the interpreter"
@@ -127,16 +128,15 @@ impl PythonSetup {
         previous: Option<TemplateRecord>,
     ) -> TemplateRecord {
         let mut sources = self.sources();
-        let mut delay = RETRY_DELAY_MIN;
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         loop {
             ready.ok().await;
             match self.attempt(store, &mut sources, previous.clone()).await {
                 Ok(record) => return record,
                 // An election should not fail the requests that are waiting.
-                Err(Error::Cluster(error)) if delay <= QUIET_RETRY_DELAY_MAX => {
+                Err(Error::Cluster(error)) if backoff.nominal_delay() <= QUIET_RETRY_DELAY_MAX => {
                     tracing::info!(%error, "retrying the Python set-up");
-                    sleep(delay).await;
-                    delay *= 2;
+                    backoff.sleep().await;
                 }
                 Err(error) => {
                     store
@@ -144,7 +144,7 @@ impl PythonSetup {
                         .set_python_template(PythonTemplate::Failed(error.to_string().into()));
                     tokio::select! {
                         biased;
-                        () = self.back_off(error, &mut delay) => {}
+                        () = self.back_off(error, &mut backoff) => {}
                         // Another node has succeeded, so this one may no longer need the sources.
                         () = store.next_build() => {}
                     }
@@ -230,11 +230,11 @@ impl PythonSetup {
         Ok(())
     }
 
-    async fn back_off(&self, error: Error, delay: &mut Duration) {
-        tracing::warn!(%error, retry_secs = delay.as_secs(), "cannot set up Python");
+    async fn back_off(&self, error: Error, backoff: &mut Backoff) {
+        let delay = backoff.next_delay();
+        tracing::warn!(%error, retry_secs = delay.as_secs_f64().ceil() as u64, "cannot set up Python");
         self.provider.fail(error.to_string().into());
-        sleep(*delay).await;
-        *delay = (*delay * 2).min(RETRY_DELAY_MAX);
+        sleep(delay).await;
     }
 }
 

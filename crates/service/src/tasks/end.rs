@@ -1,7 +1,10 @@
 //! Converts the outcome of an attempt into the `FinishTask` command that completes or retries the task.
 
+use std::time::Duration;
+
 use cluster::proto::{FinishTask, TaskFailure, TaskRecord};
 use common::error_code::{CallerError as _, ErrorCode};
+use common::util::backoff::Backoff;
 use common::util::clock::now_ms;
 
 use super::Error;
@@ -10,12 +13,14 @@ use crate::run::{
     Execution, ExecutionError, NOT_REPEATED, Status, StoredReply, is_permanent_error, task_failure,
 };
 
-/// Initial delay before retrying a lost attempt, in milliseconds. It doubles with each loss, at most
-/// `LOST_DOUBLINGS_MAX` times. The delay also gives the leader time to learn that a node accepts no more tasks.
-const LOST_RETRY_MS: u64 = 1000;
-const LOST_DOUBLINGS_MAX: u32 = 6;
+/// The delay before retrying a lost attempt doubles between these bounds. Jitter never takes it below the minimum,
+/// which gives the leader time to learn that a node accepts no more tasks.
+const LOST_DELAY_MIN: Duration = Duration::from_secs(1);
+const LOST_DELAY_MAX: Duration = Duration::from_secs(60);
 /// Delay before retrying a durable program that could not be resumed, in milliseconds.
 const BLOCKED_RETRY_MS: u64 = 5000;
+/// Minimum delay before retrying a task that a quota refused, in milliseconds.
+const QUOTA_RETRY_MS_MIN: u64 = 1000;
 /// Maximum delay before retrying a task whose owner is over a quota, in milliseconds. The quota may be raised meanwhile.
 const QUOTA_RETRY_MS_MAX: u64 = 60_000;
 
@@ -137,7 +142,8 @@ pub(super) fn lost_attempt(
         .as_ref()
         .map_or(task.failures + 1, |it| it.attempts);
     let losses = task.attempts.saturating_sub(before);
-    let pause_ms = LOST_RETRY_MS << losses.min(LOST_DOUBLINGS_MAX);
+    let mut backoff = Backoff::new(LOST_DELAY_MIN, LOST_DELAY_MAX).after(losses);
+    let pause_ms = backoff.next_delay().max(LOST_DELAY_MIN).as_millis() as u64;
     FinishTask {
         lost: true,
         retry_at_ms: now_ms() + pause_ms,
@@ -189,7 +195,7 @@ pub(super) fn not_run(task: &TaskRecord, error: &Error) -> FinishTask {
     let failure = task_failure(code, &error.to_string());
     if code == ErrorCode::QuotaExceeded {
         let delay_ms = error.retry_after_ms().unwrap_or(BLOCKED_RETRY_MS);
-        let retry_at_ms = now_ms() + delay_ms.clamp(LOST_RETRY_MS, QUOTA_RETRY_MS_MAX);
+        let retry_at_ms = now_ms() + delay_ms.clamp(QUOTA_RETRY_MS_MIN, QUOTA_RETRY_MS_MAX);
         let deadline_ms = if task.ends_ms == 0 {
             u64::MAX
         } else {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use common::caller::Caller;
 use common::erased;
+use common::util::backoff::Backoff;
 use serde_json::Value;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -29,14 +30,14 @@ impl Preloader {
         }
         let task = erased::spawn(async move {
             ready.ok().await;
-            let mut delay = RETRY_DELAY_MIN;
+            let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
             while let Err(error) = Box::pin(templates.preload(&packages)).await {
+                let delay = backoff.next_delay();
                 // Nodes that start together race to create the template.
                 if !matches!(error, Error::Changed { .. }) {
-                    tracing::warn!(%error, retry_secs = delay.as_secs(), "cannot preload packages");
+                    tracing::warn!(%error, retry_secs = delay.as_secs_f64().ceil() as u64, "cannot preload packages");
                 }
                 tokio::time::sleep(delay).await;
-                delay = (delay * 2).min(RETRY_DELAY_MAX);
             }
         });
         Some(Self {

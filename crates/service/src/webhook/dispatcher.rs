@@ -7,6 +7,7 @@ use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use common::caller::Caller;
 use common::erased;
+use common::util::backoff::Backoff;
 use futures::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -14,7 +15,8 @@ use super::{Event, Webhook};
 use crate::proposal::Proposal;
 
 const POLL_PERIOD: Duration = Duration::from_millis(250);
-/// Maximum delay after repeated failures.
+/// The delay after a failure doubles between these bounds.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of events between two acknowledgements. A crash repeats at most this many.
 pub(crate) const BATCH_MAX: usize = 32;
@@ -46,11 +48,11 @@ impl Dispatcher {
 }
 
 async fn run(name: &'static str, webhook: Webhook, mut queue: Box<dyn EventQueue>) {
-    let mut retry_delay = POLL_PERIOD;
+    let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
     loop {
         match deliver_batch(name, &webhook, &mut *queue).await {
             Ok(count) => {
-                retry_delay = POLL_PERIOD;
+                backoff.reset();
                 if count < BATCH_MAX {
                     tokio::time::sleep(POLL_PERIOD).await;
                 }
@@ -60,8 +62,7 @@ async fn run(name: &'static str, webhook: Webhook, mut queue: Box<dyn EventQueue
                 tracing::warn!(webhook = name, %error, "cannot deliver a webhook's events; will retry")
             }
         }
-        retry_delay = (retry_delay * 2).min(RETRY_DELAY_MAX);
-        tokio::time::sleep(retry_delay).await;
+        backoff.sleep().await;
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use cluster::proto::{EraseRequest, ErasureKind, ListErasuresRequest};
 use common::erased::spawn_blocking;
+use common::util::backoff::Backoff;
 
 pub use self::args::EraseCommand;
 use self::args::EraseOptions;
@@ -165,14 +166,13 @@ async fn poll(
     condition: impl Fn(&ErasureReport) -> bool,
 ) -> Result<ErasureList, AdminError> {
     let started = Instant::now();
-    let mut delay = POLL_DELAY_MIN;
+    let mut backoff = Backoff::new(POLL_DELAY_MIN, POLL_DELAY_MAX);
     loop {
         let all = Box::pin(list(args)).await?;
         if all.erasures.iter().all(&condition) || started.elapsed().as_secs() >= args.timeout_secs {
             return Ok(all);
         }
-        tokio::time::sleep(delay).await;
-        delay = POLL_DELAY_MAX.min(delay * 2);
+        backoff.sleep().await;
     }
 }
 

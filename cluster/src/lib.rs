@@ -10,6 +10,7 @@
 //! * `architecture` derives the CPU architecture of nodes and engines.
 //! * `names` determines the owner of a session or a tag.
 //! * `schedule` computes the times of recurring tasks; `clock` gives the time that the voters agree on.
+//! * `unix_socket` binds and connects to sockets in directories with long paths.
 //! * `erased` spawns and boxes futures so that they are compiled once.
 //!
 //! The crate knows nothing of V8, HTTP, MCP or blob stores. DESIGN.md describes the write and read paths.
@@ -33,3 +34,4 @@ pub mod raft;
 pub mod schedule;
 pub mod state;
 pub mod types;
+pub mod unix_socket;

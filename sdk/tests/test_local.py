@@ -159,3 +159,11 @@ def test_startup_errors(tmp_path):
         mcp_v8.local(binary=tmp_path / "missing")
     with pytest.raises(ValueError, match="private"):
         mcp_v8.local(binary=PROGRAM, auth="off")
+
+
+def test_a_directory_with_a_long_path_is_shared(tmp_path):
+    directory = tmp_path / ("long" * 50) / ("path" * 50)
+    directory.mkdir(parents=True)
+    with mcp_v8.local(directory, binary=PROGRAM) as first, mcp_v8.local(directory, binary=PROGRAM) as second:
+        first.session("shared").run("let n = 7")
+        assert second.session("shared").run("n").result == 7

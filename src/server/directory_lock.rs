@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::files::create_directory;
+use cluster::unix_socket;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::Instant;
 
@@ -90,7 +91,7 @@ impl DirectoryLock {
         let mut lock = open(&lock_path).map_err(failed(&lock_path))?;
         let deadline = Instant::now() + LOCK_TIMEOUT;
         while !try_lock(&lock).map_err(failed(&lock_path))? {
-            match UnixStream::connect(&socket).await {
+            match unix_socket::connect(&socket).await {
                 Ok(stream) => {
                     return Ok(LockOutcome::Others(LockHolder {
                         path: path.to_owned(),
@@ -114,7 +115,7 @@ impl DirectoryLock {
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        let listener = listen(&socket).map_err(failed(&socket))?;
+        let listener = unix_socket::bind_private(&socket).map_err(failed(&socket))?;
         let written = lock
             .set_len(0)
             .and_then(|()| write!(lock, "{}", std::process::id()));
@@ -198,20 +199,6 @@ fn try_lock(file: &File) -> io::Result<bool> {
         Err(TryLockError::WouldBlock) => Ok(false),
         Err(TryLockError::Error(error)) => Err(error),
     }
-}
-
-/// Binds a socket that only this user can connect to, replacing any socket left by a killed process.
-fn listen(path: &Path) -> io::Result<UnixListener> {
-    // Bind under a temporary name, and rename the socket once its permissions are restricted.
-    let closed = path.with_extension("new");
-    match fs::remove_file(&closed) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let listener = UnixListener::bind(&closed)?;
-    fs::set_permissions(&closed, fs::Permissions::from_mode(0o600))?;
-    fs::rename(&closed, path)?;
-    Ok(listener)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::Either;
 use http::uri::Authority;
 use http::{HeaderValue, Request};
+use hyper_util::rt::TokioIo;
 use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
@@ -23,6 +24,7 @@ use super::limits::{
 use super::refusal::Refusal;
 use super::route::Route;
 use super::watermarks::LogWatermarks;
+use crate::unix_socket;
 
 /// The kind of traffic on a connection. Each kind has its own connection, to avoid head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -102,14 +104,24 @@ impl PeerChannel {
     /// Connects to a local node through its Unix socket, which needs no credentials.
     ///
     /// # Errors
-    /// The path is not valid UTF-8, or not a valid endpoint.
+    /// The path is not valid UTF-8.
     pub fn connect_unix(socket: &Path) -> Result<Self, AddressError> {
         let malformed = || AddressError::Malformed {
             address: socket.display().to_string(),
         };
-        let path = socket.to_str().ok_or_else(malformed)?;
-        let endpoint = Endpoint::from_shared(format!("unix:{path}")).map_err(|_| malformed())?;
-        let channel = endpoint.connect_timeout(CONNECT_TIMEOUT).connect_lazy();
+        let path = socket.to_str().ok_or_else(malformed)?.to_owned();
+        // The connector of tonic cannot reach a long path. This one ignores the endpoint's URI.
+        let connector = tower::service_fn(move |_: http::Uri| {
+            let path = path.clone();
+            async move {
+                unix_socket::connect(Path::new(&path))
+                    .await
+                    .map(TokioIo::new)
+            }
+        });
+        let channel = Endpoint::from_static("http://localhost")
+            .connect_timeout(CONNECT_TIMEOUT)
+            .connect_with_connector_lazy(connector);
         Ok(Self::new(channel, &Credentials::default()))
     }
 

@@ -1,7 +1,6 @@
 //! A node's listeners: a TCP port for the network and a Unix socket for the operator.
 
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -14,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::connection::Connection;
 use super::credentials::{Credentials, UnauthenticatedBind};
 use super::limits::ACCEPT_RETRY_DELAY;
+use crate::unix_socket;
 
 /// A listener cannot be bound.
 #[derive(Debug, thiserror::Error)]
@@ -29,7 +29,7 @@ pub enum ListenError {
         /// The I/O error.
         source: io::Error,
     },
-    /// Creating the Unix socket failed. Socket paths are limited to 107 bytes.
+    /// Creating the Unix socket failed.
     #[error("can't listen on {}: {source}", path.display())]
     Unix {
         /// The socket's path.
@@ -70,15 +70,7 @@ impl LocalSocket {
             path: path.to_owned(),
             source,
         };
-        // Use a temporary name until the permissions are restricted.
-        let closed = path.with_extension("new");
-        match fs::remove_file(&closed) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
-            _ => {}
-        }
-        let listener = UnixListener::bind(&closed).map_err(failed)?;
-        fs::set_permissions(&closed, fs::Permissions::from_mode(0o600)).map_err(failed)?;
-        fs::rename(&closed, path).map_err(failed)?;
+        let listener = unix_socket::bind_private(path).map_err(failed)?;
         Ok(Self {
             listener,
             path: path.to_owned(),

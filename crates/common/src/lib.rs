@@ -9,4 +9,4 @@ pub mod hint;
 pub mod net;
 pub mod util;
 
-pub use cluster::erased;
+pub use cluster::{erased, unix_socket};

@@ -18,7 +18,6 @@ from typing import Any, Self
 from .errors import Error
 
 PROTOCOL = 1
-# No longer than the name of the node's own socket, because the length of such paths is limited.
 SOCKET_NAME = "lib.sock"
 START_SECS_MAX = 120
 STOP_SECS_MAX = 60

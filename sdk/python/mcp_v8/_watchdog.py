@@ -48,7 +48,13 @@ class LeaseServer:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(self.path)
         os.umask(0o077)
-        self.listener.bind(self.path)
+        # The absolute path may be too long for a socket's address.
+        directory, name = os.path.split(self.path)
+        descriptor = os.open(directory or ".", os.O_PATH)
+        try:
+            self.listener.bind(f"/proc/self/fd/{descriptor}/{name}")
+        finally:
+            os.close(descriptor)
         self.listener.listen()
         self.selector.register(self.listener, selectors.EVENT_READ)
         for lease in self.leases.values():

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::MetadataExt as _;
-use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::time::Duration;
 
 use common::config::{CommandLimits, CommandsConfig, NetConfig};
 use common::erased::boxed;
+use common::unix_socket;
 use egress::{Egress, EgressError};
 use serde::Serialize;
 
@@ -189,7 +189,7 @@ pub async fn verify_confinement(
 ) -> Result<ConfinementReport, VerifyError> {
     config.limits = LIMITS;
     let data = tempfile::tempdir()?;
-    let _socket = UnixListener::bind(data.path().join("admin.sock"))?;
+    let _socket = unix_socket::bind(&data.path().join("admin.sock"))?;
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let secret = tempfile::NamedTempFile::new()?;
     config.private_paths.push(secret.path().to_owned());

@@ -23,7 +23,7 @@ use service::tasks::Runner;
 use service::templates::Preloader;
 use service::webhook::Dispatcher;
 use service::{Services, metrics};
-use supervisor::{Engine, Options, Workers};
+use supervisor::{Engine, Options, Workers, kernel};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::data_directory::DataDirectory;
@@ -56,6 +56,12 @@ impl Node {
         http_certificate: Option<HttpCertificate>,
         stop: &ShutdownSignal,
     ) -> anyhow::Result<Option<Self>> {
+        // Check first, so that an unsuitable machine never joins a cluster.
+        if config.sessions.off {
+            kernel::check_runs().await?;
+        } else {
+            kernel::check_sessions().await?;
+        }
         let egress = Egress::new(&config.net).context("can't set up outbound network access")?;
         let sandbox = match config.commands.clone() {
             Some(commands) => Some(Sandbox::start(commands, home.path(), egress.clone()).await?),

@@ -29,6 +29,9 @@ pub enum StartError {
     /// This machine cannot run workers.
     #[error(transparent)]
     Machine(#[from] process_image::machine::UnsupportedMachine),
+    /// The kernel lacks a feature that supervision needs.
+    #[error(transparent)]
+    Kernel(#[from] crate::kernel::UnsupportedKernel),
     /// The embedded program could not be made executable.
     #[error("failed to prepare the worker executable")]
     Program(#[source] io::Error),

@@ -105,7 +105,7 @@ impl Workers {
     /// Starts an engine's zygote and the loop that forks from it.
     #[boxed]
     pub async fn start(engine: Arc<Engine>, options: Options) -> Result<Self, StartError> {
-        process_image::machine::check()?;
+        crate::kernel::check_runs().await?;
         let captures = CaptureThread::start().map_err(StartError::Spawn)?;
         let zygote = Zygote::start(&engine, options).await?;
         let report = SandboxReport {

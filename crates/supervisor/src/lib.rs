@@ -10,6 +10,7 @@
 //! * [`namespaces`]: starts the sandbox of a shell command, which needs `unsafe`.
 //! * `process::priority`: CPU scheduling of workers and node threads.
 //! * `host`: the host interface available to a run; `call_router`: routes host calls and their replies.
+//! * [`kernel`]: checks at startup for the kernel features that supervision needs.
 //! * `reply_queue`: bounds the replies that a worker has not read.
 //! * `run`: drives a run from request frame to outcome, and enforces its deadline.
 //! * `run_monitor`: enforces a run's memory limit; `ticker`: the one thread that watches all waiting runs.
@@ -24,6 +25,7 @@ mod fork_pool;
 mod frame_reader;
 mod handle;
 mod host;
+pub mod kernel;
 pub mod namespaces;
 mod process;
 mod reply_queue;

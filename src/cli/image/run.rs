@@ -48,6 +48,7 @@ impl RunHost for Terminal {
 
 /// Runs code in a session restored from an image, and saves the resulting image if `--save` is given.
 pub async fn run(args: ImageRunArgs) -> anyhow::Result<Exit> {
+    supervisor::kernel::check_sessions().await?;
     let engine = Engine::embedded(embedded_engine::built()).context("can't load the engine")?;
     let image = match ImageFile::open(&engine, &args.from) {
         Ok(image) => image,

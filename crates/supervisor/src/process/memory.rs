@@ -1,7 +1,7 @@
 //! Measures a process's private memory and detects OOM kills.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, Read};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use process_image::ProcessMemory;
@@ -17,6 +17,7 @@ use super::proc_file;
 pub struct MemoryMonitor {
     pid: Pid,
     status: Option<File>,
+    has_warned: bool,
     last: Option<MemorySample>,
 }
 
@@ -48,18 +49,19 @@ impl MemoryMonitor {
     pub fn new(pid: Pid) -> Self {
         Self {
             pid,
-            status: File::open(format!("/proc/{}/status", pid.as_raw_nonzero())).ok(),
+            status: None,
+            has_warned: false,
             last: None,
         }
     }
 
     /// Whether the process's private memory, including page tables, exceeds `bytes_max`.
     pub fn is_over(&mut self, bytes_max: u64) -> bool {
-        let Some(Ok(status)) = self.status.as_ref().map(proc_file::reread) else {
-            return private_memory(self.pid).dirty_bytes + page_table_bytes(self.pid) > bytes_max;
+        let Some(status) = self.read_status() else {
+            return false;
         };
         let fits = |bytes: u64| bytes + field(&status, "VmPTE:") <= bytes_max;
-        let anonymous_bytes = field(&status, "RssAnon:") + field(&status, "VmSwap:");
+        let anonymous_bytes = anonymous_memory_bytes(&status);
         if fits(anonymous_bytes) {
             return false;
         }
@@ -69,13 +71,45 @@ impl MemoryMonitor {
         {
             return false;
         }
-        let dirty_bytes = private_memory(self.pid).dirty_bytes;
+        let dirty_bytes = match measure_dirty_bytes(self.pid) {
+            Ok(bytes) => bytes,
+            Err(error) => {
+                self.warn_once(&error);
+                // Enforce the upper bound instead. Read it again, because it is zero if the process has just exited.
+                return self
+                    .read_status()
+                    .is_some_and(|current| !fits(anonymous_memory_bytes(&current)));
+            }
+        };
         self.last = faults.map(|faults| MemorySample {
             dirty_bytes,
             anonymous_bytes,
             faults,
         });
         !fits(dirty_bytes)
+    }
+
+    /// Reads the process's counters. If the file cannot be opened, the next check tries again.
+    fn read_status(&mut self) -> Option<String> {
+        let text = match &self.status {
+            Some(file) => proc_file::reread(file),
+            None => File::open(format!("/proc/{}/status", self.pid.as_raw_nonzero()))
+                .and_then(|file| proc_file::reread(self.status.insert(file))),
+        };
+        text.inspect_err(|error| self.warn_once(error)).ok()
+    }
+
+    fn warn_once(&mut self, error: &io::Error) {
+        let has_exited = error.raw_os_error() == Some(libc::ESRCH);
+        if !has_exited && !self.has_warned {
+            self.has_warned = true;
+            tracing::warn!(
+                pid = self.pid.as_raw_pid(),
+                %error,
+                "cannot measure a run's memory, so its limit may apply early or late; check the node's limit on open \
+                 files and its access to /proc"
+            );
+        }
     }
 }
 
@@ -96,7 +130,7 @@ impl MemoryEstimator {
         let (Ok(status), Some(faults)) = (status, faults(pid)) else {
             return private_memory(pid).dirty_bytes;
         };
-        let anonymous_bytes = field(&status, "RssAnon:") + field(&status, "VmSwap:");
+        let anonymous_bytes = anonymous_memory_bytes(&status);
         if let Some(last) = self.last {
             let bytes_max = last.dirty_bytes_max(anonymous_bytes, faults);
             let freed_bytes = last.anonymous_bytes.saturating_sub(anonymous_bytes);
@@ -128,8 +162,22 @@ pub fn resident_bytes(pid: Pid) -> Option<u64> {
     Some(text.split(' ').nth(1)?.parse::<u64>().ok()? * PAGE as u64)
 }
 
-/// Measures the private memory of a process. Returns zero if the process is gone.
+/// Measures the private memory of a process, or returns an upper bound if its pages cannot be walked. Returns zero if
+/// the process is gone.
 pub fn private_memory(pid: Pid) -> PrivateMemory {
+    let dirty_bytes = measure_dirty_bytes(pid).unwrap_or_else(|_| {
+        let path = format!("/proc/{}/status", pid.as_raw_nonzero());
+        proc_file::read(&path).map_or(0, |status| anonymous_memory_bytes(&status))
+    });
+    PrivateMemory { dirty_bytes }
+}
+
+/// An upper bound on private memory, which also counts the pages that a fork shares with its parent.
+fn anonymous_memory_bytes(status: &str) -> u64 {
+    field(status, "RssAnon:") + field(status, "VmSwap:")
+}
+
+fn measure_dirty_bytes(pid: Pid) -> io::Result<u64> {
     let pid = pid.as_raw_nonzero();
     let memory = ProcessMemory::open(pid.get() as u32).ok();
     let only_read = || {
@@ -140,16 +188,17 @@ pub fn private_memory(pid: Pid) -> PrivateMemory {
     };
     // The process keeps running, so sample twice to avoid charging it for file pages that it reads or unmaps meanwhile.
     let read_before = only_read();
-    let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap_or_default();
+    let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup"))?;
+    if !text.contains("Private_Dirty:") {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
     let read_bytes = read_before.max(only_read()) * PAGE as u64;
     // `VmSwap` in `status` excludes swapped file pages.
-    let status = proc_file::read(&format!("/proc/{pid}/status")).unwrap_or_default();
+    let status = proc_file::read(&format!("/proc/{pid}/status"))?;
     // File pages that were only read count as dirty for an in-memory file, and for a file on disk until writeback.
     let private_bytes = field(&text, "Private_Dirty:") + field(&text, "Private_Clean:");
     let written_bytes = private_bytes.saturating_sub(read_bytes);
-    PrivateMemory {
-        dirty_bytes: written_bytes + field(&status, "VmSwap:"),
-    }
+    Ok(written_bytes + field(&status, "VmSwap:"))
 }
 
 /// The size of a process's page tables. Returns zero if the process is gone.

@@ -1,8 +1,7 @@
-"""The systems that mcp-v8 is compared with. They are installed into target/bench-tools on first use."""
+"""The systems that mcp-v8 is compared with. They are installed into the target directory on first use."""
 
 import contextlib
 import json
-import os
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -12,7 +11,7 @@ from harness import ROOT, TARGET, Client, Harness, Json
 from testbed import Process, reserve_port
 
 TOOLS = TARGET / "bench-tools"
-WORKERD = Path(os.environ.get("PEERS") or ROOT.parent / "shared" / "peers") / "workerd"
+WORKERD = ROOT / "bench/peers/workerd"
 LOADER = """
 export default { async fetch(request, env) {
   const main = `${IMPORTS} export default { fetch: () => Response.json({ result: ${await request.text()} }) }`;
@@ -41,11 +40,8 @@ def python_with(*packages: str) -> Path:
 @contextlib.contextmanager
 def workerd_server(harness: Harness, main: str, probe: Json) -> Iterator[str]:
     """Runs workerd with the module `main`, and yields its address once it responds to the request body `probe`."""
-    program, config = TOOLS / "package/bin/workerd", harness.work / "config.capnp"
-    if not program.exists():
-        archive = next(WORKERD.glob("*.tgz"), None) or sys.exit(f"{WORKERD} has no archive of workerd; set PEERS")
-        TOOLS.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["tar", "xzf", archive, "-C", TOOLS], check=True)
+    program = subprocess.check_output([WORKERD / "install"], text=True).strip()
+    config = harness.work / "config.capnp"
     config.write_text((WORKERD / "config.capnp").read_text())
     (harness.work / "main.js").write_text(main)
     address = f"127.0.0.1:{reserve_port()}"

@@ -2,7 +2,7 @@
 """Measures the headline ratios, prints them as a Markdown table, and draws a chart.
 
 MCP_V8 and LOAD name binaries to use instead of building them. BASELINE names an older binary to measure in the same rounds.
-PEERS has workerd (default: ../shared/peers). Data is created in WORK (default: target). Needs micromamba and Node.js.
+Data is created in WORK (default: target). Needs micromamba, Node.js and npm.
 SCRIPTS is a regular expression that selects realistic scripts by name.
 """
 

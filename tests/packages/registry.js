@@ -11,18 +11,31 @@ const readline = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
 
-const ARCHIVE = path.join(__dirname, "../../../shared/conformance/conformance-0.2.0-alpha.12.tar.gz");
+const NPM_FIXTURES = path.join(__dirname, "../support/npm_fixtures.py");
 const SETTLE_TRIES_MAX = 300;
 const SETTLE_PAUSE_MS = 100;
 
 /** @typedef {{ directory: string, manifest: any }} Found */
+
+/**
+ * Copies the `node_modules` of an npm fixture into a directory.
+ * @param {string} name
+ * @param {string} directory
+ * @returns {void}
+ */
+const copyFixture = (name, directory) => {
+  const fixture = execFileSync("python3", [NPM_FIXTURES, name], { encoding: "utf8" }).trim();
+  fs.mkdirSync(directory, { recursive: true });
+  execFileSync("cp", ["-R", path.join(fixture, "node_modules"), directory]);
+};
+exports.copyFixture = copyFixture;
 
 /** A directory that has the real packages in its `node_modules`, until this process ends. */
 exports.unpack = () => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "packages-"));
   process.on("exit", () => fs.rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(130));
-  execFileSync("tar", ["-xzf", ARCHIVE, "-C", folder]);
+  copyFixture("conformance", folder);
   return folder;
 };
 

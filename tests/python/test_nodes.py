@@ -1,5 +1,6 @@
 """Python on nodes that are not ready for it, lack it, or have another engine."""
 
+import os
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -7,6 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from fixtures import IS_SOAK, PythonNode, PythonTest, program, services_config, shared_cluster
 from python_runtime import RuntimeServer
 from testbed import ROOT, Node, wait_until
+
+RELEASED_SCRIPT = ROOT.parent / "shared/formats/released.py"
 
 
 class HeldFiles(dict):
@@ -23,6 +26,8 @@ class HeldFiles(dict):
 
 class NodeTests(PythonTest):
     def test_requests_wait_for_the_template_after_an_upgrade(self):
+        if not RELEASED_SCRIPT.exists() and "CI" not in os.environ:
+            self.skipTest("the binary of release 0.4.0 in ../shared/formats is missing; see CONTRIBUTING.md")
         source = self.enterContext(RuntimeServer())
         source.files = HeldFiles(source.files)
         self.addCleanup(source.files.released.set)
@@ -30,7 +35,7 @@ class NodeTests(PythonTest):
         node = PythonNode("--runs-max=1", source=source, is_prepared=False)
         client = node.client
         released = node.directory / "released"
-        subprocess.run([ROOT.parent / "shared/formats/released.py", "4", "mcp-v8", released], check=True)
+        subprocess.run([RELEASED_SCRIPT, "4", "mcp-v8", released], check=True)
         with Node(released, directory=node.directory, port=node.port) as old_node:
             before = client.run("let n = 1", language="javascript", session="old")
             old_node.wait_until("its engine to be stored", lambda: "stored the engine" in old_node.log())

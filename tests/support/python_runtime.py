@@ -2,15 +2,10 @@
 
 import base64
 import contextlib
-import fcntl
 import hashlib
 import json
-import os
 import re
-import shutil
-import subprocess
 import sys
-import tarfile
 import threading
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -18,47 +13,21 @@ from pathlib import Path
 from typing import Self
 from urllib.parse import unquote, urlsplit
 
-from testbed import ROOT
+from fixture_cache import CACHE_ROOT, FixtureError, create_once
+from pyodide_fixture import pyodide_fixture
 
-CACHE = ROOT / os.environ.get("TARGET_DIRECTORY", os.environ.get("CARGO_TARGET_DIR", "target")) / "suites/python"
-RUNTIME_SCRIPT = ROOT.parent / "shared/python-prototype/runtime.sh"
+CACHE = CACHE_ROOT / "python"
 SIMPLE_JSON = "application/vnd.pypi.simple.v1+json"
 
 
 def cached_directory(name: str, create: Callable[[Path], object]) -> Path:
     """Returns a directory that `create` has filled, once for all concurrent and later test runs."""
-    directory = CACHE / name
-    directory.parent.mkdir(parents=True, exist_ok=True)
-    with Path(f"{directory}.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (directory / ".complete").exists():
-            shutil.rmtree(directory, ignore_errors=True)
-            directory.mkdir()
-            create(directory)
-            (directory / ".complete").touch()
-    return directory
-
-
-def _download_runtime(directory: Path) -> None:
-    assert RUNTIME_SCRIPT.exists(), f"{RUNTIME_SCRIPT} is missing; CONTRIBUTING.md describes these fixtures"
-    runtime = directory / "pyodide"
-    subprocess.run([RUNTIME_SCRIPT, runtime], check=True)
-    # The copy lacks tzdata. PyPI has the same version, but Pyodide repacks its wheels, so the hash differs.
-    lock = json.loads((runtime / "pyodide-lock.json").read_text())
-    tzdata = lock["packages"]["tzdata"]
-    options = ["--quiet", "--disable-pip-version-check", "--no-deps", "--only-binary=:all:", f"--dest={runtime}"]
-    subprocess.run(["python3", "-m", "pip", "download", *options, f"tzdata=={tzdata['version']}"], check=True)
-    tzdata["sha256"] = hashlib.sha256((runtime / tzdata["file_name"]).read_bytes()).hexdigest()
-    (runtime / "pyodide-lock.json").write_text(json.dumps(lock))
-    with tarfile.open(directory / "pyodide.tgz", "w:gz", compresslevel=1) as archive:
-        for file in sorted(runtime.iterdir()):
-            if file.suffix != ".whl":
-                archive.add(file, f"package/{file.name}")
+    return create_once(CACHE / name, create)
 
 
 def runtime_directory() -> Path:
     """The npm package's files and the wheels. The first call downloads them."""
-    return cached_directory("runtime", _download_runtime) / "pyodide"
+    return pyodide_fixture() / "pyodide"
 
 
 class RuntimeServer(ThreadingHTTPServer):
@@ -141,4 +110,7 @@ class _RuntimeHandler(BaseHTTPRequestHandler):
 
 
 if __name__ == "__main__":
-    sys.stdout.write(f"{runtime_directory()}\n")
+    try:
+        sys.stdout.write(f"{runtime_directory()}\n")
+    except FixtureError as error:
+        sys.exit(str(error))

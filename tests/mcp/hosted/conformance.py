@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Runs the client scenarios of the official MCP conformance suite: conformance.py PROGRAM FIXTURES [SCENARIO...]
+"""Runs the client scenarios of the official MCP conformance suite: conformance.py PROGRAM [SCENARIO...]
 
-FIXTURES is ../shared/conformance. Each scenario runs once for each protocol version that it lists. The exit code is 0
+Each scenario runs once for each protocol version that it lists. The exit code is 0
 if exactly the scenarios in expected-failures.toml fail.
 """
 
@@ -17,6 +17,7 @@ from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
 from nodes import Node, servers_flag
+from npm_fixtures import npm_fixture
 
 HERE = Path(__file__).resolve().parent
 LOGINS_MAX = 3
@@ -56,9 +57,9 @@ def act_as_client(program: str, url: str, directory: Path) -> None:
     sys.exit(None if is_expected or not error else error)
 
 
-def run_suite(program: str, fixtures: Path, selected: list[str], directory: Path) -> None:
-    subprocess.run(["tar", "-xzf", fixtures / "conformance-0.2.0-alpha.12.tar.gz", "-C", directory], check=True)
-    suite = ["node", "--import", fixtures / "globshim.mjs", directory / "node_modules/@modelcontextprotocol/conformance/dist/index.js"]
+def run_suite(program: str, selected: list[str], directory: Path) -> None:
+    package = npm_fixture("conformance") / "node_modules/@modelcontextprotocol/conformance"
+    suite = ["node", "--import", HERE.parent / "glob_shim.mjs", package / "dist/index.js"]
     listing = subprocess.run([*suite, "list", "--client"], check=True, capture_output=True, text=True).stdout
     scenarios = re.findall(r"- (\S+) \[(.*)\]", listing)
     runs = [(name, version) for name, versions in scenarios for version in versions.split(",") if name in (selected or [name])]
@@ -87,7 +88,7 @@ if __name__ == "__main__":
         match sys.argv[1:]:
             case ["--client", program, url]:
                 act_as_client(program, url, Path(scratch))
-            case [program, fixtures, *selected]:
-                run_suite(program, Path(fixtures).resolve(), selected, Path(scratch))
+            case [program, *selected]:
+                run_suite(program, selected, Path(scratch))
             case _:
                 sys.exit(__doc__)

@@ -1,6 +1,6 @@
 // `got`, which retries by error code.
 const assert = require("node:assert");
-const got = require("/mnt/packages/debian/node_modules/got");
+const got = require("/mnt/packages/network/node_modules/got");
 
 assert.strictEqual((await got.post(`${input.https}/echo`, { json: { a: 1 } }).json()).body, '{"a":1}');
 assert.strictEqual(await got(`${input.http}/gzip`).text(), "decoded");

@@ -2,7 +2,7 @@
 const assert = require("node:assert");
 const { once } = require("node:events");
 const http = require("node:http");
-const WebSocket = require("/mnt/packages/debian/node_modules/ws");
+const WebSocket = require("/mnt/packages/network/node_modules/ws");
 
 const headers = { authorization: process.env.TOKEN };
 const get = async (url) => {

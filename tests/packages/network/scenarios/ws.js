@@ -1,7 +1,7 @@
 // The `ws` package as a client of other hosts, and as a server in the same run.
 const assert = require("node:assert");
 const { on, once } = require("node:events");
-const Ws = require("/mnt/packages/debian/node_modules/ws");
+const Ws = require("/mnt/packages/network/node_modules/ws");
 
 const connect = async (base) => {
   const socket = new Ws(`${base.replace("http", "ws")}/ws`, ["chat"], { headers: { authorization: "Bearer t" } });

@@ -3,43 +3,58 @@ name: Release
 on:
   push:
     tags: ["v[0-9]*"]
+  # A manual run builds and tests, and publishes nothing.
+  workflow_dispatch:
 permissions:
   contents: read
 jobs:
   build:
     strategy:
+      fail-fast: false
       matrix:
         include:
           - { runner: ubuntu-24.04, architecture: amd64 }
           - { runner: ubuntu-24.04-arm, architecture: arm64 }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 150
-    permissions:
-      contents: read
-      packages: write
+    timeout-minutes: 180
     env:
-      TAG: ${{ github.ref_name }}-${{ matrix.architecture }}
+      ARCHITECTURE: ${{ matrix.architecture }}
+      VERSION: ${{ github.event_name == 'push' && github.ref_name || '--unreleased' }}
+      PROGRAM: ${{ github.workspace }}/target/packaged/mcp-v8
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The released libraries and their tests come from the history.
+          fetch-depth: 0
       - uses: ./.github/actions/rust
-      - run: packaging/release "${GITHUB_REF_NAME#v}" "ghcr.io/${GITHUB_REPOSITORY,,}:$TAG"
-      - uses: actions/upload-artifact@v4
-        with:
-          name: packages-${{ matrix.architecture }}
-          path: dist/mcp*
-          if-no-files-found: error
-      - name: Push the image
-        env:
-          GH_TOKEN: ${{ github.token }}
+      - uses: ./.github/actions/suite-tools
+      - run: packaging/release "${VERSION#v}" "mcp-v8:$ARCHITECTURE"
+      - name: Collect the packages and the image, and unpack the binary
         run: |
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker push "ghcr.io/${GITHUB_REPOSITORY,,}:$TAG"
+          mkdir -p "target/builds/$ARCHITECTURE" target/packaged
+          cp dist/mcp* "target/builds/$ARCHITECTURE/"
+          docker save --output "target/builds/$ARCHITECTURE/image.tar" "mcp-v8:$ARCHITECTURE"
+          tar --extract --file dist/*-linux.tar.gz --strip-components 1 --directory target/packaged
+      - run: tests/release/run "$PROGRAM" restart
+      - run: tests/release/run "$PROGRAM" python
+      - if: matrix.architecture == 'amd64'
+        run: .ci/github-suites
+      - if: matrix.architecture == 'arm64'
+        run: scripts/test --suite harness,node-scripts
+      # This step is last, so an artifact exists only for a build that passed its tests.
+      - uses: actions/upload-artifact@v7
+        with:
+          name: build-${{ matrix.architecture }}
+          path: target/builds
+          if-no-files-found: error
+          overwrite: true
 
-  # Only this job can sign, because the build runs the build scripts of third-party crates.
-  publish:
+  # Only this job can push and sign, because the build runs third-party code.
+  draft:
     needs: build
+    # It also runs after a failed build: packaging/publish requires x86_64, but not arm64.
+    if: ${{ !cancelled() && github.event_name == 'push' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -51,31 +66,25 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       GH_REPO: ${{ github.repository }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v5
         with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v8
+        with:
+          path: builds
           merge-multiple: true
-      - name: Combine the images
-        id: image
-        run: |
-          image=ghcr.io/${GITHUB_REPOSITORY,,}:$GITHUB_REF_NAME
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
-          digest=$(docker buildx imagetools inspect "$image" --format '{{json .Manifest}}' | jq --exit-status --raw-output .digest)
-          printf 'name=%s\ndigest=%s\n' "${image%:*}" "$digest" >>"$GITHUB_OUTPUT"
+      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+      - id: image
+        run: packaging/publish stage "$GITHUB_REF_NAME"
       - name: Attest the image
-        uses: actions/attest-build-provenance@v3
+        uses: actions/attest-build-provenance@v4
         with:
           subject-name: ${{ steps.image.outputs.name }}
           subject-digest: ${{ steps.image.outputs.digest }}
           push-to-registry: true
-      - run: sha256sum -- mcp* >SHA256SUMS
+          create-storage-record: false
       - name: Attest the packages, the SBOMs and the checksums
-        uses: actions/attest-build-provenance@v3
+        uses: actions/attest-build-provenance@v4
         with:
-          subject-path: |
-            mcp*
-            SHA256SUMS
-      - name: Draft the release
-        run: |
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag \
-            --notes "[Changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)" mcp* SHA256SUMS
+          subject-path: assets/*
+      - run: packaging/publish draft "$GITHUB_REF_NAME"

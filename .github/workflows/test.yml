@@ -9,13 +9,27 @@ permissions:
 concurrency:
   group: test-${{ github.ref }}
   cancel-in-progress: true
+env:
+  CARGO_INCREMENTAL: "0"
+  CARGO_PROFILE_DEV_DEBUG: "false"
+# A runner has no ../shared, so both jobs build with the official V8 library.
 jobs:
   verify:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
-    env:
-      CARGO_INCREMENTAL: "0"
-      CARGO_PROFILE_DEV_DEBUG: "false"
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/rust
+      - uses: ./.github/actions/suite-tools
+      # With CI set, the tests that need root or a released binary would fail instead of being listed as skipped.
+      - run: env -u CI make verify
+      - run: env -u CI scripts/test --all
+
+  suites:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v5
         with:
@@ -23,10 +37,5 @@ jobs:
           # The released libraries and their tests come from the history.
           fetch-depth: 0
       - uses: ./.github/actions/rust
-      - uses: mamba-org/setup-micromamba@v2
-      - name: Allow user namespaces, for the tests of shell commands
-        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      # The runner has no ../shared and is not root. With CI set, the tests that need either would fail.
-      - run: env -u CI make verify
-      - run: env -u CI scripts/test --suite libraries,library-types,old-libraries,old-library-tests,client-tools
-      - run: env -u CI scripts/test --suite harness,console,terminal,agents,projects,models,mcp-sdk,node-scripts,fault-checkers
+      - uses: ./.github/actions/suite-tools
+      - run: .ci/github-suites restart python-downloads mcp-conformance node-fs library-types old-library-tests fault-checkers

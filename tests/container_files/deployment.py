@@ -1,0 +1,66 @@
+"""Starts and stops the services of a Compose project."""
+
+import contextlib
+import os
+import tempfile
+from pathlib import Path
+
+from commands import output, run
+from container import Container
+from dockerfile import Instruction, stage
+from image import Image
+from network import GATEWAY, Network
+from testbed import ROOT, TIMEOUT_SECS
+
+
+def starts_by_default(service: dict) -> bool:
+    return "profiles" not in service and service.get("deploy", {}).get("replicas") != 0
+
+
+class Deployment:
+    def __init__(self, services: dict[str, dict], cleanup: contextlib.ExitStack) -> None:
+        self._services = {name: service for name, service in services.items() if starts_by_default(service)}
+        self._cleanup = cleanup
+        directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+        self._volumes = directory / "volumes"
+        self._volumes.mkdir()
+        self._network = Network(directory / "network", self._services, cleanup)
+        self._images = {}
+        for name, service in self._services.items():
+            if "build" in service:
+                instructions = stage((ROOT / "Dockerfile").read_text(), service["build"].get("target"))
+                self._images[service["image"]] = Image(directory / name, instructions)
+            elif service["image"].startswith("haproxy:"):
+                # The official image also runs as an unprivileged user.
+                self._images[service["image"]] = Image(directory / name, [Instruction("USER", "nobody")])
+        ports = {port["published"]: (name, port["target"]) for name, service in self._services.items() for port in service.get("ports", [])}
+        # Clients connect to the address to which Docker would forward the documented port.
+        self._frontend, port = ports["8080"]
+        self._url = f"http://{self._network.addresses[self._frontend]}:{port}"
+        self.containers: dict[str, Container] = {}
+
+    def up(self) -> None:
+        """Creates new containers, and waits for their health checks and for the published port."""
+        for name, service in self._services.items():
+            container = self.containers[name] = Container(name, service, self._images[service["image"]], self._network, self._volumes)
+            self._cleanup.push(container)
+            container.start()
+        for container in self.containers.values():
+            container.wait_ready()
+        command = [*self._network.enter(GATEWAY), "curl", "--disable", "--noproxy", "*", "--fail", f"{self._url}/readyz"]
+        self.containers[self._frontend].wait_until("the published port", lambda: run(*command).returncode == 0, interval_secs=0.25)
+
+    def down(self) -> None:
+        """Stops the containers that depend on others, then the rest, and expects each to exit successfully."""
+        for is_dependent in True, False:
+            group = [container for container in self.containers.values() if ("depends_on" in container.service) == is_dependent]
+            for container in group:
+                container.send_stop_signal()
+            for container in group:
+                status = container.process.wait(TIMEOUT_SECS)
+                assert status == 0, f"{container.name} exited with status {status} on its stop signal"
+
+    def run_code(self, *arguments: str) -> str:
+        """Runs `mcp-v8 exec` against the published port."""
+        command = [*self._network.enter(GATEWAY), os.environ["PROGRAM"], "exec", "--url", self._url, *arguments]
+        return output(*command, env={"PATH": os.environ["PATH"]}, cwd=self._volumes)

@@ -2,8 +2,9 @@
 
 use cluster::command::Command;
 use cluster::log::{LogOptions, LogStore, Record, inspect};
-use cluster::types::{Entry, EntryPayload, LeaderId, LogId};
+use cluster::types::{Entry, EntryPayload, LeaderId, LogId, TypeConfig};
 use openraft::storage::IOFlushed;
+use openraft::type_config::TypeConfigExt as _;
 
 use super::log_model::LogModel;
 
@@ -17,14 +18,18 @@ fn log_id(index: u64) -> LogId {
     }
 }
 
+/// Waits until the entries are written. Otherwise the writer could merge two appends into one batch, which moves the
+/// segment boundaries.
 async fn append(log: &LogStore, indexes: std::ops::Range<u64>, bytes: usize) {
     let entries = indexes.map(|index| Entry {
         log_id: log_id(index),
         payload: EntryPayload::Normal(Command::from_bytes(vec![7; bytes].into())),
     });
-    log.append(entries.collect(), IOFlushed::noop())
+    let (sender, flushed) = TypeConfig::oneshot();
+    log.append(entries.collect(), IOFlushed::signal(sender))
         .await
         .expect("append");
+    flushed.await.expect("an acknowledgement").expect("write");
 }
 
 async fn assert_reopens(mut log: LogStore, options: LogOptions) {
@@ -48,6 +53,15 @@ async fn an_append_can_span_segments() {
     append(&log, 0..1, 10).await;
     append(&log, 1..7, 1 << 20).await;
     assert!(log.sealed_segments().await.unwrap().count() >= 2);
+    assert_reopens(log, small_segments(&directory)).await;
+}
+
+#[tokio::test]
+async fn a_first_batch_that_exceeds_its_segment_leaves_no_empty_segment() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = LogStore::open(small_segments(&directory)).unwrap();
+    append(&log, 0..6, 1 << 20).await;
+    assert_eq!(log.sealed_segments().await.unwrap().start, 2);
     assert_reopens(log, small_segments(&directory)).await;
 }
 

@@ -1,11 +1,9 @@
 //! Tests that scripts which loop, exhaust memory or flood the server cannot take the node down.
 
-use std::time::Duration;
-
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::server::{TestServer, wait_until};
+use crate::support::{Node, wait_until};
 
 /// Scripts that never terminate.
 pub const ENDLESS: &[&str] = &[
@@ -78,16 +76,18 @@ pub const THROWN: &[&str] = &[
 /// deterministic, and fills sooner.
 const SMALL_HEAP: [&str; 2] = ["--heap-mb", "64"];
 
-async fn assert_serves(server: &TestServer) {
+async fn assert_serves(server: &Node) {
     assert_eq!(server.run("1 + 2").await["result"], 3);
 }
 
 /// Non-terminating scripts are stopped at their deadline.
 #[tokio::test(flavor = "multi_thread")]
 async fn endless_code_times_out() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for code in ENDLESS {
-        let got = server.exec(json!({"code": code, "timeout_ms": 300})).await;
+        let got = server
+            .exec_ok(json!({"code": code, "timeout_ms": 300}))
+            .await;
         assert_eq!(got["status"], "timed_out", "{code}: {}", got["error"]);
         assert_eq!(got["error"]["code"], "timeout");
     }
@@ -97,7 +97,7 @@ async fn endless_code_times_out() {
 /// Each way of exhausting memory produces its specific error code.
 #[tokio::test(flavor = "multi_thread")]
 async fn memory_exhaustion_reports_specific_error() {
-    let server = TestServer::start(&SMALL_HEAP);
+    let server = Node::start(&SMALL_HEAP).await;
     for (code, status, error) in MEMORY {
         let got = server.run(code).await;
         assert_eq!(
@@ -112,7 +112,7 @@ async fn memory_exhaustion_reports_specific_error() {
 /// Doubles a string and retains flattened copies of it, so the heap limit is hit first.
 #[tokio::test(flavor = "multi_thread")]
 async fn doubled_strings() {
-    let server = TestServer::start(&SMALL_HEAP);
+    let server = Node::start(&SMALL_HEAP).await;
     let code = "const kept = []; let s = 'x'; for (;;) { \
                 if (s.length < 2 ** 22) s += s; kept.push(Array.from(s.slice(0, 1000)).join('') + s); \
                 kept.at(-1).charCodeAt(5); JSON.stringify(kept.at(-1)) }";
@@ -125,7 +125,7 @@ async fn doubled_strings() {
 /// Unbounded recursion is an ordinary error, both in the JSON parser and in user code.
 #[tokio::test(flavor = "multi_thread")]
 async fn deep_recursion() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let got = server.run("JSON.parse('['.repeat(1e6))").await;
     assert_eq!(
         (&got["status"], &got["error"]["name"]),
@@ -144,7 +144,7 @@ async fn deep_recursion() {
 /// Deeply nested brackets or operators crash neither the compiler nor the TypeScript parser.
 #[tokio::test(flavor = "multi_thread")]
 async fn deep_source() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let mut crashed = Vec::new();
     for part in ["[", "(", "-~", "!", "{", "a.b?", "`${", "<", "x=>", "if(1)"] {
         for end in ["", "1"] {
@@ -154,7 +154,7 @@ async fn deep_source() {
                 if language != "auto" {
                     body["language"] = json!(language);
                 }
-                let got = server.exec(body).await;
+                let got = server.exec_ok(body).await;
                 if got["status"] == "crashed" {
                     crashed.push(format!(
                         "{part:?} … {end:?} as {language}: {}",
@@ -171,17 +171,17 @@ async fn deep_source() {
 /// A million timers all fire if there is enough memory. Otherwise the run fails with `heap_limit`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_million_timers() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "let n = 0; for (let i = 0; i < 1e6; i++) setTimeout(() => { if (++n === 1e6) console.log('all') }, i % 10); 1";
     let got = server
-        .exec(json!({"code": code, "heap_mb": 512, "memory_mb": 1024, "timeout_ms": 120_000}))
+        .exec_ok(json!({"code": code, "heap_mb": 512, "memory_mb": 1024, "timeout_ms": 120_000}))
         .await;
     assert_eq!(
         (&got["status"], &got["output"]),
         (&json!("completed"), &json!("all\n")),
         "{got}"
     );
-    let got = server.exec(json!({"code": code, "heap_mb": 16})).await;
+    let got = server.exec_ok(json!({"code": code, "heap_mb": 16})).await;
     assert_eq!(got["error"]["code"], "heap_limit", "{got}");
     assert_serves(&server).await;
 }
@@ -189,11 +189,11 @@ async fn a_million_timers() {
 /// For 100 MB of console output, the head and tail are retained and the total size is reported.
 #[tokio::test(flavor = "multi_thread")]
 async fn truncates_output_flood() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "console.log('HEAD'); const line = 'x'.repeat(999); \
                 for (let i = 0; i < 100_000; i++) console.log(line); console.log('TAIL')";
     let got = server
-        .exec(json!({"code": code, "timeout_ms": 60_000}))
+        .exec_ok(json!({"code": code, "timeout_ms": 60_000}))
         .await;
     assert_eq!(got["status"], "completed", "{}", got["error"]);
     assert_eq!(
@@ -209,7 +209,7 @@ async fn truncates_output_flood() {
 /// A result that throws during rendering breaks neither the node nor the response.
 #[tokio::test(flavor = "multi_thread")]
 async fn hostile_results() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for code in RESULTS {
         let got = server.run(code).await;
         assert!(
@@ -221,7 +221,7 @@ async fn hostile_results() {
     // The same applies to thrown values.
     for code in THROWN {
         let got = server
-            .exec(json!({"code": code, "timeout_ms": 2_000}))
+            .exec_ok(json!({"code": code, "timeout_ms": 2_000}))
             .await;
         assert!(
             got["status"] == "failed" || got["status"] == "timed_out",
@@ -235,7 +235,7 @@ async fn hostile_results() {
 /// `Retry-After`, and no processes or file descriptors leak.
 #[tokio::test(flavor = "multi_thread")]
 async fn sheds_request_flood_without_leaks() {
-    let server = TestServer::start(&[
+    let server = Node::start(&[
         "--runs-max",
         "4",
         "--runs-ready",
@@ -244,7 +244,8 @@ async fn sheds_request_flood_without_leaks() {
         "8",
         "--timeout-secs",
         "2",
-    ]);
+    ])
+    .await;
     assert_serves(&server).await;
     let (processes, descriptors) = server.wait_until_idle().await;
     let flood = join_all((0..100).map(async |i| {
@@ -281,15 +282,11 @@ async fn sheds_request_flood_without_leaks() {
     assert!((1..=88).contains(&refused), "{refused} refused");
     assert_serves(&server).await;
     let mut now = (0, 0);
-    wait_until(
-        "processes and descriptors",
-        Duration::from_secs(60),
-        async || {
-            now = server.wait_until_idle().await;
-            // The client's keep-alive connections also use file descriptors.
-            now.0 == processes && now.1 <= descriptors + 100
-        },
-    )
+    wait_until("processes and descriptors", async || {
+        now = server.wait_until_idle().await;
+        // The client's keep-alive connections also use file descriptors.
+        now.0 == processes && now.1 <= descriptors + 100
+    })
     .await;
     // A second flood does not increase resource usage further.
     let body = json!({"code": "1", "timeout_ms": 500});

@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::server::{TestServer, problem};
+use crate::support::{Node, problem};
 
 /// The request body can be raw source code. The content type then selects the language, and the query string carries
 /// the options.
 #[tokio::test(flavor = "multi_thread")]
 async fn source_bodies() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (content_type, query, code, result) in [
         ("text/plain", "", "1 + 2", json!(3)),
         (
@@ -36,7 +36,7 @@ async fn source_bodies() {
             json!(6),
         ),
     ] {
-        let request = server.post(&format!("/api/exec{query}"));
+        let request = server.post_request(&format!("/api/exec{query}"));
         let request = request.header("content-type", content_type).body(code);
         let response = request.send().await.expect("a response");
         assert_eq!(response.status(), 200, "{content_type}");
@@ -48,8 +48,10 @@ async fn source_bodies() {
 /// An asynchronous request returns 202 with a `Location` that can be polled for the result.
 #[tokio::test(flavor = "multi_thread")]
 async fn respond_async() {
-    let server = TestServer::start(&[]);
-    let request = server.post("/api/exec").header("prefer", "respond-async");
+    let server = Node::start(&[]).await;
+    let request = server
+        .post_request("/api/exec")
+        .header("prefer", "respond-async");
     let body =
         json!({"code": "await new Promise(r => setTimeout(r, 300)); console.log('l'); 'late'"});
     let response = request.json(&body).send().await.expect("a response");
@@ -87,7 +89,7 @@ async fn respond_async() {
 /// Paging through the list returns every execution exactly once, newest first.
 #[tokio::test(flavor = "multi_thread")]
 async fn list_pages() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let mut ids = Vec::new();
     for i in 0..7 {
         let got = server.run(if i % 2 == 0 { "1" } else { "throw 1" }).await;
@@ -118,7 +120,7 @@ async fn list_pages() {
 /// Concatenating the output pages, by lines or by bytes, reproduces the full output.
 #[tokio::test(flavor = "multi_thread")]
 async fn output_pages() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let got = server
         .run("for (let i = 1; i <= 250; i++) console.log('zeile ä ' + i)")
         .await;
@@ -151,7 +153,7 @@ async fn output_pages() {
 /// A retry with the same key returns the original execution. A different request with that key is rejected.
 #[tokio::test(flavor = "multi_thread")]
 async fn idempotency() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let body = json!({"code": "Math.random()", "idempotency_key": "k1"});
     let first = server.post_exec(&body).await;
     assert!(first.headers().get("idempotency-replayed").is_none());
@@ -159,7 +161,9 @@ async fn idempotency() {
     let again = server.post_exec(&body).await;
     assert_eq!(again.headers()["idempotency-replayed"], "true");
     assert_eq!(again.json::<Value>().await.expect("JSON"), first);
-    let request = server.post("/api/exec").header("idempotency-key", "k1");
+    let request = server
+        .post_request("/api/exec")
+        .header("idempotency-key", "k1");
     let by_header = request
         .json(&json!({"code": "Math.random()"}))
         .send()
@@ -182,7 +186,7 @@ async fn idempotency() {
 /// Checks the health, probe, metrics and OpenAPI endpoints.
 #[tokio::test(flavor = "multi_thread")]
 async fn serves_operational_endpoints() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     server.run("1").await;
     server.run("throw 1").await;
     let health = server.get_json("/health").await;
@@ -194,11 +198,20 @@ async fn serves_operational_endpoints() {
     assert!(health["service"].is_string());
     for path in ["/livez", "/readyz", "/"] {
         assert_eq!(
-            server.get(path).send().await.expect("a response").status(),
+            server
+                .get_request(path)
+                .send()
+                .await
+                .expect("a response")
+                .status(),
             200
         );
     }
-    let metrics = server.get("/metrics").send().await.expect("a response");
+    let metrics = server
+        .get_request("/metrics")
+        .send()
+        .await
+        .expect("a response");
     let metrics = metrics.text().await.expect("text");
     for line in ["completed\"} 1", "failed\"} 1", "crashed\"} 0"] {
         assert!(

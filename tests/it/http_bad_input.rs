@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::server::{TestServer, problem};
+use crate::support::{Node, problem};
 
 /// Each kind of invalid body produces a problem document with the matching error code.
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_invalid_bodies() {
-    let server = TestServer::start(&["--body-bytes-max", "10000", "--code-bytes-max", "4000"]);
+    let server = Node::start(&["--body-bytes-max", "10000", "--code-bytes-max", "4000"]).await;
     for (content_type, body, status, code) in [
         ("application/json", "{\"code\": ", 400, "invalid_json"),
         ("application/json", "", 400, "invalid_json"),
@@ -47,7 +47,7 @@ async fn rejects_invalid_bodies() {
         ),
     ] {
         let request = server
-            .post("/api/exec")
+            .post_request("/api/exec")
             .header("content-type", content_type);
         let response = request.body(body).send().await.expect("a response");
         let (got, problem) = problem(response).await;
@@ -77,7 +77,7 @@ async fn rejects_invalid_bodies() {
 /// Accepts byte order marks and UTF-16, as editors and PowerShell write them, and numbers sent as strings.
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_alternative_encodings() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let json = "\u{FEFF}{\"code\": \"'Grüße'\", \"timeout_ms\": \"5000\"}";
     let utf16: Vec<u8> = json.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (content_type, body) in [
@@ -86,7 +86,7 @@ async fn accepts_alternative_encodings() {
         ("text/plain", "\u{FEFF}'Grüße'".as_bytes().to_vec()),
     ] {
         let request = server
-            .post("/api/exec")
+            .post_request("/api/exec")
             .header("content-type", content_type);
         let response = request.body(body).send().await.expect("a response");
         let body: serde_json::Value = response.json().await.expect("JSON");
@@ -97,9 +97,9 @@ async fn accepts_alternative_encodings() {
 /// Invalid UTF-8 is rejected before it is treated as code.
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_invalid_utf8() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let request = server
-        .post("/api/exec")
+        .post_request("/api/exec")
         .header("content-type", "text/plain");
     let response = request
         .body(b"'\xff'".to_vec())
@@ -113,7 +113,7 @@ async fn rejects_invalid_utf8() {
 /// Unknown routes, unknown ids and invalid parameters are rejected.
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_unknown_routes_and_parameters() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let of_none = "/api/executions/e7-19a2b3c4d5e-00112233445566778899";
     for (path, status, code) in [
         ("/nothing", 404, "not_found"),
@@ -125,7 +125,7 @@ async fn rejects_unknown_routes_and_parameters() {
         ("/api/executions?status=x", 400, "invalid_request"),
         ("/api/executions?unknown=1", 400, "invalid_request"),
     ] {
-        let response = server.get(path).send().await.expect("a response");
+        let response = server.get_request(path).send().await.expect("a response");
         assert_eq!(response.status(), status, "{path}");
         let (got, problem) = problem(response).await;
         assert_eq!(
@@ -134,7 +134,7 @@ async fn rejects_unknown_routes_and_parameters() {
             "{path}: {problem}"
         );
     }
-    let response = server.get("/api/tags/plan/step").send().await;
+    let response = server.get_request("/api/tags/plan/step").send().await;
     let (_, told) = problem(response.expect("a response")).await;
     let hint = told["hint"].as_str().expect("a hint");
     assert!(hint.ends_with("/api/tags/plan%2Fstep"), "{hint}");
@@ -148,14 +148,19 @@ async fn rejects_unknown_routes_and_parameters() {
         "/output?line_limit=1&byte_limit=1",
     ] {
         let path = format!("/api/executions/{id}{query}");
-        let (status, problem) = problem(server.get(&path).send().await.expect("a response")).await;
+        let (status, problem) =
+            problem(server.get_request(&path).send().await.expect("a response")).await;
         assert_eq!(
             (status, &problem["code"]),
             (400, &json!("invalid_request")),
             "{path}"
         );
     }
-    let response = server.get("/api/exec").send().await.expect("a response");
+    let response = server
+        .get_request("/api/exec")
+        .send()
+        .await
+        .expect("a response");
     assert_eq!(response.headers()["allow"], "POST");
     let (status, problem) = problem(response).await;
     assert_eq!(
@@ -167,12 +172,13 @@ async fn rejects_unknown_routes_and_parameters() {
 /// `Host` and `Origin` checks stop a page on another site from using a visitor's local server.
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_and_origins() {
-    let server = TestServer::start(&[
+    let server = Node::start(&[
         "--allowed-hosts",
         "js.example.com",
         "--allowed-origins",
         "https://app.example.com",
-    ]);
+    ])
+    .await;
     for (header, value, code) in [
         ("host", "evil.example.com", Some("host_not_allowed")),
         ("host", "10.0.0.1", Some("host_not_allowed")),
@@ -185,9 +191,9 @@ async fn hosts_and_origins() {
         ),
         ("origin", "null", Some("origin_not_allowed")),
         ("origin", "https://app.example.com", None),
-        ("origin", server.url.as_str(), None),
+        ("origin", server.url("").as_str(), None),
     ] {
-        let request = server.post("/api/exec").header(header, value);
+        let request = server.post_request("/api/exec").header(header, value);
         let response = request
             .json(&json!({"code": "1"}))
             .send()

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 
-use super::server::TestServer;
+use crate::support::Node;
 
 /// The forks of one zygote each get a distinct value from every source of randomness.
 #[tokio::test(flavor = "multi_thread")]
 async fn forks_get_distinct_random_numbers() {
     let runs = crate::support::repetitions(300, 3_000);
-    let server = TestServer::start(&["--runs-max", "16", "--runs-ready", "8"]);
+    let server = Node::start(&["--runs-max", "16", "--runs-ready", "8"]).await;
     let drawn: Vec<Value> = stream::iter(0..runs)
         .map(async |_| {
             let code = "[Math.random(), crypto.randomUUID(), crypto.getRandomValues(new Uint32Array(2)).join(),
@@ -36,7 +36,7 @@ async fn forks_get_distinct_random_numbers() {
 /// process is pre-forked, so the runs are sequential.
 #[tokio::test(flavor = "multi_thread")]
 async fn state_does_not_leak_between_runs() {
-    let server = TestServer::start(&["--runs-ready", "1"]);
+    let server = Node::start(&["--runs-ready", "1"]).await;
     let dirty = "globalThis.leak = 1; var leakedVar = 1; let leakedLet = 1; \
                  Object.prototype.polluted = 1; Array.prototype.map = () => 'bad'; \
                  JSON.stringify = () => '\"bad\"'; URL.prototype.toString = () => 'bad'; \
@@ -46,7 +46,9 @@ async fn state_does_not_leak_between_runs() {
                  'polluted' in {}, [1].map(x => x + 1), JSON.stringify({a: 1}), \
                  String(new URL('http://a/')), Math.random() < 1, typeof input]";
     for _ in 0..20 {
-        let got = server.exec(json!({"code": dirty, "input": "secret"})).await;
+        let got = server
+            .exec_ok(json!({"code": dirty, "input": "secret"}))
+            .await;
         assert!(got["status"] != "crashed", "{got}");
         let got = server.run(clean).await;
         let expected = json!([
@@ -68,7 +70,7 @@ async fn state_does_not_leak_between_runs() {
 /// Buffers and objects of many sizes reuse the huge page pool and overflow it. With 24 MiB, a run has no pool.
 #[tokio::test(flavor = "multi_thread")]
 async fn reused_memory_is_zeroed_and_does_not_overlap() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "const live = [];
         const isAll = (bytes, value) => bytes[0] === value && Buffer.compare(bytes.subarray(1), bytes.subarray(0, -1)) === 0;
         for (let mark = 1; mark < 200; mark++) {
@@ -91,7 +93,7 @@ async fn reused_memory_is_zeroed_and_does_not_overlap() {
 /// The warm-up leaves no variable, match or locale setting behind. The expected values are those of Node.js.
 #[tokio::test(flavor = "multi_thread")]
 async fn warm_up_is_invisible() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "[typeof rows, typeof date, RegExp.lastMatch, new Date(0).getHours(), 1234.5.toLocaleString('de'),
         new Date(0).toLocaleTimeString('en-GB', { timeZone: 'Asia/Tokyo' })]";
     let expected = json!(["undefined", "undefined", "", 0, "1.234,5", "09:00:00"]);

@@ -3,7 +3,7 @@
 use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 
-use super::server::TestServer;
+use crate::support::Node;
 
 const CONFORMANCE: &str = include_str!("../../worker/src/prelude/conformance.json");
 
@@ -54,13 +54,13 @@ fn mismatch(case: &Value, got: &Value) -> Option<String> {
 /// The prelude's conformance cases also pass end to end, through fork, sandbox, socket and HTTP.
 #[tokio::test(flavor = "multi_thread")]
 async fn conformance() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let cases: Vec<Value> = serde_json::from_str(CONFORMANCE).expect("JSON");
     assert!(cases.len() > 200);
     let failures: Vec<String> = stream::iter(&cases)
         .map(async |case| {
             let got = server
-                .exec(json!({"code": case["code"], "language": "js"}))
+                .exec_ok(json!({"code": case["code"], "language": "js"}))
                 .await;
             mismatch(case, &got)
         })
@@ -79,7 +79,7 @@ async fn conformance() {
 /// Each snippet evaluates to the value that a developer console would show.
 #[tokio::test(flavor = "multi_thread")]
 async fn values() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, expected) in [
         ("1 + 2", json!(3)),
         ("const a = 2; let b = 3; a * b", json!(6)),
@@ -110,7 +110,7 @@ async fn values() {
 /// Values with no JSON form are rendered as console text, and `result` is omitted.
 #[tokio::test(flavor = "multi_thread")]
 async fn renders_non_json_values_as_text() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, text) in [
         ("undefined", "undefined"),
         ("", "undefined"),
@@ -136,7 +136,7 @@ async fn renders_non_json_values_as_text() {
 /// Many JSON parsers reject lone surrogates, so `result` uses U+FFFD. `result_text` shows the original code unit.
 #[tokio::test(flavor = "multi_thread")]
 async fn lone_surrogates() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let got = server.run("'a\\ud800b'").await;
     assert_eq!(got["result"], "a\u{fffd}b", "{got}");
     assert_eq!(got["result_text"], "'a\\ud800b'", "{got}");
@@ -146,16 +146,16 @@ async fn lone_surrogates() {
 /// The `input` global holds the request's input, or is undefined if the request has none.
 #[tokio::test(flavor = "multi_thread")]
 async fn input() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let body = json!({"code": "[input.a, input.b.length, input.c]", "input": {"a": 1, "b": [2, 3], "c": null}});
-    assert_eq!(server.exec(body).await["result"], json!([1, 2, null]));
+    assert_eq!(server.exec_ok(body).await["result"], json!([1, 2, null]));
     assert_eq!(server.run("typeof input").await["result"], "undefined");
 }
 
 /// TypeScript is detected or declared. Enums and namespaces work, although they need more than type stripping.
 #[tokio::test(flavor = "multi_thread")]
 async fn typescript() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "enum Color { Red, Green }\nnamespace N { export const x: number = 5 }\n\
                 interface P { a?: string }\nconst p: P = {};\n[Color.Green, Color[0], N.x, p as P]";
     for language in [None, Some("typescript"), Some("ts")] {
@@ -163,7 +163,7 @@ async fn typescript() {
         if let Some(language) = language {
             body["language"] = json!(language);
         }
-        let got = server.exec(body).await;
+        let got = server.exec_ok(body).await;
         assert_eq!(
             got["result"],
             json!([1, "Red", 5, {}]),
@@ -171,7 +171,7 @@ async fn typescript() {
         );
     }
     let got = server
-        .exec(json!({"code": "const n: number = 1; n", "language": "js"}))
+        .exec_ok(json!({"code": "const n: number = 1; n", "language": "js"}))
         .await;
     assert_eq!(got["error"]["code"], "syntax_error", "{got}");
 }
@@ -179,7 +179,7 @@ async fn typescript() {
 /// Standard decorators and `accessor` work in both JavaScript and TypeScript.
 #[tokio::test(flavor = "multi_thread")]
 async fn decorators() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "const seen = [];
         const logged = (f, { kind, name }) => { seen.push(kind + ' ' + name); return f && function (...a) { seen.push(name + a); return f.apply(this, a) } };
         const bound = (_, { name, addInitializer }) => addInitializer(function () { this[name] = this[name].bind(this) });
@@ -204,7 +204,7 @@ async fn decorators() {
     ]);
     for language in ["auto", "js", "ts"] {
         let got = server
-            .exec(json!({"code": code, "language": language}))
+            .exec_ok(json!({"code": code, "language": language}))
             .await;
         assert_eq!(got["result"], expected, "{language}: {got}");
     }
@@ -217,7 +217,7 @@ async fn decorators() {
         "@d@d class A extends(@d class{x=1}){};new A().x",
     ] {
         let got = server
-            .exec(json!({"code": format!("const d=()=>{{}};{class}")}))
+            .exec_ok(json!({"code": format!("const d=()=>{{}};{class}")}))
             .await;
         assert_eq!(got["result"], 1, "{class}: {got}");
     }

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::server::TestServer;
+use crate::support::Node;
 
-async fn fails(server: &TestServer, code: &str, language: &str, error: Value) {
+async fn fails(server: &Node, code: &str, language: &str, error: Value) {
     let body = json!({"code": code, "language": language});
-    let got = server.exec(body).await;
+    let got = server.exec_ok(body).await;
     assert_eq!(got["status"], "failed", "{code}: {got}");
     for (field, expected) in error.as_object().expect("fields") {
         assert_eq!(&got["error"][field], expected, "{field} of {code}: {got}");
@@ -16,10 +16,12 @@ async fn fails(server: &TestServer, code: &str, language: &str, error: Value) {
 /// TypeScript errors are reported at their position in the original source, before types are stripped.
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_typescript_error_position() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "interface A {\n  x: number\n}\ntype B = A & { y: string };\n\
                 function f(a: A): number {\n  if (a.x as any) throw new TypeError('place');\n  return 1\n}\nf({ x: 1 } as B)";
-    let got = server.exec(json!({"code": code, "language": "ts"})).await;
+    let got = server
+        .exec_ok(json!({"code": code, "language": "ts"}))
+        .await;
     let stack = got["error"]["stack"].as_str().expect("a stack");
     assert!(stack.contains("at f (main.ts:6:25)"), "{stack}");
     let error = json!({"name": "TypeError", "message": "place", "line": 6, "column": 25});
@@ -29,7 +31,7 @@ async fn reports_typescript_error_position() {
 /// JavaScript runtime errors and syntax errors report their line and column.
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_javascript_error_position() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let error = json!({"code": "syntax_error", "name": "SyntaxError", "line": 2, "column": 9});
     fails(&server, "let a = 1;\nlet b = ;\n", "js", error.clone()).await;
     let error = json!({"code": "script_error", "name": "RangeError", "line": 2, "column": 9});
@@ -74,7 +76,7 @@ async fn reports_javascript_error_position() {
 /// A promise that can never settle fails immediately. An interval that outlives the result is cleared.
 #[tokio::test(flavor = "multi_thread")]
 async fn pending_work() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for code in [
         "await new Promise(() => {})",
         "new Promise(() => {})",
@@ -88,7 +90,9 @@ async fn pending_work() {
         );
     }
     let code = "setInterval(() => {}, 1); 1";
-    let got = server.exec(json!({"code": code, "timeout_ms": 1000})).await;
+    let got = server
+        .exec_ok(json!({"code": code, "timeout_ms": 1000}))
+        .await;
     assert_eq!(
         (&got["status"], &got["result"]),
         (&json!("completed"), &json!(1))
@@ -119,18 +123,18 @@ async fn pending_work() {
 /// The error points at the real syntax error, not at the first type annotation.
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_typescript_syntax_error_position() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let error = json!({"code": "syntax_error", "line": 2, "column": 14});
     let code = "const x: number = 3;\nconst y = x +;";
     fails(&server, code, "auto", error).await;
     let types = json!({"code": "import type { A } from './a'; const a: A = 3; a"});
-    assert_eq!(server.exec(types).await["result"], 3);
+    assert_eq!(server.exec_ok(types).await["result"], 3);
 }
 
 /// Code that assumes Node's REPL, a Markdown page or a function body fails with a helpful hint.
 #[tokio::test(flavor = "multi_thread")]
 async fn common_mistakes_get_hints() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, word) in [
         ("path.join('a', 'b')", "import"),
         ("```js\n1 + 1\n```", "```"),
@@ -140,7 +144,7 @@ async fn common_mistakes_get_hints() {
     ] {
         for language in ["auto", "typescript"] {
             let got = server
-                .exec(json!({"code": code, "language": language}))
+                .exec_ok(json!({"code": code, "language": language}))
                 .await;
             if language == "typescript" && word == "typescript" {
                 assert_eq!(got["result"], 1, "{got}");
@@ -155,7 +159,7 @@ async fn common_mistakes_get_hints() {
     for code in ["{\"a\": 1};", " {\"a\": 1, \"b\": [2]} ;\n"] {
         for language in ["auto", "javascript", "typescript"] {
             let got = server
-                .exec(json!({"code": code, "language": language}))
+                .exec_ok(json!({"code": code, "language": language}))
                 .await;
             assert_eq!(got["result"]["a"], 1, "{code}: {got}");
         }
@@ -164,12 +168,12 @@ async fn common_mistakes_get_hints() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shows_inner_errors() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for code in [
         "{ using a = { [Symbol.dispose]() { throw new RangeError('b') } }; throw new Error('a') }",
         "await Promise.any([new Error('a'), new RangeError('b')].map((error) => Promise.reject(error)))",
     ] {
-        let reply = server.exec(json!({"code": code})).await;
+        let reply = server.exec_ok(json!({"code": code})).await;
         for field in ["message", "stack"] {
             let text = reply["error"][field].to_string();
             assert!(
@@ -182,7 +186,7 @@ async fn shows_inner_errors() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn warns_of_data_that_the_result_loses() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (value, name) in [
         ("Promise.resolve(1)", "Promise"),
         ("new Map([[1, 2]])", "Map"),
@@ -204,7 +208,7 @@ async fn warns_of_data_that_the_result_loses() {
         let code = format!(
             "const value = {{ a: [{{}}], b: {{ 'c d': [[], {value}] }} }}; console.log(JSON.stringify(value)); value"
         );
-        let reply = server.exec(json!({"code": code})).await;
+        let reply = server.exec_ok(json!({"code": code})).await;
         let warning = reply["warnings"][0].as_str().unwrap_or_default();
         assert!(
             warning.contains(r#"result.b["c d"][1] ("#) && warning.contains(&format!("{name})")),
@@ -214,7 +218,7 @@ async fn warns_of_data_that_the_result_loses() {
     }
     let code = "let reads = 0; [{ get a() { console.log(++reads) } }, null, new Date(0), new URL('a:b'), \
         new (class { x = 1 })(), new Uint8Array(1), Object(1), Object.assign(new Map(), { toJSON: () => 1 })]";
-    let reply = server.exec(json!({"code": code})).await;
+    let reply = server.exec_ok(json!({"code": code})).await;
     assert!(
         reply["result"].is_array() && reply["warnings"][0].is_null(),
         "{reply}"

@@ -2,23 +2,25 @@
 
 use serde_json::{Value, json};
 
-use super::server::TestServer;
+use crate::support::Node;
 
 /// Writes `files`, a map from path to contents, into a session.
-async fn write(server: &TestServer, session: &str, files: Value) {
+async fn write(server: &Node, session: &str, files: Value) {
     let code = "const fs = require('fs'), path = require('path');\n\
         for (const [name, text] of Object.entries(input)) {\n\
         fs.mkdirSync(path.dirname(name), { recursive: true }); fs.writeFileSync(name, text); }";
     let body = json!({ "code": format!("{{ {code} }}"), "input": files, "session": session });
-    let got = server.exec(body).await;
+    let got = server.exec_ok(body).await;
     assert_eq!(got["status"], "completed", "{got}");
 }
 
-async fn run(server: &TestServer, session: &str, code: &str) -> Value {
-    server.exec(json!({"code": code, "session": session})).await
+async fn run(server: &Node, session: &str, code: &str) -> Value {
+    server
+        .exec_ok(json!({"code": code, "session": session}))
+        .await
 }
 
-async fn check(server: &TestServer, session: &str, code: &str, expected: Value) {
+async fn check(server: &Node, session: &str, code: &str, expected: Value) {
     let got = run(server, session, code).await;
     assert_eq!(got["result"], expected, "{code}: {got}");
 }
@@ -26,7 +28,7 @@ async fn check(server: &TestServer, session: &str, code: &str, expected: Value) 
 /// Every form of `import` and `require` resolves files, both from submitted code and from other modules.
 #[tokio::test(flavor = "multi_thread")]
 async fn imports_session_files() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let files = json!({
         "lib/a.ts": "import { b } from './deep/b.js';\nexport default (n: number): number => n + b;\nexport const name = 'a';",
         "lib/deep/b.js": "import up, { c } from '../c.cjs'; export const b = c + up.c; export { join } from 'path'",
@@ -104,7 +106,7 @@ async fn imports_session_files() {
 /// Modules follow ECMAScript and Node semantics: live bindings, cycles and ESM/CommonJS interoperability.
 #[tokio::test(flavor = "multi_thread")]
 async fn modules_behave_as_in_node() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let files = json!({
         "counter.js": "export let n = 0; export const up = () => ++n;",
         "reader.js": "import { n, up } from './counter.js'; export const read = () => { up(); return n };",
@@ -169,7 +171,7 @@ async fn modules_behave_as_in_node() {
 /// Each run sees the current file contents. Unchanged modules keep their identity.
 #[tokio::test(flavor = "multi_thread")]
 async fn reloads_changed_modules() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let files = json!({
         "top.js": "import { n } from './middle.js'; export default n; export const own = {}",
         "middle.js": "export { n } from './leaf.js'",
@@ -213,7 +215,7 @@ async fn reloads_changed_modules() {
 /// Errors name the file and the position within it.
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_name_the_file() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let files = json!({
         "wrong.js": "export const a = 1;\nexport const b = ;",
         "wrong.cjs": "\n\nlet a = ;",
@@ -334,7 +336,7 @@ async fn errors_name_the_file() {
 /// Packages are resolved with Node's algorithm.
 #[tokio::test(flavor = "multi_thread")]
 async fn packages_are_found_in_node_modules() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let package = |value: Value| value.to_string();
     let files = json!({
         "node_modules/plain/index.js": "module.exports = 'plain'",
@@ -401,7 +403,7 @@ async fn packages_are_found_in_node_modules() {
 /// Oversized modules and overly long import chains fail with an error.
 #[tokio::test(flavor = "multi_thread")]
 async fn enforces_module_limits() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "const fs = require('fs');\n\
         fs.writeFileSync('hole.js', ''); fs.truncateSync('hole.js', 2 ** 40);\n\
         for (let i = 0; i < 10100; i++) fs.writeFileSync(`m${i}.mjs`, `import './m${i + 1}.mjs'`);\n\

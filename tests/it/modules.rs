@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::server::TestServer;
+use crate::support::Node;
 
 /// Runs `code`, in `session` if one is given, and returns its result.
-async fn result(server: &TestServer, session: Option<&str>, code: &str) -> Value {
+async fn result(server: &Node, session: Option<&str>, code: &str) -> Value {
     let mut body = json!({ "code": code });
     if let Some(session) = session {
         body["session"] = json!(session);
     }
-    let got = server.exec(body).await;
+    let got = server.exec_ok(body).await;
     assert_eq!(got["status"], "completed", "{code}: {got}");
     got["result"].clone()
 }
@@ -18,7 +18,7 @@ async fn result(server: &TestServer, session: Option<&str>, code: &str) -> Value
 /// Every import form binds its names, in both languages and at any position. The last expression is still the result.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_import_forms_bind_names() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for code in [
         "import path from 'node:path'; path.basename('/a/b')",
         "import * as path from 'path'\npath.basename('/a/b')",
@@ -37,7 +37,7 @@ async fn all_import_forms_bind_names() {
     ] {
         for language in ["auto", "javascript", "typescript"] {
             let got = server
-                .exec(json!({"code": code, "language": language}))
+                .exec_ok(json!({"code": code, "language": language}))
                 .await;
             assert_eq!(got["result"], "b", "{language}: {code}: {got}");
         }
@@ -58,7 +58,7 @@ async fn all_import_forms_bind_names() {
 /// Runs in a session can repeat an import or redeclare an imported name. They all get the same module object.
 #[tokio::test(flavor = "multi_thread")]
 async fn session_can_repeat_imports() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, expected) in [
         (
             "import path from 'path'; globalThis.first = path; path.sep",
@@ -90,7 +90,7 @@ async fn session_can_repeat_imports() {
 /// Code written as a module runs unchanged: exports are treated as plain declarations.
 #[tokio::test(flavor = "multi_thread")]
 async fn exports_are_declarations() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, expected) in [
         ("export const a = 1; a + 1", json!(2)),
         ("export default { a: 1 }", json!({"a": 1})),
@@ -127,7 +127,7 @@ async fn exports_are_declarations() {
 /// An unresolvable static import fails before any code runs, and the error gives the reason.
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_unresolvable_imports() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (specifier, reason, code) in [
         ("lodash", "without --allow-packages", "ERR_MODULE_NOT_FOUND"),
         (
@@ -219,7 +219,7 @@ async fn reports_unresolvable_imports() {
 /// Error positions match the user's source, even with imports on earlier lines or on the same line.
 #[tokio::test(flavor = "multi_thread")]
 async fn imports_preserve_error_positions() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, error) in [
         (
             "import path from 'path'; throw new RangeError(path.sep)",
@@ -261,7 +261,7 @@ async fn imports_preserve_error_positions() {
 /// `require` and related globals are available, as in a Node script.
 #[tokio::test(flavor = "multi_thread")]
 async fn require_is_available() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, expected) in [
         ("typeof require", json!("function")),
         (
@@ -312,7 +312,7 @@ async fn require_is_available() {
 /// Typical Node scripts run unchanged.
 #[tokio::test(flavor = "multi_thread")]
 async fn runs_typical_node_scripts() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, expected) in [
         (
             "import { readFile, writeFile } from 'node:fs/promises';\nimport path from 'node:path';\n\
@@ -343,7 +343,7 @@ async fn runs_typical_node_scripts() {
 /// CommonJS code runs as the main module. Code that tests for `module` (UMD) still defines a global variable.
 #[tokio::test(flavor = "multi_thread")]
 async fn runs_commonjs_code_unchanged() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for (code, expected) in [
         ("module.exports = { a: 1 }", json!({"a": 1})),
         ("exports.a = 2; module.exports", json!({"a": 2})),
@@ -375,7 +375,7 @@ async fn runs_commonjs_code_unchanged() {
 /// Node's globals exist, and a session can redeclare them.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_globals_can_be_redeclared() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     assert_eq!(result(&server, None, "global === globalThis").await, true);
     for name in ["global", "require", "Buffer", "setImmediate", "__dirname"] {
         for declaration in ["let NAME = 1", "const NAME = 1", "var NAME = 1", "NAME = 1"] {

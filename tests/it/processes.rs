@@ -9,16 +9,15 @@ use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::time::timeout;
 
-use super::server::{TestServer, ZYGOTES, children, process, signal, wait_until};
-use super::support::{PATIENCE, program};
-
-const SOON: Duration = Duration::from_secs(30);
+use crate::support::{
+    Node, PATIENCE, ZYGOTES, assert_within, children, process, program, signal, wait_until,
+};
 
 /// Returns the process id of the only active run: the child that is using CPU time. Zygotes, which are also busy while
 /// starting, are excluded because they lead their process group.
-async fn busy_child(server: &TestServer) -> i32 {
+async fn busy_child(server: &Node) -> i32 {
     let mut busy = None;
-    wait_until("a busy process", SOON, async || {
+    wait_until("a busy process", async || {
         busy = children(server.pid())
             .into_iter()
             .filter(|child| child.pid != child.group)
@@ -32,7 +31,7 @@ async fn busy_child(server: &TestServer) -> i32 {
 /// Killing a run's process fails only that execution.
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_run_does_not_affect_others() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     for deadly in [Signal::KILL, Signal::SEGV, Signal::ABORT] {
         let other = server
             .submit(json!({"code": "await new Promise(r => setTimeout(r, 1500)); 'other'"}))
@@ -51,7 +50,7 @@ async fn killed_run_does_not_affect_others() {
 /// A zygote that dies under load is replaced, and no request fails.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_zygote_is_replaced() {
-    let server = TestServer::start(&["--runs-ready", "2"]);
+    let server = Node::start(&["--runs-ready", "2"]).await;
     let first = server.zygote_pid().await;
     let load = join_all((0..6).map(async |_| {
         for _ in 0..60 {
@@ -63,7 +62,7 @@ async fn a_killed_zygote_is_replaced() {
         for deadly in [Signal::KILL, Signal::SEGV, Signal::ABORT] {
             let pid = server.zygote_pid().await;
             signal(pid, deadly);
-            wait_until("another zygote", SOON, async || {
+            wait_until("another zygote", async || {
                 last = server.zygote_pid().await;
                 last != pid
             })
@@ -80,7 +79,7 @@ async fn a_killed_zygote_is_replaced() {
 /// A crash triggers a zygote restart. Restarts are rate-limited, because starting a zygote costs more than a run.
 #[tokio::test(flavor = "multi_thread")]
 async fn zygote_restarts_are_rate_limited() {
-    let server = TestServer::start(&["--runs-ready", "2"]);
+    let server = Node::start(&["--runs-ready", "2"]).await;
     let first = server.zygote_pid().await;
     let start = Instant::now();
     for _ in 0..6 {
@@ -88,7 +87,7 @@ async fn zygote_restarts_are_rate_limited() {
         signal(busy_child(&server).await, Signal::KILL);
         assert_eq!(server.wait(&id).await["status"], "crashed");
     }
-    wait_until("another zygote", SOON, async || {
+    wait_until("another zygote", async || {
         server.zygote_pid().await != first
     })
     .await;
@@ -102,7 +101,7 @@ async fn zygote_restarts_are_rate_limited() {
 /// and all retired processes are reaped.
 #[tokio::test(flavor = "multi_thread")]
 async fn zygote_restarts_leave_no_gap_or_zombie() {
-    let server = TestServer::start(&["--runs-ready", "4"]);
+    let server = Node::start(&["--runs-ready", "4"]).await;
     let renewed = std::sync::atomic::AtomicBool::new(false);
     let over = || renewed.load(std::sync::atomic::Ordering::Relaxed);
     let load = join_all((0..8).map(async |_| {
@@ -110,7 +109,7 @@ async fn zygote_restarts_leave_no_gap_or_zombie() {
             assert_eq!(server.run("1 + 2").await["result"], 3);
         }
     }));
-    let watch = wait_until("three renewals", 6 * SOON, async || {
+    let watch = assert_within("three renewals", 3 * PATIENCE, async || {
         let figures = server.execution_stats().await;
         assert!(figures["zygote_pid"].is_i64(), "no zygote: {figures}");
         over()
@@ -121,7 +120,7 @@ async fn zygote_restarts_leave_no_gap_or_zombie() {
             let busy = busy_child(&server).await;
             signal(busy, Signal::SEGV);
             assert_eq!(server.wait(&id).await["status"], "crashed");
-            wait_until("another zygote", SOON, async || {
+            wait_until("another zygote", async || {
                 server.execution_stats().await["zygote_starts"].as_u64() >= Some(round)
             })
             .await;
@@ -136,7 +135,7 @@ async fn zygote_restarts_leave_no_gap_or_zombie() {
 /// Pre-forked processes that died while idle are not given requests.
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_forks_are_not_used() {
-    let server = TestServer::start(&["--runs-ready", "4"]);
+    let server = Node::start(&["--runs-ready", "4"]).await;
     for _ in 0..5 {
         server.wait_until_idle().await;
         let zygote = server.zygote_pid().await;
@@ -146,7 +145,7 @@ async fn killed_forks_are_not_used() {
         }
         assert_eq!(waiting.len(), ZYGOTES + 4);
         // The kernel takes a moment to terminate the processes.
-        wait_until("the forks to die", SOON, async || {
+        wait_until("the forks to die", async || {
             let dead = |pid| process(pid).is_none_or(|now| now.state == 'Z');
             waiting
                 .iter()
@@ -162,15 +161,15 @@ async fn killed_forks_are_not_used() {
 /// yield.
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_dies_with_the_node() {
-    let mut server = TestServer::start(&["--runs-ready", "4"]);
+    let server = Node::start(&["--runs-ready", "4"]).await;
     server.submit_loop().await;
     server.submit_loop().await;
     let all = children(server.pid());
     assert!(all.len() >= 3, "{all:?}");
     server.signal(Signal::KILL);
-    server.wait_for_exit(SOON).await;
+    server.wait_for_exit().await;
     let start = Instant::now();
-    wait_until("all workers to end", Duration::from_secs(5), async || {
+    assert_within("all workers to end", Duration::from_secs(5), async || {
         // A zombie counts as dead. Its new parent is responsible for reaping it.
         all.iter().all(|worker| {
             process(worker.pid)
@@ -208,21 +207,25 @@ async fn sighup_during_startup_causes_a_reload() {
 /// On SIGTERM the node reports not ready, finishes active runs and exits with code 0.
 #[tokio::test(flavor = "multi_thread")]
 async fn sigterm_drains_active_runs() {
-    let mut server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let body =
         json!({"code": "console.log('on'); await new Promise(r => setTimeout(r, 2500)); 'whole'"});
-    let request = server.post("/api/exec").json(&body).send();
+    let request = server.post_request("/api/exec").json(&body).send();
     let request = tokio::spawn(request);
-    wait_until("the run", SOON, async || {
+    wait_until("the run", async || {
         server.get_json("/api/executions?status=running").await["executions"][0].is_object()
     })
     .await;
     // Open a connection now for the readiness checks, because a stopping server accepts no new ones.
-    let ready = server.get("/readyz").send().await.expect("a response");
+    let ready = server
+        .get_request("/readyz")
+        .send()
+        .await
+        .expect("a response");
     assert_eq!(ready.status(), 200);
     server.signal(Signal::TERM);
-    wait_until("the node to be not ready", SOON, async || {
-        let answer = server.get("/readyz").send().await;
+    wait_until("the node to be not ready", async || {
+        let answer = server.get_request("/readyz").send().await;
         answer.is_ok_and(|answer| answer.status() == 503)
     })
     .await;
@@ -230,13 +233,13 @@ async fn sigterm_drains_active_runs() {
     assert_eq!(response.status(), 200);
     let got: serde_json::Value = response.json().await.expect("JSON");
     assert_eq!(got["result"], "whole", "{got}");
-    assert!(server.wait_for_exit(SOON).await.success());
+    assert_eq!(server.wait_for_exit().await.0, Some(0));
 }
 
 /// Every process that exits is reaped.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_zombies() {
-    let server = TestServer::start(&["--runs-ready", "4"]);
+    let server = Node::start(&["--runs-ready", "4"]).await;
     for _ in 0..30 {
         join_all((0..10).map(|_| server.run("1 + 2"))).await;
     }
@@ -252,7 +255,7 @@ async fn no_zombies() {
 /// Forks for stateless runs map the base image, and their writes never reach it.
 #[tokio::test(flavor = "multi_thread")]
 async fn runs_do_not_modify_mapped_base_image() {
-    let server = TestServer::start(&["--runs-ready", "2"]);
+    let server = Node::start(&["--runs-ready", "2"]).await;
     server.wait_until_idle().await;
     let zygote = server.zygote_pid().await;
     for child in children(server.pid()) {
@@ -270,7 +273,7 @@ async fn runs_do_not_modify_mapped_base_image() {
 /// After large runs, forks come from the zygote that does not map the base image. They have the same sandbox.
 #[tokio::test(flavor = "multi_thread")]
 async fn forks_adapt_to_the_size_of_runs() {
-    let server = TestServer::start(&["--runs-ready", "2"]);
+    let server = Node::start(&["--runs-ready", "2"]).await;
     let zygote = server.zygote_pid().await;
     let mut sandboxes = Vec::new();
     for (length, unmapped_forks) in [(20_000, 2), (1, 0)] {
@@ -325,7 +328,7 @@ fn region(pid: i32) -> Vec<String> {
 /// Two zygotes started the same way have identical mappings: addresses, sizes and protections.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_starts_have_the_same_mappings() {
-    let (one, other) = (TestServer::start(&[]), TestServer::start(&[]));
+    let (one, other) = (Node::start(&[]).await, Node::start(&[]).await);
     let (one, other) = (
         region(one.zygote_pid().await),
         region(other.zygote_pid().await),

@@ -6,7 +6,7 @@ use rustix::io::Errno;
 use supervisor::{Options, ProbeKind, ProbeOutcome, SandboxMode, Workers};
 use worker_protocol::layer;
 
-use super::server::{TestServer, ZYGOTES, children};
+use crate::support::{Node, ZYGOTES, children};
 
 const FORBIDDEN: [ProbeKind; 11] = [
     ProbeKind::OpenFile,
@@ -129,7 +129,7 @@ async fn seccomp_alone() {
 /// `/proc` confirms that idle forks have a seccomp filter and cannot gain privileges.
 #[tokio::test(flavor = "multi_thread")]
 async fn proc_status_confirms_sandbox() {
-    let server = TestServer::start(&["--runs-ready", "3"]);
+    let server = Node::start(&["--runs-ready", "3"]).await;
     server.wait_until_idle().await;
     let workers = children(server.pid());
     assert_eq!(workers.len(), ZYGOTES + 3);

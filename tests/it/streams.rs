@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::support::{Node, PATIENCE, program, wait_until};
+use crate::support::{Node, NodeLog, PATIENCE, program, wait_until};
 
 /// A simulated OS user with a private data directory.
 struct User(TempDir);
@@ -52,22 +52,25 @@ struct Client {
     child: Child,
     input: Option<ChildStdin>,
     lines: Lines<BufReader<ChildStdout>>,
+    _log: NodeLog,
     asked: u64,
     instructions: String,
 }
 
 impl Client {
     async fn start(mut command: Command) -> Self {
+        let log = NodeLog::new();
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::null());
+            .stderr(log.stdio());
         let mut child = command.spawn().expect("the program starts");
         let lines = BufReader::new(child.stdout.take().expect("the stream is piped")).lines();
         let mut client = Self {
             input: child.stdin.take(),
             child,
             lines,
+            _log: log,
             asked: 0,
             instructions: String::new(),
         };

@@ -19,7 +19,7 @@ use super::AuthNode;
 use super::table::{
     AccessOutcome, Audience, CallerKind, ResourceKind, TestCallers, assert_table_complete,
 };
-use crate::cluster::fleet::free_port;
+use crate::support::reserve_port;
 
 /// The credentials that a method requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,7 +156,7 @@ where
 async fn grpc_methods_match_access_table() {
     let known = TABLE.iter().map(|(method, _)| (*method).to_owned());
     assert_table_complete("calls", proto_methods(), known.collect());
-    let address = format!("127.0.0.1:{}", free_port());
+    let address = format!("127.0.0.1:{}", reserve_port());
     let secret = "what the nodes of a cluster share";
     let flags = ["--cluster-addr", &address, "--cluster-secret", secret];
     let server = AuthNode::start(&flags).await;

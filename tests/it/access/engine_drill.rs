@@ -10,10 +10,9 @@ use tokio::process::Command;
 
 use super::person::Person;
 use super::{AuthNode, audit, released};
-use crate::server::signal;
 use crate::sessions::engines::admin;
 use crate::support::web_server::WebServer;
-use crate::support::{ProcessOutput, program, repetitions, wait_until};
+use crate::support::{ProcessOutput, program, repetitions, signal, wait_until};
 
 const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
 const LONG_RUN: &str =

@@ -154,7 +154,7 @@ async fn rejection_gives_hint_but_no_reason() {
             wanted.starts_with("Bearer") && !wanted.contains("resource_metadata"),
             "{wanted}"
         );
-        let (status, problem) = crate::server::problem(reply).await;
+        let (status, problem) = crate::support::problem(reply).await;
         assert_eq!((status, &problem["code"]), (401, &json!("unauthorized")));
         let hint = problem["hint"].as_str().expect("the problem has a hint");
         assert!(

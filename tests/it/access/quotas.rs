@@ -11,7 +11,7 @@ use crate::support::wait_until;
 /// Asserts that a request was rejected for `quota`. Returns `Retry-After` in seconds, if waiting helps.
 pub(super) async fn assert_over_quota(reply: Response, quota: &str) -> Option<u64> {
     let again = reply.headers().get("retry-after").cloned();
-    let (status, problem) = crate::server::problem(reply).await;
+    let (status, problem) = crate::support::problem(reply).await;
     assert_eq!(
         (status, &problem["code"]),
         (429, &json!("quota_exceeded")),

@@ -2,13 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use serde_json::{Value, json};
 use tempfile::{NamedTempFile, TempPath};
 
 use super::AuthNode;
-use crate::cluster::fleet::free_port;
+use crate::support::{reserve_port, shared_file};
 
 /// Python script that extracts the archive's `n1` directory into a target directory.
 const UNPACK: &str = "\
@@ -52,15 +51,12 @@ fn unpack_release_file(fixtures: &Path, format: u32, name: &str) -> TempPath {
 
 /// Returns the released binary for a storage format, unpacked once and shared by all tests.
 pub fn binary(format: u32) -> Option<PathBuf> {
-    static UNPACKING: Mutex<()> = Mutex::new(());
     let fixtures = release_fixtures_dir()?;
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("mcp-v8-format-{format}"));
-    let _guard = UNPACKING.lock().unwrap_or_else(PoisonError::into_inner);
-    if !path.exists() {
+    let name = format!("mcp-v8-format-{format}");
+    Some(shared_file(&name, &fixtures, |path| {
         let unpacked = unpack_release_file(&fixtures, format, "mcp-v8");
-        unpacked.persist(&path).expect("the file can be renamed");
-    }
-    Some(path)
+        unpacked.persist(path).expect("the file can be renamed");
+    }))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -77,7 +73,7 @@ async fn data_from_first_release_belongs_to_admin() {
     let expected = std::fs::read(stored.join("expected.json")).expect("the file exists");
     let expected: Value = serde_json::from_slice(&expected).expect("JSON");
 
-    let address = format!("127.0.0.1:{}", free_port());
+    let address = format!("127.0.0.1:{}", reserve_port());
     let server =
         AuthNode::start_in(directory, &["--node-id", "n1", "--cluster-addr", &address]).await;
     let root = server.person("root", &["--role", "admin"]).await;

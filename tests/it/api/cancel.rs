@@ -1,15 +1,13 @@
 //! Tests of cancelling running and queued executions.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use super::LOOP;
-use crate::server::{TestServer, wait_until};
+use crate::support::{Node, wait_until};
 
-async fn cancel(server: &TestServer, id: &str) -> Value {
+async fn cancel(server: &Node, id: &str) -> Value {
     let path = format!("/api/executions/{id}/cancel");
     let reply = server.post_json(&path, &json!({})).await;
     assert_eq!(reply.status(), 200);
@@ -19,7 +17,7 @@ async fn cancel(server: &TestServer, id: &str) -> Value {
 /// The response contains the final status. `bench/all cancel` measures how long it takes.
 #[tokio::test]
 async fn cancels_running_loop() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let id = server
         .exec_async(&format!("console.log('on'); {LOOP}"))
         .await;
@@ -32,7 +30,7 @@ async fn cancels_running_loop() {
     assert_eq!(server.execution(&id).await["error"]["code"], "cancelled");
     // Cancelling twice, or after completion, has no effect.
     assert_eq!(cancel(&server, &id).await["status"], "cancelled");
-    let done = server.exec(json!({"code": "1"})).await;
+    let done = server.exec_ok(json!({"code": "1"})).await;
     let done = done["execution_id"].as_str().expect("an id");
     assert_eq!(cancel(&server, done).await["status"], "completed");
 }
@@ -40,7 +38,7 @@ async fn cancels_running_loop() {
 /// An execution cancelled while queued never starts.
 #[tokio::test]
 async fn cancels_queued_execution_immediately() {
-    let server = TestServer::start(&["--runs-max", "1", "--runs-ready", "1"]);
+    let server = Node::start(&["--runs-max", "1", "--runs-ready", "1"]).await;
     let runs = server.exec_async(LOOP).await;
     server.until_status(&runs, "running").await;
     let waits = server.exec_async("1").await;
@@ -48,11 +46,12 @@ async fn cancels_queued_execution_immediately() {
     assert_eq!(cancel(&server, &waits).await["status"], "cancelled");
     assert!(server.execution(&waits).await.get("started_at").is_none());
     cancel(&server, &runs).await;
-    assert_eq!(server.exec(json!({"code": "3"})).await["result"], 3);
+    assert_eq!(server.exec_ok(json!({"code": "3"})).await["result"], 3);
 }
 
-async fn send_raw_exec(server: &TestServer, headers: &str) -> TcpStream {
-    let address = server.url.trim_start_matches("http://");
+async fn send_raw_exec(server: &Node, headers: &str) -> TcpStream {
+    let url = server.url("");
+    let address = url.trim_start_matches("http://");
     let mut stream = TcpStream::connect(address)
         .await
         .expect("connect to the server");
@@ -68,9 +67,9 @@ async fn send_raw_exec(server: &TestServer, headers: &str) -> TcpStream {
     stream
 }
 
-async fn wait_for_running_id(server: &TestServer) -> String {
+async fn wait_for_running_id(server: &Node) -> String {
     let mut id = None;
-    wait_until("a run", Duration::from_secs(20), async || {
+    wait_until("a run", async || {
         let path = "/api/executions?status=running";
         let (_, list) = server.status_and_json(path).await;
         id = list["executions"][0]["execution_id"]
@@ -85,7 +84,7 @@ async fn wait_for_running_id(server: &TestServer) -> String {
 /// A client disconnect cancels the execution, unless the request has an idempotency key.
 #[tokio::test]
 async fn disconnect_cancels_execution() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let stream = send_raw_exec(&server, "").await;
     let id = wait_for_running_id(&server).await;
     drop(stream);

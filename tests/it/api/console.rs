@@ -5,14 +5,13 @@ use reqwest::{Client, Response};
 use serde_json::{Value, json};
 
 use super::problem;
-use crate::server::TestServer;
-use crate::support::PATIENCE;
+use crate::support::{Node, PATIENCE};
 
 const BROWSER_ACCEPT: &str = "text/html,application/xhtml+xml,*/*;q=0.8";
 
-async fn get(server: &TestServer, path: &str, headers: &[(&str, &str)]) -> Response {
+async fn get(server: &Node, path: &str, headers: &[(&str, &str)]) -> Response {
     let client = Client::builder().redirect(Policy::none()).timeout(PATIENCE);
-    let mut request = client.build().expect("a client").get(server.at(path));
+    let mut request = client.build().expect("a client").get(server.url(path));
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -25,7 +24,7 @@ struct EventReader {
 }
 
 impl EventReader {
-    async fn open(server: &TestServer, path: &str, last_id: Option<&str>) -> Self {
+    async fn open(server: &Node, path: &str, last_id: Option<&str>) -> Self {
         let mut headers = vec![("accept", "text/event-stream")];
         headers.extend(last_id.map(|id| ("last-event-id", id)));
         let response = get(server, path, &headers).await;
@@ -54,7 +53,7 @@ impl EventReader {
     }
 }
 
-async fn post(server: &TestServer, path: &str, body: Value) -> Value {
+async fn post(server: &Node, path: &str, body: Value) -> Value {
     let response = server.post_json(path, &body).await;
     let (status, body) = (response.status(), response.json().await.expect("JSON"));
     assert!(status.is_success(), "{path}: {body}");
@@ -63,7 +62,7 @@ async fn post(server: &TestServer, path: &str, body: Value) -> Value {
 
 #[tokio::test]
 async fn static_files_need_no_key() {
-    let server = TestServer::start(&["--auth", "keys"]);
+    let server = Node::start(&["--auth", "keys"]).await;
     for path in ["/", "/ui"] {
         let redirect = get(&server, path, &[("accept", BROWSER_ACCEPT)]).await;
         assert_eq!(redirect.headers()["location"], "ui/", "{path}");
@@ -90,7 +89,7 @@ async fn static_files_need_no_key() {
 
 #[tokio::test]
 async fn no_ui_turns_the_console_off() {
-    let server = TestServer::start(&["--no-ui"]);
+    let server = Node::start(&["--no-ui"]).await;
     let index = get(&server, "/", &[("accept", BROWSER_ACCEPT)]).await;
     assert_eq!(index.status(), 200);
     assert_eq!(get(&server, "/ui/", &[]).await.status(), 404);
@@ -98,7 +97,7 @@ async fn no_ui_turns_the_console_off() {
 
 #[tokio::test]
 async fn markdown_limits_and_nodes_behind_a_proxy() {
-    let server = TestServer::start(&["--public-url", "https://js.example.com"]);
+    let server = Node::start(&["--public-url", "https://js.example.com"]).await;
     let parsed = post(&server, "/api/markdown", json!({"texts": ["", "---"]})).await;
     assert_eq!(
         parsed["documents"],
@@ -123,7 +122,7 @@ async fn markdown_limits_and_nodes_behind_a_proxy() {
 async fn streams_fork_trees_and_cluster_status() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().to_str().expect("UTF-8");
-    let server = TestServer::start(&["--directory-path", path]);
+    let server = Node::start(&["--directory-path", path]).await;
     task_streams_resume(&server).await;
     fork_trees_follow_commits(&server).await;
     questions_are_paged(&server).await;
@@ -136,7 +135,7 @@ async fn streams_fork_trees_and_cluster_status() {
     assert_eq!(cluster["engines"][0]["sessions"], 4, "{cluster}");
 }
 
-async fn task_streams_resume(server: &TestServer) {
+async fn task_streams_resume(server: &Node) {
     let questions = "/api/tasks?has_question=true";
     let mut list = EventReader::open(server, questions, None).await;
     let (empty_id, page) = list.next("page").await;
@@ -176,7 +175,7 @@ async fn task_streams_resume(server: &TestServer) {
     assert_eq!(problem(invalid).await["code"], "invalid_request");
 }
 
-async fn questions_are_paged(server: &TestServer) {
+async fn questions_are_paged(server: &Node) {
     let mut list = EventReader::open(server, "/api/tasks?has_question=true", None).await;
     for options in ["{question: 'A?'}", "{}", "{question: 'B?'}"] {
         let code = format!("await signal('go', {options})");
@@ -198,7 +197,7 @@ async fn questions_are_paged(server: &TestServer) {
     }
 }
 
-async fn fork_trees_follow_commits(server: &TestServer) {
+async fn fork_trees_follow_commits(server: &Node) {
     let run = async |session: &str, code: &str| {
         post(
             server,

@@ -4,7 +4,7 @@ use futures::StreamExt;
 use reqwest::Response;
 use serde_json::Value;
 
-use crate::server::TestServer;
+use crate::support::Node;
 
 /// One server-sent event.
 #[derive(Debug)]
@@ -58,10 +58,10 @@ fn parse(text: &str) -> Option<Event> {
     })
 }
 
-async fn follow(server: &TestServer, id: &str, seen: Option<u64>) -> Events {
+async fn follow(server: &Node, id: &str, seen: Option<u64>) -> Events {
     let mut request = server
         .client
-        .get(server.at(&format!("/api/executions/{id}/events")));
+        .get(server.url(&format!("/api/executions/{id}/events")));
     if let Some(seen) = seen {
         request = request.header("last-event-id", seen);
     }
@@ -71,7 +71,7 @@ async fn follow(server: &TestServer, id: &str, seen: Option<u64>) -> Events {
 /// Line events are streamed during the run, followed by an end event. A late reader gets the same events.
 #[tokio::test]
 async fn streams_lines_and_replays_for_late_reader() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "console.log('one'); console.error('two\\nlines'); \
                 await new Promise(done => setTimeout(done, 500)); console.log('three'); 7";
     let id = server.exec_async(code).await;
@@ -115,7 +115,7 @@ async fn streams_lines_and_replays_for_late_reader() {
 /// A reader that connects after lines were dropped gets a gap event for them.
 #[tokio::test]
 async fn reports_dropped_lines_as_gap() {
-    let server = TestServer::start(&["--output-bytes", "2000"]);
+    let server = Node::start(&["--output-bytes", "2000"]).await;
     let code = "for (let i = 1; i <= 5000; i++) console.log(i)";
     let id = server.exec_async(code).await;
     server.until_status(&id, "completed").await;

@@ -4,13 +4,13 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::problem;
-use crate::server::TestServer;
+use crate::support::Node;
 
 /// Every result is returned as text, and also as JSON if it has a JSON form.
 #[tokio::test]
 async fn returns_result_as_json_and_text() {
-    let server = TestServer::start(&[]);
-    let reply = server.exec(json!({"code": "1 + 2"})).await;
+    let server = Node::start(&[]).await;
+    let reply = server.exec_ok(json!({"code": "1 + 2"})).await;
     assert_eq!(reply["status"], "completed");
     assert_eq!(
         (&reply["result"], &reply["result_text"]),
@@ -25,30 +25,32 @@ async fn returns_result_as_json_and_text() {
         );
     }
 
-    let reply = server.exec(json!({"code": "null"})).await;
+    let reply = server.exec_ok(json!({"code": "null"})).await;
     assert!(reply.as_object().expect("an object").contains_key("result"));
     assert_eq!(reply["result"], Value::Null);
-    let reply = server.exec(json!({"code": "undefined"})).await;
+    let reply = server.exec_ok(json!({"code": "undefined"})).await;
     assert!(!reply.as_object().expect("an object").contains_key("result"));
     assert_eq!(reply["result_text"], "undefined");
 
     let input = json!({"a": [1, {"b": null}], "c": "\u{2028}é🦀"});
-    let reply = server.exec(json!({"code": "input", "input": input})).await;
+    let reply = server
+        .exec_ok(json!({"code": "input", "input": input}))
+        .await;
     assert_eq!(reply["result"], input);
     let reply = server
-        .exec(json!({"code": "input === null", "input": null}))
+        .exec_ok(json!({"code": "input === null", "input": null}))
         .await;
     assert_eq!(reply["result"], true);
-    let reply = server.exec(json!({"code": "typeof input"})).await;
+    let reply = server.exec_ok(json!({"code": "typeof input"})).await;
     assert_eq!(reply["result"], "undefined");
 }
 
 /// The body can be raw source code, with the options in the query string.
 #[tokio::test]
 async fn source_text_as_the_body() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let send = async |content_type: &str, query: &str, code: &str| -> Value {
-        let request = server.client.post(server.at(&format!("/api/exec{query}")));
+        let request = server.client.post(server.url(&format!("/api/exec{query}")));
         let request = request
             .header("content-type", content_type)
             .body(code.to_owned());
@@ -73,9 +75,9 @@ async fn source_text_as_the_body() {
 /// A failing script still returns 200, with a finished execution that includes the error's position.
 #[tokio::test]
 async fn failing_script_returns_200() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "console.log('before');\nthrow new TypeError('bad')";
-    let reply = server.exec(json!({ "code": code })).await;
+    let reply = server.exec_ok(json!({ "code": code })).await;
     assert_eq!(reply["status"], "failed");
     assert_eq!(reply["output"], "before\n");
     let error = &reply["error"];
@@ -87,7 +89,7 @@ async fn failing_script_returns_200() {
     assert_eq!(error["line"], 2);
 
     let reply = server
-        .exec(json!({"code": "for (;;) {}", "timeout_ms": 100}))
+        .exec_ok(json!({"code": "for (;;) {}", "timeout_ms": 100}))
         .await;
     assert_eq!(
         (&reply["status"], &reply["error"]["code"]),
@@ -101,7 +103,7 @@ async fn failing_script_returns_200() {
 
     let code = "const a = []; for (;;) a.push(new Array(1000).fill(a.length + 0.5))";
     let reply = server
-        .exec(json!({"code": code, "heap_memory_max_mb": 16}))
+        .exec_ok(json!({"code": code, "heap_memory_max_mb": 16}))
         .await;
     assert_eq!(reply["status"], "out_of_memory");
     assert_eq!(reply["error"]["code"], "heap_limit");
@@ -110,9 +112,9 @@ async fn failing_script_returns_200() {
 /// A rejected request returns a problem document that identifies the cause, and no code runs.
 #[tokio::test]
 async fn rejected_requests_return_problem_documents() {
-    let server = TestServer::start(&["--code-bytes-max", "100", "--body-bytes-max", "1024"]);
+    let server = Node::start(&["--code-bytes-max", "100", "--body-bytes-max", "1024"]).await;
     let send = async |content_type: &str, body: &str| -> Value {
-        let request = server.client.post(server.at("/api/exec"));
+        let request = server.client.post(server.url("/api/exec"));
         let request = request
             .header("content-type", content_type)
             .body(body.to_owned());
@@ -170,9 +172,9 @@ async fn rejected_requests_return_problem_documents() {
 /// truncation.
 #[tokio::test]
 async fn reports_truncated_result() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let reply = server
-        .exec(json!({"code": "'x'.repeat(5000)", "result_bytes": 1000}))
+        .exec_ok(json!({"code": "'x'.repeat(5000)", "result_bytes": 1000}))
         .await;
     assert_eq!(
         (&reply["status"], &reply["result_truncated"]),
@@ -182,7 +184,7 @@ async fn reports_truncated_result() {
 
     let code = "Symbol('x'.repeat(5000))";
     let reply = server
-        .exec(json!({"code": code, "result_bytes": 1000}))
+        .exec_ok(json!({"code": code, "result_bytes": 1000}))
         .await;
     assert_eq!(
         (&reply["status"], &reply["truncated"]),

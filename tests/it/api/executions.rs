@@ -8,15 +8,15 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{LOOP, problem};
-use crate::server::TestServer;
+use crate::support::Node;
 
 /// An asynchronous caller gets an id immediately and can fetch the result later.
 #[tokio::test]
 async fn respond_async_then_wait() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let request = server
         .client
-        .post(server.at("/api/exec"))
+        .post(server.url("/api/exec"))
         .header("prefer", "respond-async");
     let code = "await new Promise(done => setTimeout(done, 300)); 'late'";
     let reply = request
@@ -59,13 +59,13 @@ async fn respond_async_then_wait() {
 /// When `wait` expires, the current status is returned. The `Prefer` header also accepts `wait`.
 #[tokio::test]
 async fn expired_wait_returns_current_status() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let id = server.exec_async(LOOP).await;
     let (_, body) = server
         .status_and_json(&format!("/api/executions/{id}?wait=0.05"))
         .await;
     assert_eq!(body["status"], "running");
-    let request = server.client.post(server.at("/api/exec"));
+    let request = server.client.post(server.url("/api/exec"));
     let request = request.header("prefer", "respond-async, wait=5");
     let reply = request
         .json(&json!({"code": "1"}))
@@ -75,7 +75,7 @@ async fn expired_wait_returns_current_status() {
     assert_eq!(reply.status(), StatusCode::OK);
     let reply = server
         .client
-        .get(server.at(&format!("/api/executions/{id}?wait=61")));
+        .get(server.url(&format!("/api/executions/{id}?wait=61")));
     let problem = problem(reply.send().await.expect("a response")).await;
     assert_eq!(problem["field"], "wait");
 }
@@ -83,11 +83,11 @@ async fn expired_wait_returns_current_status() {
 /// The paginated list contains every execution exactly once, newest first.
 #[tokio::test]
 async fn list_is_paginated() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let mut ids = Vec::new();
     for number in 0..12 {
         let code = if number % 3 == 0 { "throw 1" } else { "1" };
-        let reply = server.exec(json!({ "code": code })).await;
+        let reply = server.exec_ok(json!({ "code": code })).await;
         ids.push(reply["execution_id"].as_str().expect("an id").to_owned());
     }
     ids.reverse();
@@ -121,7 +121,7 @@ async fn list_is_paginated() {
         .await;
     assert_eq!(failed["executions"].as_array().map(Vec::len), Some(4));
     let in_session = json!({"code": "// Why\nlet kept = 1", "session": "work"});
-    server.exec(in_session).await;
+    server.exec_ok(in_session).await;
     let (_, newest) = server.status_and_json("/api/executions?limit=1").await;
     let newest = &newest["executions"][0];
     assert_eq!(
@@ -131,7 +131,7 @@ async fn list_is_paginated() {
     for wrong in ["limit=0", "limit=1001", "cursor=x", "status=odd", "page=2"] {
         let reply = server
             .client
-            .get(server.at(&format!("/api/executions?{wrong}")));
+            .get(server.url(&format!("/api/executions?{wrong}")));
         let problem = problem(reply.send().await.expect("a response")).await;
         assert_eq!(problem["code"], "invalid_request", "{wrong}");
     }
@@ -140,7 +140,7 @@ async fn list_is_paginated() {
 /// Only `--executions-max` executions are retained. An unknown, evicted or malformed id returns 404.
 #[tokio::test]
 async fn evicted_executions_return_404() {
-    let server = TestServer::start(&[
+    let server = Node::start(&[
         "--runs-max",
         "1",
         "--queue-max",
@@ -149,10 +149,11 @@ async fn evicted_executions_return_404() {
         "3",
         "--runs-ready",
         "1",
-    ]);
+    ])
+    .await;
     let mut ids = Vec::new();
     for _ in 0..6 {
-        let reply = server.exec(json!({"code": "1"})).await;
+        let reply = server.exec_ok(json!({"code": "1"})).await;
         ids.push(reply["execution_id"].as_str().expect("an id").to_owned());
     }
     assert_eq!(ids.iter().collect::<HashSet<_>>().len(), 6);
@@ -169,7 +170,7 @@ async fn evicted_executions_return_404() {
             ("GET", "/events"),
             ("POST", "/cancel"),
         ] {
-            let url = server.at(&format!("/api/executions/{id}{path}"));
+            let url = server.url(&format!("/api/executions/{id}{path}"));
             let request = server
                 .client
                 .request(method.parse().expect("a method"), url);

@@ -3,10 +3,10 @@
 use reqwest::{Method, Response};
 
 use super::problem;
-use crate::server::TestServer;
+use crate::support::Node;
 
-async fn send(server: &TestServer, path: &str, headers: &[(&str, &str)]) -> Response {
-    let mut request = server.client.get(server.at(path));
+async fn send(server: &Node, path: &str, headers: &[(&str, &str)]) -> Response {
+    let mut request = server.client.get(server.url(path));
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -16,7 +16,7 @@ async fn send(server: &TestServer, path: &str, headers: &[(&str, &str)]) -> Resp
 /// DNS rebinding and cross-origin requests from web pages are rejected.
 #[tokio::test]
 async fn rejects_foreign_hosts_and_origins() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let reply = send(&server, "/api/executions", &[("host", "evil.example")]).await;
     assert_eq!(reply.status(), 403);
     assert_eq!(problem(reply).await["code"], "host_not_allowed");
@@ -29,7 +29,7 @@ async fn rejects_foreign_hosts_and_origins() {
     assert_eq!(reply.status(), 403);
     assert!(!reply.headers().contains_key("access-control-allow-origin"));
     assert_eq!(problem(reply).await["code"], "origin_not_allowed");
-    let own = server.url.to_owned();
+    let own = server.url("");
     assert_eq!(
         send(&server, "/api/executions", &[("origin", &own)])
             .await
@@ -51,12 +51,13 @@ async fn rejects_foreign_hosts_and_origins() {
 /// Allowed hosts and origins are served, with the CORS headers that a browser needs.
 #[tokio::test]
 async fn allowed_hosts_and_origins_are_served() {
-    let server = TestServer::start(&[
+    let server = Node::start(&[
         "--allowed-hosts",
         "api.example",
         "--allowed-origins",
         "https://app.example",
-    ]);
+    ])
+    .await;
     let reply = send(&server, "/api/executions", &[("host", "api.example:81")]).await;
     assert_eq!(reply.status(), 200);
     let origin = ("origin", "https://app.example");
@@ -68,7 +69,7 @@ async fn allowed_hosts_and_origins_are_served() {
     );
     let request = server
         .client
-        .request(Method::OPTIONS, server.at("/api/tags/plan"));
+        .request(Method::OPTIONS, server.url("/api/tags/plan"));
     let request = request
         .header(origin.0, origin.1)
         .header("access-control-request-method", "PUT")

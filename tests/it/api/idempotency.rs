@@ -4,10 +4,10 @@ use reqwest::{Response, StatusCode};
 use serde_json::{Value, json};
 
 use super::problem;
-use crate::server::TestServer;
+use crate::support::Node;
 
-async fn send(server: &TestServer, key: &str, code: &str) -> Response {
-    let request = server.client.post(server.at("/api/exec"));
+async fn send(server: &Node, key: &str, code: &str) -> Response {
+    let request = server.client.post(server.url("/api/exec"));
     let request = request
         .header("idempotency-key", key)
         .json(&json!({ "code": code }));
@@ -17,7 +17,7 @@ async fn send(server: &TestServer, key: &str, code: &str) -> Response {
 /// A retry gets the stored reply; the code does not run again.
 #[tokio::test]
 async fn retry_returns_stored_reply() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let first = send(&server, "k1", "Math.random()").await;
     assert!(!first.headers().contains_key("idempotency-replayed"));
     let first: Value = first.json().await.expect("JSON");
@@ -25,7 +25,7 @@ async fn retry_returns_stored_reply() {
     assert_eq!(retry.headers()["idempotency-replayed"], "true");
     assert_eq!(retry.json::<Value>().await.expect("JSON"), first);
     let body = json!({"code": "Math.random()", "idempotency_key": "k1"});
-    assert_eq!(server.exec(body).await, first);
+    assert_eq!(server.exec_ok(body).await, first);
     let other: Value = send(&server, "k2", "Math.random()")
         .await
         .json()
@@ -37,7 +37,7 @@ async fn retry_returns_stored_reply() {
 /// Reusing a key for a different request is rejected, as are empty and overlong keys.
 #[tokio::test]
 async fn rejects_reused_or_invalid_key() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     send(&server, "k", "1").await;
     let reply = send(&server, "k", "2").await;
     assert_eq!(reply.status(), StatusCode::UNPROCESSABLE_ENTITY);
@@ -59,7 +59,7 @@ async fn rejects_reused_or_invalid_key() {
 /// Retries that arrive while the first request is running wait for the same execution.
 #[tokio::test]
 async fn concurrent_retries_share_execution() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "await new Promise(done => setTimeout(done, 300)); Math.random()";
     let (a, b, c) = tokio::join!(
         send(&server, "k", code),

@@ -2,18 +2,20 @@
 
 use serde_json::{Value, json};
 
-use crate::server::TestServer;
+use crate::support::Node;
 
 const BASE: &str = "/api/sessions/notes";
 
-async fn run(server: &TestServer, session: &str, code: &str) -> Value {
-    let reply = server.exec(json!({"session": session, "code": code})).await;
+async fn run(server: &Node, session: &str, code: &str) -> Value {
+    let reply = server
+        .exec_ok(json!({"session": session, "code": code}))
+        .await;
     assert_eq!(reply["status"], "completed", "{reply}");
     reply
 }
 
 /// Returns an object that maps each variable's name to its text.
-async fn variables(server: &TestServer, query: &str) -> Value {
+async fn variables(server: &Node, query: &str) -> Value {
     let body = server.get_json(&format!("{BASE}/variables?{query}")).await;
     let mut texts = json!({});
     for variable in body["variables"].as_array().expect("variables") {
@@ -22,14 +24,14 @@ async fn variables(server: &TestServer, query: &str) -> Value {
     texts
 }
 
-async fn error_code(server: &TestServer, path: &str) -> Value {
+async fn error_code(server: &Node, path: &str) -> Value {
     let (_, problem) = server.status_and_json(&format!("{BASE}{path}")).await;
     problem["code"].clone()
 }
 
 #[tokio::test]
 async fn variables_and_files_follow_the_history_without_running_user_code() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "let a = 1; const b = 'é'; class C {}; var d = [2]; require('fs').writeFileSync('n.json', '1')";
     let first = run(&server, "notes", code).await;
     // `z` is formatted last, so it would count any call that formatting the other variables made.
@@ -83,7 +85,7 @@ async fn variables_and_files_follow_the_history_without_running_user_code() {
 
 #[tokio::test]
 async fn database_preview_reads_an_open_database_at_any_run() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = r#"const db = new (require('node:sqlite').DatabaseSync)('shop.db');
         db.exec(`PRAGMA journal_mode = wal; CREATE TABLE "a""b" (id, data);
             INSERT INTO "a""b" VALUES (9007199254740993, NULL)`);
@@ -122,7 +124,7 @@ async fn database_preview_reads_an_open_database_at_any_run() {
 
 #[tokio::test]
 async fn browsing_a_history_leaves_sessions_warm() {
-    let server = TestServer::start(&["--sessions-warm-max", "5"]);
+    let server = Node::start(&["--sessions-warm-max", "5"]).await;
     for number in 1..=7 {
         run(&server, "notes", &format!("var n = {number}")).await;
     }

@@ -12,23 +12,17 @@ mod operations;
 mod output;
 mod queue;
 
-use std::time::Duration;
-
 use reqwest::{Response, StatusCode};
 use serde_json::{Value, json};
 
-use crate::server::{TestServer, wait_until};
+use crate::support::{Node, wait_until};
 
 /// A script that never terminates.
 const LOOP: &str = "for (;;) {}";
 
-impl TestServer {
-    fn at(&self, path: &str) -> String {
-        format!("{}{path}", self.url)
-    }
-
+impl Node {
     async fn post_json(&self, path: &str, body: &Value) -> Response {
-        let request = self.client.post(self.at(path)).json(body);
+        let request = self.client.post(self.url(path)).json(body);
         request.send().await.expect("a response")
     }
 
@@ -40,7 +34,7 @@ impl TestServer {
     async fn status_and_json(&self, path: &str) -> (StatusCode, Value) {
         let reply = self
             .client
-            .get(self.at(path))
+            .get(self.url(path))
             .send()
             .await
             .expect("a response");
@@ -56,7 +50,7 @@ impl TestServer {
     /// Waits until the execution has the status `wanted`, and returns the execution.
     async fn until_status(&self, id: &str, wanted: &str) -> Value {
         let mut execution = Value::Null;
-        wait_until(wanted, Duration::from_secs(20), async || {
+        wait_until(wanted, async || {
             execution = self.execution(id).await;
             execution["status"] == wanted
         })
@@ -67,7 +61,7 @@ impl TestServer {
 
 /// Validates and returns the problem document in a response.
 async fn problem(reply: Response) -> Value {
-    let (_, problem) = crate::server::problem(reply).await;
+    let (_, problem) = crate::support::problem(reply).await;
     let code = problem["code"].as_str().expect("a code");
     assert_eq!(problem["type"], format!("urn:mcp-v8:problem:{code}"));
     problem

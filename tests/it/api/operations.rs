@@ -1,18 +1,16 @@
 //! Tests of health, metrics, the OpenAPI document and graceful shutdown.
 
-use std::time::Duration;
-
 use reqwest::StatusCode;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::problem;
-use crate::server::{TestServer, wait_until};
+use crate::support::{Node, wait_until};
 
 /// `/health` has the format that load balancers expect, and `?verbose` adds details.
 #[tokio::test]
 async fn serves_health_and_metrics() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let (status, health) = server.status_and_json("/health").await;
     assert_eq!(status, StatusCode::OK);
     assert_eq!(
@@ -34,12 +32,12 @@ async fn serves_health_and_metrics() {
     }
 
     server
-        .exec(json!({"code": "console.log('12345'); 1"}))
+        .exec_ok(json!({"code": "console.log('12345'); 1"}))
         .await;
-    server.exec(json!({"code": "throw 1"})).await;
+    server.exec_ok(json!({"code": "throw 1"})).await;
     let reply = server
         .client
-        .get(server.at("/metrics"))
+        .get(server.url("/metrics"))
         .send()
         .await
         .expect("a response");
@@ -68,10 +66,10 @@ async fn serves_health_and_metrics() {
 /// Unknown routes and methods return problem documents, and every response has a request id.
 #[tokio::test]
 async fn unknown_routes_and_request_ids() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let reply = server
         .client
-        .get(server.at("/api/nothing"))
+        .get(server.url("/api/nothing"))
         .send()
         .await
         .expect("a response");
@@ -80,7 +78,7 @@ async fn unknown_routes_and_request_ids() {
     assert_eq!(problem(reply).await["code"], "not_found");
     let request = server
         .client
-        .put(server.at("/api/exec"))
+        .put(server.url("/api/exec"))
         .header("x-request-id", "mine-7");
     let reply = request.send().await.expect("a response");
     assert_eq!(reply.status(), StatusCode::METHOD_NOT_ALLOWED);
@@ -89,7 +87,7 @@ async fn unknown_routes_and_request_ids() {
     assert_eq!(problem(reply).await["code"], "method_not_allowed");
     let text = server
         .client
-        .get(server.at("/"))
+        .get(server.url("/"))
         .send()
         .await
         .expect("a response");
@@ -99,7 +97,7 @@ async fn unknown_routes_and_request_ids() {
 /// The server publishes an OpenAPI 3.1 document, and serves each `GET` path in it that has no parameters.
 #[tokio::test]
 async fn serves_openapi_document() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let (status, document) = server.status_and_json("/api/openapi.json").await;
     assert_eq!(status, StatusCode::OK);
     assert_eq!(document["openapi"], "3.1.0");
@@ -108,7 +106,7 @@ async fn serves_openapi_document() {
         if item.get("get").is_some() && !path.contains('{') {
             let reply = server
                 .client
-                .get(server.at(path))
+                .get(server.url(path))
                 .send()
                 .await
                 .expect("a response");
@@ -125,21 +123,24 @@ async fn serves_openapi_document() {
 /// A stopping node finishes active runs, rejects new ones and exits with code 0.
 #[tokio::test]
 async fn shutdown_waits_for_active_runs() {
-    let mut server = TestServer::start(&["--drain-timeout-secs", "20"]);
+    let server = Node::start(&["--drain-timeout-secs", "20"]).await;
     let code = "await new Promise(done => setTimeout(done, 1500)); 'done'";
     let body = json!({ "code": code });
     let reply = server.post_json("/api/exec", &body);
     let stop = async {
-        let ten_secs = Duration::from_secs(10);
-        wait_until("a run", ten_secs, async || {
+        wait_until("a run", async || {
             let path = "/api/executions?status=running";
             let (_, list) = server.status_and_json(path).await;
             list["executions"][0].is_object()
         })
         .await;
         server.signal(Signal::TERM);
-        wait_until("not ready", ten_secs, async || {
-            let ready = server.get("/readyz").send().await.expect("a response");
+        wait_until("not ready", async || {
+            let ready = server
+                .get_request("/readyz")
+                .send()
+                .await
+                .expect("a response");
             ready.status() == StatusCode::SERVICE_UNAVAILABLE
         })
         .await;
@@ -159,6 +160,5 @@ async fn shutdown_waits_for_active_runs() {
         (&reply["status"], &reply["result"]),
         (&json!("completed"), &json!("done"))
     );
-    let end = server.wait_for_exit(Duration::from_secs(30)).await;
-    assert!(end.success(), "{end}");
+    assert_eq!(server.wait_for_exit().await.0, Some(0));
 }

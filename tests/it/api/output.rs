@@ -1,13 +1,11 @@
 //! Tests of reading an execution's console output.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 
 use super::LOOP;
-use crate::server::{TestServer, wait_until};
+use crate::support::{Node, wait_until};
 
-async fn page(server: &TestServer, id: &str, query: &str) -> Value {
+async fn page(server: &Node, id: &str, query: &str) -> Value {
     let (status, page) = server
         .status_and_json(&format!("/api/executions/{id}/output?{query}"))
         .await;
@@ -18,9 +16,9 @@ async fn page(server: &TestServer, id: &str, query: &str) -> Value {
 /// A long output can be read completely in pages, by lines or by bytes.
 #[tokio::test]
 async fn output_is_paged_by_lines_and_by_bytes() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "for (let i = 1; i <= 2000; i++) console.info(`line ${i} ü`)";
-    let reply = server.exec(json!({ "code": code })).await;
+    let reply = server.exec_ok(json!({ "code": code })).await;
     let whole: String = (1..=2000).map(|i| format!("[INFO] line {i} ü\n")).collect();
     assert_eq!(reply["output"], whole);
     assert_eq!(reply["output_bytes"], whole.len());
@@ -58,11 +56,11 @@ async fn output_is_paged_by_lines_and_by_bytes() {
 /// Output is readable while the script is still running.
 #[tokio::test]
 async fn output_is_readable_during_run() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let id = server
         .exec_async(&format!("console.log('started'); {LOOP}"))
         .await;
-    wait_until("a line", Duration::from_secs(20), async || {
+    wait_until("a line", async || {
         let page = page(&server, &id, "").await;
         let status = page["status"].as_str().expect("a status");
         assert!(status == "queued" || status == "running", "{page}");
@@ -74,10 +72,10 @@ async fn output_is_readable_during_run() {
 /// When output exceeds its limit, the head and tail are retained and the total size is reported.
 #[tokio::test]
 async fn oversized_output_retains_head_and_tail() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let code = "const s = 'x'.repeat(100); for (let i = 1; i <= 50000; i++) console.log(i + s)";
     let reply = server
-        .exec(json!({"code": code, "output_bytes": 10_000}))
+        .exec_ok(json!({"code": code, "output_bytes": 10_000}))
         .await;
     assert_eq!(
         (&reply["status"], &reply["truncated"]),

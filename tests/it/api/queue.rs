@@ -7,12 +7,12 @@ use reqwest::StatusCode;
 use serde_json::json;
 
 use super::{LOOP, problem};
-use crate::server::TestServer;
+use crate::support::Node;
 
 /// When the queue is full, a request is rejected immediately with `Retry-After` and does not run.
 #[tokio::test]
 async fn full_queue_returns_429() {
-    let server = TestServer::start(&["--runs-max", "1", "--runs-ready", "1", "--queue-max", "2"]);
+    let server = Node::start(&["--runs-max", "1", "--runs-ready", "1", "--queue-max", "2"]).await;
     let runs = server.exec_async(LOOP).await;
     server.until_status(&runs, "running").await;
     let first = server.exec_async("1").await;
@@ -47,7 +47,7 @@ async fn full_queue_returns_429() {
 /// Every request in a flood gets either its result or a 429.
 #[tokio::test]
 async fn every_request_in_flood_gets_response() {
-    let server = TestServer::start(&["--runs-max", "4", "--queue-max", "8"]);
+    let server = Node::start(&["--runs-max", "4", "--queue-max", "8"]).await;
     let replies = join_all((0..200).map(|number| {
         let server = &server;
         async move {
@@ -69,6 +69,9 @@ async fn every_request_in_flood_gets_response() {
         replies.iter().any(|&ran| ran),
         "at least one request must run"
     );
-    let reply = tokio::time::timeout(Duration::from_secs(10), server.exec(json!({"code": "5"})));
+    let reply = tokio::time::timeout(
+        Duration::from_secs(10),
+        server.exec_ok(json!({"code": "5"})),
+    );
     assert_eq!(reply.await.expect("the server still responds")["result"], 5);
 }

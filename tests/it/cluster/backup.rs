@@ -7,11 +7,10 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::blob_fixtures::{create_session, expect_exit, flip_bit};
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
 use crate::sessions::exec_with_retries;
 use crate::support::s3_server::{BUCKET, S3Server};
-use crate::support::{ProcessOutput, program, run};
+use crate::support::{ProcessOutput, program, run, wait_until};
 
 /// Code whose delta is large enough to be stored as a blob.
 const LARGE: &str = "var big = Array.from({length: 30_000}, (_, i) => 'x' + i * 7919); big.length";
@@ -104,7 +103,7 @@ async fn restores_backup_to_one_node_and_grows_to_three() {
         let index = restored.add(name, &["--join", &join]);
         restored.start(index).await;
     }
-    wait_until("three voters", PATIENCE, async || {
+    wait_until("three voters", async || {
         let told = restored.admin_ok(&["members", "-o", "json"]).await;
         let told: Value = serde_json::from_str(&told).expect("JSON");
         let members = told["members"].as_array().cloned().unwrap_or_default();
@@ -150,7 +149,7 @@ async fn takes_scheduled_backups_and_rejects_corrupt_ones() {
     };
     let mut seen = std::collections::BTreeSet::new();
     let mut count = 0;
-    wait_until("old backups to be pruned", PATIENCE, async || {
+    wait_until("old backups to be pruned", async || {
         count += 1;
         fleet.put(0, &format!("tag-{count}"), json!(count)).await;
         seen.extend(found());
@@ -217,7 +216,7 @@ async fn backups_in_one_directory_share_their_blobs() {
         files.collect::<std::collections::BTreeMap<_, _>>()
     };
     exec(&fleet, 0, "s", LARGE).await;
-    wait_until("the engine's own blobs", PATIENCE, async || {
+    wait_until("the engine's own blobs", async || {
         let told = fleet.admin_ok(&["engines", "-o", "json"]).await;
         told.contains("\"kept\": true")
     })
@@ -267,7 +266,7 @@ async fn backups_in_one_directory_share_their_blobs() {
     // Pruning old backups also deletes the blobs that only they referenced.
     let delete = fleet.client.delete(fleet.members[0].url("/api/sessions/s"));
     assert_eq!(delete.send().await.expect("a response").status(), 204);
-    wait_until("the heaps to be garbage-collected", PATIENCE, async || {
+    wait_until("the heaps to be garbage-collected", async || {
         let told = fleet.admin_ok(&["contents", "-o", "json"]).await;
         let told: Value = serde_json::from_str(&told).expect("JSON");
         // A blob is unreferenced for only a second before it is collected, so count the referenced ones.

@@ -4,8 +4,8 @@ use super::blob_fixtures::{
     blob_path, create_session, data_directory, expect_exit, files, flip_bit, offline, single_node,
     three_voters, wait_for_intact_copy,
 };
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
+use crate::support::wait_until;
 
 const MODES: [&str; 2] = ["--backup-incremental=false", "--backup-incremental=true"];
 
@@ -16,7 +16,7 @@ fn completed_backups(fleet: &Fleet) -> usize {
 }
 
 async fn wait_for_backups(fleet: &Fleet, total: usize) {
-    wait_until(&format!("{total} backups"), PATIENCE, async || {
+    wait_until(&format!("{total} backups"), async || {
         completed_backups(fleet) >= total
     })
     .await;

@@ -7,8 +7,8 @@ use super::blob_fixtures::{
     files, flip_bit, offline, single_node, three_voters, wait_for_intact_copy,
     wait_for_stored_engine,
 };
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
+use crate::support::wait_until;
 
 async fn recover(old: &str, new: &Fleet, sources: &[&str]) -> crate::support::ProcessOutput {
     let mut arguments = vec![
@@ -31,7 +31,7 @@ async fn an_emptied_voter_fetches_everything_and_recovers_alone() {
     create_session(&fleet, "second").await;
     wait_for_stored_engine(&fleet).await;
     empty_voter(&mut fleet, 2).await;
-    wait_until("complete copies", PATIENCE, async || {
+    wait_until("complete copies", async || {
         let status = fleet.status().await;
         status["problems"] == json!([]) && status["copies_complete"] == true
     })
@@ -88,7 +88,7 @@ async fn a_voter_fetches_no_extra_copies_when_short_of_space_or_told_not_to() {
     fleet.members[2].flags.clone_from(&flags);
     fleet.configure("blobs.copies = 'majority'");
     fleet.start(2).await;
-    wait_until("a clean check", PATIENCE, async || {
+    wait_until("a clean check", async || {
         fleet.admin(&["blobs", "check"]).await.code == Some(0)
     })
     .await;

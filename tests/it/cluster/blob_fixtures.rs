@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use service::blobs::Pack;
 
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
 use crate::sessions::exec_with_retries;
-use crate::support::{ProcessOutput, program, run};
+use crate::support::{ProcessOutput, program, run, wait_until};
 
 const FILE_REPEATS: usize = 100_000;
 
@@ -42,7 +41,7 @@ pub async fn create_session(fleet: &Fleet, name: &str) -> String {
     .await;
     let contents = name.repeat(FILE_REPEATS);
     let url = fleet.members[0].url(&format!("/api/sessions/{name}/files/data"));
-    wait_until("the upload", PATIENCE, async || {
+    wait_until("the upload", async || {
         let reply = fleet.client.put(&url).body(contents.clone()).send().await;
         reply.is_ok_and(|reply| reply.status().is_success())
     })
@@ -74,18 +73,14 @@ pub fn flip_bit(directory: impl AsRef<Path>, id: &str) {
 
 pub async fn wait_for_intact_copy(directory: impl AsRef<Path>, id: &str) {
     let path = blob_path(directory, id);
-    wait_until(
-        &format!("an intact {}", path.display()),
-        PATIENCE,
-        async || {
-            std::fs::read(&path).is_ok_and(|bytes| storage::BlobId::of(&bytes).to_string() == id)
-        },
-    )
+    wait_until(&format!("an intact {}", path.display()), async || {
+        std::fs::read(&path).is_ok_and(|bytes| storage::BlobId::of(&bytes).to_string() == id)
+    })
     .await;
 }
 
 pub async fn wait_for_stored_engine(fleet: &Fleet) {
-    wait_until("the engine to be stored", PATIENCE, async || {
+    wait_until("the engine to be stored", async || {
         fleet
             .admin(&["engines", "--json"])
             .await
@@ -100,10 +95,7 @@ pub async fn empty_voter(fleet: &mut Fleet, index: usize) {
     fleet.kill(index);
     std::fs::remove_dir_all(&fleet.members[index].directory).expect("the directory exists");
     fleet.start(index).await;
-    wait_until("three voters", PATIENCE, async || {
-        fleet.status().await["voters"] == 3
-    })
-    .await;
+    wait_until("three voters", async || fleet.status().await["voters"] == 3).await;
 }
 
 /// Runs an admin command that needs no cluster.

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::fleet::{Fleet, PATIENCE, free_port};
-use crate::server::wait_until;
-use crate::support::{program, run};
+use super::fleet::Fleet;
+use crate::support::{program, reserve_port, run, wait_until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn majority_forms_cluster_and_third_node_joins_later() {
@@ -14,7 +13,7 @@ async fn majority_forms_cluster_and_third_node_joins_later() {
     fleet.launch(0);
     let missing = fleet.members[1].endpoint();
     // A single node waits, and its status names the missing peer.
-    wait_until("the node to wait for its peers", PATIENCE, async || {
+    wait_until("the node to wait for its peers", async || {
         let ended = fleet.admin(&["-o", "json", "status"]).await;
         ended.out.contains("\"waiting\"") && ended.out.contains(&missing)
     })
@@ -47,7 +46,7 @@ async fn one_node_grows_to_three() {
     let third = fleet.add("n3", &["--standby"]);
     fleet.launch(third);
     let address = fleet.members[third].endpoint();
-    wait_until("the standby node to be added", PATIENCE, async || {
+    wait_until("the standby node to be added", async || {
         fleet.admin(&["members", "add", &address]).await.code == Some(0)
     })
     .await;
@@ -61,11 +60,9 @@ async fn one_node_grows_to_three() {
     let rest = (0..3)
         .find(|index| *index != leader)
         .expect("another node exists");
-    wait_until(
-        "the remaining nodes to accept writes",
-        PATIENCE,
-        async || fleet.put(rest, "after", json!(1)).await.status() == 200,
-    )
+    wait_until("the remaining nodes to accept writes", async || {
+        fleet.put(rest, "after", json!(1)).await.status() == 200
+    })
     .await;
 }
 
@@ -93,17 +90,13 @@ async fn node_exits_on_directory_of_another_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_waits_when_join_target_is_unreachable() {
     let mut fleet = Fleet::new();
-    let nobody = format!("127.0.0.1:{}", free_port());
+    let nobody = format!("127.0.0.1:{}", reserve_port());
     fleet.add("n1", &["--join", &nobody]);
     fleet.launch(0);
-    wait_until(
-        "the node to report that it is waiting",
-        PATIENCE,
-        async || {
-            let ended = fleet.admin(&["-o", "json", "status"]).await;
-            ended.out.contains("\"waiting\"")
-        },
-    )
+    wait_until("the node to report that it is waiting", async || {
+        let ended = fleet.admin(&["-o", "json", "status"]).await;
+        ended.out.contains("\"waiting\"")
+    })
     .await;
     let health = fleet.get(0, "/health").await;
     assert_eq!(

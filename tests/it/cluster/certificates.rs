@@ -7,10 +7,9 @@ use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, 
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::fleet::{Fleet, Member, PATIENCE};
+use super::fleet::{Fleet, Member};
 use crate::maintenance::wait_for_metric;
-use crate::server::wait_until;
-use crate::support::{ProcessOutput, program, run};
+use crate::support::{ProcessOutput, program, run, wait_until};
 
 /// A test certificate authority.
 struct Authority {
@@ -76,7 +75,7 @@ async fn members(fleet: &Fleet, flags: &[String]) -> ProcessOutput {
 
 /// A status request gets two seconds, which a handshake can exceed on a busy machine.
 async fn wait_until_accepted(fleet: &Fleet, flags: &[String]) {
-    wait_until("the operator to be accepted", PATIENCE, async || {
+    wait_until("the operator to be accepted", async || {
         members(fleet, flags).await.code == Some(0)
     })
     .await;
@@ -106,7 +105,7 @@ async fn cluster_port_requires_trusted_certificate() {
         let mut command = program();
         command.args(arguments).args(stranger.flags("operator"));
         command.args(["--endpoints", &fleet.members[0].endpoint()]);
-        wait_until("the certificate to be rejected", PATIENCE, async || {
+        wait_until("the certificate to be rejected", async || {
             let ended = run(&mut command).await;
             assert_eq!(ended.code, Some(3), "{ended:?}");
             ended.err.contains("no endpoint has a trusted certificate")
@@ -159,7 +158,7 @@ async fn reloads_certificates_without_restart() {
     let reload = async |times: usize| {
         for member in &fleet.members {
             member.signal(Signal::HUP);
-            wait_until("new certificates", PATIENCE, async || {
+            wait_until("new certificates", async || {
                 member.log().matches("new certificates").count() >= times
             })
             .await;
@@ -185,11 +184,9 @@ async fn reloads_certificates_without_restart() {
     // New connections use the new certificates too: a restarted node trusts only the new authority.
     let (killed, other) = (0, 1);
     fleet.kill(killed);
-    wait_until(
-        "the remaining nodes to accept writes",
-        PATIENCE,
-        async || fleet.put(other, "y", json!(1)).await.status() == 200,
-    )
+    wait_until("the remaining nodes to accept writes", async || {
+        fleet.put(other, "y", json!(1)).await.status() == 200
+    })
     .await;
     fleet.start(killed).await;
     let (status, tag) = fleet.get(killed, "/api/tags/y").await;
@@ -203,7 +200,7 @@ async fn reloads_certificates_without_restart() {
     );
     std::fs::write(file(&member.name, "key"), "no key").expect("the file can be written");
     member.signal(Signal::HUP);
-    wait_until("the reload to be rejected", PATIENCE, async || {
+    wait_until("the reload to be rejected", async || {
         member.log().contains("can't reload the certificates")
     })
     .await;

@@ -12,11 +12,10 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::faults::Unmount;
-use super::fleet::{Fleet, PATIENCE};
+use super::fleet::Fleet;
 use crate::access::member_of;
 use crate::maintenance::key_command;
-use crate::server::wait_until;
-use crate::support::skip;
+use crate::support::{PATIENCE, skip, wait_until};
 
 /// Upper bound of the margin around the threshold. Concurrent tests write or delete less than this.
 const MARGIN_MAX: u64 = 2 << 30;
@@ -109,7 +108,7 @@ async fn low_disk_makes_node_read_only_until_space_is_freed() {
     let session = json!({"code": "globalThis.n = (globalThis.n ?? 0) + 1", "session": "s"});
     assert_eq!(exec(&alone, 0, session.clone()).await.0, StatusCode::OK);
     assert_eq!(put(&alone, 0, "kept").await.0, StatusCode::OK);
-    wait_until("a heap to be cached", PATIENCE, async || {
+    wait_until("a heap to be cached", async || {
         has_cached_heaps(&alone).await
     })
     .await;
@@ -137,7 +136,7 @@ async fn low_disk_makes_node_read_only_until_space_is_freed() {
 
     let filler = Filler::of(2 * margin);
     let mut problem = Value::Null;
-    wait_until("writes to be rejected", PATIENCE, async || {
+    wait_until("writes to be rejected", async || {
         let (status, body) = put(&alone, 0, "more").await;
         problem = body;
         status == FULL
@@ -155,7 +154,7 @@ async fn low_disk_makes_node_read_only_until_space_is_freed() {
         (FULL, &json!("disk_full")),
         "{refused}"
     );
-    wait_until("cached heaps to be evicted", PATIENCE, async || {
+    wait_until("cached heaps to be evicted", async || {
         !has_cached_heaps(&alone).await
     })
     .await;
@@ -183,7 +182,7 @@ async fn low_disk_makes_node_read_only_until_space_is_freed() {
     );
 
     // With one full disk out of three, the cluster keeps accepting writes and the full node stays up.
-    wait_until("n2 to be full", PATIENCE, async || {
+    wait_until("n2 to be full", async || {
         disk_level(&three, "n2").await == "full"
     })
     .await;
@@ -197,7 +196,7 @@ async fn low_disk_makes_node_read_only_until_space_is_freed() {
     );
 
     drop(filler);
-    wait_until("writes to be accepted again", PATIENCE, async || {
+    wait_until("writes to be accepted again", async || {
         put(&alone, 0, "more").await.0 == 200
     })
     .await;
@@ -206,7 +205,7 @@ async fn low_disk_makes_node_read_only_until_space_is_freed() {
         2,
         "the rejected run must have no effect"
     );
-    wait_until("n2 to have free space", PATIENCE, async || {
+    wait_until("n2 to have free space", async || {
         disk_level(&three, "n2").await != "full"
     })
     .await;
@@ -321,7 +320,7 @@ async fn recovers_from_full_disk_without_data_loss_or_restart() {
     drop(file);
     std::fs::remove_file(&filler).expect("the file can be removed");
     let mut reply = Value::Null;
-    wait_until("runs to be accepted again", PATIENCE, async || {
+    wait_until("runs to be accepted again", async || {
         let (status, body) = exec(&fleet, 0, count.clone()).await;
         reply = body;
         status == StatusCode::OK
@@ -356,7 +355,7 @@ async fn starts_on_full_disk_and_reclaims_deleted_sessions() {
         assert_eq!(exec(&fleet, 0, body).await.0, StatusCode::OK);
     }
     let reserve = directory.join("reserve");
-    wait_until("the reserve file to be allocated", PATIENCE, async || {
+    wait_until("the reserve file to be allocated", async || {
         reserve.metadata().is_ok_and(|file| file.len() > 0)
     })
     .await;
@@ -376,7 +375,7 @@ async fn starts_on_full_disk_and_reclaims_deleted_sessions() {
     let reclaimed: Value = serde_json::from_str(&told.out).expect("JSON");
     let bytes = reclaimed["nodes"][0]["blob_bytes"].as_u64();
     assert!(bytes > Some(30 << 20), "{reclaimed}");
-    wait_until("the node to accept runs again", PATIENCE, async || {
+    wait_until("the node to accept runs again", async || {
         exec(&fleet, 0, count.clone()).await.0 == StatusCode::OK
     })
     .await;
@@ -437,7 +436,7 @@ async fn cluster_recovers_after_all_disks_fill_up() {
         .collect();
     let first = fill_file_system(&directories[0]);
     let name = fleet.members[0].name.clone();
-    wait_until("one node to be full", PATIENCE, async || {
+    wait_until("one node to be full", async || {
         disk_level(&fleet, &name).await == "full"
     })
     .await;
@@ -451,7 +450,7 @@ async fn cluster_recovers_after_all_disks_fill_up() {
         fill_file_system(&directories[2]),
     ];
     let mut refused = Value::Null;
-    wait_until("all disks to be full", PATIENCE, async || {
+    wait_until("all disks to be full", async || {
         let (status, body) = count(&fleet, 1, counted + 1).await;
         refused = body;
         if status == StatusCode::OK {
@@ -469,7 +468,7 @@ async fn cluster_recovers_after_all_disks_fill_up() {
     }
     drop(others);
     drop(first);
-    wait_until("runs to be accepted again", PATIENCE, async || {
+    wait_until("runs to be accepted again", async || {
         let (status, body) = count(&fleet, 2, counted + 1).await;
         if status == StatusCode::OK {
             counted += 1;
@@ -501,7 +500,7 @@ async fn a_node_that_starts_far_below_its_threshold_deletes_and_reclaims() {
         fleet.start(0).await;
         assert_eq!(put(&fleet, 0, "old").await.0, StatusCode::OK);
         let reserve = fleet.members[0].directory.join("reserve");
-        wait_until("the reserve", PATIENCE, async || reserve.exists()).await;
+        wait_until("the reserve", async || reserve.exists()).await;
         fleet.kill(0);
         if !has_reserve {
             std::fs::remove_file(reserve).expect("the file exists");
@@ -535,7 +534,7 @@ async fn a_full_follower_rejects_a_revoked_key() {
     let stream = stream.send().await.expect("a response");
     assert_eq!(stream.status(), 200);
     let _filler = fill_file_system(&fleet.members[2].directory);
-    wait_until("a full follower", PATIENCE, async || {
+    wait_until("a full follower", async || {
         disk_level(&fleet, "n3").await == "full" && fleet.leader().await != 2
     })
     .await;
@@ -543,7 +542,7 @@ async fn a_full_follower_rejects_a_revoked_key() {
     // No new request prompts the node to ask the leader.
     let closed = tokio::time::timeout(PATIENCE, stream.text()).await;
     closed.expect("the stream closes").expect("text");
-    wait_until("the key to be rejected", PATIENCE, async || {
+    wait_until("the key to be rejected", async || {
         leaked.ask("GET /api/me", Value::Null).await.0 == 401
     })
     .await;
@@ -587,7 +586,7 @@ async fn retry_of_a_committed_run_gets_its_result_without_disk_space() {
     fleet.start(0).await;
 
     for (level, free_mb, original) in cases {
-        wait_until(level, PATIENCE, async || {
+        wait_until(level, async || {
             leave_free(&directory, free_mb);
             disk_level(&fleet, "alone").await == level
         })

@@ -7,13 +7,12 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, PATIENCE};
+use super::fleet::Fleet;
 use super::history::History;
 use super::linear;
 use super::load::Load;
 use super::wire::Link;
-use crate::server::wait_until;
-use crate::support::{program, run, skip};
+use crate::support::{PATIENCE, assert_within, program, run, skip, wait_until};
 
 /// How long clients run before, during and after a fault.
 const LOAD_PHASE: Duration = Duration::from_secs(1);
@@ -24,10 +23,7 @@ const WRITES_MIN: u64 = 50;
 /// Lets the clients run for `time`.
 async fn run_load_for(load: &Load, time: Duration) {
     let until = load.now() + time;
-    wait_until("the clients to work", PATIENCE, async || {
-        load.now() >= until
-    })
-    .await;
+    wait_until("the clients to work", async || load.now() >= until).await;
 }
 
 /// Ends a scenario: checks that all nodes serve requests, the history is linearizable and all states are equal.
@@ -36,13 +32,13 @@ async fn verify_recovery(fleet: &Fleet, load: Load) -> History {
         fleet.ready(index).await;
     }
     for index in 0..fleet.members.len() {
-        wait_until("writes through each node", PATIENCE, async || {
+        wait_until("writes through each node", async || {
             fleet.put(index, "settled", json!(index)).await.status() == 200
         })
         .await;
     }
     // A history with few writes proves nothing, and a slow machine needs longer to produce enough.
-    wait_until("the clients to write", PATIENCE, async || {
+    wait_until("the clients to write", async || {
         load.acknowledged() > WRITES_MIN
     })
     .await;
@@ -56,7 +52,7 @@ async fn verify_recovery(fleet: &Fleet, load: Load) -> History {
 
 /// Waits until the cluster reports all nodes as alive.
 async fn wait_until_all_alive(fleet: &Fleet) {
-    wait_until("all nodes to be alive", PATIENCE, async || {
+    wait_until("all nodes to be alive", async || {
         let status = fleet.status().await;
         let members = status["members"].as_array().cloned().unwrap_or_default();
         !members.is_empty() && members.iter().all(|member| member["alive"] == true)
@@ -128,7 +124,7 @@ async fn replaces_leader_with_closed_port_before_lease_expires() {
     let begun = std::time::Instant::now();
     fleet.kill(leader);
     let other = (leader + 1) % 3;
-    wait_until("the other nodes to elect a leader", PATIENCE, async || {
+    wait_until("the other nodes to elect a leader", async || {
         fleet.put(other, "after", json!(1)).await.status() == 200
     })
     .await;
@@ -165,7 +161,7 @@ async fn deposed_frozen_leader_serves_no_stale_reads() {
         let leader = fleet.leader().await;
         assert_eq!(fleet.put(leader, "round", json!("old")).await.status(), 200);
         fleet.members[leader].signal(Signal::STOP);
-        wait_until("a write without the frozen leader", PATIENCE, async || {
+        wait_until("a write without the frozen leader", async || {
             let written = fleet.put((leader + 1) % 3, "round", json!(round)).await;
             written.status() == 200
         })
@@ -210,14 +206,10 @@ async fn survives_leader_frozen_for_ten_seconds() {
         "admin status took {asked:?}"
     );
     // The other nodes end its incarnation and elect a new leader.
-    wait_until(
-        "the cluster to mark the node as down",
-        PATIENCE,
-        async || {
-            is_down(&fleet, &others[..1], &name).await
-                && load.now() >= frozen_at + Duration::from_secs(10)
-        },
-    )
+    wait_until("the cluster to mark the node as down", async || {
+        is_down(&fleet, &others[..1], &name).await
+            && load.now() >= frozen_at + Duration::from_secs(10)
+    })
     .await;
     fleet.members[leader].signal(Signal::CONT);
     wait_until_all_alive(&fleet).await;
@@ -228,10 +220,8 @@ async fn survives_leader_frozen_for_ten_seconds() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survives_isolated_leader() {
     let mut fleet = Fleet::three_proxied_nodes_unstarted().await;
-    for member in &mut fleet.members {
-        let lease = ["--node-lease-secs", "3"].map(str::to_owned);
-        member.flags.extend(lease);
-    }
+    fleet.has_production_timing = true;
+    fleet.add_flags(&["--node-lease-secs", "3"]);
     fleet.start_all().await;
     let load = Load::start(&fleet);
     run_load_for(&load, LOAD_PHASE).await;
@@ -239,7 +229,7 @@ async fn survives_isolated_leader() {
     let wires = fleet.wires.as_ref().expect("the fleet has proxies");
     wires.set(leader, Link::Cut);
     let others: Vec<_> = (0..3).filter(|index| *index != leader).collect();
-    wait_until("the other nodes to elect a leader", PATIENCE, async || {
+    wait_until("the other nodes to elect a leader", async || {
         fleet.put(others[0], "elected", json!(1)).await.status() == 200
     })
     .await;
@@ -248,7 +238,7 @@ async fn survives_isolated_leader() {
     assert!([503, 504].contains(&alone), "{alone}");
     // Its incarnation ends, and `admin members` reports that even when the isolated node is the first endpoint.
     let (name, asked) = (&fleet.members[leader].name, [leader, others[0], others[1]]);
-    wait_until("the other nodes to mark it as down", PATIENCE, async || {
+    wait_until("the other nodes to mark it as down", async || {
         is_down(&fleet, &asked, name).await
     })
     .await;
@@ -325,7 +315,7 @@ async fn replaces_node_with_lost_disk() {
             told.out,
             told.err
         );
-        wait_until("the node's incarnation to end", PATIENCE, async || {
+        wait_until("the node's incarnation to end", async || {
             fleet.admin(&["members", "replace", "n1"]).await.code == Some(0)
         })
         .await;
@@ -371,7 +361,7 @@ async fn node_stops_on_unmonitored_full_disk_and_rejoins() {
     let large = "x".repeat(60_000);
     // Write until the disk is full.
     let mut count = 0;
-    wait_until("the disk to be full", 2 * PATIENCE, async || {
+    assert_within("the disk to be full", 2 * PATIENCE, async || {
         count += 1;
         fleet
             .put(leader, &format!("large-{}", count % 400), json!(large))

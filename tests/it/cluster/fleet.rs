@@ -1,37 +1,31 @@
 //! A test cluster whose nodes are processes of the real binary.
 
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
+use cluster::proto::admin_client::AdminClient;
+use cluster::proto::{NodeStatusReply, NodeStatusRequest};
+use futures::future::join_all;
+use mcp_v8::wire::diagnosis::ClusterReport;
 use reqwest::{Client, Response, StatusCode};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::wire::NodeProxies;
-use crate::server::wait_until;
-use crate::support::{ProcessOutput, program, run};
+use crate::support::{PATIENCE, ProcessOutput, print_log, program, reserve_port, run, wait_until};
 
-/// Timeout for any event that a test expects to happen.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// On a busy machine, the production timeouts would replace a leader that is only slow. These are variables, so that a
+/// test's flags override them.
+const RELAXED_TIMING: [(&str, &str); 4] = [
+    ("MCP_V8_HEARTBEAT_MS", "200"),
+    ("MCP_V8_ELECTION_MS_MIN", "1000"),
+    ("MCP_V8_ELECTION_MS_MAX", "2000"),
+    ("MCP_V8_NODE_LEASE_SECS", "8"),
+];
 
-/// Number of lines printed from the end of each node's log when a test fails.
-const LOG_LINES_SHOWN: usize = 30;
-
-/// Returns a port that was free a moment ago, below the kernel's range of ephemeral ports.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Tests run in parallel, and so may several test binaries, so the first port depends on the process id.
-    let start = 12_000 + (std::process::id() % 150) as u16 * 100;
-    loop {
-        let port = start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 20_000 + 12_000;
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return port;
-        }
-    }
-}
+/// How long one poll waits for a node, which may be frozen.
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One node of a fleet, running or stopped.
 pub struct Member {
@@ -67,6 +61,20 @@ impl Member {
         kill_process(pid.expect("a process id"), signal).expect("the process exists");
     }
 
+    /// Returns the node's own status, if it is running and responds.
+    async fn status(&self) -> Option<NodeStatusReply> {
+        self.child.as_ref()?;
+        let call = async {
+            let url = format!("http://{}", self.endpoint());
+            let channel = tonic::transport::Endpoint::new(url).ok()?.connect_lazy();
+            let reply = AdminClient::new(channel)
+                .node_status(NodeStatusRequest::default())
+                .await;
+            Some(reply.ok()?.into_inner())
+        };
+        tokio::time::timeout(POLL_TIMEOUT, call).await.ok()?
+    }
+
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.directory.with_extension("log")).unwrap_or_default()
     }
@@ -86,6 +94,8 @@ pub struct Fleet {
     pub environment: Vec<(&'static str, String)>,
     /// The run slots of each node.
     pub runs_max: usize,
+    /// Whether the nodes use the production timeouts. Mark such a test `alone` in `tests/suites/rust_tiers.txt`.
+    pub has_production_timing: bool,
     pub members: Vec<Member>,
     pub client: Client,
     pub wires: Option<NodeProxies>,
@@ -99,14 +109,7 @@ impl Drop for Fleet {
         }
         // The node logs often explain why a test timed out.
         for member in &self.members {
-            let log = member.log();
-            let lines: Vec<_> = log.lines().collect();
-            let last = &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..];
-            println!(
-                "--- last log lines of {}:\n{}",
-                member.name,
-                last.join("\n")
-            );
+            print_log(&member.name, &member.log());
         }
     }
 }
@@ -127,11 +130,12 @@ impl Fleet {
             members: Vec::new(),
             client: Client::builder()
                 .no_proxy()
-                .timeout(Duration::from_secs(20))
+                .timeout(PATIENCE)
                 .build()
                 .expect("a client"),
             environment: Vec::new(),
             runs_max: 8,
+            has_production_timing: false,
             wires: None,
             root,
         }
@@ -190,7 +194,7 @@ impl Fleet {
 
     /// Adds a node with these flags, without starting it, and returns its index.
     pub fn add(&mut self, name: &str, flags: &[&str]) -> usize {
-        let cluster = free_port();
+        let cluster = reserve_port();
         self.members.push(Member {
             name: name.to_owned(),
             directory: self
@@ -198,7 +202,7 @@ impl Fleet {
                 .path()
                 .join(format!("{name}-{}", self.members.len())),
             program: env!("CARGO_BIN_EXE_mcp-v8").into(),
-            http: free_port(),
+            http: reserve_port(),
             cluster,
             advertised: cluster,
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
@@ -237,30 +241,29 @@ impl Fleet {
         range: impl std::ops::RangeBounds<u64>,
     ) {
         let member = &self.members[index];
-        wait_until(
-            &format!("{name} on {}", member.name),
-            PATIENCE,
-            async || {
-                let reply = self.client.get(member.url("/metrics")).send().await;
-                let text = reply
-                    .expect("the node responds")
-                    .text()
-                    .await
-                    .expect("text");
-                let value = text
-                    .lines()
-                    .find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
-                range.contains(&value.expect("the metric exists"))
-            },
-        )
+        wait_until(&format!("{name} on {}", member.name), async || {
+            let reply = self.client.get(member.url("/metrics")).send().await;
+            let text = reply
+                .expect("the node responds")
+                .text()
+                .await
+                .expect("text");
+            let value = text
+                .lines()
+                .find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+            range.contains(&value.expect("the metric exists"))
+        })
         .await;
     }
 
     fn command(&self, index: usize) -> Command {
         let member = &self.members[index];
         let mut command = Command::new(&member.program);
+        command.env_clear();
+        if !self.has_production_timing {
+            command.envs(RELAXED_TIMING);
+        }
         command
-            .env_clear()
             .envs(self.environment.clone())
             .envs(member.environment.clone())
             .args(["--http-port", &member.http.to_string(), "--runs-ready", "1"])
@@ -318,7 +321,7 @@ impl Fleet {
     pub async fn ready(&self, index: usize) {
         let member = &self.members[index];
         let what = format!("{} to be ready", member.name);
-        wait_until(&what, PATIENCE, async || self.is_ready(index).await).await;
+        wait_until(&what, async || self.is_ready(index).await).await;
     }
 
     pub async fn is_ready(&self, index: usize) -> bool {
@@ -353,7 +356,7 @@ impl Fleet {
             .take()
             .expect("the node is running");
         let mut status = None;
-        wait_until("a node to exit", PATIENCE, async || {
+        wait_until("a node to exit", async || {
             status = child.try_wait().expect("the node is a child process");
             status.is_some()
         })
@@ -364,14 +367,24 @@ impl Fleet {
     /// Waits for a running leader that a majority follows, and returns its index.
     pub async fn leader(&self) -> usize {
         let mut found = None;
-        wait_until("a leader", PATIENCE, async || {
-            let status = self.status().await;
-            let name = status["leader"]["name"].as_str().map(str::to_owned);
-            found = name.and_then(|name| self.members.iter().position(|it| it.name == name));
-            found.is_some_and(|index| self.members[index].child.is_some())
+        wait_until("a leader", async || {
+            found = self.current_leader().await;
+            found.is_some()
         })
         .await;
         found.expect("a leader was found")
+    }
+
+    async fn current_leader(&self) -> Option<usize> {
+        let statuses = join_all(self.members.iter().map(Member::status)).await;
+        let report = ClusterReport {
+            overview: statuses.iter().flatten().next()?,
+            statuses: statuses.iter().flatten().collect(),
+        };
+        let leader = report.leader()?;
+        statuses
+            .iter()
+            .position(|status| status.as_ref() == Some(leader))
     }
 
     /// Returns the index of a node that is not the leader.
@@ -387,10 +400,8 @@ impl Fleet {
 
     /// Runs `mcp-v8 admin` with all running nodes as endpoints.
     pub async fn admin(&self, arguments: &[&str]) -> ProcessOutput {
-        self.admin_within(20, arguments).await
-    }
-
-    async fn admin_within(&self, timeout_secs: u64, arguments: &[&str]) -> ProcessOutput {
+        // The command's own timeout comes first, because its message says what it was waiting for.
+        let timeout_secs = PATIENCE.as_secs() - 5;
         let endpoints: Vec<_> = self
             .members
             .iter()
@@ -410,8 +421,7 @@ impl Fleet {
 
     /// Runs `mcp-v8 admin`, asserts that it succeeds, and returns its standard output.
     pub async fn admin_ok(&self, arguments: &[&str]) -> String {
-        // The command's own timeout comes first, because its message says what it was waiting for.
-        let ended = self.admin_within(PATIENCE.as_secs() - 5, arguments).await;
+        let ended = self.admin(arguments).await;
         assert_eq!(
             ended.code,
             Some(0),
@@ -438,7 +448,7 @@ impl Fleet {
     /// waits until every node reports a hash, because a node that was considered dead must be seen as alive again.
     pub async fn assert_same_state(&self) {
         let mut hashes = Value::Null;
-        wait_until("a hash of each node", PATIENCE, async || {
+        wait_until("a hash of each node", async || {
             let told = self.admin(&["-o", "json", "hash"]).await;
             hashes = serde_json::from_str(&told.out).unwrap_or_default();
             let nodes = hashes["nodes"].as_array().cloned().unwrap_or_default();

@@ -4,8 +4,8 @@ use futures::StreamExt as _;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
+use crate::support::wait_until;
 
 async fn submit(fleet: &Fleet, index: usize, code: &str) -> String {
     let request = fleet.client.post(fleet.members[index].url("/api/exec"));
@@ -90,15 +90,12 @@ async fn any_node_streams_and_cancels_remote_execution() {
         let newest = &list["executions"][0];
         newest["summary"] == "for (;;);" && newest["status"] == status
     };
-    wait_until("the call to run", PATIENCE, async || {
-        stands("running").await
-    })
-    .await;
+    wait_until("the call to run", async || stands("running").await).await;
     let cancel = json!({
         "jsonrpc": "2.0", "method": "notifications/cancelled", "params": { "requestId": 9 }
     });
     assert_eq!(post(1, cancel).await.expect("a response").status(), 202);
-    wait_until("the call to be cancelled", PATIENCE, async || {
+    wait_until("the call to be cancelled", async || {
         stands("cancelled").await
     })
     .await;
@@ -121,7 +118,7 @@ async fn an_execution_is_lost_with_its_node() {
         (status.as_u16() == 503 && problem["code"] == "node_unreachable") || status.as_u16() == 410,
         "{status} {problem}"
     );
-    wait_until("the node's incarnation to end", PATIENCE, async || {
+    wait_until("the node's incarnation to end", async || {
         let (status, problem) = fleet.get(1, &path).await;
         status == StatusCode::GONE && problem["code"] == "execution_lost"
     })

@@ -4,10 +4,9 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
 use crate::sessions::exec_with_retries;
-use crate::support::{program, run};
+use crate::support::{program, run, wait_until};
 
 const LARGE: &str = "var big = Array.from({length: 30_000}, (_, i) => 'x' + i * 7919); big.length";
 
@@ -162,7 +161,7 @@ async fn compacts_state_during_writes() {
         let size = |field: &str| compacted[field].as_u64().expect("a number");
         assert!(size("after_bytes") <= size("before_bytes"), "{compacted}");
     }
-    wait_until("all nodes to have the same state", PATIENCE, async || {
+    wait_until("all nodes to have the same state", async || {
         fleet.admin(&["hash"]).await.code == Some(0)
     })
     .await;

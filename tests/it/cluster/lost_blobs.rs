@@ -6,9 +6,9 @@ use super::blob_fixtures::{
     assert_session_intact, blob_path, create_session, data_directory, empty_voter, expect_exit,
     flip_bit, offline, single_node, three_voters, wait_for_intact_copy, wait_for_stored_engine,
 };
-use super::fleet::{Fleet, PATIENCE};
+use super::fleet::Fleet;
 use crate::maintenance::wait_for_problem;
-use crate::server::wait_until;
+use crate::support::wait_until;
 
 async fn delete_and_reclaim(fleet: &Fleet, session: &str) {
     let url = fleet.members[0].url(&format!("/api/sessions/{session}"));
@@ -37,7 +37,7 @@ async fn strand_blob(fleet: &mut Fleet) -> String {
         std::fs::remove_file(blob_path(data_directory(fleet, index), &blob))
             .expect("the blob exists");
     }
-    wait_until("the voter to be down", PATIENCE, async || {
+    wait_until("the voter to be down", async || {
         fleet.admin(&["members"]).await.out.contains("down")
     })
     .await;
@@ -166,7 +166,7 @@ async fn a_node_stores_its_lost_engine_again() {
     std::fs::remove_dir_all(fleet.members[0].directory.join("blobs")).unwrap();
     fleet.start(0).await;
     delete_and_reclaim(&fleet, "victim").await;
-    wait_until("all blobs", PATIENCE, async || {
+    wait_until("all blobs", async || {
         fleet.admin(&["blobs"]).await.code == Some(0)
     })
     .await;

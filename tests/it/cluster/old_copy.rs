@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use super::faults::copy_sparse;
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
+use crate::support::wait_until;
 
 /// Stops a node, copies its data directory, restarts the node and returns the path of the copy.
 async fn copy(fleet: &mut Fleet, index: usize) -> PathBuf {
@@ -26,7 +26,7 @@ fn restore_copy(fleet: &Fleet, index: usize, kept: &PathBuf) {
 }
 
 async fn write(fleet: &Fleet, through: usize, name: &str) {
-    wait_until("a write", PATIENCE, async || {
+    wait_until("a write", async || {
         fleet.put(through, name, json!(name)).await.status() == 200
     })
     .await;
@@ -57,11 +57,9 @@ async fn detects_stale_directory_copy_or_resulting_log_loss() {
     let kept = copy(&mut fleet, 0).await;
     write(&fleet, 0, "between").await;
     let (node, applied) = id_and_applied_index(&fleet, 0).await;
-    wait_until(
-        "the third node to record that index",
-        PATIENCE,
-        async || recorded_log_index(&fleet, 2, &node) >= applied,
-    )
+    wait_until("the third node to record that index", async || {
+        recorded_log_index(&fleet, 2, &node) >= applied
+    })
     .await;
     fleet.kill(2);
     write(&fleet, 0, "acknowledged").await;
@@ -78,7 +76,7 @@ async fn detects_stale_directory_copy_or_resulting_log_loss() {
     // The command suggested in the log fixes the problem.
     fleet.start(1).await;
     fleet.ready(2).await;
-    wait_until("the node's incarnation to end", PATIENCE, async || {
+    wait_until("the node's incarnation to end", async || {
         fleet.admin(&["members", "replace", "n1"]).await.code == Some(0)
     })
     .await;

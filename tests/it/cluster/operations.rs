@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
+use crate::support::{reserve_port, wait_until};
 
 async fn members(fleet: &Fleet) -> Vec<Value> {
     let told = fleet.admin_ok(&["-o", "json", "members"]).await;
@@ -59,7 +59,7 @@ async fn rejects_changes_that_would_lose_quorum() {
     let refused = fleet.admin(&["transfer-leader", &name]).await;
     assert_eq!(refused.code, Some(1), "{} {}", refused.out, refused.err);
     assert!(refused.err.contains("is down"), "{}", refused.err);
-    wait_until("the node's incarnation to end", PATIENCE, async || {
+    wait_until("the node's incarnation to end", async || {
         members(&fleet)
             .await
             .iter()
@@ -130,7 +130,7 @@ async fn drained_node_rejects_work_and_gives_up_leadership() {
     // The node stays drained after a restart, and its health route, its log and `admin status` all report that.
     assert!(fleet.stop(drained).await.success());
     fleet.launch(drained);
-    wait_until("the node to report draining", PATIENCE, async || {
+    wait_until("the node to report draining", async || {
         let health = fleet.client.get(fleet.members[drained].url("/health"));
         let Ok(reply) = health.send().await else {
             return false;
@@ -180,7 +180,7 @@ async fn a_lost_quorum_is_diagnosed() {
             .await
             .expect("text")
     };
-    wait_until("the node to report no leader", PATIENCE, async || {
+    wait_until("the node to report no leader", async || {
         ready().await.trim() == "no_leader"
     })
     .await;
@@ -238,11 +238,9 @@ async fn cluster_accepts_writes_during_rolling_restart() {
     for index in 0..3 {
         assert!(fleet.stop(index).await.success());
         let other = (index + 1) % 3;
-        wait_until(
-            "the remaining nodes to accept writes",
-            PATIENCE,
-            async || fleet.put(other, "restart", json!(index)).await.status() == 200,
-        )
+        wait_until("the remaining nodes to accept writes", async || {
+            fleet.put(other, "restart", json!(index)).await.status() == 200
+        })
         .await;
         fleet.start(index).await;
     }
@@ -251,7 +249,7 @@ async fn cluster_accepts_writes_during_rolling_restart() {
 
 #[tokio::test]
 async fn admin_exits_with_3_when_no_endpoint_responds() {
-    let endpoint = format!("127.0.0.1:{}", super::fleet::free_port());
+    let endpoint = format!("127.0.0.1:{}", reserve_port());
     let mut command = crate::support::program();
     command.args([
         "admin",

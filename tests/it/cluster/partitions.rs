@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use service::blobs::Pack;
 
-use super::fleet::{Fleet, PATIENCE};
+use super::fleet::Fleet;
 use super::wire::{Block, NodeProxies};
 use crate::access::released::binary;
-use crate::server::wait_until;
+use crate::support::{PATIENCE, wait_until};
 
 const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
 
@@ -54,7 +54,7 @@ async fn exec(fleet: &Fleet, node: usize, body: Value) -> (u16, Value) {
 async fn run(fleet: &Fleet, node: usize, key: &str, code: &str) -> Value {
     let body = json!({"code": code, "session": "s", "idempotency_key": key});
     let mut result = Value::Null;
-    wait_until("a run to succeed", PATIENCE, async || {
+    wait_until("a run to succeed", async || {
         let (status, reply) = exec(fleet, node, body.clone()).await;
         assert!([200, 503, 504].contains(&status), "{reply}");
         result = reply["result"].clone();
@@ -72,12 +72,12 @@ async fn text(fleet: &Fleet, node: usize, path: &str) -> (u16, String) {
 
 /// Waits until `/readyz` reports the node as isolated, and `admin status` names the connection that fails.
 async fn await_alarms(fleet: &Fleet, isolated: usize, (from, to): (usize, usize)) {
-    wait_until("/readyz to fail", PATIENCE, async || {
+    wait_until("/readyz to fail", async || {
         text(fleet, isolated, "/readyz").await == (503, "isolated\n".to_owned())
     })
     .await;
     let problem = format!("{} cannot connect to", fleet.members[from].name);
-    wait_until("admin status to fail", PATIENCE, async || {
+    wait_until("admin status to fail", async || {
         let status = fleet.admin(&["status"]).await;
         let line = status.out.lines().find(|line| line.contains(&problem));
         status.code == Some(1) && line.is_some_and(|line| line.contains(&fleet.members[to].name))
@@ -87,7 +87,7 @@ async fn await_alarms(fleet: &Fleet, isolated: usize, (from, to): (usize, usize)
 
 async fn heal(fleet: &Fleet) {
     wires(fleet).heal();
-    wait_until("a healthy cluster", PATIENCE, async || {
+    wait_until("a healthy cluster", async || {
         fleet.admin(&["status"]).await.code == Some(0)
     })
     .await;
@@ -103,7 +103,7 @@ async fn a_leader_that_accepts_no_connections_hands_over() {
             wires(&fleet).block(follower, leader, block);
         }
         for follower in others(leader) {
-            wait_until("a write through a follower", PATIENCE, async || {
+            wait_until("a write through a follower", async || {
                 fleet.put(follower, "tag", json!(1)).await.status() == 200
             })
             .await;
@@ -155,7 +155,7 @@ async fn a_keyed_run_whose_connection_breaks_is_never_refused() {
     let code = format!("await new Promise(done => setTimeout(done, 3000)); {INCREMENT}");
     let body = json!({"code": code, "session": "s", "idempotency_key": "slow"});
     let cut = async {
-        wait_until("the run to start", PATIENCE, async || {
+        wait_until("the run to start", async || {
             let (_, list) = fleet.get(owner, "/api/executions?status=running").await;
             list["executions"]
                 .as_array()
@@ -219,7 +219,7 @@ async fn an_unreachable_blob_is_relayed_or_retryable_and_never_damaged() {
     wires(&fleet).block(reader, holder, Block::Drop);
     fleet.start(holder).await;
     let started = Instant::now();
-    wait_until("the leader to relay the blob", PATIENCE, async || {
+    wait_until("the leader to relay the blob", async || {
         let (status, reply) = exec(&fleet, reader, branch.clone()).await;
         assert!([200, 503].contains(&status), "{reply}");
         reply["result"] == 50_000
@@ -245,7 +245,7 @@ async fn a_run_that_cannot_reach_its_files_is_not_committed() {
     };
     // The third copy is best effort: its transfer is abandoned after about ten seconds on an overloaded machine.
     let mut uploaded_at: Option<Instant> = None;
-    wait_until("every node to store the pack", PATIENCE, async || {
+    wait_until("every node to store the pack", async || {
         if uploaded_at.is_none_or(|at| at.elapsed() > Duration::from_secs(15)) {
             let uploaded = fleet.client.put(&url).body(contents.clone()).send().await;
             assert!(uploaded.expect("the node replies").status().is_success());
@@ -273,7 +273,7 @@ async fn a_run_that_cannot_reach_its_files_is_not_committed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_lease_has_expired_does_not_claim_to_be_starting() {
-    let fleet = fleet_with("--node-lease-secs 3").await;
+    let fleet = fleet_with("--node-lease-secs 4").await;
     // Not the first node, from which `admin status` gets the member list.
     let node = if fleet.leader().await == 2 { 1 } else { 2 };
     assert_eq!(run(&fleet, node, "first", INCREMENT).await, 1);
@@ -281,14 +281,14 @@ async fn a_member_whose_lease_has_expired_does_not_claim_to_be_starting() {
     for peer in others(node) {
         wires(&fleet).block(node, peer, Block::Reset);
     }
-    wait_until("the lease to expire", PATIENCE, async || {
+    wait_until("the lease to expire", async || {
         let status = fleet.status().await;
         let mut members = status["members"].as_array().into_iter().flatten();
         members.any(|it| it["name"] == fleet.members[node].name && it["alive"] == false)
     })
     .await;
     wires(&fleet).heal();
-    wait_until("the node to claim a session", PATIENCE, async || {
+    wait_until("the node to claim a session", async || {
         let (status, reply) = exec(&fleet, node, json!({"code": "1", "session": "new"})).await;
         assert_ne!(reply["code"], "not_member", "{reply}");
         status == 200
@@ -306,7 +306,7 @@ async fn a_leader_of_the_first_release_counts_as_reachable_and_can_be_drained() 
     fleet.admin_ok(&["transfer-leader", "n1"]).await;
     assert_eq!(fleet.admin_ok(&["drain", "n1"]).await, "n1: is drained\n");
     assert_ne!(fleet.leader().await, 0);
-    wait_until("no connection to be reported", PATIENCE, async || {
+    wait_until("no connection to be reported", async || {
         let status = fleet.status().await;
         let mut nodes = status["nodes"].as_array().expect("a list").iter();
         nodes.all(|it| it["unreachable"] == json!([]) && it["isolated"] == false)

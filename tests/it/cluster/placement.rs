@@ -4,8 +4,8 @@ use futures::future::join_all;
 use reqwest::{RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
+use crate::support::wait_until;
 
 /// The node that the test loads, its compatible peer, and a node with other network rules.
 const BUSY: usize = 0;
@@ -20,7 +20,7 @@ fn small_nodes() -> Fleet {
     fleet.runs_max = 1;
     let server = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mcp/upstream.py");
     let settings = format!(
-        "queue-max = 2\nruns-waiting-max = 0\nverify-states = false\nelection-ms-min = 1000\nelection-ms-max = 2000\n\
+        "queue-max = 2\nruns-waiting-max = 0\nverify-states = false\n\
          [placement]\nimbalance-secs = 1\n\
          [mcp_servers.cart]\ncommand = 'python3'\nargs = ['{server}']\nper = 'session'"
     );
@@ -47,7 +47,7 @@ async fn start() -> Fleet {
 
 async fn wait_for_metric(fleet: &Fleet, node: usize, sample: &str) {
     let expected = format!("mcp_v8_{sample}");
-    wait_until(&expected, PATIENCE, async || {
+    wait_until(&expected, async || {
         let response = fleet
             .client
             .get(fleet.members[node].url("/metrics"))
@@ -134,7 +134,7 @@ async fn load_moves_to_a_compatible_peer() {
     cancel(&fleet, &queued).await;
     wait_for_metric(&fleet, BUSY, "run_queued_executions 0").await;
     blockers.push(occupy(&fleet, BUSY).await);
-    wait_until("the warm session to move", PATIENCE, async || {
+    wait_until("the warm session to move", async || {
         wait_for_metric(&fleet, BUSY, "run_queued_executions 1").await;
         let execution = submit(&fleet, BUSY, &count("warm")).await;
         let has_moved = node_of(&execution) == peer;
@@ -190,7 +190,7 @@ async fn load_moves_to_a_compatible_peer() {
     )
     .await;
     fleet.kill(PEER);
-    wait_until("the key to run again", PATIENCE, async || {
+    wait_until("the key to run again", async || {
         let status = exec(&fleet, BUSY, &keyed)
             .send()
             .await

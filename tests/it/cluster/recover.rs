@@ -2,10 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
 use crate::sessions::exec_with_retries;
-use crate::support::{ProcessOutput, program, run};
+use crate::support::{ProcessOutput, program, run, wait_until};
 
 const CONFIRMATION_FLAG: &str = "--i-know-that-the-majority-is-lost";
 /// Code whose delta is large enough to be stored as a blob.
@@ -28,7 +27,7 @@ async fn recovers_new_cluster_from_one_surviving_node() {
     assert_eq!(run_in(&fleet, LARGE).await, 30_000);
     for number in 0..20 {
         let name = format!("tag-{number}");
-        wait_until("a tag to be acknowledged", PATIENCE, async || {
+        wait_until("a tag to be acknowledged", async || {
             fleet.put(number % 3, &name, json!(number)).await.status() == 200
         })
         .await;
@@ -92,9 +91,6 @@ async fn recovers_new_cluster_from_one_surviving_node() {
     let endpoint = after.members[0].endpoint();
     let joined = after.add("n2", &["--join", &endpoint]);
     after.start(joined).await;
-    wait_until("two voters", PATIENCE, async || {
-        after.status().await["voters"] == 2
-    })
-    .await;
+    wait_until("two voters", async || after.status().await["voters"] == 2).await;
     after.assert_same_state().await;
 }

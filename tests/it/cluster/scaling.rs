@@ -3,14 +3,14 @@
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, PATIENCE, free_port};
-use crate::server::wait_until;
+use super::fleet::Fleet;
+use crate::support::{reserve_port, wait_until};
 
 /// Waits until the leader has exactly these voters and learners, and returns its status.
 async fn wait_for_members(fleet: &Fleet, voters: usize, learners: usize) -> Value {
     let mut status = Value::Null;
     let subject = format!("{voters} voters and {learners} learners");
-    wait_until(&subject, PATIENCE, async || {
+    wait_until(&subject, async || {
         status = fleet.status().await;
         status["problems"] == json!([])
             && status["voters"] == voters
@@ -44,7 +44,7 @@ async fn compute_node_needs_no_operator() {
     let mut fleet = Fleet::new();
     fleet
         .environment
-        .push(("MCP_V8_NODE_LEASE_SECS", "3".to_owned()));
+        .push(("MCP_V8_NODE_LEASE_SECS", "4".to_owned()));
     fleet.add("n1", &["--remove-after-secs", "3"]);
     let seed = fleet.members[0].endpoint();
     let compute = fleet.add("c1", &["--compute", "--join", &seed]);
@@ -74,7 +74,7 @@ async fn compute_node_needs_no_operator() {
 
     // A node that was removed while it was alive exits, and its next start joins again.
     fleet.members[compute].signal(Signal::STOP);
-    wait_until("the silent node's removal", PATIENCE, async || {
+    wait_until("the silent node's removal", async || {
         fleet.members[0].log().matches("c1 was removed").count() == 2
     })
     .await;
@@ -123,7 +123,7 @@ async fn one_configuration_forms_repairs_and_moves_a_cluster() {
     for index in 0..=extra {
         fleet.kill(index);
         let member = &mut fleet.members[index];
-        member.cluster = free_port();
+        member.cluster = reserve_port();
         member.advertised = member.cluster;
         peers.push(format!("{}={}", member.name, member.endpoint()));
     }
@@ -137,7 +137,7 @@ async fn one_configuration_forms_repairs_and_moves_a_cluster() {
     // Only the learner is removed for being down.
     fleet.kill(1);
     fleet.kill(extra);
-    wait_until("the learner's removal", PATIENCE, async || {
+    wait_until("the learner's removal", async || {
         fleet
             .members
             .iter()

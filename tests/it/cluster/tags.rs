@@ -3,17 +3,10 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::server::{TestServer, problem};
+use crate::support::{Node, problem};
 
-async fn call(
-    server: &TestServer,
-    method: Method,
-    path: &str,
-    body: Option<Value>,
-) -> (u16, Value) {
-    let mut request = server
-        .client
-        .request(method, format!("{}{path}", server.url));
+async fn call(server: &Node, method: Method, path: &str, body: Option<Value>) -> (u16, Value) {
+    let mut request = server.client.request(method, server.url(path));
     if let Some(body) = body {
         request = request.json(&body);
     }
@@ -27,7 +20,7 @@ async fn call(
 
 #[tokio::test]
 async fn tags_are_written_read_listed_and_removed() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let value = json!({"z": [1, null, "ü"], "a": 1.50});
     let (_, first) = call(
         &server,
@@ -76,7 +69,7 @@ async fn tags_are_written_read_listed_and_removed() {
 
 #[tokio::test]
 async fn only_one_concurrent_conditional_write_succeeds() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let put = async |value: u64, version: u64| {
         let body = json!({"value": value, "if_version": version});
         call(&server, Method::PUT, "/api/tags/x", Some(body)).await
@@ -107,7 +100,7 @@ async fn only_one_concurrent_conditional_write_succeeds() {
 
 #[tokio::test]
 async fn rejects_invalid_tag_requests() {
-    let server = TestServer::start(&[]);
+    let server = Node::start(&[]).await;
     let long = "n".repeat(257);
     let large = "x".repeat(65_535);
     for (path, body, status, code) in [
@@ -165,7 +158,7 @@ async fn rejects_invalid_tag_requests() {
     }
     let broken = server
         .client
-        .put(format!("{}/api/tags/x", server.url))
+        .put(server.url("/api/tags/x"))
         .body("{\"value\":");
     let (status, problem) = problem(broken.send().await.expect("a response")).await;
     assert_eq!((status, &problem["code"]), (400, &json!("invalid_json")));

@@ -13,8 +13,8 @@ use opentelemetry_proto::tonic::common::v1::{KeyValue, any_value::Value as Any};
 use serde_json::{Value, json};
 use tonic::{Request, Response, Status};
 
-use super::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use super::fleet::Fleet;
+use crate::support::wait_until;
 use crate::support::web_server::WebServer;
 
 /// An OTLP collector that stores the spans it receives.
@@ -88,7 +88,7 @@ impl Collector {
     /// Waits until the execution's trace contains a span for each of `names`, and returns the trace.
     async fn trace_of(&self, execution: &str, names: &[&str]) -> Vec<Span> {
         let mut found = Vec::new();
-        wait_until("a complete trace", PATIENCE, async || {
+        wait_until("a complete trace", async || {
             let spans = self.spans().clone();
             let of = |span: &&Span| span.execution.as_deref() == Some(execution);
             let Some(trace) = spans.iter().find(of).map(|span| span.trace.clone()) else {
@@ -171,7 +171,7 @@ async fn traces_request_across_nodes() {
     }
 
     // The request id appears in both logs, and links the execution id to the request.
-    wait_until("both nodes to log the request", PATIENCE, async || {
+    wait_until("both nodes to log the request", async || {
         let has = |index: usize, message: &str| {
             let log = fleet.members[index].log();
             log.lines().any(|line| {

@@ -43,7 +43,7 @@ async fn create_schedule(fleet: &Fleet) -> Value {
 /// Waits until the schedule has fired twice more by the true time. The leader checks for expired data meanwhile.
 async fn wait_for_schedule(fleet: &Fleet, index: usize, schedule: &Value) {
     let soon = now_ms()..now_ms() + 2 * MINUTE_MS;
-    wait_until("the schedule to fire", PATIENCE, async || {
+    wait_until("the schedule to fire", async || {
         let times = fired_times(fleet, index, schedule).await;
         times
             .iter()
@@ -111,7 +111,7 @@ async fn a_session_in_use_on_a_node_that_is_behind_does_not_expire() {
         .await;
     }
     let mut count = 0;
-    wait_until("the idle session to expire", PATIENCE, async || {
+    wait_until("the idle session to expire", async || {
         // A pause lets the leader see the session as unused.
         tokio::time::sleep(std::time::Duration::from_secs(2)).await;
         let has_expired = fleet.get(follower, "/api/sessions/idle").await.0 == 404;
@@ -178,7 +178,7 @@ async fn a_jump_of_the_only_clock_deletes_nothing_and_schedules_recover() {
     wait_for_schedule(&fleet, 0, &schedule).await;
     let earlier = fired_times(&fleet, 0, &schedule).await;
     set_skew(&mut fleet, 0, 8 * DAY_SECS);
-    wait_until("the schedule to follow the clock", PATIENCE, async || {
+    wait_until("the schedule to follow the clock", async || {
         let times = fired_times(&fleet, 0, &schedule).await;
         times
             .iter()
@@ -211,7 +211,7 @@ async fn a_clock_that_goes_back_and_returns_fires_no_past_occurrence() {
     );
     for (secs, is_original) in [(-3650 * DAY_SECS, false), (0, true)] {
         set_skew(&mut fleet, 0, secs);
-        wait_until("the next time to change", PATIENCE, async || {
+        wait_until("the next time to change", async || {
             (fleet.get(0, &path).await.1["run_at"] == schedule["run_at"]) == is_original
         })
         .await;

@@ -122,7 +122,7 @@ async fn a_retry_with_a_key_waits_for_the_bucket() {
         reply.json::<Value>().await.expect("JSON")
     };
     server.hold(Some("/archive/"));
-    let applied = wait_until("the creation to be applied", PATIENCE, async || {
+    let applied = wait_until("the creation to be applied", async || {
         fleet.get(0, "/api/sessions/second").await.0 == 200
     });
     tokio::select! {

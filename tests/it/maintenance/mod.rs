@@ -10,13 +10,13 @@ mod usage;
 
 use serde_json::{Value, json};
 
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use crate::cluster::fleet::Fleet;
+use crate::support::wait_until;
 
 /// Waits until `admin status` reports a problem, and returns its message.
 pub async fn wait_for_problem(fleet: &Fleet, code: &str) -> String {
     let mut message = None;
-    wait_until(code, PATIENCE, async || {
+    wait_until(code, async || {
         message = message_of(&fleet.status().await["problem_details"], code);
         message.is_some()
     })
@@ -33,7 +33,7 @@ fn message_of(problems: &Value, code: &str) -> Option<String> {
 }
 
 async fn wait_until_healthy(fleet: &Fleet) {
-    wait_until("no problem", PATIENCE, async || {
+    wait_until("no problem", async || {
         fleet.status().await["problems"] == json!([])
     })
     .await;
@@ -47,7 +47,7 @@ pub async fn wait_for_metric(
     holds: impl Fn(f64) -> bool,
 ) {
     let prefix = format!("mcp_v8_{series} ");
-    wait_until(series, PATIENCE, async || {
+    wait_until(series, async || {
         let reply = fleet
             .client
             .get(fleet.members[index].url("/metrics"))

@@ -58,7 +58,7 @@ async fn an_emptied_majority_is_reported_and_forms_no_second_cluster() {
         std::fs::remove_dir_all(&fleet.members[index].directory).expect("empty the disk");
         fleet.launch(index);
     }
-    wait_until("the true causes only", PATIENCE, async || {
+    wait_until("the true causes only", async || {
         let status = fleet.status().await;
         let problems = status["problem_details"].as_array().into_iter().flatten();
         problems
@@ -73,7 +73,6 @@ async fn an_emptied_majority_is_reported_and_forms_no_second_cluster() {
     fleet.launch(0);
     wait_until(
         "the first peer to wait for the earlier cluster",
-        PATIENCE,
         async || {
             fleet.status().await["problems"]
                 .to_string()

@@ -59,7 +59,7 @@ async fn the_scrub_replaces_a_snapshot_and_reports_rows_that_the_cache_hides() {
     fleet.start_all().await;
     let snapshot = take_snapshot(&fleet, 0).await;
     damage(&snapshot);
-    wait_until("a new snapshot", PATIENCE, async || !snapshot.exists()).await;
+    wait_until("a new snapshot", async || !snapshot.exists()).await;
     fleet.admin_ok(&["status"]).await;
 
     let state = fleet.members[0].directory.join("state");
@@ -99,7 +99,7 @@ async fn a_warm_session_accepts_no_run_that_a_restart_would_lose() {
     )
     .await;
     delete_blobs(&fleet.members[0].directory);
-    wait_until("the session to be named", PATIENCE, async || {
+    wait_until("the session to be named", async || {
         wait_for_problem(&fleet, "blobs_lost")
             .await
             .contains("sessions: lost")
@@ -134,11 +134,11 @@ async fn a_compute_node_learns_that_a_warm_session_needs_a_lost_blob() {
     delete_blobs(&fleet.members[compute].directory);
     delete_blobs(&fleet.members[0].directory);
     wait_for_problem(&fleet, "blobs_lost").await;
-    wait_until("the compute node to find the loss", PATIENCE, async || {
+    wait_until("the compute node to find the loss", async || {
         fleet.members[compute].log().contains("a blob is lost")
     })
     .await;
-    wait_until("the session to be refused", PATIENCE, async || {
+    wait_until("the session to be refused", async || {
         let request = fleet.client.post(fleet.members[compute].url("/api/exec"));
         let response = request
             .json(&json!({"session": "s", "code": "1"}))

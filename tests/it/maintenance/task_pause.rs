@@ -22,7 +22,7 @@ async fn assert_paused_until_resumed(fleet: &Fleet, index: usize, schedule: &Val
     fleet.admin_ok(&["tasks", "resume"]).await;
     let url = fleet.members[index].url("");
     assert_eq!(wait_for_task_end(&url, &task).await["status"], "succeeded");
-    wait_until("the schedule to fire", PATIENCE, async || {
+    wait_until("the schedule to fire", async || {
         fired_times(fleet, index, schedule).await != fired
     })
     .await;

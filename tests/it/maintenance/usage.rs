@@ -52,11 +52,9 @@ async fn names_the_largest_sessions_and_predicts_a_reclaim() {
         .await;
     assert_eq!(deleted.expect("a response").status(), 204);
     // The engine's blobs are unreferenced while the node stores them.
-    wait_until(
-        "the deleted session to be reclaimable",
-        PATIENCE,
-        async || whole_mib(&usage(&fleet).await["reclaimable_bytes"]) == 4,
-    )
+    wait_until("the deleted session to be reclaimable", async || {
+        whole_mib(&usage(&fleet).await["reclaimable_bytes"]) == 4
+    })
     .await;
     fleet.admin_ok(&["reclaim"]).await;
     assert_eq!(whole_mib(&usage(&fleet).await["data_bytes"]["files"]), 3);

@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 
 use super::payments::{ASYNC, Payments, STREAM, response, result};
 use crate::access::released;
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use crate::cluster::fleet::Fleet;
+use crate::support::wait_until;
 
 /// Longer than the 2 s for which a claim protects a session, and for which a stopping node keeps connections open.
 const OBSERVATION: Duration = Duration::from_secs(3);
 
 async fn wait_until_leaving(shop: &Payments, node: usize) {
-    wait_until("the node to leave service", PATIENCE, async || {
+    wait_until("the node to leave service", async || {
         !shop.fleet.is_ready(node).await
     })
     .await;
@@ -155,7 +155,7 @@ async fn drained_node_of_a_release_without_markers_finishes_its_runs() {
             .exec(0, &json!({"code": "1", "session": "s"}), &[])
             .await,
     );
-    wait_until("the older engine to be stored", PATIENCE, async || {
+    wait_until("the older engine to be stored", async || {
         let listed = shop.fleet.admin_ok(&["engines", "-o", "json"]).await;
         let listed: Value = serde_json::from_str(&listed).expect("JSON");
         listed["engines"][0]["kept"] == true

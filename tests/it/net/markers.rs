@@ -4,9 +4,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::payments::{ASYNC, Payments, STREAM, response, result};
-use crate::cluster::fleet::PATIENCE;
-use crate::server::wait_until;
-use crate::support::{program, run};
+use crate::support::{program, run, wait_until};
 
 const ALLOW: (&str, &str) = ("idempotency-repeat", "allow");
 const DENY: (&str, &str) = ("idempotency-repeat", "deny");
@@ -297,7 +295,7 @@ async fn marker_expires_with_its_key() {
             shop.fleet.kill(0);
             shop.fleet.start(0).await;
         }
-        wait_until("the key to expire", PATIENCE, async || {
+        wait_until("the key to expire", async || {
             shop.exec(0, &body, &[]).await;
             shop.count("k") == payments
         })

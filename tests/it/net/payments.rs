@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use crate::cluster::fleet::Fleet;
 use crate::support::web_server::WebServer;
+use crate::support::{PATIENCE, wait_until};
 
 pub const STREAM: (&str, &str) = ("accept", "text/event-stream");
 pub const ASYNC: (&str, &str) = ("prefer", "respond-async");
@@ -77,7 +77,7 @@ impl Payments {
     }
 
     pub async fn wait_until_held(&self, runs: u32) {
-        wait_until("the runs to reach the web server", PATIENCE, async || {
+        wait_until("the runs to reach the web server", async || {
             self.web.held() >= runs
         })
         .await;

@@ -3,8 +3,7 @@
 use serde_json::{Value, json};
 
 use super::payments::{ASYNC, Payments, response};
-use crate::cluster::fleet::PATIENCE;
-use crate::server::wait_until;
+use crate::support::wait_until;
 
 fn ms(reply: &Value, phase: &str) -> f64 {
     reply["phases"][format!("{phase}_ms")]
@@ -21,11 +20,9 @@ async fn response_attributes_time_to_phases() {
         .exec(0, &json!({"code": "1", "session": "s"}), &[ASYNC])
         .await;
     let location = second["location"].as_str().expect("a path");
-    wait_until(
-        "the second run to wait for the lock",
-        PATIENCE,
-        async || ms(&shop.fleet.get(0, location).await.1, "session_lock") > 100.0,
-    )
+    wait_until("the second run to wait for the lock", async || {
+        ms(&shop.fleet.get(0, location).await.1, "session_lock") > 100.0
+    })
     .await;
     shop.web.release();
     let first = response(first).await;

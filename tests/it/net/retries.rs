@@ -6,9 +6,9 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::payments::{ASYNC, Payments, response, result};
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use crate::cluster::fleet::Fleet;
 use crate::support::s3_server::{BUCKET, S3Server};
+use crate::support::wait_until;
 
 async fn post(shop: &Payments, node: usize, path: &str, body: Value) -> Value {
     let request = shop.fleet.client.post(shop.fleet.members[node].url(path));
@@ -73,7 +73,7 @@ async fn cancellation_reaches_the_run_that_has_the_key() {
     shop.wait_until_held(2).await;
     shop.web.release();
     let mut winner = Value::Null;
-    wait_until("one run to supersede the other", PATIENCE, async || {
+    wait_until("one run to supersede the other", async || {
         winner = shop.fleet.get(2, &paths[0]).await.1["execution_id"].take();
         winner.is_string() && winner == shop.fleet.get(2, &paths[1]).await.1["execution_id"]
     })

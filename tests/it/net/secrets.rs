@@ -8,9 +8,8 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::completed;
-use crate::server::children;
 use crate::support::web_server::WebServer;
-use crate::support::{Node, program, wait_until};
+use crate::support::{Node, children, program, wait_until};
 
 /// Whether any file below `directory` contains these bytes.
 fn is_in_files(directory: &Path, bytes: &[u8]) -> bool {
@@ -91,7 +90,7 @@ async fn script_uses_secret_without_seeing_it() {
     );
 
     // The session's process is still alive, as are the idle processes for other runs.
-    let pid = i32::try_from(node.pid()).expect("a pid");
+    let pid = node.pid();
     let workers = children(pid).into_iter();
     let found = workers.filter_map(|worker| is_in_process(worker.pid, value.as_bytes()));
     let found: Vec<bool> = found.collect();

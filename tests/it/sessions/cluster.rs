@@ -6,9 +6,9 @@ use reqwest::StatusCode;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::cluster::fleet::{Fleet, PATIENCE};
+use crate::cluster::fleet::Fleet;
 use crate::cluster::wire::{Link, NodeProxies};
-use crate::server::wait_until;
+use crate::support::{PATIENCE, wait_until};
 
 const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
 
@@ -293,11 +293,9 @@ async fn lost_blob_is_fetched_from_peer() {
     let blobs = fleet.members[hit].directory.join("blobs");
     std::fs::remove_dir_all(blobs).expect("the removal succeeds");
     fleet.start(hit).await;
-    wait_until(
-        "the restarted node to run the session",
-        PATIENCE,
-        async || run(&fleet, hit, "s", "big.length").await["result"] == 50_000,
-    )
+    wait_until("the restarted node to run the session", async || {
+        run(&fleet, hit, "s", "big.length").await["result"] == 50_000
+    })
     .await;
     let log = fleet.get(hit, "/api/sessions/s/log").await.1;
     let heap = log["commits"]
@@ -345,7 +343,7 @@ async fn quorum_loss_blocks_only_session_runs() {
     }
     let next = submit("s0".to_owned()).await;
     for path in &open {
-        wait_until("the code to have run", PATIENCE, async || {
+        wait_until("the code to have run", async || {
             let (_, output) = fleet.get(alone, &format!("{path}/output")).await;
             output["data"] == "ran\n"
         })

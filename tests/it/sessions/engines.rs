@@ -5,29 +5,26 @@ use std::path::{Path, PathBuf};
 use reqwest::StatusCode;
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
 
 use super::{delete, get, node_in, post, run};
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
-use crate::support::{Node, program, run as run_program};
+use crate::cluster::fleet::Fleet;
+use crate::support::{Node, program, run as run_program, shared_file, wait_until};
 
 const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
 
 /// Returns the path of an engine file that differs from this build's engine in its V8 flags.
-pub async fn other_engine() -> PathBuf {
-    static MADE: OnceCell<PathBuf> = OnceCell::const_new();
-    MADE.get_or_init(|| engine_with("--no-opt")).await.clone()
+pub fn other_engine() -> PathBuf {
+    engine_with("--no-opt")
 }
 
-async fn engine_with(v8_flag: &str) -> PathBuf {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let path = directory.join(format!("other-{}{v8_flag}.engine", std::process::id()));
-    let mut command = program();
-    command.args(["engine", "--v8-flags", v8_flag, "--json", "--save"]);
-    let ended = run_program(command.arg(&path)).await;
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    path
+fn engine_with(v8_flag: &str) -> PathBuf {
+    let binary = Path::new(env!("CARGO_BIN_EXE_mcp-v8"));
+    shared_file(&format!("other{v8_flag}.engine"), binary, |path| {
+        let mut command = program().into_std();
+        command.args(["engine", "--v8-flags", v8_flag, "--json", "--save"]);
+        let ended = command.arg(path).output().expect("the program starts");
+        assert!(ended.status.success(), "{ended:?}");
+    })
 }
 
 async fn engine_of(path: Option<&Path>) -> String {
@@ -111,7 +108,7 @@ async fn upgraded_node_runs_old_sessions_on_old_engine() {
     let (_, info) = get(&node, "/api/sessions/old").await;
     let own = engine_of(None).await;
     assert_eq!(info["engine"], own);
-    wait_until("the engine to be stored", PATIENCE, async || {
+    wait_until("the engine to be stored", async || {
         let (_, engines, _) = admin(path, &["engines"]).await;
         listed(&engines, &own)["kept"] == true
     })
@@ -119,7 +116,7 @@ async fn upgraded_node_runs_old_sessions_on_old_engine() {
     node.signal(Signal::TERM);
     node.wait_for_exit().await;
 
-    let file = other_engine().await;
+    let file = other_engine();
     let other = engine_of(Some(&file)).await;
     assert_ne!(other, own);
     let flags = ["--engine-file", file.to_str().expect("text")];
@@ -174,14 +171,10 @@ async fn upgraded_node_runs_old_sessions_on_old_engine() {
     let retire = ["engines", "retire", "--force", &other];
     let (code, _, told) = admin(path, &retire).await;
     assert_eq!(code, Some(0), "{told}");
-    wait_until(
-        "the engine's sessions to be rejected",
-        PATIENCE,
-        async || {
-            let (status, _) = node.exec(json!({"code": "n", "session": "new"})).await;
-            status == StatusCode::CONFLICT
-        },
-    )
+    wait_until("the engine's sessions to be rejected", async || {
+        let (status, _) = node.exec(json!({"code": "n", "session": "new"})).await;
+        status == StatusCode::CONFLICT
+    })
     .await;
 }
 
@@ -189,7 +182,7 @@ async fn upgraded_node_runs_old_sessions_on_old_engine() {
 async fn engines_over_limit_take_turns() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path();
-    let engines = [other_engine().await, engine_with("--no-maglev").await];
+    let engines = [other_engine(), engine_with("--no-maglev")];
     let mut tasks = Vec::new();
     for (session, file) in ["a", "b"].into_iter().zip(&engines) {
         let node = node_in(path, &["--engine-file", file.to_str().expect("text")]).await;
@@ -197,7 +190,7 @@ async fn engines_over_limit_take_turns() {
         // A checkpoint waits until the cluster has stored the engine.
         let (_, task) = post(&node, "/api/tasks", json!({"code": "await signal('go')"})).await;
         let task = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
-        wait_until("the program to wait", PATIENCE, async || {
+        wait_until("the program to wait", async || {
             get(&node, &task).await.1["waiting"]["parked"] == true
         })
         .await;
@@ -214,19 +207,15 @@ async fn engines_over_limit_take_turns() {
         "session": "b", "timeout_ms": 250_000});
     let (_, busy) = post(&node, "/api/tasks", busy).await;
     let busy = format!("/api/tasks/{}", busy["task_id"].as_str().expect("an id"));
-    wait_until("the task to start", PATIENCE, async || {
+    wait_until("the task to start", async || {
         get(&node, &format!("{busy}/log")).await.1["data"] == "begun\n"
     })
     .await;
     post(&node, &format!("{}/signals/go", tasks[0]), json!(7)).await;
-    wait_until(
-        "the status to report the blocked task",
-        PATIENCE,
-        async || {
-            let (code, status, _) = admin(path, &["status"]).await;
-            code == Some(1) && status["problems"].to_string().contains("cannot resume")
-        },
-    )
+    wait_until("the status to report the blocked task", async || {
+        let (code, status, _) = admin(path, &["status"]).await;
+        code == Some(1) && status["problems"].to_string().contains("cannot resume")
+    })
     .await;
     post(&node, &format!("{busy}/cancel"), Value::Null).await;
     let (_, ended) = get(&node, &format!("{}?wait=50", tasks[0])).await;
@@ -254,10 +243,7 @@ async fn engine_upload_resumes_after_kill() {
         false,
         "the node must be killed before it stores the engine"
     );
-    wait_until("the engine to be stored", PATIENCE, async || {
-        kept().await == true
-    })
-    .await;
+    wait_until("the engine to be stored", async || kept().await == true).await;
 }
 
 #[tokio::test]
@@ -296,14 +282,14 @@ async fn migrates_session_when_replay_matches() {
     node.exec(given).await;
     run(&node, "other", "globalThis.x = Math.random()").await;
     run(&node, "other", "'same'").await;
-    wait_until("the engine to be stored", PATIENCE, async || {
+    wait_until("the engine to be stored", async || {
         let (_, engines, _) = admin(directory.path(), &["engines"]).await;
         engines["engines"][0]["kept"] == true
     })
     .await;
     node.signal(Signal::TERM);
     node.wait_for_exit().await;
-    let file = other_engine().await;
+    let file = other_engine();
     let other = engine_of(Some(&file)).await;
     let flags = ["--engine-file", file.to_str().expect("text")];
     let node = node_in(directory.path(), &flags).await;
@@ -321,7 +307,7 @@ async fn migrates_session_when_replay_matches() {
     let old = run(&node, "same", "n").await;
     // A run that arrives during the migration is not lost.
     let meanwhile = async {
-        wait_until("the temporary session to exist", PATIENCE, async || {
+        wait_until("the temporary session to exist", async || {
             let (status, _) = get(&node, "/api/sessions/same%20%28migrating%29").await;
             status == StatusCode::OK
         })
@@ -382,13 +368,13 @@ async fn session_survives_rolling_upgrade() {
     };
     assert_eq!(exec(&fleet, 0, "old").await["result"], 1);
     let own = engine_of(None).await;
-    wait_until("the engine to be stored", PATIENCE, async || {
+    wait_until("the engine to be stored", async || {
         let told = fleet.admin_ok(&["engines", "list", "-o", "json"]).await;
         let engines: Value = serde_json::from_str(&told).expect("JSON");
         listed(&engines, &own)["kept"] == true
     })
     .await;
-    let file = other_engine().await;
+    let file = other_engine();
     let flags = ["--engine-file", file.to_str().expect("text")].map(str::to_owned);
     let mut count = 1;
     for index in 0..3 {

@@ -10,8 +10,7 @@ use serde_json::{Value, json};
 use super::cluster::exec_with_retries;
 use super::engines::admin;
 use super::{delete, get, node_in, post, result_text, run};
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server;
+use crate::cluster::fleet::Fleet;
 use crate::support::{Node, wait_until};
 
 const LARGE: &str = "var big = Array.from({length: 50_000}, (_, i) => ({i})); big.length";
@@ -142,16 +141,12 @@ async fn cluster_reclaim_is_safe_during_writes() {
         written
     };
     let reclaiming = async {
-        server::wait_until(
-            "the large heap's blob to be deleted",
-            PATIENCE,
-            async || {
-                let told = fleet.admin_ok(&["-o", "json", "reclaim"]).await;
-                let told: Value = serde_json::from_str(&told).expect("JSON");
-                assert_eq!(told["nodes"].as_array().map(Vec::len), Some(3), "{told}");
-                of_all().is_disjoint(&large)
-            },
-        )
+        wait_until("the large heap's blob to be deleted", async || {
+            let told = fleet.admin_ok(&["-o", "json", "reclaim"]).await;
+            let told: Value = serde_json::from_str(&told).expect("JSON");
+            assert_eq!(told["nodes"].as_array().map(Vec::len), Some(3), "{told}");
+            of_all().is_disjoint(&large)
+        })
         .await;
         done.store(true, Ordering::Relaxed);
     };
@@ -225,7 +220,7 @@ async fn missing_blob_replica_is_repaired() {
         .json(&body);
     assert_eq!(request.send().await.expect("a response").status(), 200);
     let directories = || fleet.members.iter().map(|member| member.directory.clone());
-    server::wait_until("a copy on a majority", PATIENCE, async || {
+    wait_until("a copy on a majority", async || {
         directories().filter(|it| !blobs(it).is_empty()).count() >= 2
     })
     .await;
@@ -244,7 +239,7 @@ async fn missing_blob_replica_is_repaired() {
         blobs(&hit).is_disjoint(&large),
         "the blob must have been removed"
     );
-    server::wait_until("the blob to be fetched again", PATIENCE, async || {
+    wait_until("the blob to be fetched again", async || {
         blobs(&hit).is_superset(&large)
     })
     .await;

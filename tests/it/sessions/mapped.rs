@@ -1,17 +1,15 @@
 //! Tests of large heaps that are backed by memory-mapped files, and of the heap cache.
 
 use std::os::unix::fs::FileExt as _;
-use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use super::{node_in, post, result_text, run};
-use crate::server::{children, wait_until};
-use crate::support::Node;
+use crate::support::{Node, children, wait_until};
 
 fn maps_a_heap(node: &Node) -> bool {
-    children(node.pid() as i32).iter().any(|child| {
+    children(node.pid()).iter().any(|child| {
         let maps = std::fs::read_to_string(format!("/proc/{}/maps", child.pid));
         maps.is_ok_and(|maps| maps.contains("mcp-v8-heap"))
     })
@@ -24,12 +22,7 @@ async fn maps_heap_after_growth_and_restore() {
     run(&node, "s", "var n = 0").await;
     assert!(!maps_a_heap(&node));
     run(&node, "s", "var b = new Uint8Array(16 << 20).fill(1); 0").await;
-    wait_until(
-        "the heap to be mapped",
-        Duration::from_secs(60),
-        async || maps_a_heap(&node),
-    )
-    .await;
+    wait_until("the heap to be mapped", async || maps_a_heap(&node)).await;
     assert_eq!(
         result_text(&node, "s", "b.fill(2, 7 << 20); b[9] + ++n").await,
         "2"
@@ -110,15 +103,11 @@ async fn evicted_heap_restores_from_cache_unless_corrupt() {
         cached.map(|(_, path)| path).collect::<Vec<_>>()
     };
     run(&node, "s", LARGE).await;
-    wait_until(
-        "the heap to be cached",
-        Duration::from_secs(60),
-        async || {
-            // A session is not evicted while background work holds its lock.
-            run(&node, "other", "1").await;
-            session_metric(&node, "cache_bytes").await > 16 << 20
-        },
-    )
+    wait_until("the heap to be cached", async || {
+        // A session is not evicted while background work holds its lock.
+        run(&node, "other", "1").await;
+        session_metric(&node, "cache_bytes").await > 16 << 20
+    })
     .await;
     // This run is not committed, so the session's head still matches the cached file.
     let greedy = json!({"session": "s", "memory_mb": 8, "timeout_ms": 20_000,
@@ -160,7 +149,7 @@ async fn small_heap_restores_from_cache_and_commits() {
     }
     run(&node, "other", "1").await;
     let cached = async || session_metric(&node, "cache_bytes").await > 0;
-    wait_until("the heap to be cached", Duration::from_secs(60), cached).await;
+    wait_until("the heap to be cached", cached).await;
     assert!(session_metric(&node, "cache_bytes").await < 8 << 20);
     let code = "[n, b.reduce((a, b) => a + b) - b.length].join()";
     assert_eq!(result_text(&node, "s", code).await, "'300,300'");
@@ -178,16 +167,12 @@ async fn session_is_restored_after_sigbus() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = node_in(directory.path(), &[]).await;
     run(&node, "s", LARGE).await;
-    let patience = Duration::from_secs(60);
-    wait_until("the heap to be mapped", patience, async || {
-        maps_a_heap(&node)
-    })
-    .await;
+    wait_until("the heap to be mapped", async || maps_a_heap(&node)).await;
     let restores = session_metric(&node, "restore_seconds_count").await;
     let spins =
         node.exec(json!({"session": "s", "code": "n = 7; for (;;);", "timeout_ms": 60_000}));
-    let fails = wait_until("the run to be busy", patience, async || {
-        let at_work = children(node.pid() as i32).into_iter().find(|child| {
+    let fails = wait_until("the run to be busy", async || {
+        let at_work = children(node.pid()).into_iter().find(|child| {
             let time =
                 std::fs::read_to_string(format!("/proc/{}/stat", child.pid)).unwrap_or_default();
             let fields: Vec<_> = time

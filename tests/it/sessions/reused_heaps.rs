@@ -6,8 +6,7 @@ use serde_json::{Value, json};
 
 use super::mapped::session_metric;
 use super::{delete, node_in, run};
-use crate::server::children;
-use crate::support::{Node, wait_until};
+use crate::support::{Node, children, wait_until};
 
 const RESTORES: &str = "restore_seconds_count";
 
@@ -93,7 +92,7 @@ async fn processes_are_bounded_and_replaced_when_they_die() {
     add(&node, &heap, 6, 7).await;
     assert!(session_metric(&node, "warm_processes").await <= 2);
 
-    let workers = children(node.pid() as i32);
+    let workers = children(node.pid());
     for worker in &workers {
         // The worker may have exited already.
         let _ = kill_process(

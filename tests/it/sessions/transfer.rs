@@ -161,7 +161,7 @@ async fn export_carries_engine_to_other_version() {
     let [first, second, third] = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
     let node_1 = node_in(first.path(), &[]).await;
     run(&node_1, "s", "globalThis.n = 41").await;
-    let engine = super::engines::other_engine().await;
+    let engine = super::engines::other_engine();
     let flags = ["--engine-file", engine.to_str().expect("text")];
     let node_2 = node_in(second.path(), &flags).await;
     let without = export(&node_1, "s", "?engine=false").await;

@@ -16,10 +16,9 @@ use serde_json::{Value, json};
 
 use super::cluster::exec_with_retries;
 use super::programs::{OPENING, Program, Random};
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
-use crate::support::Node;
+use crate::cluster::fleet::Fleet;
 use crate::support::s3_server::{BUCKET, S3Server};
+use crate::support::{Node, PATIENCE, assert_within};
 
 const RUNS: u64 = 12;
 /// On average, the moving twin is exported and imported once in this many runs.
@@ -160,7 +159,7 @@ async fn programs(
     let half = runs.load(Ordering::Relaxed) + ((seeds.end - seeds.start) * RUNS / 2) as usize;
     let killed = async {
         let is_due = async || runs.load(Ordering::Relaxed) >= half;
-        wait_until("half of the runs", Duration::MAX, is_due).await;
+        assert_within("half of the runs", Duration::MAX, is_due).await;
         fleet.members[hit].signal(Signal::KILL);
     };
     let ended = futures::stream::iter(seeds)

@@ -2,20 +2,27 @@
 
 pub mod clock;
 mod confinement;
+mod log;
 mod node;
+mod ports;
+mod processes;
+mod requests;
 pub mod s3_server;
+mod shared_file;
 mod skip;
 pub mod stand_in;
+mod wait;
 pub mod web_server;
 
-use std::time::Duration;
-
 pub use confinement::can_run_commands;
+pub use log::{NodeLog, print_log};
 pub use node::{Node, ProcessOutput, program, run};
+pub use ports::reserve_port;
+pub use processes::{ZYGOTES, children, process, signal};
+pub use requests::problem;
+pub use shared_file::shared_file;
 pub use skip::skip;
-
-/// Timeout for any event that a test expects to happen.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub use wait::{PATIENCE, assert_within, wait_until};
 
 /// Returns how often a test repeats its work: `soak` if `SOAK` is set, as in `make soak`, and otherwise `usual`.
 pub fn repetitions(usual: usize, soak: usize) -> usize {
@@ -24,9 +31,4 @@ pub fn repetitions(usual: usize, soak: usize) -> usize {
     } else {
         usual
     }
-}
-
-/// Polls until the condition holds; panics after [`PATIENCE`].
-pub async fn wait_until(what: &str, holds: impl AsyncFnMut() -> bool) {
-    crate::server::wait_until(what, PATIENCE, holds).await;
 }

@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use reqwest::{Client, Response, StatusCode};
-use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use reqwest::Client;
+use rustix::process::Signal;
 use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
-use tokio::process::{Child, Command};
-use tokio::task::JoinHandle;
+use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use super::PATIENCE;
+use super::{NodeLog, PATIENCE};
 
 /// Returns a command for the binary with a cleared environment, so that inherited variables cannot configure it.
 pub fn program() -> Command {
@@ -30,7 +28,7 @@ pub fn program() -> Command {
 pub async fn run(command: &mut Command) -> ProcessOutput {
     let output = timeout(PATIENCE, command.output())
         .await
-        .expect("the process exits")
+        .expect("TIMEOUT waiting for the process to exit")
         .expect("spawn the process");
     output.into()
 }
@@ -61,8 +59,10 @@ pub struct Node {
     child: Child,
     /// The base URL of each listener, by listener name.
     urls: BTreeMap<String, String>,
-    log: JoinHandle<String>,
-    client: Client,
+    /// Held open, because the node may announce further listeners.
+    _stdout: Lines<BufReader<ChildStdout>>,
+    log: NodeLog,
+    pub client: Client,
     /// The node's data directory, unless its arguments name another one.
     _temporary: TempDir,
 }
@@ -79,28 +79,20 @@ impl Node {
     pub async fn spawn(mut command: Command, listeners: usize) -> Self {
         let temporary = tempfile::tempdir().expect("a directory for temporary files");
         command.env("TMPDIR", temporary.path());
+        let log = NodeLog::new();
         let mut child = command
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
+            .stderr(log.stdio())
             .spawn()
             .expect("the program starts");
-        let mut stderr = child.stderr.take().expect("the stream is piped");
-        let log = tokio::spawn(async move {
-            let mut log = String::new();
-            stderr
-                .read_to_string(&mut log)
-                .await
-                .expect("the log is text");
-            log
-        });
         let mut lines = BufReader::new(child.stdout.take().expect("the stream is piped")).lines();
         let mut urls = BTreeMap::new();
         while urls.len() < listeners {
             let line = timeout(PATIENCE, lines.next_line())
                 .await
-                .expect("the node announces its listener in time");
+                .expect("TIMEOUT waiting for the node to listen");
             let Some(line) = line.expect("UTF-8 output") else {
-                panic!("the node exited: {}", log.await.expect("the log is read"));
+                panic!("the node exited: {}", log.text());
             };
             let (name, url) = line
                 .split_once(": listening on ")
@@ -110,8 +102,9 @@ impl Node {
         Self {
             child,
             urls,
+            _stdout: lines,
             log,
-            client: Client::new(),
+            client: Client::builder().no_proxy().build().expect("a client"),
             _temporary: temporary,
         }
     }
@@ -127,58 +120,22 @@ impl Node {
     }
 
     /// Returns the node's process id.
-    pub fn pid(&self) -> u32 {
-        self.child.id().expect("the node has not been reaped")
-    }
-
-    /// Sends a `GET` request.
-    pub async fn get(&self, path: &str) -> Response {
-        self.client
-            .get(self.url(path))
-            .send()
-            .await
-            .expect("the node responds")
-    }
-
-    /// Posts `body` to `/api/exec` and waits for the response.
-    pub async fn exec(&self, body: Value) -> (StatusCode, Value) {
-        let reply = self
-            .client
-            .post(self.url("/api/exec"))
-            .json(&body)
-            .send()
-            .await;
-        let reply = reply.expect("the node responds");
-        (
-            reply.status(),
-            reply.json().await.expect("the reply is JSON"),
-        )
-    }
-
-    /// Returns the response of `/health?verbose`.
-    pub async fn health(&self) -> Value {
-        self.get("/health?verbose")
-            .await
-            .json()
-            .await
-            .expect("the reply is JSON")
+    pub fn pid(&self) -> i32 {
+        let pid = self.child.id().expect("the node has not been reaped");
+        pid.cast_signed()
     }
 
     /// Sends a signal to the node process only, not to its workers.
     pub fn signal(&self, signal: Signal) {
-        let pid = i32::try_from(self.pid())
-            .ok()
-            .and_then(Pid::from_raw)
-            .expect("a process id");
-        kill_process(pid, signal).expect("the node is running");
+        super::signal(self.pid(), signal);
     }
 
     /// Waits for the node to exit, and returns its exit code and log.
     pub async fn wait_for_exit(mut self) -> (Option<i32>, String) {
         let status = timeout(PATIENCE, self.child.wait())
             .await
-            .expect("the process exits");
-        let log = self.log.await.expect("the log is read");
+            .expect("TIMEOUT waiting for the process to exit");
+        let log = self.log.text();
         (status.expect("wait for the process").code(), log)
     }
 }

@@ -4,8 +4,7 @@ use reqwest::{Client, StatusCode};
 use serde_json::{Value, json};
 
 use super::{create, get, wait_for_task_end};
-use crate::server::wait_until;
-use crate::support::{Node, PATIENCE};
+use crate::support::{Node, wait_until};
 
 const CREATED: StatusCode = StatusCode::CREATED;
 
@@ -311,7 +310,7 @@ async fn cancelled_task_stops_without_changing_its_session() {
     let endless = json!({"code": "kept = 2; console.log('in'); for (;;);", "session": "s", "timeout_ms": 60_000});
     let task = create(&url, &endless, CREATED).await;
     let id = task["task_id"].as_str().expect("an id").to_owned();
-    wait_until("the task to start", PATIENCE, async || {
+    wait_until("the task to start", async || {
         let (_, log) = get(&url, &format!("/api/tasks/{id}/log")).await;
         log["data"] == "in\n"
     })
@@ -352,7 +351,7 @@ async fn tasks_queue_in_order_without_blocking_others() {
     // Direct runs fill all run slots and the queue.
     let runs = (0..3).map(|_| node.exec(json!({"code": busy(1500)})));
     let made = async {
-        wait_until("the queue to be full", PATIENCE, async || {
+        wait_until("the queue to be full", async || {
             let (_, health) = get(&url, "/health?verbose").await;
             health["executions"]["queued"] == 1
         })

@@ -6,10 +6,10 @@ use reqwest::StatusCode;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::cluster::fleet::{Fleet, PATIENCE};
+use crate::cluster::fleet::Fleet;
 use crate::cluster::wire::Link;
-use crate::server::wait_until;
 use crate::sessions::Random;
+use crate::support::{assert_within, wait_until};
 
 /// Number of tasks per round. Half of them run in sessions.
 const TASKS: u64 = 24;
@@ -25,7 +25,7 @@ fn env(name: &str, default: u64) -> u64 {
 /// Creates a task through any node that responds. The idempotency key in `body` makes retries safe.
 async fn create(fleet: &Fleet, first: usize, body: &Value) -> String {
     let (mut at, mut id) = (first, None);
-    wait_until("the task to be created", PATIENCE, async || {
+    wait_until("the task to be created", async || {
         at = (at + 1) % 3;
         let url = fleet.members[at].url("/api/tasks");
         let request = fleet.client.post(url).json(body);
@@ -98,20 +98,16 @@ async fn round(fleet: &mut Fleet, dice: &mut Random, round: u64) {
         let other = (victim + 1) % 3;
         let name = fleet.members[victim].name.clone();
         if dice.below(2) == 0 {
-            wait_until(
-                "no task to be running on the victim",
-                PATIENCE,
-                async || {
-                    let mut running = 0;
-                    for id in &ids {
-                        let Some(task) = task(fleet, other, id).await else {
-                            return false;
-                        };
-                        running += u32::from(task["status"] == "running" && task["node"] == *name);
-                    }
-                    running == 0
-                },
-            )
+            wait_until("no task to be running on the victim", async || {
+                let mut running = 0;
+                for id in &ids {
+                    let Some(task) = task(fleet, other, id).await else {
+                        return false;
+                    };
+                    running += u32::from(task["status"] == "running" && task["node"] == *name);
+                }
+                running == 0
+            })
             .await;
         }
         match fault {
@@ -123,7 +119,7 @@ async fn round(fleet: &mut Fleet, dice: &mut Random, round: u64) {
     }
     let mut left = ids.clone();
     let mut ended = Vec::new();
-    wait_until("all tasks to end", ROUND_MAX, async || {
+    assert_within("all tasks to end", ROUND_MAX, async || {
         let mut still = Vec::new();
         for id in left.drain(..) {
             match task(fleet, 0, &id).await {
@@ -189,7 +185,7 @@ async fn stopping_node_releases_its_tasks_immediately() {
     let body = json!({"code": "while (true);", "timeout_ms": 200_000});
     let id = create(&fleet, 0, &body).await;
     let mut at = None;
-    wait_until("a node to run the task", PATIENCE, async || {
+    wait_until("a node to run the task", async || {
         let task = task(&fleet, 0, &id).await.unwrap_or_default();
         let name = task["node"].as_str().unwrap_or_default().to_owned();
         at = fleet.members.iter().position(|member| member.name == name);
@@ -200,7 +196,7 @@ async fn stopping_node_releases_its_tasks_immediately() {
     let other = (victim + 1) % 3;
     assert_eq!(fleet.stop(victim).await.code(), Some(0));
     let mut last = Value::Null;
-    wait_until("the task to run elsewhere", PATIENCE, async || {
+    wait_until("the task to run elsewhere", async || {
         last = task(&fleet, other, &id).await.unwrap_or_default();
         last["status"] == "running" && last["node"] != fleet.members[victim].name
     })

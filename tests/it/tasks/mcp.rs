@@ -3,9 +3,8 @@
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
 
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
-use crate::support::Node;
+use crate::cluster::fleet::Fleet;
+use crate::support::{Node, PATIENCE, wait_until};
 
 /// Builds an MCP request. If `knows` is true, the client declares support for the tasks extension.
 fn request(url: &str, method: &str, name: &str, mut params: Value, knows: bool) -> RequestBuilder {
@@ -101,7 +100,7 @@ async fn task_is_visible_on_all_nodes_and_outlives_its_creator() {
     // Kill the node that created the task, whichever node is running it.
     fleet.kill(0);
     let mut last = Value::Null;
-    wait_until("the task to end", PATIENCE, async || {
+    wait_until("the task to end", async || {
         last = task(&urls[2], "tasks/get", &id).await;
         last["status"] == "completed"
     })
@@ -304,7 +303,7 @@ async fn client_answers_task_input_requests() {
     let id = given["taskId"].as_str().expect("an id");
     let when = async |status: &str| {
         let mut last = Value::Null;
-        wait_until(status, PATIENCE, async || {
+        wait_until(status, async || {
             last = task(&url, "tasks/get", id).await;
             last["status"] == status
         })

@@ -5,8 +5,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{create, get, wait_for_task_end};
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::wait_until;
+use crate::cluster::fleet::Fleet;
+use crate::support::wait_until;
 use crate::support::web_server::WebServer;
 
 const CREATED: StatusCode = StatusCode::CREATED;
@@ -81,17 +81,14 @@ async fn schedule_fires_once_per_due_time_across_leader_changes() {
         }
         0
     };
-    wait_until("three scheduled runs", PATIENCE, async || {
-        count(&fleet).await >= 3
-    })
-    .await;
+    wait_until("three scheduled runs", async || count(&fleet).await >= 3).await;
     // Kill the leader; the new leader continues the schedule.
     let leader = fleet.leader().await;
     fleet.kill(leader);
     let next = fleet.leader().await;
     fleet.ready(next).await;
     let before = count(&fleet).await;
-    wait_until("two more scheduled runs", PATIENCE, async || {
+    wait_until("two more scheduled runs", async || {
         count(&fleet).await >= before + 2
     })
     .await;
@@ -105,7 +102,7 @@ async fn schedule_fires_once_per_due_time_across_leader_changes() {
     }
     fleet.start_all().await;
     let before = count(&fleet).await;
-    wait_until("two more scheduled runs", PATIENCE, async || {
+    wait_until("two more scheduled runs", async || {
         count(&fleet).await >= before + 2
     })
     .await;
@@ -151,10 +148,7 @@ async fn session_tasks_keep_their_order_across_a_restart() {
     let first =
         json!({"code": code, "input": web.url("/held"), "session": "s", "timeout_ms": 200_000});
     create(&url, &first, CREATED).await;
-    wait_until("the first task to start", PATIENCE, async || {
-        web.held() == 1
-    })
-    .await;
+    wait_until("the first task to start", async || web.held() == 1).await;
     let delayed = json!({"code": "order.push('delayed')", "session": "s", "delay_ms": 100});
     create(&url, &delayed, CREATED).await;
     // Once this task has run, the previous one is due.

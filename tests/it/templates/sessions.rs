@@ -147,7 +147,7 @@ async fn tasks_use_a_template_and_it_survives_a_backup_and_an_upgrade() {
         assert_eq!(code, Some(0), "{log}");
     }
     drop(node);
-    let engine = other_engine().await;
+    let engine = other_engine();
     let node = node_in(
         &new,
         &[UNVERIFIED, "--engine-file", engine.to_str().unwrap()],

@@ -14,7 +14,7 @@ use crate::support::{program, run, wait_until};
 
 /// Returns the flag that makes a node report aarch64.
 async fn aarch64_flag(directory: &Path) -> String {
-    let mut engine = std::fs::read(other_engine().await).expect("the engine file");
+    let mut engine = std::fs::read(other_engine()).expect("the engine file");
     let (from, to) = (br#""x86-64-v3""#, br#""armv8-a"  "#);
     let at = memchr::memmem::find(&engine, from).expect("the baseline");
     engine[at..at + to.len()].copy_from_slice(to);

@@ -20,9 +20,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use self::bank::CountingHost;
-use crate::cluster::fleet::{Fleet, PATIENCE};
-use crate::server::{children, wait_until};
-use crate::support::{program, run};
+use crate::cluster::fleet::Fleet;
+use crate::support::{children, program, run, wait_until};
 
 /// A fleet and the mock host that it may call. Tasks receive the host's URL as `input`.
 struct ProgramFixture {
@@ -74,7 +73,7 @@ impl ProgramFixture {
         body: Option<Value>,
     ) -> (u16, Value) {
         let mut answer = (0, Value::Null);
-        wait_until(path, PATIENCE, async || {
+        wait_until(path, async || {
             let mut request = self
                 .fleet
                 .client
@@ -123,23 +122,19 @@ impl ProgramFixture {
     /// Polls a task until `holds` is true, and returns it. Panics if the task finishes without meeting the condition.
     async fn wait_for_task(&self, id: &str, holds: impl Fn(&Value) -> bool) -> Value {
         let mut last = Value::Null;
-        wait_until(
-            "the task to reach the expected state",
-            PATIENCE,
-            async || {
-                let mut task = self.get(&format!("/api/tasks/{id}")).await;
-                task["code"].take();
-                if task != last {
-                    println!("{task}");
-                }
-                last = task;
-                assert!(
-                    holds(&last) || last["finished_at"].is_null(),
-                    "the task finished without reaching the expected state: {last}"
-                );
-                holds(&last)
-            },
-        )
+        wait_until("the task to reach the expected state", async || {
+            let mut task = self.get(&format!("/api/tasks/{id}")).await;
+            task["code"].take();
+            if task != last {
+                println!("{task}");
+            }
+            last = task;
+            assert!(
+                holds(&last) || last["finished_at"].is_null(),
+                "the task finished without reaching the expected state: {last}"
+            );
+            holds(&last)
+        })
         .await;
         last
     }

@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 
 use super::{CountingHost, ProgramFixture};
 use crate::access::released::binary;
-use crate::cluster::fleet::{Fleet, free_port};
-use crate::support::{program, run, wait_until};
+use crate::cluster::fleet::Fleet;
+use crate::support::{program, reserve_port, run, wait_until};
 
 /// A single node that advertises a closed port, so a node that it adds is registered but never comes up.
 async fn unreachable_leader() -> ProgramFixture {
     let mut fleet = Fleet::new();
     let leader = fleet.add("n1", &[]);
-    fleet.members[leader].advertised = free_port();
+    fleet.members[leader].advertised = reserve_port();
     ProgramFixture::start(fleet).await
 }
 

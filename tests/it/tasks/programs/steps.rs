@@ -4,8 +4,9 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::{PATIENCE, ProgramFixture};
+use super::ProgramFixture;
 use crate::cluster::fleet::Fleet;
+use crate::support::PATIENCE;
 
 #[tokio::test]
 async fn log_repeats_no_output_while_a_program_resumes_and_ends() {

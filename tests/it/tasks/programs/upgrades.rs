@@ -79,7 +79,7 @@ async fn programs_resume_in_their_engine_and_block_its_retirement() {
     })
     .await;
     assert_eq!(engine["programs"], task_count(), "{engine}");
-    let flag = format!("--engine-file={}", other_engine().await.display());
+    let flag = format!("--engine-file={}", other_engine().display());
     for index in 0..3 {
         scene.fleet.stop(index).await;
         scene.fleet.members[index].flags.push(flag.clone());

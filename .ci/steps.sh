@@ -1,26 +1,22 @@
 # Steps that tell how long they took, servers that end with them, and what is tried of a program. Sourced from the top of
-# the repository by .ci/run and .ci/release-part.
+# the repository by .ci/release-part and several suites.
 started=$SECONDS
 logs=$(mktemp -d)
 summary=()
 servers=()
-declare -A beside=()
 # What tests kill leaves no core: one among the sources would have the image built anew.
 ulimit -c 0
 
 finish() {
     local status=$? name
     set +e
-    for name in "${!beside[@]}"; do kill -- "-${beside[$name]}" 2>/dev/null; done
     for name in "${servers[@]}"; do kill "$name" 2>/dev/null; done
     ((status)) || printf '\n=== all passed in %d s\n' $((SECONDS - started))
     ((${#summary[@]} == 0)) || printf '%s\n' "${summary[@]}"
-    tell "$status"
     rm -rf "$logs"
     ((status == 0)) || echo "FAILED after $((SECONDS - started)) s"
     exit "$status"
 }
-tell() { :; } # STATUS: what else there is to say at the end
 trap finish EXIT
 # After a fatal signal, `finish` would see the status of the last completed command, and report success.
 trap 'exit 129' HUP
@@ -35,30 +31,6 @@ step() {
     summary+=("    ? s  $headline: failed")
     "$@"
     summary[-1]=$(printf '%5d s  %s' $((SECONDS - from)) "$headline")
-}
-
-# begin NAME command…: goes on while other steps do, in a process group of its own
-begin() {
-    local name=$1
-    shift
-    set -m
-    (
-        set -e
-        "$@"
-        echo $((SECONDS - started)) >"$logs/$name.ended"
-    ) </dev/null >"$logs/$name.log" 2>&1 &
-    set +m
-    beside[$name]=$!
-}
-
-# ended NAME: waits for its end, tells what it said, and fails when it did
-ended() {
-    local status=0
-    wait "${beside[$1]}" || status=$?
-    unset "beside[$1]"
-    cat "$logs/$1.log"
-    ((status)) || echo "$1: finished in the background, $(cat "$logs/$1.ended") s after the start"
-    return "$status"
 }
 
 need() { # program, Debian package

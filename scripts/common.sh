@@ -82,6 +82,16 @@ install_missing() {
     return 1
 }
 
+# Installs what the programs in tests/suites need.
+require_suite_tools() {
+    require git has git
+    require curl has curl
+    require python3 python3 -c 'import asyncio, lzma'
+    install_missing
+    python3 -c 'import tomllib' 2>/dev/null || fail "the suites need Python 3.11 or later, but python3 is $(python3 --version)"
+    has cargo || PATH=$PATH:${CARGO_HOME:-${HOME:-}/.cargo}/bin
+}
+
 # Prints Cargo's target directory, which a variable or a configuration file may have moved.
 target_directory() {
     (cd "$root" && cargo metadata --no-deps --format-version 1) | sed -E 's/.*"target_directory":"([^"]*)".*/\1/'

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+FIRST_TIER = "first"
+SCHEDULES = ("parallel", "alone", "during-build")
 
 
 @dataclass(frozen=True)
@@ -25,7 +27,17 @@ class Suite:
     requirements: Sequence[str] = ()
     # Patterns of the test files that the command runs without naming them.
     files: Sequence[str] = ()
-    in_ci: bool = True
+    # A key of [parts]: the first tier, or a part of the full tier.
+    part: str = ""
+    # The CPU time that the suite may take with a debug build on a 2 GHz core.
+    budget_secs: int = 0
+    # One of SCHEDULES. A suite runs alone if it measures time, calls Cargo, or keeps all CPUs busy.
+    schedule: str = "parallel"
+
+    @property
+    def timeout_secs(self) -> int:
+        """After this time, CI considers the suite hung."""
+        return 900 + 3 * self.budget_secs
 
 
 @dataclass(frozen=True)
@@ -43,10 +55,14 @@ class Prerequisite:
     # Either the Debian package to install, or advice for the user.
     package: str = ""
     remedy: str = ""
+    # Set for what CI cannot install. CI then reports the suites that need it as skipped.
+    is_optional: bool = False
 
 
 _tables = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
 SUITES: dict[str, Suite] = {name: Suite(name, **fields) for name, fields in _tables["suites"].items()}
 BINARIES: dict[str, Binary] = {name: Binary(**fields) for name, fields in _tables["binaries"].items()}
 PREREQUISITES: dict[str, Prerequisite] = {name: Prerequisite(**fields) for name, fields in _tables["prerequisites"].items()}
+PARTS: dict[str, str] = _tables["parts"]
+FIRST_TIER_BUDGET_SECS: int = _tables["first_tier_budget_secs"]
 HELPERS: list[str] = _tables["helpers"]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the catalog lists every suite, and that .ci/run and tests/README.md agree with it.
+"""Checks that every test is in a tier, and that tests/README.md agrees with the catalog.
 
 With --write, updates the tables in tests/README.md first.
 """
@@ -8,11 +8,12 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from fnmatch import fnmatch
-from pathlib import Path
+from pathlib import Path, PurePath
 
-from catalog import BINARIES, HELPERS, PREREQUISITES, ROOT, SUITES, Suite
+import rust_sources
+from catalog import BINARIES, FIRST_TIER, FIRST_TIER_BUDGET_SECS, HELPERS, PARTS, PREREQUISITES, ROOT, SCHEDULES, SUITES, Suite
 
 README = ROOT / "tests/README.md"
 TABLES_MARKER = "<!-- `make docs` writes the rest of this page from suites/catalog.toml. -->\n"
@@ -46,22 +47,26 @@ def catalog_problems(files: list[str]) -> Iterator[str]:
             yield f"the suite {suite.name} needs {name}, which the catalog does not define"
 
 
-def ci_problems(script: str) -> Iterator[str]:
-    calls = re.findall(r"^[^#\n]*?(?:\bsuites|--suite) ([a-z][a-z0-9 -]*)", script, re.M)
-    names = {name for call in calls for name in call.split()}
-    for suite in SUITES.values():
-        if suite.in_ci and suite.name not in names:
-            yield f".ci/run omits the suite {suite.name}: add it there, or set `in_ci = false` in the catalog"
-        if not suite.in_ci and suite.name in names:
-            yield f".ci/run runs the suite {suite.name}, but the catalog has `in_ci = false`"
+def tier_problems(suites: Collection[Suite]) -> Iterator[str]:
+    for suite in suites:
+        if suite.part not in PARTS:
+            yield f"the suite {suite.name} is in neither tier: set its `part` to one of {', '.join(PARTS)}"
+        if suite.name in PARTS:
+            yield f"the suite {suite.name} has the name of a part: rename it"
+        if suite.budget_secs <= 0:
+            yield f"the suite {suite.name} has no budget: set `budget_secs`"
+        if suite.schedule not in SCHEDULES or (suite.schedule == "during-build" and suite.binaries):
+            yield f"the suite {suite.name} needs a `schedule` among {', '.join(SCHEDULES)}; the last one requires `binaries = []`"
+    if (total := sum(suite.budget_secs for suite in suites if suite.part == FIRST_TIER)) > FIRST_TIER_BUDGET_SECS:
+        yield f"the first tier's budgets total {total} s, but {FIRST_TIER_BUDGET_SECS} s are available: move tests to the full tier"
 
 
 def tables() -> str:
-    lines = []
-    for in_ci, heading in (True, "Suites that CI runs"), (False, "Other suites"):
-        lines += ["", f"## {heading}", "", "| Suite | Covers | Needs |", "|---|---|---|"]
+    lines = ["", "## Suites"]
+    for part, heading in PARTS.items():
+        lines += ["", f"### `{part}`: {heading}", "", "| Suite | Covers | Needs |", "|---|---|---|"]
         for suite in SUITES.values():
-            if suite.in_ci == in_ci:
+            if suite.part == part:
                 needs = [name if PREREQUISITES[name].package else f"**{name}**" for name in suite.needs]
                 lines.append(f"| [{suite.name}](../{entry_point(suite)}) | {suite.covers} | {', '.join(needs)} |")
     return "\n".join(lines) + "\n"
@@ -70,16 +75,22 @@ def tables() -> str:
 def entry_point(suite: Suite) -> str:
     """The last script or directory that a suite's command names."""
     paths: list[str] = re.findall(r"(?:\.ci|bench|scripts|sdk|tests)/[\w./-]+", suite.command)
-    return paths[-1]
+    return paths[-1] if paths else "tests/suites/catalog.toml"
 
 
-def repository_test_files() -> list[str]:
-    command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "tests", "sdk/tests"]
+def repository_files(*patterns: str) -> list[str]:
+    command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", *patterns]
     return [file for file in subprocess.check_output(command, cwd=ROOT, text=True).split("\0") if (ROOT / file).is_file()]
 
 
+def repository_test_files() -> list[str]:
+    return repository_files("tests", "sdk/tests")
+
+
 def main() -> None:
-    if problems := [*catalog_problems(repository_test_files()), *ci_problems((ROOT / ".ci/run").read_text())]:
+    sources = {PurePath(file): (ROOT / file).read_text() for file in repository_files("*.rs")}
+    rust_problems = rust_sources.problems(sources, rust_sources.tested_roots())
+    if problems := [*catalog_problems(repository_test_files()), *tier_problems(SUITES.values()), *rust_problems]:
         sys.exit("\n".join(problems))
     expected = README.read_text().partition(TABLES_MARKER)[0] + TABLES_MARKER + tables()
     if sys.argv[1:] == ["--write"]:

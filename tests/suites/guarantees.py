@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that every row of docs/guarantees.md names a test that exists and that CI runs.
+"""Checks that every row of docs/guarantees.md names a test of the first tier, and that rust_tiers.txt has no stale rule.
 
 A name is a Rust test's full path, or FILE::FUNCTION for a Python test. The Rust names come from the compiled tests, so a
 module that nothing includes, or an ignored test, does not count.
@@ -7,22 +7,17 @@ module that nothing includes, or an ignored test, does not count.
 
 import ast
 import re
-import subprocess
 import sys
 from collections.abc import Iterator
 
-from catalog import ROOT
+from catalog import FIRST_TIER, ROOT
 from check import suites_of
-
-
-def rust_tests(*options: str) -> set[str]:
-    command = ["cargo", "test", "--locked", "--quiet", "--tests", "--", "--list", *options]
-    return set(re.findall(r"^(\S+): test$", subprocess.check_output(command, cwd=ROOT, text=True), re.M))
+from rust_catalog import RULES, build_tests
 
 
 def is_python_test(name: str) -> bool:
     file, _, function = name.partition("::")
-    if not (ROOT / file).is_file() or not any(suite.in_ci for suite in suites_of(file)):
+    if not (ROOT / file).is_file() or not any(suite.part == FIRST_TIER for suite in suites_of(file)):
         return False
     nodes = ast.walk(ast.parse((ROOT / file).read_text()))
     return any(isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name == function for node in nodes)
@@ -44,12 +39,15 @@ def problems(page: str, rust_names: set[str]) -> Iterator[str]:
             continue
         for name in names:
             if name not in rust_names and not is_python_test(name):
-                yield f"CI runs no test named {name}"
+                yield f"the first tier has no test named {name}"
 
 
 def main() -> None:
     page = (ROOT / "docs/guarantees.md").read_text()
-    if found := list(problems(page, rust_tests() - rust_tests("--ignored"))):
+    tests = build_tests()
+    if stale := set(RULES) - {rule for test in tests for rule in test.rules}:
+        sys.exit("\n".join(f"tests/suites/rust_tiers.txt: no test matches {rule.pattern}" for rule in stale))
+    if found := list(problems(page, {test.name for test in tests if test.tier == FIRST_TIER})):
         sys.exit("\n".join(f"docs/guarantees.md: {problem}" for problem in found))
     print(f"each of the {len(rows(page))} guarantees has its test")
 

@@ -8,15 +8,15 @@ import sys
 import time
 
 import environment
-from catalog import ROOT, SUITES, Suite
+from catalog import FIRST_TIER, PARTS, ROOT, SUITES, Suite
 
 
 def print_list() -> None:
     width = max(map(len, SUITES))
-    for in_ci, heading in (True, "Suites that .ci/run runs:"), (False, "\nOther suites:"):
-        print(heading)
+    for part, heading in PARTS.items():
+        print(f"{heading} (.ci/run):" if part == FIRST_TIER else f"\n{heading} (.ci/run --full {part}):")
         for suite in SUITES.values():
-            if suite.in_ci == in_ci:
+            if suite.part == part:
                 needs = f" [needs {', '.join(suite.needs)}]" if suite.needs else ""
                 print(f"  {suite.name:{width}}  {suite.covers}{needs}")
     print("\nRun one with `scripts/test --suite NAME`. tests/README.md says where a new test goes.")

@@ -3,9 +3,12 @@
 import os
 import subprocess
 import unittest
+from dataclasses import replace
+from pathlib import PurePath
 
 import check
 import guarantees
+import rust_sources
 from catalog import ROOT, SUITES
 
 
@@ -19,9 +22,33 @@ class Checks(unittest.TestCase):
             [problem] = check.catalog_problems([*check.repository_test_files(), file])
             self.assertIn(file, problem)
 
-    def test_a_suite_that_ci_omits_is_found(self):
-        [problem] = check.ci_problems((ROOT / ".ci/run").read_text().replace(" terminal", "") + "# suites terminal\n")
-        self.assertIn("omits the suite terminal", problem)
+    def test_a_suite_needs_a_tier_and_a_budget(self):
+        for change, message in (
+            ({"part": ""}, "in neither tier"),
+            ({"part": "nightly"}, "in neither tier"),
+            ({"budget_secs": 0}, "has no budget"),
+            ({"schedule": "during-build"}, "needs a `schedule`"),
+            ({"part": "first", "budget_secs": 100_000}, "move tests to the full tier"),
+        ):
+            [problem] = check.tier_problems([replace(SUITES["terminal"], **change)])
+            self.assertIn(message, problem)
+
+    def test_a_rust_test_in_neither_tier_is_found(self):
+        def problems(file, text):
+            root = PurePath("src/lib.rs")
+            return list(rust_sources.problems({root: "mod used;\n// mod unused;", PurePath(file): text}, [root]))
+
+        self.assertEqual(problems("src/used.rs", "#[test]\n/// ```text\n/// ```"), [])
+        for file, text in (
+            ("src/unused.rs", "#[test]"),
+            ("src/main.rs", "#[tokio::test]"),
+            ("src/used.rs", "#[test]\n#[ignore]"),
+            ("src/used.rs", '#[test]\n#[ignore = "tests/absent runs it"]'),
+            ("src/used.rs", "#[test]\n#[cfg_attr(debug_assertions, ignore)]"),
+            ("src/used/mod.rs", "/// ```\n/// ```"),
+        ):
+            [problem] = problems(file, text)
+            self.assertIn(file, problem)
 
     def test_a_guarantee_needs_an_existing_test(self):
         def problems(cell):
@@ -31,6 +58,7 @@ class Checks(unittest.TestCase):
         self.assertEqual(problems(f"`module::holds`, `{this_file}::test_a_guarantee_needs_an_existing_test`"), [])
         for cell in "", "holds", "`holds`", "`module::holds`, `module::gone`", f"`{this_file}::test_gone`", "`tests/api/run::main`":
             self.assertEqual(len(problems(cell)), 1, cell)
+        self.assertEqual(len(problems("`tests/console/test_pages.py::test_home`")), 1, "a test of the full tier")
         self.assertTrue(list(guarantees.problems("# Guarantees", set())))
 
 

@@ -74,6 +74,8 @@ fn main() {
         }
     }
     cargo.env_remove("RUSTDOCFLAGS");
+    // V8's build script watches these, so they would make this build and that of the worker's tests invalidate each other.
+    cargo.env_remove("HOST").env_remove("OUT_DIR");
     let status = cargo.status().expect("cargo starts");
     if !status.success()
         && let Err(message) = v8_archive::check(root)

@@ -120,10 +120,10 @@ class Pipeline:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=".ci/run", description=__doc__, epilog=f"The parts are: {', '.join(PARTS)}.", allow_abbrev=False)
     parser.add_argument("--full", nargs="*", metavar="NAME", help="run both tiers, or only these parts or suites; skips what has passed")
-    parser.add_argument("--restart", action="store_true", help="also run the suites that have passed with the same sources")
+    parser.add_argument("--restart", action="store_true", help="with --full, also run the suites that have passed with the same sources")
     parser.add_argument("--list", action="store_true", help="print the selected suites instead of running them")
     options = parser.parse_args()
-    names = [FIRST_TIER] if options.full is None else options.full or list(PARTS)
+    names = [FIRST_TIER] if options.full is None else " ".join(options.full).replace(",", " ").split() or list(PARTS)
     if unknown := [name for name in names if name not in PARTS and name not in SUITES]:
         parser.error(f"no part or suite is named {unknown[0]!r}; see .ci/run --full --list")
     options.suites = [suite for part in PARTS for suite in SUITES.values() if suite.part == part and {suite.name, part} & set(names)]

@@ -28,6 +28,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--exact", action="store_true")
     parser.add_argument("--skip", action="append", default=[])
     parser.add_argument("--nocapture", action="store_true")
+    parser.add_argument("--check-arguments", action="store_true")
     parser.add_argument("filters", nargs="*")
     options = parser.parse_intermixed_args([argument for argument in sys.argv[1:] if argument != "--"])
     # Most tests wait for other processes, so more of them can run at once than there are CPUs.
@@ -120,6 +121,8 @@ def report_omitted(tests: Sequence[RustTest]) -> None:
 def main() -> None:
     started = time.monotonic()
     options = parse_arguments()
+    if options.check_arguments:
+        return
     exit_on_signals()
     tests = build_tests()
     selected = [test for test in tests if is_selected(test, options)]

@@ -70,6 +70,9 @@ class EntryPoint(unittest.TestCase):
     def test_rejects_bad_arguments(self):
         for arguments, message in {
             "--suite": "expected one argument",
+            "--bogus": "--bogus",
+            "--all --rest": "not allowed",
+            "--list sessions": "--list",
             "--suite consol": "did you mean console",
             "--suite projects agents": "takes no filter",
             "--suite formats -- 4": "takes no arguments",

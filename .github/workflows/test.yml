@@ -25,7 +25,7 @@ jobs:
       - uses: ./.github/actions/suite-tools
       # With CI set, the tests that need root or a released binary would fail instead of being listed as skipped.
       - run: env -u CI make verify
-      - run: env -u CI scripts/test --all
+      - run: env -u CI scripts/test --rest
 
   suites:
     runs-on: ubuntu-24.04
@@ -38,4 +38,4 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/rust
       - uses: ./.github/actions/suite-tools
-      - run: .ci/github-suites restart python-downloads mcp-conformance node-fs library-types old-library-tests fault-checkers
+      - run: .ci/github-suites restart python-downloads mcp-conformance node-fs library-types oldest-libraries old-library-tests fault-checkers

@@ -9,11 +9,15 @@ import platform
 import re
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from itertools import takewhile
 from pathlib import Path
+from typing import Any
+
+CargoMessage = dict[str, Any]
 
 ROOT = Path(__file__).resolve().parents[2]
 RULES_FILE = Path(__file__).with_name("rust_tiers.txt")
@@ -66,13 +70,18 @@ class RustTest:
         return any(rule.action == "alone" for rule in self.rules)
 
 
-def build(arguments: Sequence[str | Path], variables: dict[str, str]) -> list[RustTest]:
+def build(arguments: Sequence[str | Path], variables: dict[str, str]) -> Iterator[CargoMessage]:
     command = ["cargo", "build", "--locked", "--tests", "--message-format=json-render-diagnostics", *arguments]
-    cargo = subprocess.run(command, cwd=ROOT, env=os.environ | variables, stdout=subprocess.PIPE, text=True, check=False)
+    with subprocess.Popen(command, cwd=ROOT, env=os.environ | variables, stdout=subprocess.PIPE, text=True) as cargo:
+        assert cargo.stdout
+        yield from map(json.loads, cargo.stdout)
     if cargo.returncode:
         sys.exit("error: the tests do not compile; see the output above")
+
+
+def tests_in(messages: Iterable[CargoMessage]) -> list[RustTest]:
     tests = []
-    for message in map(json.loads, cargo.stdout.splitlines()):
+    for message in messages:
         if message.get("executable") and message["profile"]["test"]:
             executable = Path(message["executable"])
             source = re.sub(r"(/src)?/(lib|main)\.rs$", "", os.path.relpath(message["target"]["src_path"], ROOT))
@@ -89,17 +98,25 @@ def target_directory() -> Path:
     return ROOT / os.environ.get("TARGET_DIRECTORY", "target")
 
 
-def build_tests(*node_targets: str) -> list[RustTest]:
-    """Builds the tests of the node and the worker at once, because each build has phases that use one CPU."""
+def build_worker_tests() -> list[RustTest]:
     # These arguments match crates/engine/build.rs, so the tests reuse its build and run at the worker's fixed addresses.
-    worker = ["--package=worker", "--profile=worker", f"--target={platform.machine()}-unknown-linux-gnu"]
+    arguments = ["--package=worker", "--profile=worker", f"--target={platform.machine()}-unknown-linux-gnu"]
     flags = "\x1f".join((ROOT / "worker/rustflags").read_text().splitlines())
+    return tests_in(build([*arguments, "--target-dir", target_directory() / "worker"], {"CARGO_ENCODED_RUSTFLAGS": flags}))
+
+
+def is_engine_library(message: CargoMessage) -> bool:
+    return bool(message["reason"] == "compiler-artifact" and message["target"]["name"] == "mcp_v8_engine" and not message["executable"])
+
+
+def build_tests(*node_targets: str) -> list[RustTest]:
+    """Overlaps the builds of the node's and the worker's tests, because each has phases that use one CPU."""
+    messages = build(["--workspace", "--exclude=worker", *node_targets], {})
+    # The worker and its tests write the same linker map, which the tests read. So the worker must be linked first.
+    tests = tests_in(takewhile(lambda message: not is_engine_library(message), messages))
     with ThreadPoolExecutor() as pool:
-        builds = [
-            pool.submit(build, ["--workspace", "--exclude=worker", *node_targets], {}),
-            pool.submit(build, [*worker, "--target-dir", target_directory() / "worker"], {"CARGO_ENCODED_RUSTFLAGS": flags}),
-        ]
-    return sorted((test for finished in builds for test in finished.result()), key=str)
+        worker_tests = pool.submit(build_worker_tests)
+        return sorted([*tests, *tests_in(messages), *worker_tests.result()], key=str)
 
 
 if __name__ == "__main__":

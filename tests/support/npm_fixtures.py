@@ -10,7 +10,7 @@ from fixture_cache import CACHE_ROOT, FixtureError, cache_key, create_once
 
 DEFINITIONS = Path(__file__).resolve().parent / "npm"
 # The binaries of esbuild and workerd are optional dependencies, so no install script has to run.
-NPM_FLAGS = ("--ignore-scripts", "--include=optional", "--prefer-offline", "--no-audit", "--no-fund", "--no-update-notifier")
+NPM_FLAGS = ("--ignore-scripts", "--include=optional", "--no-audit", "--no-fund", "--no-update-notifier")
 
 
 def check_lock_file(lock_file: Path) -> None:

@@ -12,6 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use service::client_calls::{CallOwner, Locator};
 use service::client_tools::CallResult;
 use service::executions::Executions;
 use service::run::{ExecutionId, ForwardedRun, RequestWire, Runs};
@@ -89,7 +90,25 @@ impl ForwardService {
             Call::Ping(_) => Vec::new(),
             Call::TakeBack(taken) => {
                 let calls = self.executions.client_calls();
-                json(&calls.cancel(&taken.client, &taken.call))
+                json(&calls.cancel(taken.caller.as_ref(), &taken.client, &taken.call))
+            }
+            Call::ReadCallStream(read) => {
+                let (owner, locator) = call_address(read.caller, &read.locator)?;
+                let calls = self.executions.client_calls();
+                json(
+                    &calls
+                        .read_local_stream(owner, locator, read.after, wait(read.wait_ms))
+                        .await,
+                )
+            }
+            Call::AnswerForm(answer) => {
+                let (owner, locator) = call_address(answer.caller, &answer.locator)?;
+                self.executions.client_calls().answer_local_form(
+                    owner,
+                    locator,
+                    answer.response_json,
+                );
+                Vec::new()
             }
             Call::IsWarm(request) => {
                 let id = request.session_id[..].try_into();
@@ -171,6 +190,12 @@ impl forward_server::Forward for ForwardService {
 fn id(text: &str) -> Result<ExecutionId, Status> {
     text.parse()
         .map_err(|_| Status::invalid_argument("invalid execution id"))
+}
+
+fn call_address(owner: Option<CallOwner>, locator: &str) -> Result<(CallOwner, Locator), Status> {
+    owner
+        .zip(Locator::parse(locator))
+        .ok_or_else(|| Status::invalid_argument("the request needs a caller and a valid locator"))
 }
 
 fn wait(ms: u64) -> Duration {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use axum::http::request::Parts;
 use common::audit::{AuditUnavailable, Outcome, Protocol};
 use common::caller::Caller;
 use common::error_code::{CallerError, ErrorCode};
@@ -23,6 +24,7 @@ use super::error::ToolError;
 use super::handler::is_modern;
 use super::revocation::unless_revoked;
 use super::tools::task_reply;
+use super::transport::{FormChannel, supports_forms};
 
 /// How often a call looks for its task's execution, in order to forward the console output.
 const EXECUTION_POLL_PERIOD: Duration = Duration::from_millis(20);
@@ -233,7 +235,9 @@ impl WaitingRun<'_> {
         mut listener: CallNotifier,
     ) -> Result<CallToolResponse, ToolError> {
         let capabilities = self.context.client_capabilities();
-        let has_forms = capabilities.is_some_and(|it| it.elicitation.is_some());
+        let elicitation = capabilities.and_then(|capabilities| capabilities.elicitation);
+        let has_forms =
+            self.form_channel().is_some() || elicitation.as_ref().is_some_and(supports_forms);
         let mut task = self.wait_with_console(id, &mut listener).await?;
         while !task.status.is_final() {
             let forms = forms(self.services, self.caller, &task);
@@ -244,23 +248,50 @@ impl WaitingRun<'_> {
                 let result = InputRequiredResult::new(Some(forms), Some(id.to_string()));
                 return Ok(CallToolResponse::InputRequired(result));
             }
-            let responses = self.elicit_first(forms).await.unwrap_or_default();
-            if decide(self.services, self.caller, &task, &responses).await? == 0 {
-                return Ok(task_reply::of_task(task).into());
+            let (approval, form) = forms.into_iter().next().expect("there is a form");
+            tokio::select! {
+                response = tokio::time::timeout(FORM_TIMEOUT, self.show_form(form)) => {
+                    let response = response.ok().flatten().unwrap_or_default();
+                    let responses = [(approval, response)].into();
+                    if decide(self.services, self.caller, &task, &responses).await? == 0 {
+                        return Ok(task_reply::of_task(task).into());
+                    }
+                }
+                Ok(()) = self.approval_closed(id, approval.clone()) => {}
             }
             task = self.wait(id).await?;
         }
         Ok(task_reply::of_run(&task).into())
     }
 
-    /// Shows the first form with a request to the client, as protocol versions before 2026-07-28 do.
-    async fn elicit_first(&self, forms: BTreeMap<String, InputRequest>) -> Option<InputResponses> {
-        let (id, form) = forms.into_iter().next()?;
-        let request: ServerRequest =
-            serde_json::from_value(serde_json::to_value(form).ok()?).ok()?;
-        let response = tokio::time::timeout(FORM_TIMEOUT, self.context.peer.send_request(request));
-        let response = serde_json::to_value(response.await.ok()?.ok()?).ok()?;
-        Some([(id, response)].into())
+    /// Shows a form with a request to the client, as protocol versions before 2026-07-28 do.
+    async fn show_form(&self, form: InputRequest) -> Option<Value> {
+        if let Some(channel) = self.form_channel() {
+            return channel.ask(&form).await;
+        }
+        let request: ServerRequest = serde_json::from_value(json!(form)).ok()?;
+        Some(json!(self.context.peer.send_request(request).await.ok()?))
+    }
+
+    fn form_channel(&self) -> Option<&FormChannel> {
+        self.context.extensions.get::<Parts>()?.extensions.get()
+    }
+
+    /// Waits until someone else has decided an approval, or its task has ended.
+    async fn approval_closed(&self, id: &TaskId, approval: String) -> Result<(), Error> {
+        let mut changes = self
+            .services
+            .tasks
+            .follow(self.caller, [id.clone()].into())
+            .await?;
+        while let Some(task) = changes.next().await?
+            && task
+                .progress
+                .approvals
+                .iter()
+                .any(|open| open.id.to_string() == approval)
+        {}
+        Ok(())
     }
 
     async fn wait(&self, id: &TaskId) -> Result<Task, Error> {
@@ -294,12 +325,7 @@ impl WaitingRun<'_> {
             }
             _ = &mut forwarding => drop(forwarding),
         }
-        loop {
-            tokio::select! {
-                task = &mut waiting => return task,
-                () = listener.heartbeat_due() => listener.heartbeat().await,
-            }
-        }
+        waiting.await
     }
 
     /// Forwards the console output of the task's current execution until that ends. The reply has the whole output.
@@ -316,13 +342,10 @@ impl WaitingRun<'_> {
             tokio::time::sleep(EXECUTION_POLL_PERIOD).await;
         };
         loop {
-            tokio::select! {
-                event = events.next() => match event? {
-                    Event::Line { level, text, .. } => listener.line(level, &text).await,
-                    Event::Gap { dropped, .. } => listener.gap(dropped).await,
-                    Event::End(_) => return Some(()),
-                },
-                () = listener.heartbeat_due() => listener.heartbeat().await,
+            match events.next().await? {
+                Event::Line { level, text, .. } => listener.line(level, &text).await,
+                Event::Gap { dropped, .. } => listener.gap(dropped).await,
+                Event::End(_) => return Some(()),
             }
         }
     }

@@ -4,6 +4,7 @@
     reason = "the protocol deprecates logging, but clients still display it"
 )]
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use rmcp::model::{
@@ -28,11 +29,13 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Sends the log and progress notifications that the client of one call asked for.
+#[derive(Clone)]
 pub(super) struct CallNotifier {
     peer: Peer<RoleServer>,
     token: Option<ProgressToken>,
     level: Option<LoggingLevel>,
     began: Instant,
+    /// When a console line was last sent as progress.
     last_progress: Instant,
     messages: usize,
 }
@@ -81,18 +84,19 @@ impl CallNotifier {
         self.log(LoggingLevel::Warning, &text).await;
     }
 
-    /// Waits until a heartbeat is due. Never completes if the client did not ask for progress.
-    pub async fn heartbeat_due(&self) {
-        match self.token {
-            Some(_) => tokio::time::sleep_until(self.last_progress + HEARTBEAT_INTERVAL).await,
-            None => std::future::pending().await,
+    /// Sends progress at intervals for as long as it is polled, if the client asked for progress.
+    pub fn heartbeats(&self) -> impl Future<Output = Infallible> + use<> {
+        let mut notifier = self.clone();
+        async move {
+            loop {
+                tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+                let text = format!(
+                    "still running after {} s",
+                    notifier.began.elapsed().as_secs()
+                );
+                notifier.progress(&text).await;
+            }
         }
-    }
-
-    /// Sends a progress message to show that the call is still running.
-    pub async fn heartbeat(&mut self) {
-        let text = format!("still running after {} s", self.began.elapsed().as_secs());
-        self.progress(&text).await;
     }
 
     async fn log(&mut self, level: LoggingLevel, text: &str) {

@@ -4,7 +4,7 @@ use common::audit::{AuditNote, Outcome};
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Reader;
 use rmcp::ErrorData;
-use rmcp::model::{CallToolResult, ContentBlock, ErrorCode as RpcCode};
+use rmcp::model::{CallToolResult, ContentBlock, ErrorCode as RpcCode, RequestId};
 
 /// A failed tool call. It is returned as a tool result so that the model can read it and correct the call.
 #[derive(Debug)]
@@ -46,6 +46,21 @@ pub(super) fn error_data(error: &impl CallerError) -> ErrorData {
     let hint = error.hint().map(|hint| Reader::Model.adapt_hint(hint));
     let data = serde_json::json!({ "code": code, "hint": hint });
     ErrorData::new(RpcCode(rpc), error.to_string(), Some(data))
+}
+
+/// The JSON-RPC response for a tool call whose own response is lost.
+pub(super) fn outcome_unknown_response(id: &RequestId, is_modern: bool) -> String {
+    let text = format!(
+        "{}: the server process exited or lost the response, so this call may or may not have taken effect. Check \
+         before you retry, for example with session_log or task_list. A retry with the same `idempotency_key` returns \
+         a committed result, or run_interrupted if the lost run may have had side effects.",
+        ErrorCode::OutcomeUnknown
+    );
+    let mut result = CallToolResult::error(vec![ContentBlock::text(text)]);
+    if !is_modern {
+        result.result_type = None;
+    }
+    serde_json::json!({ "jsonrpc": "2.0", "id": id, "result": result }).to_string()
 }
 
 /// Passes the code to the audit log, because a rendered tool error has only text.

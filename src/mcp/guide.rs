@@ -3,7 +3,13 @@
 use std::path::Path;
 
 use common::config::RunConfig;
-use service::code_tool::duration;
+use service::code_tool::{Features, bounded_list, duration};
+
+/// Some clients show a model only this much of the instructions, and no tool descriptions until it asks for them.
+const SUMMARY_BYTES_MAX: usize = 250;
+const MOUNT_LIST_BYTES_MAX: usize = 40;
+/// What the summary needs around the names of the servers.
+const SERVER_CLAUSE_BYTES: usize = "; MCP servers  and others.".len();
 
 /// Where sessions, tasks and tags are stored.
 #[derive(Clone, Copy)]
@@ -16,14 +22,57 @@ pub(super) enum DataLocation<'a> {
     Elsewhere,
 }
 
-/// Builds the server instructions for the client's system prompt. They mention only the tools that are offered.
+/// Builds the first sentence of the instructions, which says what code can use.
+pub(super) fn summary(features: Features<'_>, has_python: bool) -> String {
+    let languages = if has_python {
+        "JavaScript, TypeScript and Python"
+    } else {
+        "JavaScript and TypeScript"
+    };
+    let mut access = Vec::new();
+    if !features.mounts.is_empty() {
+        let paths = features
+            .mounts
+            .iter()
+            .map(|mount| format!("/mnt/{}", mount.name));
+        access.push(bounded_list(paths, MOUNT_LIST_BYTES_MAX));
+    }
+    let others = [
+        (features.hosts.is_some(), "network (fetch)"),
+        (!features.secrets.is_empty(), "secrets"),
+        (features.packages.is_some(), "npm packages"),
+        (features.commands.is_some(), "shell commands"),
+    ];
+    access.extend(
+        others
+            .into_iter()
+            .filter(|(is_on, _)| *is_on)
+            .map(|(_, name)| name.to_owned()),
+    );
+    let sentence = |access: &[String]| format!("Runs {languages} with: {}.", access.join("; "));
+    if !features.servers.is_empty() {
+        let bytes_left =
+            SUMMARY_BYTES_MAX.saturating_sub(sentence(&access).len() + SERVER_CLAUSE_BYTES + 1);
+        let names = features.servers.iter().map(|server| server.name.clone());
+        access.insert(
+            0,
+            format!("MCP servers {}", bounded_list(names, bytes_left)),
+        );
+    }
+    if access.is_empty() {
+        format!("Runs {languages}.")
+    } else {
+        sentence(&access)
+    }
+}
+
+/// Builds the instructions after the summary. They mention only the tools that are offered.
 pub(super) fn instructions(
     config: &RunConfig,
     offers: impl Fn(&str) -> bool,
     location: DataLocation<'_>,
 ) -> String {
-    let mut text =
-        "Runs JavaScript and TypeScript in V8. Each run has its own sandboxed process.".to_owned();
+    let mut text = " Each run has its own sandboxed V8 process.".to_owned();
     let most = duration(config.limits.timeout_ms.max);
     let sentences = [
         (
@@ -31,6 +80,7 @@ pub(super) fn instructions(
             format!(" Use run_js to run code and get the result. A run's timeout can be raised to at most {most}."),
         ),
         ("run_python", " Use run_python for Python.".to_owned()),
+        ("tools_search", " Use tools_search to find the tools of the MCP servers, and call them from code.".to_owned()),
         (
             "execution_start",
             " Use execution_start to run code in the background, up to the same maximum, and execution_get for the result."

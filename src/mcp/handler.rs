@@ -9,14 +9,16 @@ use std::time::Duration;
 
 use common::audit::Target;
 use common::caller::{Caller, Role};
+use common::config::ClientAccess;
 use rmcp::model::{
     CacheScope, CallToolRequestParams, CallToolResponse, CallToolResult, CancelTaskParams,
     CustomRequest, CustomResult, DiscoverResult, ErrorCode, GetPromptRequestMethod,
     GetPromptRequestParams, GetPromptResponse, GetTaskParams, GetTaskResult, Implementation,
-    JsonObject, ListPromptsRequestMethod, ListPromptsResult, ListResourceTemplatesResult,
-    ListResourcesResult, ListToolsResult, LoggingLevel, PaginatedRequestParams, ProtocolVersion,
-    ReadResourceRequestParams, ReadResourceResponse, ServerCapabilities, ServerConfig,
-    SetLevelRequestMethod, SetLevelRequestParams, TASKS_EXTENSION_ID, Tool, UpdateTaskParams,
+    InitializeRequestParams, InitializeResult, JsonObject, ListPromptsRequestMethod,
+    ListPromptsResult, ListResourceTemplatesResult, ListResourcesResult, ListToolsResult,
+    LoggingLevel, PaginatedRequestParams, ProtocolVersion, ReadResourceRequestParams,
+    ReadResourceResponse, ServerCapabilities, ServerConfig, SetLevelRequestMethod,
+    SetLevelRequestParams, TASKS_EXTENSION_ID, Tool, UpdateTaskParams,
 };
 use rmcp::service::RequestContext;
 use rmcp::{ErrorData, RoleServer, ServerHandler};
@@ -26,11 +28,12 @@ use service::tasks::{NewTask, Tasks};
 use super::audit::{RequestAudit, resource_target, task_target};
 use super::console::CallNotifier;
 use super::error::{ToolError, error_data};
-use super::guide::{self, DataLocation};
 use super::revocation::{RequestCredential, unless_revoked};
 use super::run_js::RunJsCall;
-use super::tools::{self, Tools};
-use super::{file_links, new_session, resources, schemas, task_updates, tasks, versions};
+use super::shared::Shared;
+use super::{
+    file_links, new_session, replies, resources, schemas, task_updates, tasks, tools, versions,
+};
 
 /// How long a client may cache the lists. They only change with the release or the configuration.
 const LISTS_TTL_MS: u64 = 3_600_000;
@@ -48,40 +51,6 @@ pub struct McpHandler {
     level: Mutex<LoggingLevel>,
 }
 
-/// The state shared by all handlers of a node.
-pub(super) struct Shared {
-    services: Services,
-    tools: Tools,
-    instructions: String,
-}
-
-impl Shared {
-    /// Builds the instructions, tool descriptions and schemas once.
-    pub fn new(services: Services) -> Arc<Self> {
-        Self::with_locality(services, false)
-    }
-
-    fn with_locality(services: Services, is_local: bool) -> Arc<Self> {
-        let location = match &services.kept_in {
-            None => DataLocation::Nowhere,
-            Some(directory) if is_local => DataLocation::Here(directory),
-            Some(_) => DataLocation::Elsewhere,
-        };
-        let tools = Tools::new(&services);
-        Arc::new(Self {
-            instructions: services.config.mcp.instructions.clone().unwrap_or_else(|| {
-                guide::instructions(
-                    &services.config.run,
-                    |tool| tools.get(tool).is_some(),
-                    location,
-                )
-            }),
-            tools,
-            services,
-        })
-    }
-}
-
 impl McpHandler {
     /// Creates a handler for these services.
     pub fn new(services: Services) -> Self {
@@ -89,8 +58,8 @@ impl McpHandler {
     }
 
     /// Creates a handler for clients on this machine. Its instructions name the data directory.
-    pub fn local(services: Services) -> Self {
-        Self::from_shared(Shared::with_locality(services, true))
+    pub(super) fn local(services: Services, access: Option<Arc<ClientAccess>>) -> Self {
+        Self::from_shared(Shared::local(services, access))
     }
 
     pub(super) fn from_shared(shared: Arc<Shared>) -> Self {
@@ -179,6 +148,10 @@ impl McpHandler {
         entry.record(credential.scope(call)).await
     }
 
+    fn caller(&self, context: &RequestContext<RoleServer>) -> Caller {
+        caller_of(context).with_access(self.shared.access.clone())
+    }
+
     fn credential(&self, context: &RequestContext<RoleServer>) -> RequestCredential {
         RequestCredential::of(&self.shared.services.access, context)
     }
@@ -190,7 +163,7 @@ impl McpHandler {
         target: Target,
     ) -> RequestAudit {
         let audit = self.shared.services.audit.as_ref();
-        RequestAudit::begin(audit, &caller_of(context), context, action, target)
+        RequestAudit::begin(audit, &self.caller(context), context, action, target)
     }
 
     async fn resource(
@@ -202,26 +175,26 @@ impl McpHandler {
             return Ok(schemas::contents(self.shared.tools.result_schemas()).into());
         }
         if uri.starts_with(super::agent_resources::SCHEME) {
-            let (agents, caller) = (&self.shared.services.agents, caller_of(context));
+            let (agents, caller) = (&self.shared.services.agents, self.caller(context));
             let read = Box::pin(super::agent_resources::read(agents, &caller, uri));
             return read.await.map(Into::into);
         }
         if uri.starts_with(super::workspace::SCHEME) {
-            let (files, caller) = (&self.shared.services.files, caller_of(context));
+            let (files, caller) = (&self.shared.services.files, self.caller(context));
             let read = Box::pin(super::workspace::read(files, &caller, uri));
             return read.await.map(Into::into);
         }
         if uri.starts_with(super::run_files::SCHEME) {
-            let caller = caller_of(context);
+            let caller = self.caller(context);
             let read = super::run_files::read(&self.shared.services.files, &caller, uri);
             return read.await.map(Into::into);
         }
         let executions = &self.shared.services.executions;
-        let read = resources::read(executions, &caller_of(context), uri).await;
+        let read = resources::read(executions, &self.caller(context), uri).await;
         read.map(Into::into)
     }
 
-    /// Adapts a tool's result to the client's transport and protocol version.
+    /// Adapts a tool's result to the client's transport, form of replies and protocol version.
     fn adapt(
         &self,
         mut result: CallToolResult,
@@ -233,6 +206,8 @@ impl McpHandler {
             let parts = Some(parts).filter(|it| it.uri.path() != "/message")?;
             crate::api::base_url(&self.shared.services.access, &parts.headers)
         });
+        replies::add_link_note(&mut result);
+        let result = replies::in_form(result, self.shared.reply_form(context));
         versions::adapt_result(result, context.protocol_version().as_ref()).into()
     }
 
@@ -276,6 +251,7 @@ impl McpHandler {
         }
         let level = *self.level.lock().unwrap_or_else(PoisonError::into_inner);
         let listener = CallNotifier::from_request(&context, level);
+        let heartbeats = listener.heartbeats();
         let session = session_of(&context)?;
         let services = &self.shared.services;
         let note = new_session::note(services, &caller, &request).await;
@@ -301,6 +277,7 @@ impl McpHandler {
                 CallToolResponse::Complete(result) => self.adapt(new_session::with_note(result, note), &context),
                 response => response,
             }),
+            never = heartbeats => match never {},
             // The client disconnected or cancelled the request. Dropping the call stops its run.
             () = context.ct.cancelled() => {
                 Err(ErrorData::internal_error("the client cancelled the call", None))
@@ -321,19 +298,38 @@ impl ServerHandler for McpHandler {
         let server = Implementation::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"))
             .with_title("mcp-v8")
             .with_description(env!("CARGO_PKG_DESCRIPTION"));
-        ServerConfig::new(capabilities)
-            .with_server_info(server)
-            .with_instructions(self.shared.instructions.clone())
+        ServerConfig::new(capabilities).with_server_info(server)
+    }
+
+    async fn initialize(
+        &self,
+        request: InitializeRequestParams,
+        context: RequestContext<RoleServer>,
+    ) -> Result<InitializeResult, ErrorData> {
+        context.peer.set_peer_info(request.clone());
+        let instructions = self.shared.instructions(&self.caller(&context));
+        Ok(self
+            .negotiate_initialize(&request)?
+            .with_instructions(instructions))
     }
 
     async fn discover(
         &self,
-        _context: RequestContext<RoleServer>,
+        context: RequestContext<RoleServer>,
     ) -> Result<DiscoverResult, ErrorData> {
         let versions = self.supported_protocol_versions().into_owned();
-        Ok(DiscoverResult::from_server_info(versions, self.get_info())
+        let info = self
+            .get_info()
+            .with_instructions(self.shared.instructions(&self.caller(&context)));
+        // The instructions depend on the caller's permissions.
+        let scope = if self.shared.services.access.is_on() {
+            CacheScope::Private
+        } else {
+            CacheScope::Public
+        };
+        Ok(DiscoverResult::from_server_info(versions, info)
             .with_ttl_ms(LISTS_TTL_MS)
-            .with_cache_scope(CacheScope::Public))
+            .with_cache_scope(scope))
     }
 
     async fn set_level(
@@ -354,7 +350,7 @@ impl ServerHandler for McpHandler {
         _request: Option<PaginatedRequestParams>,
         context: RequestContext<RoleServer>,
     ) -> Result<ListToolsResult, ErrorData> {
-        let caller = caller_of(&context);
+        let caller = self.caller(&context);
         let templates = &self.shared.services.templates;
         let mut tools = self.shared.tools.list_for(&caller);
         super::templates::announce(&mut tools, &templates.usable_by(&caller.owner));
@@ -377,7 +373,7 @@ impl ServerHandler for McpHandler {
         request: CallToolRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        let caller = caller_of(&context);
+        let caller = self.caller(&context);
         let span = tracing::debug_span!(
             "tool",
             tool = %request.name,
@@ -398,8 +394,9 @@ impl ServerHandler for McpHandler {
         let work = Box::pin(async {
             tasks::get(
                 &self.shared.services,
-                &caller_of(&context),
+                &self.caller(&context),
                 &request.task_id,
+                self.shared.reply_form(&context),
             )
             .await
         });
@@ -413,7 +410,7 @@ impl ServerHandler for McpHandler {
     ) -> Result<(), ErrorData> {
         let entry = self.audit(&context, "tasks/update", task_target(&request.task_id));
         let work = Box::pin(async {
-            let caller = caller_of(&context);
+            let caller = self.caller(&context);
             caller
                 .require(Role::User)
                 .map_err(|error| error_data(&error))?;
@@ -435,7 +432,7 @@ impl ServerHandler for McpHandler {
     ) -> Result<(), ErrorData> {
         let entry = self.audit(&context, "tasks/cancel", task_target(&request.task_id));
         let work = Box::pin(async {
-            let caller = caller_of(&context);
+            let caller = self.caller(&context);
             caller
                 .require(Role::User)
                 .map_err(|error| error_data(&error))?;
@@ -503,7 +500,7 @@ impl ServerHandler for McpHandler {
         context: RequestContext<RoleServer>,
     ) -> Result<CustomResult, ErrorData> {
         if request.method == "subscriptions/listen" && is_modern(&context) {
-            let caller = caller_of(&context);
+            let caller = self.caller(&context);
             let entry = self.audit(&context, "subscriptions/listen", Target::default());
             let work = Box::pin(async {
                 let updates = Box::pin(task_updates::listen(
@@ -511,6 +508,7 @@ impl ServerHandler for McpHandler {
                     &caller,
                     &request,
                     &context,
+                    self.shared.reply_form(&context),
                 ));
                 unless_revoked(updates)
                     .await

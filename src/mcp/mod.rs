@@ -11,14 +11,17 @@ mod error;
 mod file_links;
 mod guide;
 mod handler;
+mod local_clients;
 mod new_session;
 mod questions;
 mod relay;
+mod replies;
 mod resources;
 mod revocation;
 mod run_files;
 mod run_js;
 mod schemas;
+mod shared;
 mod task_updates;
 mod tasks;
 mod templates;
@@ -29,16 +32,16 @@ mod workspace;
 
 use std::sync::Arc;
 
-use axum::Router;
+use axum::{Router, middleware};
 pub use handler::{McpHandler, caller_of};
+pub use local_clients::{ClientSettings, LocalServer};
 pub use relay::{Client, ClosedBy};
 use rmcp::transport::io::{StdioReader, StdioWriter, stdio_pipes};
 use service::Services;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 use transport::{StreamError, TransportOptions};
 
-use self::handler::Shared;
+use self::shared::Shared;
 
 /// The names of all tools that a node may offer.
 pub fn tool_names() -> Vec<String> {
@@ -60,7 +63,7 @@ pub fn http_router(services: Services) -> Router {
     let options = transport_options(&services);
     let shared = Shared::new(services);
     let make = move || McpHandler::from_shared(Arc::clone(&shared));
-    transport::streamable_router(make, options)
+    transport::streamable_router(make, options).route_layer(middleware::from_fn(replies::check_uri))
 }
 
 /// The `/sse` and `/message` routes of the legacy SSE transport.
@@ -68,7 +71,7 @@ pub fn sse_router(services: Services) -> Router {
     let options = transport_options(&services);
     let shared = Shared::new(services);
     let make = move || McpHandler::from_shared(Arc::clone(&shared));
-    transport::legacy_sse_router(make, options)
+    transport::legacy_sse_router(make, options).route_layer(middleware::from_fn(replies::check_uri))
 }
 
 /// The client on this process's stdin and stdout. Nothing else may write to stdout; logs go to stderr.
@@ -89,44 +92,7 @@ pub async fn serve_client(
     const BUFFER_BYTES: usize = 64 << 10;
     let (near, far) = tokio::io::duplex(BUFFER_BYTES);
     let never = CancellationToken::new();
-    let shutdown = services.streams.clone();
-    let handler = McpHandler::local(services);
-    let served = transport::serve_on_stream(handler, far, &never, &shutdown);
+    let served = LocalServer::of_own_client(services).serve(far, &never);
     let (_, served) = tokio::join!(client.relay_to_own_node(near), served);
     served
-}
-
-/// Creates the server for clients that other local processes relay to this node.
-pub fn guests(services: Services) -> GuestServer {
-    let shutdown = services.streams.clone();
-    GuestServer {
-        may_call_out: services.executions.runs().may_call_out(),
-        handler: McpHandler::local(services),
-        shutdown,
-    }
-}
-
-/// Serves clients that other processes on this machine relay to this node.
-#[derive(Clone)]
-pub struct GuestServer {
-    handler: McpHandler,
-    shutdown: CancellationToken,
-    may_call_out: bool,
-}
-
-impl GuestServer {
-    /// Whether code on this node can have side effects outside the cluster.
-    pub fn may_call_out(&self) -> bool {
-        self.may_call_out
-    }
-
-    /// Serves one client. The relaying process is notified when `stopping` is cancelled.
-    pub async fn serve(
-        &self,
-        stream: impl AsyncRead + AsyncWrite + Send + 'static,
-        stopping: &CancellationToken,
-    ) -> Result<(), StreamError> {
-        let handler = self.handler.clone();
-        transport::serve_on_stream(handler, stream, stopping, &self.shutdown).await
-    }
 }

@@ -1,8 +1,10 @@
 //! Tells a model that its run created the session. Otherwise, a mistyped name looks like lost state.
 
 use common::caller::Caller;
-use rmcp::model::{CallToolRequestParams, CallToolResult, ContentBlock};
+use rmcp::model::{CallToolRequestParams, CallToolResult};
 use service::Services;
+
+use super::replies;
 
 /// Returns the note for a call that is about to create the session that its arguments name.
 pub(super) async fn note(
@@ -21,16 +23,13 @@ pub(super) async fn note(
     is_new.then(|| format!("Session `{name}` is new."))
 }
 
-/// Appends the note to a result's text. A refused call, which has no structured content, gets none.
+/// Adds the note to a result. A refused call, which has no structured content, gets none.
 pub(super) fn with_note(mut result: CallToolResult, note: Option<String>) -> CallToolResult {
     if let Some(note) = note
         && result.structured_content.is_some()
-        && let Some(block) = result.content.first_mut()
-        && let Some(text) = block
-            .as_text()
-            .map(|content| format!("{}\n\n{note}", content.text))
     {
-        *block = ContentBlock::text(text);
+        replies::append_text(&mut result, &note);
+        replies::add_notes(&mut result, [note]);
     }
     result
 }

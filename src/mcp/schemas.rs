@@ -4,6 +4,7 @@ use rmcp::model::{CacheScope, ReadResourceResult, Resource, ResourceContents};
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
+use super::replies::NOTES_FIELD;
 use super::tools::Definition;
 
 /// The URI of the resource.
@@ -38,7 +39,9 @@ pub(super) fn result_schemas(tools: &[Definition]) -> Value {
     let properties: Map<String, Value> = tools
         .iter()
         .map(|tool| {
-            let answer = (tool.answer)(&mut generator);
+            let mut answer = (tool.answer)(&mut generator);
+            let notes = json!({ "type": "array", "items": { "type": "string" }, "description": "Advice from the reply's text" });
+            answer.insert("properties".to_owned(), json!({ NOTES_FIELD: notes }));
             (tool.tool.name.to_string(), answer.to_value())
         })
         .collect();

@@ -4,6 +4,7 @@
 //! `transport/subscription.rs`.
 
 use common::caller::Caller;
+use common::config::McpReplies;
 use rmcp::model::{
     ClientCapabilities, CustomNotification, CustomRequest, CustomResult, NotificationMetaObject,
     RequestId, ServerNotification, TaskStatusNotification, TaskStatusNotificationParams,
@@ -35,6 +36,7 @@ pub(super) async fn listen(
     caller: &Caller,
     request: &CustomRequest,
     context: &RequestContext<RoleServer>,
+    form: McpReplies,
 ) -> Result<CustomResult, ErrorData> {
     let filter = request.params.as_ref().and_then(|it| it.get(UNREAD_FILTER));
     let Some(Filter { task_ids }) = filter.and_then(|filter| Filter::deserialize(filter).ok())
@@ -56,6 +58,7 @@ pub(super) async fn listen(
     let subscription = Subscription {
         id: &context.id,
         peer: &context.peer,
+        form,
     };
     tokio::select! {
         sent = subscription.send_updates(services, caller, changes) => sent,
@@ -68,6 +71,7 @@ pub(super) async fn listen(
 struct Subscription<'a> {
     id: &'a RequestId,
     peer: &'a Peer<RoleServer>,
+    form: McpReplies,
 }
 
 impl Subscription<'_> {
@@ -90,8 +94,9 @@ impl Subscription<'_> {
         while let Some(task) = changes.next().await.map_err(|error| error_data(&error))? {
             let mut meta = NotificationMetaObject::new();
             meta.set_subscription_id(self.id.clone());
-            let params = TaskStatusNotificationParams::new(detailed(services, caller, &task))
-                .with_meta(meta);
+            let params =
+                TaskStatusNotificationParams::new(detailed(services, caller, &task, self.form))
+                    .with_meta(meta);
             self.send(TaskStatusNotification::new(params).into())
                 .await?;
         }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::caller::Caller;
+use common::config::McpReplies;
 use common::error_code::ErrorCode;
 use rmcp::ErrorData;
 use rmcp::model::{
@@ -21,7 +22,7 @@ use service::tasks::{Error, NewTask, Signal, Task, TaskId, TaskStatus, Tasks};
 use super::error::{ToolError, error_data};
 use super::revocation::unless_revoked;
 use super::tools::task_reply;
-use super::{approvals, questions};
+use super::{approvals, questions, replies};
 use crate::wire::rfc3339;
 
 /// How long a call waits by default for its task to finish before it returns the task instead.
@@ -57,21 +58,27 @@ pub(super) async fn get(
     services: &Services,
     caller: &Caller,
     id: &str,
+    form: McpReplies,
 ) -> Result<GetTaskResult, ErrorData> {
     let task = services
         .tasks
         .get(caller, &task_id(id)?, Duration::ZERO)
         .await;
     let task = task.map_err(|error| error_data(&error))?;
-    Ok(GetTaskResult::new(detailed(services, caller, &task)))
+    Ok(GetTaskResult::new(detailed(services, caller, &task, form)))
 }
 
 /// Converts a task and its outcome to the form used in polls and notifications.
-pub(super) fn detailed(services: &Services, caller: &Caller, task: &Task) -> DetailedTask {
+pub(super) fn detailed(
+    services: &Services,
+    caller: &Caller,
+    task: &Task,
+    form: McpReplies,
+) -> DetailedTask {
     let requests = input_requests(services, caller, task);
     DetailedTask::new(
         task_metadata(&services.tasks, task, !requests.is_empty()),
-        payload(task, requests),
+        payload(task, requests, form),
     )
 }
 
@@ -171,13 +178,17 @@ fn has_run(task: &Task) -> bool {
         .is_some_and(|report| !report.is_not_run())
 }
 
-fn payload(task: &Task, input_requests: BTreeMap<String, InputRequest>) -> TaskPayload {
+fn payload(
+    task: &Task,
+    input_requests: BTreeMap<String, InputRequest>,
+    form: McpReplies,
+) -> TaskPayload {
     match task.status {
         _ if !input_requests.is_empty() => TaskPayload::InputRequired { input_requests },
         TaskStatus::Scheduled | TaskStatus::Queued | TaskStatus::Running => TaskPayload::Working,
         TaskStatus::Cancelled => TaskPayload::Cancelled,
-        TaskStatus::Succeeded => completed(task),
-        TaskStatus::Failed if has_run(task) => completed(task),
+        TaskStatus::Succeeded => completed(task, form),
+        TaskStatus::Failed if has_run(task) => completed(task, form),
         TaskStatus::Failed | TaskStatus::Dead => {
             let (code, message) = failure(task);
             let mut object = JsonObject::new();
@@ -201,8 +212,10 @@ fn failure(task: &Task) -> (ErrorCode, String) {
     (code, message.to_owned())
 }
 
-fn completed(task: &Task) -> TaskPayload {
-    let result = serde_json::to_value(task_reply::of_run(task));
+fn completed(task: &Task, form: McpReplies) -> TaskPayload {
+    let mut result = task_reply::of_run(task);
+    replies::add_link_note(&mut result);
+    let result = serde_json::to_value(replies::in_form(result, form));
     match result.expect("a reply is serializable") {
         Value::Object(result) => TaskPayload::Completed { result },
         _ => unreachable!("a tool's result is an object"),

@@ -7,6 +7,7 @@ mod data_directory;
 mod descriptors;
 mod directory_lock;
 mod embedded;
+mod guest_handshake;
 mod guests;
 mod handshake;
 mod listener;
@@ -104,7 +105,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     }
     let guests = home
         .listener()
-        .map(|listener| Guests::start(listener, mcp::guests(services.clone())));
+        .map(|listener| Guests::start(listener, services.clone()));
     let connections = Connections {
         scheme: services.config.http.scheme(),
         certificate,

@@ -39,6 +39,7 @@ pub(super) struct Node {
     webhooks: [Option<Dispatcher>; 2],
     preloader: Option<Preloader>,
     python_setup: AbortOnDropHandle<()>,
+    directory_sweeper: AbortOnDropHandle<()>,
     project_recovery: ProjectRecovery,
     packer: Packer,
     erasure_coordinator: Coordinator,
@@ -135,6 +136,7 @@ impl Node {
                 services.config.sessions.templates.preload.clone(),
             ),
             python_setup: start_python(&services),
+            directory_sweeper: services.tools.start_sweeper(services.cluster.clone()),
             runner: Runner::start(&services.tasks, Arc::new(services.agents.clone())),
             services,
         };
@@ -155,6 +157,7 @@ impl Node {
         drop(self.erasure_coordinator);
         drop(self.preloader);
         drop(self.python_setup);
+        drop(self.directory_sweeper);
         drop(self.project_recovery);
         let services = self.services;
         if let Some(sessions) = services.sessions {

@@ -246,6 +246,13 @@ class Figures(NotebookTest):
         self.error("plt.plot([1]); 1 / 0")
         self.assertNotIn("picture", self.cell("1"))
 
+    def test_image_data_inside_a_result_is_shown(self):
+        setup = "from PIL import Image\npng = Image.new('L', (7, 5))._repr_png_()\n"
+        for value in ["['caption', png]", "{'page': ('caption', png)}"]:
+            reply = self.alice.run(setup + value)
+            self.assertEqual(self.size(reply), (7, 5))
+            self.assertRegex(reply["result_text"], r"'caption', <image, \d+ bytes>")
+
     def test_a_large_image_is_scaled_down(self):
         code = "import os\nfrom PIL import Image\nImage.frombytes('L', (400, 400), os.urandom(160_000))"
         self.assertEqual(self.size(self.alice.run(code)), (400, 400))

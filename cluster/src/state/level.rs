@@ -6,7 +6,7 @@ use crate::proto::{self};
 /// The highest feature level that this binary can apply. Any change to how commands are applied, even a single new
 /// field, needs a new level. A command carries its level and is proposed only once all members have reported support
 /// for it. A node that receives a command above its own level stops instead of diverging.
-pub const LEVEL: u32 = 11;
+pub const LEVEL: u32 = 12;
 
 /// First level at which a session can move to another engine.
 pub(super) const ENGINE_MOVES: u32 = 2;
@@ -131,6 +131,9 @@ pub const ERASURES: u32 = 11;
 
 /// First level at which a run or a task can be Python.
 pub const PYTHON: u32 = 11;
+
+/// First level at which a node routes the answer to an MCP form to the node that showed it.
+pub const MCP_FORMS: u32 = 12;
 
 /// First level at which an engine can be suspended.
 pub(super) const ENGINE_SUSPENSION: u32 = 11;

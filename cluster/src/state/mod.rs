@@ -57,7 +57,7 @@ pub use self::level::{
 };
 pub(crate) use self::level::{ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, preferred_levels};
 pub use self::level::{COMMIT_BLOBS, HISTORY_PACKS, RUN_MARKERS, SESSION_IDENTITY};
-pub use self::level::{OWNER_SHARES, PURGES, PYTHON};
+pub use self::level::{MCP_FORMS, OWNER_SHARES, PURGES, PYTHON};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
 pub use self::reader::{

@@ -15,8 +15,8 @@ use rmcp::service::{ClientCacheConfig, PeerRequestOptions};
 use rmcp::{Peer, RoleClient, ServiceError};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
-use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::events::Events;
@@ -26,7 +26,7 @@ use crate::incoming::OVERSIZED_REPLY;
 use crate::outgoing::OutgoingCall;
 use crate::process::ExitWatch;
 use crate::server::Server;
-use crate::{Arguments, Catalog, ErrorKind, Tool};
+use crate::{Arguments, Catalog, ErrorKind, ServerUser, Tool};
 
 /// Limits on a server's tool list.
 const PAGES_MAX: usize = 200;
@@ -50,6 +50,8 @@ pub(crate) struct Connection {
     events: Arc<Events>,
     exit: Option<ExitWatch>,
     open_calls: AtomicUsize,
+    /// Set if the server has a `concurrency` limit.
+    permits: Option<Semaphore>,
     /// The latest call got no reply, so the server may be stuck.
     is_suspect: AtomicBool,
     _stop: DropGuard,
@@ -57,14 +59,14 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Connects and completes the handshake. The error is the cause with its remedy.
-    pub async fn open(server: &Arc<Server>) -> Result<Self, String> {
+    pub async fn open(server: &Arc<Server>, user: ServerUser) -> Result<Self, String> {
         let Established {
             service,
             events,
             exit,
             stop,
             guard,
-        } = establish(server).await?;
+        } = establish(server, user).await?;
         let peer = service.peer().clone();
         // The pool caches the whole list, and must see errors instead of stale pages.
         let no_cache = ClientCacheConfig::disabled();
@@ -77,6 +79,10 @@ impl Connection {
             events,
             exit,
             open_calls: AtomicUsize::new(0),
+            permits: server
+                .config
+                .concurrency
+                .map(|calls| Semaphore::new(calls.get().into())),
             is_suspect: AtomicBool::new(false),
             _stop: guard,
         })
@@ -147,6 +153,7 @@ impl Connection {
         arguments: Arguments,
         lease: &TaskLease,
     ) -> Result<Bytes, ErrorKind> {
+        let _permit = self.acquire_permit().await?;
         let mut call = OpenCall::new(self);
         let limit = self.server.call_timeout();
         let garbage = async {
@@ -174,6 +181,24 @@ impl Connection {
                 Err(self.classify(error).await)
             }
         }
+    }
+
+    /// Waits until the server's `concurrency` allows another call. After an error, the call is known to be unsent.
+    async fn acquire_permit(&self) -> Result<Option<SemaphorePermit<'_>>, ErrorKind> {
+        let Some(permits) = &self.permits else {
+            return Ok(None);
+        };
+        let limit = self.server.call_timeout();
+        let reason = match timeout(limit, permits.acquire()).await {
+            Ok(Ok(permit)) if self.is_open() => return Ok(Some(permit)),
+            Ok(_) => {
+                "it stopped while the call waited for earlier calls; nothing was sent".to_owned()
+            }
+            Err(_) => format!(
+                "earlier calls kept it busy for {limit:?} (`concurrency`, `timeout-secs`); nothing was sent"
+            ),
+        };
+        Err(ErrorKind::Unavailable { reason })
     }
 
     /// Sends a call, and continues it while the server returns a state without asking anything.

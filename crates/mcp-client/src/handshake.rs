@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::config::ServerTransport;
 use rmcp::RoleClient;
-use rmcp::model::{ClientCapabilities, ClientConfig, ErrorData, Implementation, ProtocolVersion};
+use rmcp::model::{ErrorData, ProtocolVersion};
 use rmcp::service::{
     ClientInitializeError, ClientLifecycleMode, RunningService, serve_client_with_lifecycle_and_ct,
 };
@@ -13,15 +13,17 @@ use rmcp::transport::{DynamicTransportError, Transport};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::ServerUser;
 use crate::events::{Events, ObservedTransport};
 use crate::http::{self, HttpFailure, SseTransport, TransportError};
 use crate::process::{self, ExitWatch};
+use crate::roots::RootsHandler;
 use crate::server::Server;
 
 /// How long a process's exit and the end of its output may be apart.
 pub(crate) const EXIT_DELAY_MAX: Duration = Duration::from_secs(2);
 
-pub(crate) type Service = RunningService<RoleClient, ClientConfig>;
+pub(crate) type Service = RunningService<RoleClient, RootsHandler>;
 
 /// The parts of a connection whose handshake is complete.
 pub(crate) struct Established {
@@ -53,8 +55,12 @@ struct HandshakeError {
 ///
 /// `initialize` comes first, because some servers exit or stay silent when their first request is anything else. A
 /// server that has only the stateless protocol refuses it, and is then asked for `server/discover`.
-pub(crate) async fn establish(server: &Arc<Server>) -> Result<Established, String> {
-    let attempts: &[Attempt] = match &server.config.transport {
+pub(crate) async fn establish(
+    server: &Arc<Server>,
+    user: ServerUser,
+) -> Result<Established, String> {
+    let transport = transport_for(server, user).await?;
+    let attempts: &[Attempt] = match &transport {
         ServerTransport::Stdio(_) => &[Attempt::Initialize, Attempt::Discover],
         ServerTransport::Http(settings) if settings.prefers_sse => {
             &[Attempt::Sse, Attempt::Initialize, Attempt::Discover]
@@ -63,10 +69,11 @@ pub(crate) async fn establish(server: &Arc<Server>) -> Result<Established, Strin
     };
     let mut reasons = String::new();
     for &attempt in attempts {
-        let HandshakeError { reason, is_refusal } = match Box::pin(connect(server, attempt)).await {
-            Ok(established) => return Ok(established),
-            Err(error) => error,
-        };
+        let HandshakeError { reason, is_refusal } =
+            match Box::pin(connect(server, &transport, attempt)).await {
+                Ok(established) => return Ok(established),
+                Err(error) => error,
+            };
         match attempt {
             _ if reasons.is_empty() => reasons = reason,
             _ if reasons.contains(&reason) => {}
@@ -82,7 +89,30 @@ pub(crate) async fn establish(server: &Arc<Server>) -> Result<Established, Strin
     Err(reasons)
 }
 
-async fn connect(server: &Arc<Server>, attempt: Attempt) -> Result<Established, HandshakeError> {
+/// The server's settings, with the user's private directory filled in.
+async fn transport_for(server: &Server, user: ServerUser) -> Result<ServerTransport, String> {
+    match server.config.transport.clone() {
+        ServerTransport::Stdio(settings) if server.config.uses_private_directory() => {
+            let name = server.config.name.clone();
+            let created = server
+                .host
+                .with_directories(move |directories| directories.create(&user, &name))
+                .await;
+            let path =
+                created.map_err(|error| format!("cannot create its private directory: {error}"))?;
+            Ok(ServerTransport::Stdio(
+                settings.with_private_directory(&path),
+            ))
+        }
+        transport => Ok(transport),
+    }
+}
+
+async fn connect(
+    server: &Arc<Server>,
+    transport: &ServerTransport,
+    attempt: Attempt,
+) -> Result<Established, HandshakeError> {
     let mode = if attempt == Attempt::Discover {
         let preferred_versions = vec![ProtocolVersion::LATEST];
         ClientLifecycleMode::Discover { preferred_versions }
@@ -92,22 +122,37 @@ async fn connect(server: &Arc<Server>, attempt: Attempt) -> Result<Established, 
     let stop = server.host.stop.child_token();
     let guard = stop.clone().drop_guard();
     let events = Arc::new(Events::default());
-    let (service, exit) = match &server.config.transport {
+    let client = match transport {
+        ServerTransport::Stdio(settings) if attempt == Attempt::Initialize => {
+            RootsHandler::new(server, settings)
+        }
+        _ => RootsHandler::default(),
+    };
+    let (service, exit) = match transport {
         ServerTransport::Stdio(settings) => {
             let spawned = process::spawn(server, settings, &events, stop.clone());
             let (transport, exit) = spawned.map_err(|reason| HandshakeError {
                 reason,
                 is_refusal: false,
             })?;
-            (handshake(transport, &events, mode, &stop).await, Some(exit))
+            (
+                handshake(client, transport, &events, mode, &stop).await,
+                Some(exit),
+            )
         }
         ServerTransport::Http(settings) if attempt == Attempt::Sse => {
             let transport = Box::pin(SseTransport::connect(server, settings)).await?;
-            (handshake(transport, &events, mode, &stop).await, None)
+            (
+                handshake(client, transport, &events, mode, &stop).await,
+                None,
+            )
         }
         ServerTransport::Http(settings) => {
             let transport = http::transport(server, settings).await?;
-            (handshake(transport, &events, mode, &stop).await, None)
+            (
+                handshake(client, transport, &events, mode, &stop).await,
+                None,
+            )
         }
     };
     match service {
@@ -141,8 +186,8 @@ fn suggests_other_protocol(failure: &HttpFailure) -> bool {
     }
 }
 
-/// The client declares no capabilities, so rmcp declines a server's questions.
 async fn handshake<T: Transport<RoleClient> + 'static>(
+    client: RootsHandler,
     inner: T,
     events: &Arc<Events>,
     mode: ClientLifecycleMode,
@@ -150,9 +195,6 @@ async fn handshake<T: Transport<RoleClient> + 'static>(
 ) -> Result<Service, Box<ClientInitializeError>> {
     let events = Arc::clone(events);
     let transport = ObservedTransport { inner, events };
-    let identity = Implementation::new("mcp-v8", env!("CARGO_PKG_VERSION"));
-    let client = ClientConfig::new(ClientCapabilities::default(), identity)
-        .with_protocol_version(ProtocolVersion::LATEST_WITH_INITIALIZE);
     let starting = serve_client_with_lifecycle_and_ct(client, transport, mode, stop.child_token());
     Box::pin(starting).await.map_err(Box::new)
 }

@@ -131,6 +131,13 @@ fn usable_tool(server: &Server, tool: &Value) -> Option<Value> {
         );
         return None;
     };
+    if tool["execution"]["taskSupport"] == "required" {
+        server.record_output(
+            format!("(tools/list) skipped {name}, which can only be called as an MCP task")
+                .as_bytes(),
+        );
+        return None;
+    }
     let any_object = json!({"type": "object", "additionalProperties": true});
     Some(json!({
         "name": name,

@@ -5,10 +5,12 @@
 //! * `handshake` and `connection`: opening a connection, its tool lists and calls; `events`: what its server does unasked.
 //! * `stdio` with `process`, and `http` with `event_stream` and `refusal`: the transports; `oauth`: logins and tokens.
 //! * `incoming` and `outgoing`, built on `json`: carry arguments and results through rmcp unchanged.
+//! * `directories` and `roots`: the directories that a server's process gets.
 //! * `server`: the state that a server's connections share; `status` and `metrics`: reports for operators.
 
 mod catalog;
 mod connection;
+mod directories;
 mod error;
 mod event_stream;
 mod events;
@@ -23,12 +25,14 @@ mod outgoing;
 mod pool;
 mod process;
 mod refusal;
+mod roots;
 mod server;
 mod servers;
 mod status;
 mod stdio;
 
 pub use catalog::{Catalog, Tool, ToolCaller};
+pub use directories::ServerUser;
 pub use error::{Error, ErrorKind};
 pub use metrics::McpMetrics;
 pub use oauth::{

@@ -20,7 +20,7 @@ use crate::connection::Connection;
 use crate::oauth::Authorizer;
 use crate::process::ExitWatch;
 use crate::server::Server;
-use crate::{Catalog, ErrorKind, ToolCaller};
+use crate::{Catalog, ErrorKind, ServerUser, ToolCaller};
 
 /// How long a tool list is used without a notification of a change.
 const LIST_TTL: Duration = Duration::from_secs(60);
@@ -161,7 +161,11 @@ impl Pool {
                 (Job::Start { delay }, Arc::new(Mutex::new(usage)))
             }
         };
-        let slot = Slot::spawn(Arc::clone(server), job, usage);
+        let user = ServerUser {
+            owner: owner.clone(),
+            session: key.session.clone(),
+        };
+        let slot = Slot::spawn(Arc::clone(server), user, job, usage);
         let leased = slot.lease();
         slots.insert(key, slot);
         Ok(leased)
@@ -225,7 +229,7 @@ impl SlotKey {
 }
 
 impl Slot {
-    fn spawn(server: Arc<Server>, job: Job, usage: Arc<Mutex<Usage>>) -> Self {
+    fn spawn(server: Arc<Server>, user: ServerUser, job: Job, usage: Arc<Mutex<Usage>>) -> Self {
         let (sender, state) = watch::channel(match job {
             Job::Start { .. } => SlotState::Starting,
             Job::Refresh(_) => SlotState::Refreshing,
@@ -233,7 +237,7 @@ impl Slot {
         let host = Arc::clone(&server.host);
         let stop = host.stop.child_token();
         let filling = Box::pin(async move {
-            sender.send_replace(match fill(&server, job).await {
+            sender.send_replace(match fill(&server, user, job).await {
                 Ok(ready) => SlotState::Ready(ready),
                 Err(reason) => {
                     server.record_failure(&reason);
@@ -339,7 +343,7 @@ fn free_slot_for(
     Ok(())
 }
 
-async fn fill(server: &Arc<Server>, job: Job) -> Result<Ready, String> {
+async fn fill(server: &Arc<Server>, user: ServerUser, job: Job) -> Result<Ready, String> {
     let limit = server.start_timeout();
     match job {
         Job::Start { delay } => sleep(delay).await,
@@ -363,7 +367,7 @@ async fn fill(server: &Arc<Server>, job: Job) -> Result<Ready, String> {
         }
     }
     let starting = async {
-        let connection = Connection::open(server).await?;
+        let connection = Connection::open(server, user).await?;
         Ok::<_, String>(Ready {
             catalog: Arc::new(connection.list_tools().await?),
             connection: Arc::new(connection),

@@ -1,6 +1,7 @@
 //! The state that all connections to one server share: its settings, secrets and diagnostics.
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::directories::PrivateDirectories;
 use crate::oauth::{LoginStore, OAuthCache};
 use crate::{McpMetrics, ServerState, ServerStatus};
 
@@ -26,10 +28,24 @@ pub(crate) struct Host {
     pub http: HttpClient,
     /// Unset in `mcp-v8 exec`, which has no replicated state.
     pub logins: OnceLock<LoginStore>,
+    pub directories: PrivateDirectories,
     pub metrics: McpMetrics,
     /// All background tasks. Each one ends soon after `stop` is cancelled.
     pub tasks: TaskTracker,
     pub stop: CancellationToken,
+}
+
+impl Host {
+    /// Runs an operation on the private directories, on a thread that may block.
+    pub async fn with_directories<T: Send + 'static>(
+        self: &Arc<Self>,
+        operation: impl FnOnce(&PrivateDirectories) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let host = Arc::clone(self);
+        common::erased::spawn_blocking(move || operation(&host.directories))
+            .await
+            .map_err(io::Error::other)?
+    }
 }
 
 /// One configured server.

@@ -1,5 +1,7 @@
 //! The node's MCP servers: access checks, tool lists and calls.
 
+use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -19,7 +21,9 @@ use tokio_util::task::TaskTracker;
 use crate::oauth::{Authorizer, LoginPrompt, LoginStatus, LoginStore, Logout, OAuthError};
 use crate::pool::Pool;
 use crate::server::{Host, Server};
-use crate::{Arguments, Catalog, Error, ErrorKind, McpMetrics, ServerStatus, ToolCaller};
+use crate::{
+    Arguments, Catalog, Error, ErrorKind, McpMetrics, ServerStatus, ServerUser, ToolCaller,
+};
 
 /// How often idle connections are looked for.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -49,6 +53,7 @@ impl McpServers {
             secrets: Arc::clone(egress.secrets()),
             http: HttpClient::new(Proxies::from_environment(), roots),
             logins: OnceLock::new(),
+            directories: Default::default(),
             metrics: McpMetrics::new(),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
@@ -77,6 +82,33 @@ impl McpServers {
             .host
             .logins
             .get_or_init(|| LoginStore { cluster, key_file });
+    }
+
+    /// Keeps the servers' private directories under `root`, instead of in a temporary directory.
+    pub fn store_directories_in(&self, root: PathBuf) {
+        self.0.host.directories.root.get_or_init(|| root);
+    }
+
+    /// The owners and sessions that have private directories.
+    ///
+    /// # Errors
+    /// The directories cannot be listed.
+    pub async fn directory_users(&self) -> io::Result<Vec<ServerUser>> {
+        self.0
+            .host
+            .with_directories(|directories| directories.users())
+            .await
+    }
+
+    /// Deletes the private directories of an owner or a session.
+    ///
+    /// # Errors
+    /// A file cannot be deleted.
+    pub async fn delete_directories(&self, user: ServerUser) -> io::Result<()> {
+        self.0
+            .host
+            .with_directories(move |directories| directories.delete(&user))
+            .await
     }
 
     /// Starts an operator's login. `redirect_uri` applies unless the server's settings have one.
@@ -220,15 +252,28 @@ impl McpServers {
         self.0.pool.has_session(session)
     }
 
-    /// Closes the connections that match by owner and [`ToolCaller::session`], and waits until their processes
-    /// have ended. Also clears all servers' retained output, which may quote any caller's arguments.
-    pub async fn erase(&self, is_erased: &(dyn Fn(&Owner, Option<&str>) -> bool + Sync)) {
+    /// Closes the connections that match by owner and [`ToolCaller::session`], waits until their processes have
+    /// ended, and deletes their private directories. Also clears all servers' retained output, which may quote any
+    /// caller's arguments.
+    ///
+    /// # Errors
+    /// A private directory cannot be deleted.
+    pub async fn erase(
+        &self,
+        is_erased: &(dyn Fn(&Owner, Option<&str>) -> bool + Sync),
+    ) -> io::Result<()> {
         for exit in self.0.pool.remove(is_erased) {
             exit.reason().await;
         }
         for server in &self.0.servers {
             server.clear_output();
         }
+        for user in self.directory_users().await? {
+            if is_erased(&user.owner, user.session.as_deref()) {
+                self.delete_directories(user).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Closes all connections, and waits until all processes have ended.
@@ -245,6 +290,12 @@ impl McpServers {
         }
         host.tasks.close();
         host.tasks.wait().await;
+        if let Err(error) = host
+            .with_directories(|directories| directories.delete_temporary())
+            .await
+        {
+            tracing::warn!(%error, "cannot delete the temporary directories of MCP servers");
+        }
     }
 
     fn find(&self, caller: &ToolCaller, name: &str) -> Result<&Arc<Server>, Error> {

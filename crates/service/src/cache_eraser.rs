@@ -14,6 +14,7 @@ use cluster::proto::ErasureTarget;
 use common::erased::boxed;
 
 use crate::agents::Agents;
+use crate::client_calls::ClientCalls;
 use crate::executions::Executions;
 use crate::run::Runs;
 use crate::sessions::Sessions;
@@ -44,6 +45,7 @@ pub enum Error {
 #[derive(Clone)]
 pub struct CacheEraser {
     runs: Runs,
+    client_calls: ClientCalls,
     sessions: Option<Sessions>,
     tools: Tools,
     agents: Agents,
@@ -59,6 +61,7 @@ impl CacheEraser {
     ) -> Self {
         Self {
             runs: executions.runs().clone(),
+            client_calls: executions.client_calls().clone(),
             sessions,
             tools,
             agents,
@@ -81,7 +84,12 @@ impl CacheEraser {
         }
         step("webhook events", self.agents.erase_local_events()).await?;
         self.runs.workspaces().clear_pack_cache();
-        within_timeout("MCP server processes", self.tools.erase(target)).await
+        self.client_calls.forget_messages();
+        step(
+            "MCP server processes and their files",
+            self.tools.erase(target),
+        )
+        .await
     }
 }
 
@@ -89,14 +97,11 @@ async fn step<E: StdError + Send + Sync + 'static>(
     what: &'static str,
     work: impl Future<Output = Result<(), E>>,
 ) -> Result<(), Error> {
-    let result = within_timeout(what, work).await?;
+    let result = tokio::time::timeout(STEP_TIMEOUT, work)
+        .await
+        .map_err(|_| Error::Timeout { what })?;
     result.map_err(|cause| Error::Failed {
         what,
         cause: Box::new(cause),
     })
-}
-
-async fn within_timeout<T>(what: &'static str, work: impl Future<Output = T>) -> Result<T, Error> {
-    let result = tokio::time::timeout(STEP_TIMEOUT, work).await;
-    result.map_err(|_| Error::Timeout { what })
 }

@@ -4,6 +4,9 @@
 pub const COMMANDS: &str = "commands";
 /// The capability to run Python.
 pub const PYTHON: &str = "python";
+/// The capability to run a task with the access of the stdio client that created it. Nodes before 0.6.0 would use
+/// their own.
+pub const CLIENT_ACCESS: &str = "client-access";
 /// The prefix of the capability of an MCP server.
 pub const SERVER_PREFIX: &str = "mcp:";
 

@@ -9,6 +9,7 @@ pub mod blobs;
 pub mod cache_eraser;
 mod capability;
 pub mod client_calls;
+pub mod client_grants;
 pub mod client_tools;
 mod cluster_code;
 pub mod code_tool;

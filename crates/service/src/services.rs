@@ -20,6 +20,7 @@ use super::agents::{AgentParts, Agents};
 use super::backup::Backups;
 use super::blobs::Blobs;
 use super::cache_eraser::CacheEraser;
+use super::client_grants::ClientGrants;
 use super::code_tool::CodeTool;
 use super::engines::Engines;
 use super::executions::Executions;
@@ -163,6 +164,7 @@ impl Services {
         let audit = audit.map(|audit| audit.with_node(cluster.name().as_str()));
         let mcp_servers = McpServers::new(&config, &egress).map_err(std::io::Error::other)?;
         mcp_servers.store_logins_in(cluster.clone());
+        mcp_servers.store_directories_in(directory.join("mcp-servers"));
         let quotas = Quotas::new(config.access.quotas.clone());
         let (here, elsewhere) = (quotas.clone(), quotas.clone());
         let stored = quotas.clone();
@@ -195,9 +197,31 @@ impl Services {
         let run = config.run.clone();
         let (node, incarnation) = (Some(cluster.clone()), cluster.incarnation());
         let kept_by = Some((cluster.clone(), blobs.clone()));
-        let packages = Packages::new(&config, &egress, kept_by.clone())
-            .prepared_by(workers.clone(), default_limits(&run));
-        let workspaces = Workspaces::new(&run.workspace, packages, kept_by, directory.to_owned());
+        let new_packages = {
+            let egress = egress.clone();
+            let kept_by = kept_by.clone();
+            let workers = workers.clone();
+            move |config: &Config| {
+                Packages::new(config, &egress, kept_by.clone())
+                    .prepared_by(workers.clone(), default_limits(&config.run))
+            }
+        };
+        let packages = new_packages(&config);
+        let workspaces = Workspaces::new(
+            &run.workspace,
+            packages.clone(),
+            kept_by,
+            directory.to_owned(),
+        );
+        let mut grants = ClientGrants::new(
+            Arc::clone(&config),
+            workspaces.clone(),
+            packages,
+            Box::new(new_packages),
+        );
+        if is_kept && config.cluster.is_single_node() {
+            grants.sync_server_access(directory)?;
+        }
         let runs = Runs::start(
             workers.clone(),
             egress.clone(),
@@ -207,6 +231,7 @@ impl Services {
             node,
             incarnation,
         );
+        runs.enable_grants(grants);
         if config.access.keys {
             runs.reserve_slots_for_key_owners(&cluster);
         }

@@ -4,6 +4,7 @@
 //! unanswered requests.
 
 mod lines;
+mod refusal;
 mod repeat;
 mod replay_state;
 

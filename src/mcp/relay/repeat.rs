@@ -3,11 +3,12 @@
 use common::error_code::ErrorCode;
 use common::util::json_text;
 use memchr::memmem;
-use rmcp::model::{CallToolResult, ContentBlock, JsonObject, RequestId};
+use rmcp::model::{JsonObject, RequestId};
 use serde::Deserialize;
-use serde_json::json;
 
-use super::super::tools;
+use crate::mcp::error::outcome_unknown_response;
+use crate::mcp::replies::ERROR_CODE_KEY;
+use crate::mcp::tools;
 
 #[derive(Deserialize)]
 struct Request {
@@ -57,20 +58,7 @@ fn has_argument(arguments: &JsonObject, name: &str) -> bool {
 
 /// The `outcome_unknown` response for a request that is not safe to repeat.
 pub(super) fn outcome_unknown_reply(id: &RequestId, is_modern: bool) -> Vec<u8> {
-    let text = format!(
-        "{}: the server process exited before it responded, so this call may or may not have taken effect. Check \
-         before you retry, for example with session_log. A retry with the same `idempotency_key` returns a \
-         committed result, or run_interrupted if the lost run may have had side effects.",
-        ErrorCode::OutcomeUnknown
-    );
-    let mut result = CallToolResult::error(vec![ContentBlock::text(text)]);
-    if !is_modern {
-        result.result_type = None;
-    }
-    let reply = json!({ "jsonrpc": "2.0", "id": id, "result": result });
-    let mut line = reply.to_string().into_bytes();
-    line.push(b'\n');
-    line
+    (outcome_unknown_response(id, is_modern) + "\n").into_bytes()
 }
 
 /// The reason why a node did not complete a request.
@@ -116,6 +104,8 @@ fn error_code(line: &[u8]) -> Option<ErrorCode> {
         is_error: bool,
         content: Vec<Block>,
         structured_content: Option<Execution>,
+        #[serde(default, rename = "_meta")]
+        meta: JsonObject,
     }
     #[derive(Deserialize)]
     struct Block {
@@ -134,13 +124,16 @@ fn error_code(line: &[u8]) -> Option<ErrorCode> {
     match result.structured_content {
         _ if !result.is_error => None,
         Some(execution) => Some(execution.error?.code),
-        None => ErrorCode::from_text(result.content.first()?.text.split(':').next()?),
+        None => ErrorCode::from_text(match result.meta.get(ERROR_CODE_KEY) {
+            Some(code) => code.as_str()?,
+            None => result.content.first()?.text.split(':').next()?,
+        }),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::Value;
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -8,10 +8,7 @@ use serde_json::json;
 use service::agents::{Agent, AgentList, AgentMessage, AgentStatus, Agents, Budget, NewAgent};
 
 use super::arguments::Arguments;
-use super::definitions::{
-    Definition, WAIT_MS_MAX, additive_annotations, cursor_schema, destructive_annotations, input,
-    integer_schema, read_only_annotations, tool,
-};
+use super::definitions::{Definition, WAIT_MS_MAX, cursor_schema, input, integer_schema, tool};
 use super::{ToolError, reply, run_options};
 use crate::mcp::revocation::unless_revoked;
 
@@ -39,7 +36,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 }),
                 &["prompt"],
             ),
-            additive_annotations(),
         ),
         tool::<Agent>(
             "agent_send",
@@ -53,7 +49,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 }),
                 &["agent_id", "text"],
             ),
-            additive_annotations(),
         ),
         tool::<Agent>(
             "agent_get",
@@ -63,7 +58,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 json!({ "agent_id": text(), "wait_ms": wait_ms() }),
                 &["agent_id"],
             ),
-            read_only_annotations(),
         ),
         tool::<AgentList>(
             "agent_list",
@@ -77,14 +71,12 @@ pub(super) fn definitions() -> Vec<Definition> {
                 }),
                 &[],
             ),
-            read_only_annotations(),
         ),
         tool::<Agent>(
             "agent_cancel",
             "Cancel an agent",
             "Stops an agent. Its conversation and files remain.",
             input(json!({ "agent_id": text() }), &["agent_id"]),
-            destructive_annotations(),
         ),
     ]
 }
@@ -113,7 +105,11 @@ pub(super) async fn call(
         let warnings = agent.warnings.iter();
         lines.extend(warnings.map(|warning| format!("[warning: {}]", warning.message)));
     }
-    Ok(reply::of_body(lines.join("\n"), &agent))
+    Ok(reply::with_notes(
+        lines.join("\n"),
+        &agent,
+        [next_step(&agent)],
+    ))
 }
 
 async fn start(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolError> {
@@ -204,6 +200,16 @@ async fn wait_for(agents: &Agents, caller: &Caller, agent: Agent, wait: Duration
     later.ok().and_then(Result::ok).unwrap_or(agent)
 }
 
+fn next_step(agent: &Agent) -> String {
+    let id = &agent.agent_id;
+    match agent.status {
+        AgentStatus::Running => "Call agent_get with `wait_ms` to wait for it.".to_owned(),
+        _ => format!(
+            "agent_send continues it. The resources agent://{id}/diff, /report and /log show its work."
+        ),
+    }
+}
+
 fn describe(agent: &Agent) -> String {
     let id = &agent.agent_id;
     let waiting = agent.waiting.as_ref().map(|wait| wait.message.as_str());
@@ -213,12 +219,7 @@ fn describe(agent: &Agent) -> String {
         .or(agent.error.as_deref())
         .or(waiting)
         .or(agent.output.as_ref().map(|output| output.text.trim_end()));
-    let next = match agent.status {
-        AgentStatus::Running => "Call agent_get with `wait_ms` to wait for it.".to_owned(),
-        _ => format!(
-            "agent_send continues it. The resources agent://{id}/diff, /report and /log show its work."
-        ),
-    };
+    let next = next_step(agent);
     format!(
         "{}[agent {id} is {}; turns: {}, tokens: {}. {next}]",
         detail.map_or_else(String::new, |text| format!("{text}\n")),

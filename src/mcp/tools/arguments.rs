@@ -94,9 +94,12 @@ pub(super) struct Arguments {
 
 impl Arguments {
     pub fn new(caller: &Caller, values: Option<JsonObject>) -> Self {
+        let mut values = values.unwrap_or_default();
+        // Gemini CLI adds this to every schema for its own scheduler, and then forwards it.
+        values.shift_remove("wait_for_previous");
         Self {
             caller: caller.clone(),
-            values: values.unwrap_or_default(),
+            values,
             known: Vec::new(),
         }
     }

@@ -24,7 +24,7 @@ pub(super) fn blocks(
     let mut blocks = Vec::new();
     let mut links = Vec::new();
     if let Some(delivered) = delivered {
-        let pictures = delivered.picture.iter().chain(&delivered.picture_png);
+        let pictures = delivered.pictures();
         blocks.extend(
             pictures.map(|picture| {
                 ContentBlock::image(picture.base64.text(), picture.media_type.clone())

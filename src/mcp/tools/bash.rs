@@ -1,7 +1,7 @@
 //! The tool bash, which runs a shell script on a session's files.
 
 use common::config::CommandsConfig;
-use rmcp::model::{CallToolResult, ToolAnnotations};
+use rmcp::model::CallToolResult;
 use serde_json::json;
 use service::Services;
 use service::code_tool::Features;
@@ -51,23 +51,15 @@ pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Def
         );
         properties["session"] = json!({ "type": "string" });
     }
-    let mut annotations = ToolAnnotations::new().destructive(config.has_writable_mount());
     if config.allow_net.is_empty() {
         description.push_str(" There is no network except localhost.");
-        annotations = annotations.open_world(false);
     } else {
         description.push_str(
             " Only the hosts that the operator allows are reachable, through HTTPS_PROXY.",
         );
     }
     let input = input(properties, &["command"]);
-    tool::<ExecutionBody>(
-        "bash",
-        "Run a shell command",
-        description,
-        input,
-        annotations,
-    )
+    tool::<ExecutionBody>("bash", "Run a shell command", description, input)
 }
 
 /// Also accepts `files`, `wait_ms` and `idempotency_key` as run_js does. The schema omits them to save tokens.

@@ -1,9 +1,9 @@
-//! The tool list, the definitions of the execution tools, and helpers for input schemas and annotations.
+//! The tool list, the definitions of the execution tools, and helpers for input schemas.
 
 use std::sync::Arc;
 
 use common::config::RunConfig;
-use rmcp::model::{JsonObject, Tool, ToolAnnotations};
+use rmcp::model::{JsonObject, Tool};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use service::code_tool::{self, Features};
@@ -71,14 +71,12 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
             "Run JavaScript",
             code_tool::run_js_description(config, features),
             input(run_properties(config, has_sessions), &["code"]),
-            run_annotations(features),
         ),
         tool::<ExecutionBody>(
             "execution_start",
             "Start JavaScript in the background",
             guide::execution_start_description(config),
             input(start_properties(config, has_sessions), &["code"]),
-            run_code_annotations(),
         ),
         tool::<ExecutionBody>(
             "execution_get",
@@ -88,7 +86,6 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
                 json!({ "execution_id": id(), "wait_ms": wait_ms_schema() }),
                 &["execution_id"],
             ),
-            read_only_annotations(),
         ),
         tool::<OutputBody>(
             "execution_output",
@@ -104,7 +101,6 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
                 }),
                 &["execution_id"],
             ),
-            read_only_annotations(),
         ),
         tool::<ExecutionListBody>(
             "execution_list",
@@ -118,14 +114,12 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
                 }),
                 &[],
             ),
-            read_only_annotations(),
         ),
         tool::<ExecutionBody>(
             "execution_cancel",
             "Stop an execution",
             "Stops an execution.",
             input(json!({ "execution_id": id() }), &["execution_id"]),
-            destructive_annotations(),
         ),
     ]
 }
@@ -136,11 +130,18 @@ pub(super) fn tool<T: JsonSchema>(
     title: &'static str,
     description: impl Into<String>,
     input: Arc<JsonObject>,
-    annotations: ToolAnnotations,
 ) -> Definition {
-    let tool = Tool::new(name, description.into(), input);
+    let mut tool = Tool::new(name, description.into(), input);
+    tool.annotations = super::annotations::of(name, None);
+    if matches!(name, "run_js" | super::python::NAME) {
+        // Claude Code otherwise spends a turn on loading the tool.
+        tool.meta
+            .get_or_insert_default()
+            .0
+            .insert("anthropic/alwaysLoad".to_owned(), true.into());
+    }
     Definition {
-        tool: tool.with_title(title).with_annotations(annotations),
+        tool: tool.with_title(title),
         answer: SchemaGenerator::subschema_for::<T>,
     }
 }
@@ -239,39 +240,6 @@ pub(super) fn cursor_schema() -> Value {
 /// Builds the schema of an integer with a default and a maximum.
 pub(super) fn integer_schema(default: u64, maximum: u64) -> Value {
     json!({ "type": "integer", "default": default, "maximum": maximum })
-}
-
-// Annotations list only what differs from the protocol's defaults, which are that a tool writes, may be destructive
-// and interacts with the open world.
-
-/// Annotations for a tool that runs code: not destructive, but neither read-only nor idempotent.
-fn run_code_annotations() -> ToolAnnotations {
-    ToolAnnotations::new().destructive(false).open_world(false)
-}
-
-/// Annotations for run_js and run_python.
-pub(super) fn run_annotations(features: Features<'_>) -> ToolAnnotations {
-    let mut annotations = run_code_annotations();
-    if features.hosts.is_some() || !features.servers.is_empty() {
-        // Without the hint, clients assume an open world.
-        annotations.open_world_hint = None;
-    }
-    annotations
-}
-
-/// Annotations for a tool that creates something and destroys nothing.
-pub(super) fn additive_annotations() -> ToolAnnotations {
-    ToolAnnotations::new().destructive(false).open_world(false)
-}
-
-/// Annotations for an idempotent tool that deletes or overwrites something.
-pub(super) fn destructive_annotations() -> ToolAnnotations {
-    ToolAnnotations::new().idempotent(true).open_world(false)
-}
-
-/// Annotations for a read-only tool.
-pub(super) fn read_only_annotations() -> ToolAnnotations {
-    ToolAnnotations::new().read_only(true).open_world(false)
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ use super::definitions::{
     BYTES_DEFAULT, BYTES_MAX, LINES_DEFAULT, LINES_MAX, LIST_DEFAULT, LIST_MAX, WAIT_MS_MAX,
 };
 use super::{ToolError, reply};
-use crate::mcp::console::CallNotifier;
 use crate::wire::{ExecutionListBody, OutputBody};
 
 /// How long execution_cancel waits for the run to stop, so that the reply has its final status.
@@ -22,7 +21,6 @@ const CANCEL_WAIT: Duration = Duration::from_secs(1);
 pub(super) async fn get(
     executions: &Executions,
     mut arguments: Arguments,
-    mut listener: CallNotifier,
 ) -> Result<CallToolResult, ToolError> {
     let id = arguments.required("execution_id")?;
     let wait_ms = arguments.number_up_to("wait_ms", WAIT_MS_MAX)?;
@@ -32,13 +30,7 @@ pub(super) async fn get(
         &id,
         Duration::from_millis(wait_ms.unwrap_or(0)),
     );
-    tokio::pin!(waiting);
-    loop {
-        tokio::select! {
-            execution = &mut waiting => return Ok(reply::of_execution(execution?)),
-            () = listener.heartbeat_due() => listener.heartbeat().await,
-        }
-    }
+    Ok(reply::of_execution(waiting.await?))
 }
 
 /// Returns a page of an execution's console output.

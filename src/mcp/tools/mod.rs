@@ -1,6 +1,7 @@
 //! The MCP tools. Each one parses its arguments, calls a service and renders the reply.
 
 mod agents;
+mod annotations;
 mod arguments;
 mod attachments;
 mod bash;
@@ -18,9 +19,7 @@ mod tasks;
 mod template_create;
 mod tool_search;
 
-use std::collections::BTreeSet;
-use std::sync::LazyLock;
-
+pub(super) use annotations::is_read_only;
 use arguments::{Arguments, wrong_type};
 use common::caller::Caller;
 use common::config::RunConfig;
@@ -80,6 +79,9 @@ impl Tools {
             run_js.tool.description = Some(description.clone().into());
         }
         offered.retain(|definition| config.mcp.offers(&definition.tool.name));
+        for Definition { tool, .. } in &mut offered {
+            tool.annotations = annotations::of(&tool.name, Some(config));
+        }
         Self {
             answers: schemas::result_schemas(&offered),
             list: offered
@@ -192,7 +194,7 @@ impl Tools {
         let result = match name {
             "bash" => Box::pin(bash::call(&self.services, arguments, listener)).await,
             "execution_start" => run::start(executions, &self.services.config.run, arguments).await,
-            "execution_get" => executions::get(executions, arguments, listener).await,
+            "execution_get" => executions::get(executions, arguments).await,
             tool_search::NAME => Box::pin(tool_search::call(&self.services.tools, arguments)).await,
             "execution_output" => executions::output(executions, arguments).await,
             "execution_list" => executions::list(executions, arguments).await,
@@ -259,22 +261,4 @@ fn features<'a>(services: &'a Services, permissions: &'a Permissions) -> Feature
         is_persistent: services.kept_in.is_some(),
         ..permissions.features(&services.config)
     }
-}
-
-/// Whether a tool is read-only. Returns false for an unknown tool.
-pub(super) fn is_read_only(name: &str) -> bool {
-    static READING: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
-        let all = definitions::all(&RunConfig::default(), Features::default()).into_iter();
-        let reads = |tool: &Tool| {
-            let annotations = tool.annotations.as_ref();
-            annotations.is_some_and(|annotations| annotations.read_only_hint == Some(true))
-        };
-        all.chain([tool_search::definition()])
-            .chain(agents::definitions())
-            .map(|definition| definition.tool)
-            .filter(reads)
-            .map(|tool| tool.name.into_owned())
-            .collect()
-    });
-    READING.contains(name)
 }

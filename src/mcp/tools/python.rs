@@ -5,7 +5,7 @@ use serde_json::json;
 use service::code_tool::{Features, run_python_description};
 use service::run::python_defaults;
 
-use super::definitions::{Definition, input, integer_schema, run_annotations, tool};
+use super::definitions::{Definition, input, integer_schema, tool};
 use crate::wire::ExecutionBody;
 
 pub(super) const NAME: &str = "run_python";
@@ -32,6 +32,5 @@ pub(super) fn definition(config: &RunConfig, features: Features<'_>) -> Definiti
         "Run Python",
         run_python_description(config, features, true),
         input(properties, &["code"]),
-        run_annotations(features),
     )
 }

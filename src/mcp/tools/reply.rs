@@ -13,7 +13,7 @@ use service::run::{Execution, Status};
 use service::workspace::{FileContents, RunAttachments};
 
 use super::attachments;
-use crate::mcp::resources;
+use crate::mcp::{replies, resources};
 use crate::wire::ExecutionBody;
 
 /// Maximum size of a result or output in the structured content. Many clients give the model the structured content
@@ -32,14 +32,17 @@ pub(super) fn of_run(execution: Execution) -> CallToolResult {
 pub(super) fn of_execution(mut execution: Execution) -> CallToolResult {
     let id = execution.id;
     let mut text = ReplyText::of(&execution.reply);
-    if !execution.reply.status.is_final() {
-        let pending = format!(
-            "Execution {id} is {}. Get the result with execution_get (pass wait_ms to wait for it), or stop it \
-             with execution_cancel.\n\n{}",
+    let pending = (!execution.reply.status.is_final()).then(|| {
+        format!(
+            "Execution {id} is {}. Get the result with execution_get (pass wait_ms to wait for it), or stop it with \
+             execution_cancel.",
             execution.reply.status.as_str(),
-            text.text
-        );
-        pending.trim_end().clone_into(&mut text.text);
+        )
+    });
+    if let Some(pending) = &pending {
+        format!("{pending}\n\n{}", text.text)
+            .trim_end()
+            .clone_into(&mut text.text);
     }
     // The images and files become content blocks, so the structured content gets only the small files.
     let delivered = execution.reply.delivered.take();
@@ -63,6 +66,7 @@ pub(super) fn of_execution(mut execution: Execution) -> CallToolResult {
     ));
     let mut result = CallToolResult::success(content);
     result.structured_content = Some(body);
+    replies::add_notes(&mut result, pending.into_iter().chain(text.notes));
     result
 }
 
@@ -134,6 +138,17 @@ pub(super) fn is_parsable(value: &RawValue) -> bool {
 pub(super) fn of_body(text: String, body: &impl Serialize) -> CallToolResult {
     let mut result = CallToolResult::success(vec![ContentBlock::text(text)]);
     result.structured_content = Some(json_of(body));
+    result
+}
+
+/// Like [`of_body`], for a text with advice that the body lacks.
+pub(super) fn with_notes(
+    text: String,
+    body: &impl Serialize,
+    notes: impl IntoIterator<Item = String>,
+) -> CallToolResult {
+    let mut result = of_body(text, body);
+    replies::add_notes(&mut result, notes);
     result
 }
 

@@ -79,14 +79,7 @@ async fn follow(
 ) -> Result<Execution, ToolError> {
     let mut events = executions.events_after(caller, &id, 0).await?;
     loop {
-        let event = tokio::select! {
-            event = events.next() => event,
-            () = listener.heartbeat_due() => {
-                listener.heartbeat().await;
-                continue;
-            }
-        };
-        match event {
+        match events.next().await {
             Some(Event::Line { level, text, .. }) => listener.line(level, &text).await,
             Some(Event::Gap { dropped, .. }) => listener.gap(dropped).await,
             Some(Event::End(execution)) => {

@@ -8,10 +8,7 @@ use service::code_tool::truncate::one_line;
 use service::sessions::{Point, Sessions};
 
 use super::arguments::{ArgumentError, Arguments};
-use super::definitions::{
-    Definition, additive_annotations, cursor_schema, destructive_annotations, input,
-    integer_schema, read_only_annotations, tool,
-};
+use super::definitions::{Definition, cursor_schema, input, integer_schema, tool};
 use super::{ToolError, reply};
 use crate::wire::{
     CommitBody, CommitListBody, CreateSessionBody, ResetSessionBody, SessionBody, SessionDiffBody,
@@ -45,14 +42,12 @@ pub(super) fn definitions() -> Vec<Definition> {
                 }),
                 &[],
             ),
-            read_only_annotations(),
         ),
         tool::<SessionBody>(
             "session_info",
             "Get a session",
             "Returns a session's heap id and number of runs.",
             input(json!({ "session": text() }), &["session"]),
-            read_only_annotations(),
         ),
         tool::<CommitListBody>(
             "session_log",
@@ -66,7 +61,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 }),
                 &["session"],
             ),
-            read_only_annotations(),
         ),
         tool::<SessionDiffBody>(
             "session_diff",
@@ -83,7 +77,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 }),
                 &["session"],
             ),
-            read_only_annotations(),
         ),
         tool::<SessionBody>(
             "session_fork",
@@ -93,7 +86,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 json!({ "session": text(), "name": text(), "commit": number(), "heap": text() }),
                 &["session", "name"],
             ),
-            additive_annotations(),
         ),
         tool::<SessionBody>(
             "session_reset",
@@ -104,7 +96,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 json!({ "session": text(), "commit": number(), "heap": text() }),
                 &["session"],
             ),
-            destructive_annotations(),
         ),
         tool::<SessionBody>(
             "session_rename",
@@ -114,14 +105,12 @@ pub(super) fn definitions() -> Vec<Definition> {
                 json!({ "session": text(), "name": text() }),
                 &["session", "name"],
             ),
-            additive_annotations(),
         ),
         tool::<SessionBody>(
             "session_delete",
             "Delete a session",
             "Deletes a session. Its forks are not affected.",
             input(json!({ "session": text() }), &["session"]),
-            destructive_annotations(),
         ),
     ]
 }
@@ -296,12 +285,13 @@ fn session_reply(verb: &str, body: SessionBody) -> Result<CallToolResult, ToolEr
     if let Some(heap) = &body.heap {
         text.push_str(&format!(", heap {heap}"));
     }
-    if let Some(left) = &body.left {
-        text.push_str(&format!(
-            "\nIts previous heap was {left}; pass it to session_fork or session_reset to restore that state."
-        ));
+    let advice = body.left.as_ref().map(|left| {
+        format!("Its previous heap was {left}; pass it to session_fork or session_reset to restore that state.")
+    });
+    if let Some(advice) = &advice {
+        text.extend(["\n", advice]);
     }
-    Ok(reply::of_body(text, &body))
+    Ok(reply::with_notes(text, &body, advice))
 }
 
 /// Expands heap ids that are abbreviated to their first hex digits.

@@ -8,10 +8,7 @@ use serde_json::value::to_raw_value;
 use service::tags::{Filter, Freshness, Tags};
 
 use super::arguments::Arguments;
-use super::definitions::{
-    Definition, cursor_schema, destructive_annotations, input, integer_schema,
-    read_only_annotations, tool,
-};
+use super::definitions::{Definition, cursor_schema, input, integer_schema, tool};
 use super::{ToolError, reply};
 use crate::wire::{PutTagBody, TagBody, TagListBody, TagVersionBody, ValidationError};
 
@@ -39,14 +36,12 @@ pub(super) fn definitions() -> Vec<Definition> {
                 }),
                 &["name"],
             ),
-            destructive_annotations(),
         ),
         tool::<TagBody>(
             "tag_get",
             "Read a tag",
             "Returns a tag's value, version and heap.",
             input(json!({ "name": text() }), &["name"]),
-            read_only_annotations(),
         ),
         tool::<TagListBody>(
             "tag_list",
@@ -61,7 +56,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 }),
                 &[],
             ),
-            read_only_annotations(),
         ),
         tool::<TagVersionBody>(
             "tag_delete",
@@ -71,7 +65,6 @@ pub(super) fn definitions() -> Vec<Definition> {
                 json!({ "name": text(), "if_version": version("Required version") }),
                 &["name"],
             ),
-            destructive_annotations(),
         ),
     ]
 }

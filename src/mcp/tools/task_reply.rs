@@ -65,11 +65,16 @@ pub(in crate::mcp) fn of_task(mut task: Task) -> CallToolResult {
     let http = format!("GET /api/tasks/{}", body.task_id);
     let whole = || format!("get the full text with {http}");
     let mut text = task_text(&body);
+    // The state of an unfinished task says how to continue.
+    let mut notes =
+        Vec::from_iter((!body.status.is_final() && body.cron.is_none()).then(|| text.clone()));
+    notes.extend(report_text.notes);
     if !report_text.text.is_empty() {
         text += &format!("\n\n{}", report_text.text);
     }
     if report_text.output_is_cut || report_text.result_is_cut {
         text += &format!("\n\n[{}]", whole());
+        notes.push(whole());
     }
     let short = |text: &str| match head_and_tail(text, STRUCTURED_BYTES_MAX, whole) {
         Cow::Owned(short) => Some(short),
@@ -99,7 +104,7 @@ pub(in crate::mcp) fn of_task(mut task: Task) -> CallToolResult {
             error.stack = None;
         }
     }
-    let mut result = reply::of_body(text, &body);
+    let mut result = reply::with_notes(text, &body, notes);
     result.content.extend(blocks);
     result
 }

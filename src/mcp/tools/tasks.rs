@@ -11,8 +11,8 @@ use service::tasks::{Signal, TaskFilter, TaskStatus, Tasks};
 
 use super::arguments::{Arguments, wrong_type};
 use super::definitions::{
-    Definition, WAIT_MS_MAX, additive_annotations, brief_run_properties, cursor_schema,
-    destructive_annotations, input, integer_schema, read_only_annotations, tool, wait_ms_schema,
+    Definition, WAIT_MS_MAX, brief_run_properties, cursor_schema, input, integer_schema, tool,
+    wait_ms_schema,
 };
 use super::{ToolError, reply, run, task_reply};
 use crate::wire::{NewTaskBody, TaskBody, TaskListBody};
@@ -37,7 +37,6 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
                  code can wait for days: `await sleep(\"3d\")`, `await signal(name, {{question, schema, timeout}})`."
             ),
             input(properties(config, features.has_sessions), &["code"]),
-            additive_annotations(),
         ),
         tool::<TaskBody>(
             "task_get",
@@ -47,7 +46,6 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
                 json!({ "task_id": id(), "wait_ms": wait_ms_schema() }),
                 &["task_id"],
             ),
-            read_only_annotations(),
         ),
         tool::<TaskListBody>(
             "task_list",
@@ -62,14 +60,12 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
                 }),
                 &[],
             ),
-            read_only_annotations(),
         ),
         tool::<TaskBody>(
             "task_cancel",
             "Cancel a task",
             "Cancels a task or schedule permanently.",
             input(json!({ "task_id": id() }), &["task_id"]),
-            destructive_annotations(),
         ),
         tool::<TaskBody>(
             "task_signal",
@@ -79,7 +75,6 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
                 json!({ "task_id": id(), "name": id(), "value": {}, "question": id() }),
                 &["task_id", "name"],
             ),
-            additive_annotations(),
         ),
     ]
 }

@@ -7,7 +7,7 @@ use service::sessions;
 use service::templates::{Error, Template, TemplateOptions, TemplateSource};
 
 use super::arguments::{ArgumentError, Arguments};
-use super::definitions::{Definition, additive_annotations, input, tool};
+use super::definitions::{Definition, input, tool};
 use super::{ToolError, reply};
 
 pub(super) const NAME: &str = "template_create";
@@ -22,7 +22,6 @@ pub(super) fn definition() -> Definition {
             json!({ "session": text, "name": text, "description": text }),
             &["session", "name"],
         ),
-        additive_annotations(),
     )
 }
 
@@ -60,5 +59,5 @@ pub(super) async fn call(
     let text = format!(
         "Template {name} was created. Pass \"template\": {name:?} to run_js to start from it."
     );
-    Ok(reply::of_body(text, &template))
+    Ok(reply::with_notes(text.clone(), &template, [text]))
 }

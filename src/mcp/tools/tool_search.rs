@@ -5,7 +5,7 @@ use serde_json::json;
 use service::tools::{SEARCH_LIMIT_DEFAULT, SEARCH_LIMIT_MAX, ToolMatches, Tools};
 
 use super::arguments::Arguments;
-use super::definitions::{Definition, input, integer_schema, read_only_annotations, tool};
+use super::definitions::{Definition, input, integer_schema, tool};
 use super::{ToolError, reply};
 
 pub(super) const NAME: &str = "tools_search";
@@ -22,7 +22,6 @@ pub(super) fn definition() -> Definition {
             }),
             &["query"],
         ),
-        read_only_annotations(),
     )
 }
 
@@ -35,33 +34,25 @@ pub(super) async fn call(
     arguments.finish()?;
     let limit = limit.map_or(SEARCH_LIMIT_DEFAULT, |it| it as usize);
     let matches = tools.search(&arguments.caller, &query, limit).await;
-    Ok(reply::of_body(text(&matches), &matches))
+    let advice = advice(&matches);
+    let signatures = matches.tools.iter().map(|tool| &tool.signature);
+    let parts: Vec<_> = signatures
+        .chain(&advice)
+        .chain(&matches.warnings)
+        .map(String::as_str)
+        .collect();
+    Ok(reply::with_notes(parts.join("\n\n"), &matches, advice))
 }
 
-fn text(matches: &ToolMatches) -> String {
-    let mut parts: Vec<_> = matches
-        .tools
-        .iter()
-        .map(|it| it.signature.clone())
-        .collect();
-    match matches.total - matches.tools.len() {
-        0 if parts.is_empty() && !matches.warnings.is_empty() => {
-            parts.push(
-                "The search is incomplete, because some servers are not ready. Try again shortly."
-                    .to_owned(),
-            );
+fn advice(matches: &ToolMatches) -> Option<String> {
+    Some(match matches.total - matches.tools.len() {
+        0 if !matches.tools.is_empty() => return None,
+        0 if matches.warnings.is_empty() => {
+            "No tool matches. Try other words, or read ALL_TOOLS in run_js for all names."
+                .to_owned()
         }
-        0 if parts.is_empty() => {
-            parts.push(
-                "No tool matches. Try other words, or read ALL_TOOLS in run_js for all names."
-                    .to_owned(),
-            );
-        }
-        0 => {}
-        more => parts.push(format!(
-            "{more} more match; raise `limit` or use other words."
-        )),
-    }
-    parts.extend(matches.warnings.iter().cloned());
-    parts.join("\n\n")
+        0 => "The search is incomplete, because some servers are not ready. Try again shortly."
+            .to_owned(),
+        more => format!("{more} more match; raise `limit` or use other words."),
+    })
 }

@@ -16,13 +16,18 @@ const CHUNKS_MAX: usize = 8;
 
 /// Generates the `Mcp-Session-Id` for a new client.
 ///
-/// Clients of older versions send it with each request. It only links a cancellation to its call: no request requires
-/// it, and any value is accepted. It does not name a JavaScript session, because many clients reconnect for each call
-/// and every connection would leave a replicated history behind.
-pub(super) fn new_client_id() -> Option<String> {
+/// Clients of older versions send it with each request. It only links a cancellation to its call, and says whether the
+/// client can show forms: no request requires it, and any value is accepted. It does not name a JavaScript session,
+/// because many clients reconnect for each call and every connection would leave a replicated history behind.
+pub(super) fn new_client_id(has_forms: bool) -> Option<String> {
+    let suffix = if has_forms {
+        super::forms::CLIENT_ID_SUFFIX
+    } else {
+        ""
+    };
     let mut random = [0; 16];
     getrandom::fill(&mut random).ok()?;
-    Some(format!("{:032x}", u128::from_be_bytes(random)))
+    Some(format!("{:032x}{suffix}", u128::from_be_bytes(random)))
 }
 
 /// Waits for the reply to a call, and stops early if the client cancels the call.
@@ -84,15 +89,15 @@ mod tests {
     #[tokio::test]
     async fn body_ends_on_cancellation() {
         let calls = ClientCalls::default();
-        let call = calls.begin("a", "1".into()).unwrap();
+        let call = calls.begin(Default::default(), "a", "1".into()).unwrap();
         let endless = futures::stream::iter([Ok::<_, axum::Error>(Bytes::from_static(b"x"))])
             .chain(futures::stream::pending());
         let mut chunks = guard(call, Body::from_stream(endless)).into_data_stream();
         assert_eq!(chunks.next().await.unwrap().unwrap(), "x");
         assert!(chunks.next().now_or_never().is_none());
-        assert!(calls.cancel("a", "1"));
+        assert!(calls.cancel(None, "a", "1"));
         assert!(chunks.next().await.is_none());
         drop(chunks);
-        assert!(!calls.cancel("a", "1"));
+        assert!(!calls.cancel(None, "a", "1"));
     }
 }

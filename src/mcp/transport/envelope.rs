@@ -99,7 +99,11 @@ pub(super) fn not_a_message() -> ErrorData {
 }
 
 /// Builds an HTTP response that carries one JSON-RPC error.
-pub(super) fn error_reply(status: StatusCode, id: Option<RequestId>, error: ErrorData) -> Response {
+pub(in crate::mcp) fn error_reply(
+    status: StatusCode,
+    id: Option<RequestId>,
+    error: ErrorData,
+) -> Response {
     let body = serde_json::to_vec(&JsonRpcError::new(id, error))
         .expect("a JSON-RPC error is serializable");
     Response::builder()

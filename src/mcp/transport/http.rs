@@ -11,10 +11,12 @@ use axum::response::Response;
 use axum::routing::any;
 use common::caller::Caller;
 use rmcp::ServerHandler;
-use rmcp::model::RequestId;
+use rmcp::model::{ErrorData, RequestId};
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
 use service::access::OnExpiry;
+use service::client_calls::call_owner;
+use tokio::sync::mpsc;
 use tower::ServiceExt;
 
 use super::accept::{self, ReplyFormat};
@@ -22,17 +24,25 @@ use super::calls::{new_client_id, survive_disconnect, until_cancelled};
 use super::envelope::{
     Envelope, cancelled_id, error_reply, is_batch, not_a_message, read_utf8_body,
 };
+use super::event_id::EventId;
+use super::forms::{self, FormChannel};
 use super::keep_alive::stream_if_slow;
+use super::resumption::{self, Opening, Recorder};
 use super::subscription::keep_task_ids;
 use super::{TransportOptions, batch};
 
 /// The last protocol version that allows batches.
 const LAST_WITH_BATCHES: &str = "2025-03-26";
+/// The first protocol version whose clients expect an event without data.
+const FIRST_WITH_EMPTY_EVENTS: &str = "2025-11-25";
+/// Maximum length of the id of a resumable request, which every event repeats.
+const REQUEST_ID_BYTES_MAX: usize = 1024;
 /// The first protocol version in which a disconnect cancels the call.
 const FIRST_WITH_CANCEL_ON_DISCONNECT: &str = "2026-07-28";
 
 /// The header in which clients of older versions send the id that they got from `initialize`.
 static SESSION: HeaderName = HeaderName::from_static("mcp-session-id");
+static LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 /// Serves `/mcp` for every protocol version. There are no MCP sessions, so any node can answer any request.
 ///
@@ -78,6 +88,9 @@ async fn answer<H: ServerHandler>(
     State(endpoint): State<Endpoint<H>>,
     mut request: Request,
 ) -> Response {
+    if request.method() == Method::GET && request.headers().contains_key(&LAST_EVENT_ID) {
+        return resume(&endpoint.options, request.into_parts().0).await;
+    }
     if request.method() != Method::POST {
         return endpoint.pass(request).await;
     }
@@ -104,6 +117,22 @@ async fn answer<H: ServerHandler>(
     batch::reply(futures::stream::iter(answers)).await
 }
 
+async fn resume(options: &TransportOptions, parts: Parts) -> Response {
+    let Some(position) = parts.headers[&LAST_EVENT_ID]
+        .to_str()
+        .ok()
+        .and_then(EventId::parse)
+    else {
+        let error = ErrorData::invalid_request(
+            "Last-Event-ID must be the id of an event from this server",
+            None,
+        );
+        return error_reply(StatusCode::BAD_REQUEST, None, error);
+    };
+    let owner = call_owner(&Caller::of_request(&parts));
+    resumption::resume(options, owner, position, opening(&parts.headers)).await
+}
+
 impl<H: ServerHandler> Endpoint<H> {
     async fn answer_one(self, parts: Parts, body: Bytes, form: ReplyFormat) -> Response {
         let envelope = match Envelope::parse(&body) {
@@ -111,6 +140,12 @@ impl<H: ServerHandler> Endpoint<H> {
             Err(error) => return error_reply(StatusCode::BAD_REQUEST, None, error),
         };
         let id = envelope.id;
+        if envelope.method.is_none()
+            && let Some(locator) = id.as_ref().and_then(forms::locator)
+        {
+            let owner = call_owner(&Caller::of_request(&parts));
+            return forms::deliver(&self.options.calls, owner, locator, body.clone()).await;
+        }
         let reply = match envelope.method.as_deref() {
             Some("tools/call") if id.is_some() => {
                 let id = id.clone();
@@ -119,7 +154,8 @@ impl<H: ServerHandler> Endpoint<H> {
             Some("initialize") => {
                 let request = Request::from_parts(parts, Body::from(body.clone()));
                 let mut response = self.pass_json(request, id.clone()).await;
-                let name = new_client_id().and_then(|name| HeaderValue::try_from(name).ok());
+                let name = new_client_id(forms::are_declared(&body))
+                    .and_then(|name| HeaderValue::try_from(name).ok());
                 if let (StatusCode::OK, Some(name)) = (response.status(), name) {
                     response.headers_mut().insert(&SESSION, name);
                 }
@@ -128,8 +164,9 @@ impl<H: ServerHandler> Endpoint<H> {
             Some("notifications/cancelled") if id.is_none() => {
                 if let (Some(client), Some(call)) = (client(&parts.headers), cancelled_id(&body)) {
                     let calls = &self.options.calls;
-                    let owner = Caller::of_request(&parts).owner;
-                    calls.cancel_anywhere(&owner, client, &key(&call)).await;
+                    calls
+                        .cancel_anywhere(&Caller::of_request(&parts), client, &key(&call))
+                        .await;
                 }
                 let request = Request::from_parts(parts, Body::from(body.clone()));
                 self.pass_json(request, None).await
@@ -153,7 +190,7 @@ impl<H: ServerHandler> Endpoint<H> {
 
     async fn call(
         self,
-        parts: Parts,
+        mut parts: Parts,
         body: Bytes,
         id: Option<RequestId>,
         form: ReplyFormat,
@@ -167,14 +204,52 @@ impl<H: ServerHandler> Endpoint<H> {
                 ReplyFormat::Json => reply.await,
             };
         }
+        let calls = &self.options.calls;
+        let owner = call_owner(&Caller::of_request(&parts));
         let call = client(&parts.headers).zip(id.as_ref());
-        let call = call.and_then(|(client, id)| self.options.calls.begin(client, key(id)));
+        let call = call.and_then(|(client, id)| calls.begin(owner.clone(), client, key(id)));
+        let opening = opening(&parts.headers);
+        // A script that skips `initialize` and names no recent version would not resume either.
+        let may_resume = form == ReplyFormat::Any
+            && (call.is_some() || version(&parts.headers) >= FIRST_WITH_EMPTY_EVENTS);
+        let resumable = id
+            .clone()
+            .filter(|id| may_resume && key(id).len() <= REQUEST_ID_BYTES_MAX);
+        let recorder = resumable.map(|request| {
+            let (messages, forms) = mpsc::channel(1);
+            if client(&parts.headers)
+                .is_some_and(|client| client.ends_with(forms::CLIENT_ID_SUFFIX))
+            {
+                parts.extensions.insert(FormChannel {
+                    calls: calls.clone(),
+                    owner: owner.clone(),
+                    messages,
+                });
+            }
+            let cancelled = call
+                .as_ref()
+                .map(|call| call.token().clone())
+                .unwrap_or_default();
+            Recorder {
+                writer: calls.open_stream(owner),
+                request,
+                forms,
+                cancelled,
+            }
+        });
         let reply = self.pass_json(Request::from_parts(parts, Body::from(body)), id.clone());
         let reply = stream_if_slow(reply, id, quiet, every);
-        match call {
-            Some(call) => survive_disconnect(until_cancelled(reply, call)).await,
-            None => survive_disconnect(reply).await,
-        }
+        survive_disconnect(async move {
+            let response = match call {
+                Some(call) => until_cancelled(reply, call).await,
+                None => reply.await,
+            };
+            match recorder {
+                Some(recorder) => recorder.record(response, opening, every).await,
+                None => response,
+            }
+        })
+        .await
     }
 
     async fn pass(self, request: Request) -> Response {
@@ -201,6 +276,14 @@ fn version(headers: &HeaderMap) -> &str {
     version
         .and_then(|value| value.to_str().ok())
         .unwrap_or(LAST_WITH_BATCHES)
+}
+
+fn opening(headers: &HeaderMap) -> Opening {
+    if client(headers).is_some() && version(headers) >= FIRST_WITH_EMPTY_EVENTS {
+        Opening::Empty
+    } else {
+        Opening::LogMessage
+    }
 }
 
 fn client(headers: &HeaderMap) -> Option<&str> {

@@ -80,6 +80,11 @@ fn stream_of(reply: Reply, id: Option<RequestId>, every: Duration) -> Response {
             Phase::Over => None,
         }
     });
+    event_stream_response(Body::from_stream(chunks))
+}
+
+/// The response for an event stream, which proxies must not buffer.
+pub(super) fn event_stream_response(body: Body) -> Response {
     Response::builder()
         .status(StatusCode::OK)
         .header(
@@ -88,7 +93,7 @@ fn stream_of(reply: Reply, id: Option<RequestId>, every: Duration) -> Response {
         )
         .header(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"))
         .header("x-accel-buffering", HeaderValue::from_static("no"))
-        .body(Body::from_stream(chunks))
+        .body(body)
         .expect("status and headers are valid")
 }
 
@@ -99,7 +104,7 @@ async fn next_of(mut body: BodyDataStream, id: Option<RequestId>) -> Step {
     Some((chunk, (Phase::Streaming(body), id)))
 }
 
-fn is_event_stream(response: &Response) -> bool {
+pub(super) fn is_event_stream(response: &Response) -> bool {
     response
         .headers()
         .get(header::CONTENT_TYPE)

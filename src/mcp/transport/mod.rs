@@ -6,9 +6,12 @@ mod accept;
 mod batch;
 mod calls;
 mod envelope;
+mod event_id;
+mod forms;
 mod http;
 mod keep_alive;
 mod lines;
+mod resumption;
 mod sse;
 mod stdio;
 mod subscription;
@@ -20,7 +23,8 @@ use std::time::Duration;
 use service::client_calls::ClientCalls;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::envelope::{Envelope, cancelled_id};
+pub(super) use self::envelope::{Envelope, cancelled_id, error_reply};
+pub(super) use self::forms::{FormChannel, supports_forms};
 pub use self::http::streamable_router;
 pub use self::sse::legacy_sse_router;
 pub use self::stdio::{STOPPING, StreamError, serve_on_stream};
@@ -38,7 +42,7 @@ pub struct TransportOptions {
     pub keep_alive: Duration,
     /// Maximum number of one owner's open streams of the legacy SSE transport.
     pub sse_sessions_max: usize,
-    /// The running calls that clients can cancel.
+    /// The running calls that clients can cancel or resume.
     pub calls: ClientCalls,
     /// Ends every stream and call when the node shuts down.
     pub shutdown: CancellationToken,

@@ -1,6 +1,7 @@
 //! Connections to other MCP servers. Most tests use the client directly, against `tests/mcp/upstream.py`.
 
 mod client_files;
+mod directories;
 mod faults;
 mod http;
 mod node;

@@ -24,6 +24,7 @@ mod keys;
 mod mapped;
 pub mod mcp;
 pub mod mcp_replies;
+mod mcp_reply_forms;
 pub mod pack_access;
 mod packing;
 mod persistence;

@@ -108,6 +108,12 @@ pub struct RunAttachments {
     /// How [`super::Run::shell_script`] ended, as JSON. An engine without commands leaves it unset.
     #[prost(string, optional, tag = "6")]
     pub script_outcome: Option<String>,
+    /// The images inside a result that is an array or an object.
+    #[prost(bytes = "vec", repeated, tag = "7")]
+    pub nested_pictures: Vec<Vec<u8>>,
+    /// The number of further such images, which exceed a limit.
+    #[prost(uint32, tag = "8")]
+    pub omitted_pictures: u32,
 }
 
 /// A `File` that is the result of a run.
@@ -144,5 +150,7 @@ pub fn picture_type(bytes: &[u8]) -> Option<&'static str> {
     }
 }
 
+/// Maximum number of images that one run returns.
+pub const PICTURES_MAX: usize = 8;
 /// The number of leading bytes that [`picture_type`] examines.
 pub const PICTURE_START_BYTES: usize = 512;

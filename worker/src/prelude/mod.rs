@@ -9,6 +9,7 @@ mod host;
 mod imports;
 mod lifetime;
 mod modules;
+mod nested_images;
 mod plain;
 mod program;
 mod python;

@@ -55,21 +55,22 @@ impl Prelude {
         }
     }
 
-    /// Attaches the result's bytes to `done` if the result is an image or a `File`, up to `bytes_max`.
+    /// Attaches the result's bytes to `done` if the result is an image or a `File`, or else the images inside it, up
+    /// to `bytes_max`.
     pub fn attach_result(
         scope: &mut v8::PinScope<'_, '_>,
         value: v8::Local<'_, v8::Value>,
         bytes_max: u64,
         done: &mut Done,
     ) {
-        if !value.is_object() || value.is_array() {
+        if !value.is_object() {
             return;
         }
         v8::scope!(let scope, scope);
         v8::tc_scope!(let scope, scope);
         let value = v8::Local::new(scope, value);
         let Some(view) = bytes_of(scope, value) else {
-            return;
+            return super::nested_images::attach(scope, value, bytes_max, done);
         };
         let size_bytes = view.byte_length() as u64;
         let contents = || (size_bytes <= bytes_max).then(|| host::view_bytes(view.into()))?;
@@ -92,13 +93,14 @@ impl Prelude {
 }
 
 /// The bytes of a typed array, an ArrayBuffer or a Blob.
-fn bytes_of<'s>(
+pub(super) fn bytes_of<'s>(
     scope: &v8::PinScope<'s, '_>,
     value: v8::Local<'s, v8::Value>,
 ) -> Option<v8::Local<'s, v8::ArrayBufferView>> {
     let bytes = match v8::Local::<v8::ArrayBuffer>::try_from(value) {
         Ok(buffer) => v8::Uint8Array::new(scope, buffer, 0, buffer.byte_length())?.into(),
         Err(_) if value.is_array_buffer_view() => value,
+        Err(_) if value.is_array() => return None,
         Err(_) => host::call_internal(scope, "bytesOfBlob", &[value])?,
     };
     bytes.try_into().ok()

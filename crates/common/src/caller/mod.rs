@@ -24,6 +24,7 @@ pub use self::forbidden::Forbidden;
 pub use self::identity::{Identity, MalformedOwner, Owner, Principal, Role};
 pub use self::repeat::{InvalidRepeatHeader, RepeatHeader};
 pub use self::request_id::RequestId;
+use crate::config::ClientAccess;
 
 /// How long a request waits for the cluster, unless its caller sets another timeout.
 const DEFAULT_CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,6 +59,8 @@ pub struct Caller {
     pub id: RequestId,
     /// What the request's `Idempotency-Repeat` header says.
     pub repeat: RepeatHeader,
+    /// The access of a stdio client, which replaces the node's.
+    pub access: Option<Arc<ClientAccess>>,
     trace: opentelemetry::Context,
     cluster_timeout: Duration,
     expected_session: Option<Arc<expected_session::ExpectedSession>>,
@@ -79,6 +82,7 @@ impl Caller {
             has_explicit_owner: false,
             id: id.unwrap_or_default(),
             repeat: RepeatHeader::Absent,
+            access: None,
             trace,
             cluster_timeout: DEFAULT_CLUSTER_TIMEOUT,
             expected_session: None,
@@ -103,6 +107,11 @@ impl Caller {
             role: identity.role,
             ..self
         }
+    }
+
+    /// Sets the access of a stdio client.
+    pub fn with_access(self, access: Option<Arc<ClientAccess>>) -> Self {
+        Self { access, ..self }
     }
 
     /// Sets the authentication method.

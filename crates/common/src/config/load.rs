@@ -1,5 +1,6 @@
 //! Builds a validated [`Config`] from merged [`Settings`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::peers::HttpTlsFiles;
@@ -50,7 +51,8 @@ impl Config {
             .check(settings.drain_timeout_secs.unwrap_or(25))?;
         let delay = Range("stop-delay-secs", 0, 3600, "seconds")
             .check(settings.stop_delay_secs.unwrap_or(0))?;
-        Ok(Self {
+        let mut config = Self {
+            client_access: Arc::default(),
             commands: super::CommandsConfig::new(&settings, &run.workspace, &net.secrets)?,
             tasks: TasksConfig::new(&settings, run.runs_max)?,
             agents: super::AgentsConfig::new(&settings)?,
@@ -75,7 +77,9 @@ impl Config {
             drain_timeout: Duration::from_secs(drain),
             log_format: settings.log_format.unwrap_or_default(),
             traces: TracesConfig::new(&settings)?,
-        })
+        };
+        config.client_access = Arc::new(super::ClientAccess::new(&settings, &config));
+        Ok(config)
     }
 }
 

@@ -1,11 +1,14 @@
 //! Selects the tools and texts that MCP clients are offered.
 
+use serde::{Deserialize, Serialize};
+
 use super::load::names;
 use super::{Error, Settings};
 use crate::util::text;
 
 /// The tools offered to MCP clients.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct McpConfig {
     /// Tool names. A trailing `*` matches any suffix, and an empty list selects all tools.
     pub tools: Vec<String>,
@@ -13,6 +16,18 @@ pub struct McpConfig {
     pub instructions: Option<String>,
     /// Replaces the description of run_js.
     pub run_js_description: Option<String>,
+    /// The form of tool results, if it was chosen.
+    pub replies: Option<McpReplies>,
+}
+
+/// The form of tool results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum McpReplies {
+    /// Text, images and links, for a model.
+    Text,
+    /// Also `structuredContent`, for a program.
+    Structured,
 }
 
 impl McpConfig {
@@ -20,12 +35,28 @@ impl McpConfig {
         let tools = names("mcp-tools", settings.mcp_tools.as_deref())?;
         Ok(Self {
             tools,
+            replies: settings.mcp_replies,
             instructions: text_or_file("instructions", settings.instructions.as_deref())?,
             run_js_description: text_or_file(
                 "run-js-description",
                 settings.run_js_description.as_deref(),
             )?,
         })
+    }
+
+    /// Takes each unset value from `defaults`.
+    #[must_use]
+    pub fn or(self, defaults: Self) -> Self {
+        Self {
+            tools: if self.tools.is_empty() {
+                defaults.tools
+            } else {
+                self.tools
+            },
+            instructions: self.instructions.or(defaults.instructions),
+            run_js_description: self.run_js_description.or(defaults.run_js_description),
+            replies: self.replies.or(defaults.replies),
+        }
     }
 
     /// Whether the named tool is offered.

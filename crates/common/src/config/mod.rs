@@ -6,6 +6,7 @@
 
 mod agents;
 mod auth;
+mod client_access;
 mod cluster;
 mod commands;
 mod error;
@@ -18,6 +19,7 @@ mod mcp;
 mod mcp_js;
 mod models;
 mod net;
+mod node_settings;
 mod packages;
 mod placement;
 mod project_access;
@@ -34,6 +36,7 @@ mod traces;
 mod webhook;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use agents::{AgentsConfig, AgentsError, ProjectEnvironment};
@@ -42,6 +45,7 @@ pub use auth::credentials::{CredentialSource, CredentialsError};
 pub use auth::quotas::{OwnerQuota, QuotasConfig, QuotasError};
 pub use auth::tokens::TokensConfig;
 pub use auth::tokens_error::TokensError;
+pub use client_access::ClientAccess;
 pub use cluster::ClusterConfig;
 pub use cluster::backup::BackupConfig;
 pub use cluster::blobs::{BlobCopies, BlobsConfig, BlobsTable, BucketConfig, S3Durability};
@@ -61,7 +65,7 @@ pub use limits::state::StateConfig;
 pub use limits::tasks::TasksConfig;
 pub use limits::workspace::{Mount, WorkspaceConfig};
 pub use limits::{Bound, LimitOverrides, PerLimit, capacity};
-pub use mcp::McpConfig;
+pub use mcp::{McpConfig, McpReplies};
 pub use mcp_js::mcp_js_advice;
 pub use models::{ModelOptions, ModelsConfig, Price, Prices, ProviderConfig};
 pub use net::effects::{Effects, Idempotency, OnUnknown};
@@ -71,6 +75,7 @@ pub use net::hosts::{HostEntry, Hosts, name as host_name};
 pub use net::network::Network;
 pub use net::secret::{SecretConfig, SecretLocation, SecretSource, SecretText};
 pub use net::{NetConfig, NetLimits, NetRule};
+pub use node_settings::NodeSettings;
 pub use packages::npmrc::Credential;
 pub use packages::{PackagesConfig, PackagesError, is_package_name};
 pub use placement::PlacementConfig;
@@ -133,6 +138,8 @@ pub struct Config {
     pub packages: Option<PackagesConfig>,
     /// Shell commands, or `None` if they are disabled.
     pub commands: Option<CommandsConfig>,
+    /// The access that these settings give to code, for sharing a node with other stdio clients.
+    pub client_access: Arc<ClientAccess>,
     /// The engine file for new sessions, or `None` for the built-in engine.
     pub engine_file: Option<PathBuf>,
     /// How strictly the sandbox is enforced.

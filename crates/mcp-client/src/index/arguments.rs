@@ -46,8 +46,11 @@ fn is_linear_pattern(pattern: &str) -> bool {
 }
 
 impl ArgumentValidator {
-    pub fn new(input_schema: &Map<String, Value>) -> Self {
-        let simplified = simplify(input_schema, is_linear_pattern);
+    pub fn new(input_schema: &Map<String, Value>, fills_defaults: bool) -> Self {
+        let mut simplified = simplify(input_schema, is_linear_pattern);
+        if fills_defaults {
+            super::defaults::make_optional(&mut simplified.schema);
+        }
         Self {
             compiled: compile(simplified.schema.clone()),
             schema: simplified.schema,

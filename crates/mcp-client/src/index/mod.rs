@@ -3,6 +3,7 @@
 //! Everything here comes from a server that the node does not trust, so each result is bounded in size and time.
 
 mod arguments;
+mod defaults;
 mod integers;
 pub mod names;
 mod search;
@@ -124,13 +125,18 @@ impl IndexedTool {
     /// # Errors
     /// Returns what is wrong, with the nearest valid name for each unknown field.
     pub fn validate(&self, arguments: &Value) -> Result<(), String> {
-        let compile = || ArgumentValidator::new(&self.tool.input_schema);
+        let compile = || ArgumentValidator::new(&self.tool.input_schema, self.fills_defaults());
         self.validator.get_or_init(compile).validate(arguments)
     }
 
     /// The tool's TypeScript signature, with its description as a comment.
     pub fn signature(&self) -> String {
-        signature::render(&self.expression(), &self.tool)
+        signature::render(&self.expression(), &self.tool, self.fills_defaults())
+    }
+
+    /// A server validates its arguments again, but a client's function may rely on every field that it requires.
+    fn fills_defaults(&self) -> bool {
+        !self.server.is_empty()
     }
 
     fn terms(&self) -> &Terms {

@@ -15,12 +15,15 @@ const LEVELS: [usize; 4] = [8, 3, 2, 1];
 const ENUM_VALUES_MAX: usize = 50;
 
 /// Renders the signature of the function that code reaches through `expression`.
-pub(super) fn render(expression: &str, tool: &Tool) -> String {
+pub(super) fn render(expression: &str, tool: &Tool, fills_defaults: bool) -> String {
     let mut text = match comment(&tool.description, DESCRIPTION_BYTES_MAX) {
         Some(comment) => format!("{comment}\n"),
         None => String::new(),
     };
-    let input = simplify(&tool.input_schema, |_| false).schema;
+    let mut input = simplify(&tool.input_schema, |_| false).schema;
+    if fills_defaults {
+        super::defaults::make_optional(&mut input);
+    }
     let has_fields = input["properties"]
         .as_object()
         .is_some_and(|it| !it.is_empty());

@@ -71,6 +71,8 @@ impl Agents {
 /// Performs actions until the agent stops, is suspended or must move to another node.
 async fn run_loop(host: &mut LoopHost, task: &TaskRecord) -> Result<(), Error> {
     host.resume().await?;
+    let runs = host.agents.0.parts.executions.runs();
+    host.caller.access = runs.access_of_task(task, host.caller.access.clone())?;
     let mut failure = None;
     while !host.is_over {
         let action = next_action(host.state(failure));

@@ -312,17 +312,23 @@ impl Agents {
         // The task's code only describes it in lists: each node runs its own version of the loop.
         let mut task = NewTask::once(ExecutionRequest {
             code: format!("\"agent {id}\""),
-            // The loop reads its role from the input below.
+            // The loop reads its role and access from the input below.
             role: None,
+            access: None,
             ..ExecutionRequest::new(caller)
         });
         task.labels = super::task_labels(id);
         task.requires = vec![super::model_capability(&settings.model)];
+        if caller.access.is_some() {
+            task.requires
+                .push(crate::capability::CLIENT_ACCESS.to_owned());
+        }
         let task_id = TaskId::random();
         let task = self.0.parts.tasks.command(caller, task_id.as_str(), task);
         let task = CreateTask {
             input: encode(&LoopInput {
                 role: super::tool_role(caller),
+                access: caller.access.clone(),
             }),
             // The loop calls no MCP server.
             prefers: Vec::new(),

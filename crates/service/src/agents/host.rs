@@ -77,7 +77,7 @@ impl LoopHost {
         );
         Ok(Self {
             agents: agents.clone(),
-            caller: caller.with_identity(identity),
+            caller: caller.with_identity(identity).with_access(input.access),
             settings: decode(&record.id, "settings", &record.settings)?,
             summary: decode(&record.id, "summary", &record.summary)?,
             record,

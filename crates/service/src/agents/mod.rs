@@ -120,6 +120,9 @@ struct Inner {
 struct LoopInput {
     /// The role with which the task's tools run.
     role: Role,
+    /// The access of the stdio client that sent the message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    access: Option<Arc<common::config::ClientAccess>>,
 }
 
 /// The role for the tools of an agent that `caller` starts. The owner's users can steer a running agent, so an admin's

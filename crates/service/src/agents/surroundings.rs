@@ -27,7 +27,16 @@ impl Agents {
         workspace: &SessionInfo,
         options: &RunOptions,
     ) -> Vec<String> {
-        let config = &self.0.config;
+        // If the access cannot be applied, the first tool call reports it.
+        let grant = self
+            .0
+            .parts
+            .executions
+            .runs()
+            .grant(caller.access.as_ref())
+            .ok()
+            .flatten();
+        let config = grant.as_ref().map_or(&self.0.config, |grant| &grant.config);
         let now = rfc3339(now_ms());
         let date = now.split('T').next().unwrap_or_default();
         let rules = config.net.rules.iter();

@@ -24,4 +24,4 @@ pub use self::features::{Features, Permissions, bounded_list, reachable_hosts};
 pub(crate) use self::python::agent_python_description;
 pub use self::python::{is_traceback, run_python_description};
 pub use self::reply::{ERROR_BYTES_MAX, ModelReply, ReplyText, TEXT_BYTES_MAX, final_report};
-pub(crate) use self::reply::{model_image, unlabelled_text};
+pub(crate) use self::reply::{model_images, unlabelled_text};

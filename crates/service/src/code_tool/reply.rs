@@ -42,7 +42,7 @@ pub struct ModelReply {
     pub text: String,
     /// Whether the code failed.
     pub is_error: bool,
-    /// The result, if it is an image. SVG is converted to PNG.
+    /// The images in the result. SVG is converted to PNG.
     pub images: Vec<Picture>,
 }
 
@@ -52,7 +52,7 @@ impl ModelReply {
         reply.status.is_final().then(|| Self {
             text: ReplyText::of(reply).text,
             is_error: reply.status != Status::Completed,
-            images: model_image(reply).cloned().into_iter().collect(),
+            images: model_images(reply).cloned().collect(),
         })
     }
 
@@ -102,14 +102,13 @@ pub fn final_report(task: &Task) -> StoredReply {
     reply
 }
 
-/// The run's image in a format that model APIs accept, which SVG is not.
-pub(crate) fn model_image(reply: &StoredReply) -> Option<&Picture> {
-    let attachments = reply.delivered.as_deref()?;
-    let image = attachments
-        .picture_png
-        .as_ref()
-        .or(attachments.picture.as_ref());
-    image.filter(|image| image.media_type != "image/svg+xml")
+/// The run's images in formats that model APIs accept.
+pub(crate) fn model_images(reply: &StoredReply) -> impl Iterator<Item = &Picture> {
+    let pictures = reply
+        .delivered
+        .iter()
+        .flat_map(|attachments| attachments.pictures());
+    pictures.filter(|picture| picture.media_type != Picture::SVG)
 }
 
 /// The text that a model reads about a run, and which parts of it were truncated.
@@ -121,6 +120,8 @@ pub struct ReplyText {
     pub output_is_cut: bool,
     /// Whether any other part was truncated.
     pub result_is_cut: bool,
+    /// The parts of the text that no field of a JSON body has.
+    pub notes: Vec<String>,
 }
 
 impl ReplyText {
@@ -133,6 +134,13 @@ impl ReplyText {
         if let Some(files) = reply.delivered.as_deref().and_then(file_list) {
             text.result_is_cut |= text.add_bounded("Files:\n", &files, LIST_BYTES_MAX);
         }
+        if let Some(error) = reply.error.as_ref().filter(|error| error.hint.is_some()) {
+            text.notes
+                .extend(limit_advice(error.code).map(str::to_owned));
+        }
+        let images = model_images(reply)
+            .map(|image| format!("The reply's content has an image: {}", picture_label(image)));
+        text.notes.extend(images);
         let warnings = warnings(reply).join("\n\n");
         if !warnings.is_empty() {
             text.result_is_cut |= text.add_bounded("", &warnings, LIST_BYTES_MAX);
@@ -236,7 +244,7 @@ pub(crate) fn unlabelled_text(reply: &StoredReply) -> String {
         }
         (_, Some(error)) => parts.push(error_trace(error) + &hint(error)),
         _ if matches!(reply.result_text.as_deref(), Some("undefined" | "None"))
-            && model_image(reply).is_none() => {}
+            && model_images(reply).next().is_none() => {}
         _ => parts.extend(result(reply).map(Cow::into_owned)),
     }
     parts.extend(warnings(reply));
@@ -248,6 +256,12 @@ fn result(reply: &StoredReply) -> Option<Cow<'_, str>> {
     let console_text = reply.result_text.as_deref()?;
     let text = || result_text::compact(reply.result.as_deref(), console_text);
     let attachments = reply.delivered.as_deref();
+    if let Some(json) = attachments
+        .zip(reply.result.as_deref())
+        .and_then(|(attachments, json)| without_image_data(json.get(), attachments))
+    {
+        return Some(json.into());
+    }
     // Python can draw a figure and also return data.
     let has_both = attachments.is_some_and(|attachments| attachments.picture.is_some())
         && console_text != "None"
@@ -261,14 +275,33 @@ fn result(reply: &StoredReply) -> Option<Cow<'_, str>> {
     })
 }
 
+/// Replaces the base64 of each attached image in a result's JSON with a label. Returns `None` if there is none.
+fn without_image_data(json: &str, attachments: &RunAttachments) -> Option<String> {
+    let mut shortened: Option<String> = None;
+    for picture in attachments.pictures() {
+        let text = shortened.as_deref().unwrap_or(json);
+        let base64 = picture.base64.text();
+        if text.starts_with(['[', '{']) && text.contains(&base64) {
+            shortened = Some(text.replace(&base64, &picture_label(picture)));
+        }
+    }
+    shortened
+}
+
+fn picture_label(picture: &Picture) -> String {
+    format!("[{}, {} bytes]", picture.media_type, picture.base64.0.len())
+}
+
 /// Replaces the text of a result that is an image or a file, which would be a hex dump, SVG source or metadata.
 fn attachment_label(attachments: &RunAttachments) -> Option<String> {
-    if let Some(picture) = &attachments.picture {
-        return Some(format!(
-            "[{}, {} bytes]",
-            picture.media_type,
-            picture.base64.0.len()
-        ));
+    if attachments.picture.is_some() {
+        let labels: Vec<_> = attachments
+            .picture
+            .iter()
+            .chain(&attachments.more_pictures)
+            .map(picture_label)
+            .collect();
+        return Some(labels.join("\n"));
     }
     if attachments.picture_png.is_some() {
         return Some("[image/svg+xml, shown as PNG]".to_owned());
@@ -316,8 +349,24 @@ fn error_trace(error: &ExecutionError) -> String {
         Some(stack) if stack.starts_with(&format!("[{headline}]")) => {
             format!("{headline}{}", &stack[headline.len() + 2..])
         }
-        Some(stack) => format!("{headline}\n{stack}"),
+        Some(stack) => match after_other_headline(stack, &error.message) {
+            Some(rest) => format!("{headline}{rest}"),
+            None => format!("{headline}\n{stack}"),
+        },
         None => headline,
+    }
+}
+
+/// The rest of a stack trace that starts with the message under another name, as in `Error [ToolError]: message`.
+fn after_other_headline<'a>(stack: &'a str, message: &str) -> Option<&'a str> {
+    let (name, rest) = stack
+        .split_once(": ")
+        .filter(|(name, _)| !name.contains('\n') && !message.is_empty())?;
+    let rest = rest.strip_prefix(message)?;
+    if name.starts_with('[') {
+        rest.strip_prefix(']')
+    } else {
+        Some(rest)
     }
 }
 
@@ -334,12 +383,18 @@ fn hint(error: &ExecutionError) -> String {
     let Some(hint) = &error.hint else {
         return String::new();
     };
-    let alternative = match error.code {
-        ErrorCode::Timeout => ". If you cannot raise the limit, do less work in one call",
-        ErrorCode::HeapLimit | ErrorCode::ArrayBufferLimit | ErrorCode::MemoryLimit => {
-            ". If you cannot raise the limit, process the data in smaller parts"
-        }
-        _ => "",
-    };
+    let alternative = limit_advice(error.code)
+        .map(|advice| format!(". {advice}"))
+        .unwrap_or_default();
     format!("\nHint: {}{alternative}", Reader::Model.adapt_hint(hint))
+}
+
+fn limit_advice(code: ErrorCode) -> Option<&'static str> {
+    match code {
+        ErrorCode::Timeout => Some("If you cannot raise the limit, do less work in one call"),
+        ErrorCode::HeapLimit | ErrorCode::ArrayBufferLimit | ErrorCode::MemoryLimit => {
+            Some("If you cannot raise the limit, process the data in smaller parts")
+        }
+        _ => None,
+    }
 }

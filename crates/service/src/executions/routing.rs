@@ -211,7 +211,7 @@ impl Executions {
 
     /// Whether the request's code can have external effects, so that a lost run must not be repeated.
     pub(super) fn may_call_out(&self, request: &ExecutionRequest) -> bool {
-        self.runs.may_call_out() || request.client_tools.is_some()
+        self.runs.may_call_out(request.access.as_deref()) || request.client_tools.is_some()
     }
 
     /// Whether this node's network rules may require approval for a call of the request.

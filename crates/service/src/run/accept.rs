@@ -122,20 +122,23 @@ impl Runs {
             .config
             .workspace
             .project_access(&request.owner, request.role());
+        let grant = self.grant(request.access.as_ref())?;
+        let workspaces = grant
+            .as_ref()
+            .map_or(&inner.workspaces, |grant| &grant.workspaces);
         let workspace = Workspace::new(
-            inner.workspaces.clone(),
+            workspaces.clone(),
             &request.owner,
             request.files.clone(),
             projects,
         );
-        let mut context = RunContext::new(
-            inner,
-            &request,
-            lock.as_ref(),
-            limits,
-            &workspace,
-            routing.elapsed,
-        )?;
+        let scope = super::RunScope {
+            request: &request,
+            lock: lock.as_ref(),
+            workspace: &workspace,
+            grant: grant.as_deref(),
+        };
+        let mut context = RunContext::new(inner, &scope, limits, routing.elapsed)?;
         let key = match &request.idempotency_key {
             Some(key) => Some(key::of(
                 key,

@@ -11,7 +11,7 @@ use super::commands::RunCommands;
 use super::limits::Limits;
 use super::marker::MarkerWriter;
 use super::runs::Inner;
-use super::{Error, ExecutionRequest, RunScope};
+use super::{Error, RunScope};
 use crate::client_tools::RunClient;
 use crate::phases::{Phase, PhaseTimer};
 use crate::quotas::MeteredRun;
@@ -55,22 +55,28 @@ pub(super) enum CallMode {
 }
 
 impl RunContext {
-    /// Builds the context of a request. `lock` is its place in the queue of a session or heap, if it has one.
+    /// Builds the context of a run.
     pub fn new(
         node: &Inner,
-        request: &ExecutionRequest,
-        lock: Option<&SessionLock>,
+        scope: &RunScope<'_>,
         limits: Limits,
-        workspace: &Arc<Workspace>,
         routing_time: Duration,
     ) -> Result<Self, Error> {
-        let scope = RunScope {
+        let RunScope {
             request,
             lock,
             workspace,
-        };
-        let policy = node.egress.policy(scope.host_lists())?;
-        let features = node.feature_providers.features_of(&scope)?;
+            grant,
+        } = *scope;
+        let policy = match grant {
+            Some(grant) => scope
+                .host_lists()
+                .try_fold(Arc::clone(&grant.policy), |policy, hosts| {
+                    policy.narrowed(hosts)
+                }),
+            None => node.egress.policy(scope.host_lists()),
+        }?;
+        let features = node.feature_providers.features_of(scope)?;
         let features_json = features.to_json();
         let call_log = Arc::default();
         let calls = match &request.replay_journal {
@@ -109,7 +115,7 @@ impl RunContext {
             marker: None,
             phases: Arc::new(PhaseTimer::start(first_phase, routing_time)),
             limits,
-            commands: RunCommands::new(node, &scope, &calls, limits.output_bytes_max),
+            commands: RunCommands::new(node, scope, &calls, limits.output_bytes_max),
             calls,
             call_log,
             client: features.client,

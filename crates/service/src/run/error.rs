@@ -139,6 +139,9 @@ pub enum Error {
     /// A `bash` run is not possible.
     #[error(transparent)]
     Commands(#[from] CommandsError),
+    /// The access of the request's stdio client cannot be applied.
+    #[error(transparent)]
+    Grant(#[from] crate::client_grants::GrantError),
     /// The request's files were rejected.
     #[error(transparent)]
     Files(#[from] Refusal),
@@ -260,6 +263,7 @@ impl CallerError for Error {
             Self::OverQuota(error) => error.code(),
             Self::Session(error) => error.code(),
             Self::Commands(error) => error.code(),
+            Self::Grant(error) => error.code(),
             Self::Files(error) => error.code(),
             Self::Journal(_) => ErrorCode::Internal,
             Self::Remote { code, .. } => *code,
@@ -355,6 +359,7 @@ impl CallerError for Error {
             Self::Unavailable { .. } => "nothing ran: retry in a moment",
             Self::OverQuota(_) => sessions::QUOTA_HINT,
             Self::Commands(error) => return error.hint(),
+            Self::Grant(error) => return error.hint(),
             Self::Files(error) => return error.hint(),
             Self::Session(error) => return error.hint(),
             Self::Remote { code, .. } => return sessions::hint(*code),

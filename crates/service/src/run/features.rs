@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use worker_protocol::Operation;
 
 use super::{Allowlists, Error, ExecutionRequest, Runs};
+use crate::client_grants::Grant;
 use crate::client_tools::RunClient;
 use crate::sessions::{SessionId, SessionLock};
 use crate::workspace::Workspace;
@@ -45,6 +46,8 @@ pub struct RunScope<'a> {
     pub lock: Option<&'a SessionLock>,
     /// The execution's files. Keep only a `Weak`, because an operation is retained with the finished execution.
     pub workspace: &'a Arc<Workspace>,
+    /// Set if the run has a stdio client's access, which may exclude features that the node has.
+    pub grant: Option<&'a Grant>,
 }
 
 impl RunScope<'_> {

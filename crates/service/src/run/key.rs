@@ -124,6 +124,9 @@ pub(crate) fn request_digest(request: &ExecutionRequest) -> Digest {
         hash.update(b"replay_journal");
         hash.update(journal.as_bytes());
     }
+    if let Some(access) = &request.access {
+        hash.update(access.idempotency_part());
+    }
     hash.finalize().into()
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::caller::{Owner, Principal, Role};
+use common::config::ClientAccess;
 use common::util::raw_json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -64,6 +65,8 @@ pub struct RequestWire {
     task: Option<TaskFence>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     migrated_session: Option<SessionId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    access: Option<Arc<ClientAccess>>,
 }
 
 impl RequestWire {
@@ -90,6 +93,7 @@ impl RequestWire {
             program: request.program,
             task: request.task,
             migrated_session: request.migrated_session,
+            access: request.access,
             only_found: routing.is_lookup_only,
             is_handed_over: routing.is_handed_over,
             requires_marker: routing.requires_marker,
@@ -121,6 +125,7 @@ impl RequestWire {
             program: self.program,
             task: self.task,
             migrated_session: self.migrated_session,
+            access: self.access,
         };
         let routing = RoutingState {
             is_lookup_only: self.only_found,

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant as StdInstant};
 
 use cluster::node::Cluster;
+use cluster::proto::TaskRecord;
 use common::caller::Caller;
-use common::config::{QuotasConfig, RunConfig};
+use common::config::{ClientAccess, QuotasConfig, RunConfig};
 use common::erased;
 use common::util::clock::now_ms;
 use egress::Egress;
@@ -27,6 +28,7 @@ use super::{
     Commands, CommandsError, Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest,
     Language, ListPage, OutputPage, OutputQuery, RunStats, Status, events, outcome,
 };
+use crate::client_grants::{ClientGrants, Grant, GrantError};
 use crate::metrics;
 use crate::packages::Packages;
 use crate::quotas::Quotas;
@@ -46,6 +48,8 @@ pub(super) struct Inner {
     pub(super) feature_providers: FeatureProviders,
     /// Set if the node runs shell commands.
     pub(super) commands: OnceLock<Arc<Commands>>,
+    /// Unset when running standalone.
+    grants: OnceLock<ClientGrants>,
     /// `None` when running standalone, without a node.
     pub(super) cluster: Option<Cluster>,
     pub(super) config: RunConfig,
@@ -110,6 +114,7 @@ impl Runs {
             workers,
             config,
             commands: OnceLock::new(),
+            grants: OnceLock::new(),
             node: OnceLock::new(),
             incarnation,
             draining: AtomicBool::new(false),
@@ -130,6 +135,38 @@ impl Runs {
             }
         });
         Self { inner }
+    }
+
+    /// Lets requests carry the access of a stdio client.
+    pub(crate) fn enable_grants(&self, grants: ClientGrants) {
+        self.inner.grants.get_or_init(|| grants);
+    }
+
+    /// The grant for a stdio client's access, or `None` if the node's own access applies.
+    ///
+    /// # Errors
+    /// The access cannot be applied.
+    pub fn grant(
+        &self,
+        access: Option<&Arc<ClientAccess>>,
+    ) -> Result<Option<Arc<Grant>>, GrantError> {
+        let grants = self.inner.grants.get();
+        grants
+            .zip(access)
+            .map(|(grants, access)| grants.get(access))
+            .transpose()
+    }
+
+    /// The access with which a task runs, given the one that it stores.
+    pub(crate) fn access_of_task(
+        &self,
+        task: &TaskRecord,
+        stored: Option<Arc<ClientAccess>>,
+    ) -> Result<Option<Arc<ClientAccess>>, Error> {
+        match self.inner.grants.get() {
+            Some(grants) => Ok(grants.access_of_task(task, stored)?),
+            None => Ok(None),
+        }
     }
 
     /// The configured quotas and their usage.
@@ -174,10 +211,9 @@ impl Runs {
 
     /// Whether code on this node can have external effects, through the network, a writable mount or an optional
     /// feature. All nodes of a cluster should have the same rules.
-    pub fn may_call_out(&self) -> bool {
-        self.inner.egress.is_open()
-            || self.inner.workspaces.has_writable_mount()
-            || self.features_may_call_out()
+    pub fn may_call_out(&self, access: Option<&ClientAccess>) -> bool {
+        let of_node = || self.inner.egress.is_open() || self.inner.workspaces.has_writable_mount();
+        access.map_or_else(of_node, ClientAccess::may_call_out) || self.features_may_call_out()
     }
 
     /// The names of the secrets available to code on this node.

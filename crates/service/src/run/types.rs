@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use common::caller::{Caller, Owner, Principal, Role};
+use common::config::ClientAccess;
 pub use common::config::{LimitOverrides, RunOptions};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,8 @@ pub struct ExecutionRequest {
     pub role: Option<Role>,
     /// The owner of everything that the run creates.
     pub owner: Owner,
+    /// The access of the stdio client that sent the request, which replaces the node's.
+    pub access: Option<Arc<ClientAccess>>,
     /// Set if the run is a task's durable program and may commit steps.
     pub program: Option<Box<super::program::ProgramStart>>,
     /// The task that the run belongs to.
@@ -87,6 +90,7 @@ impl ExecutionRequest {
             principal: caller.principal.clone(),
             role: Some(caller.role),
             owner: caller.owner.clone(),
+            access: caller.access.clone(),
             program: None,
             task: None,
         }

@@ -71,7 +71,11 @@ pub(super) async fn run_loop(
 ) {
     // The leader assigns a task to any node if none that is up has its capabilities.
     let present = agents.capabilities();
-    if let Some(missing) = task.requires.iter().find(|it| !present.contains(it)) {
+    if let Some(missing) = task
+        .requires
+        .iter()
+        .find(|name| *name != crate::capability::CLIENT_ACCESS && !present.contains(name))
+    {
         return super::runner::report_result(&inner, &task, lacks_capability(&task, missing)).await;
     }
     if let Some(reason) = inner.suspension_of(&task).await {

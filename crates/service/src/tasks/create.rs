@@ -284,6 +284,7 @@ fn digest(new: &NewTask) -> [u8; 32] {
     // The role is not part of what was asked, and older nodes do not hash it.
     let mut request = new.request.clone();
     request.role = None;
+    let access = request.access.take();
     let asked = (
         &request,
         &new.when,
@@ -298,6 +299,9 @@ fn digest(new: &NewTask) -> [u8; 32] {
     }
     if let Some(name) = &new.name {
         json.extend(format!("\nname {name}").bytes());
+    }
+    if let Some(access) = access {
+        json.extend(access.idempotency_part());
     }
     Sha256::digest(json).into()
 }

@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use cluster::names::Name;
 use cluster::proto::{CreateTask, HostList, NodeRecord, TaskRecord, TaskState};
-use cluster::state::{CODE_BYTES_MAX, TASK_INPUT_BYTES_MAX, TASK_REQUEST_BYTES_MAX};
+use cluster::state::{
+    CODE_BYTES_MAX, TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX,
+};
 use common::caller::{Owner, Principal, Role};
+use common::config::ClientAccess;
 use common::util::code_summary::summary;
 use common::util::raw_json;
 use serde::{Deserialize, Serialize};
@@ -43,6 +46,15 @@ pub(super) struct TaskOptions {
     /// Set if the task resumes from another task's step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     resumes: Option<Box<ProgramStart>>,
+    /// The access of the stdio client that created the task, unless the request is in a blob.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    access: Option<Arc<ClientAccess>>,
+}
+
+impl TaskOptions {
+    fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("plain data serializes to JSON")
+    }
 }
 
 /// The parts of a request that are stored in a blob, because it has files, tools or script options, or is too large.
@@ -57,6 +69,8 @@ pub(super) struct LongRequest {
     script: Option<Arc<ScriptOptions>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_tools: Option<Arc<ClientTools>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    access: Option<Arc<ClientAccess>>,
 }
 
 /// Builds the command that creates a task, without its timing fields. Also returns the code and input if they must be
@@ -70,14 +84,14 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
     };
     let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
     let has_files = request.files.is_some();
-    let fits = !has_files
+    let mut fits = !has_files
         && request.script.is_none()
         && request.client_tools.is_none()
         && request.code.len() <= CODE_BYTES_MAX
         && !request.code.is_empty()
         && input_bytes <= TASK_INPUT_BYTES_MAX
         && request.code.len() + input_bytes <= TASK_REQUEST_BYTES_MAX - RESERVED_BYTES;
-    let options = TaskOptions {
+    let mut options = TaskOptions {
         language: request.language.into(),
         run: request.options,
         role: request.role,
@@ -85,11 +99,10 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         session_id: request.session_id,
         name: new.name,
         resumes: request.program,
-        summary: match fits {
-            true => String::new(),
-            false => summary(&request.code),
-        },
+        summary: String::new(),
+        access: request.access,
     };
+    fits &= options.access.is_none() || options.encode().len() <= TASK_OPTIONS_BYTES_MAX;
     let (code, input, long) = match fits {
         true => (
             request.code,
@@ -99,7 +112,9 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
             None,
         ),
         false => {
+            options.summary = summary(&request.code);
             let long = LongRequest {
+                access: options.access.take(),
                 code: request.code,
                 input: request.input,
                 files: request.files,
@@ -116,7 +131,7 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
         input,
         idempotency_key: request.idempotency_key.unwrap_or_default(),
         parent_heap: HeapId::to_record(heap),
-        options: serde_json::to_vec(&options).expect("plain data serializes to JSON"),
+        options: options.encode(),
         labels: new.labels,
         failures_max: new.retries.saturating_add(1),
         backoff_ms: new.backoff_ms,
@@ -172,6 +187,7 @@ pub(super) fn request(
     let files = long.as_ref().and_then(|it| it.files.clone());
     let script = long.as_ref().and_then(|long| long.script.clone());
     let client_tools = long.as_ref().and_then(|long| long.client_tools.clone());
+    let access = options.access.or_else(|| long.as_ref()?.access.clone());
     let (code, input) = match long {
         Some(long) => (long.code, long.input),
         None if record.input.is_empty() => (record.code.clone(), None),
@@ -215,6 +231,7 @@ pub(super) fn request(
         files,
         script,
         client_tools,
+        access,
         idempotency_key: None,
         allows_repeat: false,
         is_agent_call: !record.agent.is_empty(),

@@ -9,7 +9,7 @@ use cluster::proto::{CreateTask, TaskRecord, TaskState};
 use cluster::state::{APPROVALS, CAPABILITIES_MAX};
 
 use super::{Error, Inner};
-use crate::capability::{COMMANDS, PYTHON, SERVER_PREFIX};
+use crate::capability::{CLIENT_ACCESS, COMMANDS, PYTHON, SERVER_PREFIX};
 use crate::run::{ExecutionRequest, Language};
 
 /// The capability of a node that has network rules with `approve = true`.
@@ -54,6 +54,9 @@ impl Inner {
     /// unknown names. Its steps add the servers that it really calls.
     pub(super) fn needs_of(&self, request: &ExecutionRequest) -> (Vec<String>, Vec<String>) {
         let mut requires = Vec::new();
+        if request.access.is_some() {
+            requires.push(CLIENT_ACCESS.to_owned());
+        }
         if self.executions.uses_python(request) {
             requires.push(PYTHON.to_owned());
         }
@@ -100,7 +103,10 @@ impl Inner {
             return None;
         }
         let present = self.executions.runs().capabilities();
-        let missing = task.requires.iter().find(|it| !present.contains(it));
+        let missing = task
+            .requires
+            .iter()
+            .find(|name| *name != CLIENT_ACCESS && !present.contains(name));
         missing.map(String::as_str)
     }
 
@@ -141,7 +147,7 @@ impl Inner {
         if let Some(target) = request
             .target
             .as_ref()
-            .filter(|_| !task.requires.is_empty())
+            .filter(|_| task.requires.iter().any(|name| name != CLIENT_ACCESS))
         {
             let sessions = self.executions.sessions()?;
             let may_create = !request.is_agent_call;

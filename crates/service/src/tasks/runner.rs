@@ -150,6 +150,7 @@ impl Inner {
     fn report_load(&self, model_capabilities: &[String]) {
         let mut capabilities = self.executions.runs().capabilities();
         capabilities.extend_from_slice(model_capabilities);
+        capabilities.push(crate::capability::CLIENT_ACCESS.to_owned());
         if self.executions.runs().has_approval_rules() {
             capabilities.push(super::requirements::APPROVAL_RULES.to_owned());
         }
@@ -335,8 +336,13 @@ async fn attempt(
     let may_take_steps =
         inner.executions.has_sessions() && inner.cluster.state().all_members_support(PROGRAMS);
     let request = request.and_then(|request| record::as_program(task, request, may_take_steps));
-    let request =
+    let mut request =
         request.map_err(|error| lost(task_failure(error.code(), &error.to_string()), false))?;
+    let access = inner
+        .executions
+        .runs()
+        .access_of_task(task, request.access.take());
+    request.access = access.map_err(|error| refused(error.into()))?;
     let claimed = inner.claim_session_for(task, &request).await;
     claimed.map_err(refused)?;
     let begins = request.program.clone();

@@ -2,6 +2,7 @@
 
 mod access;
 mod call;
+mod directories;
 #[doc(hidden)]
 pub mod fuzzing;
 mod indexes;
@@ -31,6 +32,7 @@ use crate::sessions::{Scope, SessionId, SessionLock};
 pub const SEARCH_LIMIT_DEFAULT: usize = 8;
 /// Maximum number of matches that a search returns.
 pub const SEARCH_LIMIT_MAX: usize = 50;
+const SESSION_KEY_PREFIX: &str = "session ";
 const TASK_KEY_PREFIX: &str = "task ";
 
 /// The tools of this node's MCP servers. Cheap to clone.
@@ -68,7 +70,8 @@ impl Tools {
         Self {
             servers,
             indexes: Arc::default(),
-            runs: Arc::default(),
+            // A run must not get the private directory of a run from before a restart.
+            runs: Arc::new(AtomicU64::new(common::util::clock::now_ms() * 1000)),
         }
     }
 
@@ -91,8 +94,8 @@ impl Tools {
         access.search(query, limit).await
     }
 
-    /// Stops the servers that only the erased owner, sessions or tasks use.
-    pub(crate) async fn erase(&self, target: &ErasureTarget) {
+    /// Stops the servers that only the erased owner, sessions or tasks use, and deletes their private directories.
+    pub(crate) async fn erase(&self, target: &ErasureTarget) -> std::io::Result<()> {
         let ids = target
             .session_ids
             .iter()
@@ -105,8 +108,9 @@ impl Tools {
         let is_erased = |owner: &Owner, key: Option<&str>| {
             target.covers_owner(owner.record()) || key.is_some_and(is_erased_key)
         };
-        self.servers.erase(&is_erased).await;
+        self.servers.erase(&is_erased).await?;
         self.indexes.remove_unused();
+        Ok(())
     }
 
     /// Identifies the runs that share a server with `per = "session"`. A session's name could be reused; its id cannot.
@@ -128,7 +132,7 @@ impl Tools {
 }
 
 fn key_of_session(id: &SessionId) -> String {
-    format!("session {id}")
+    format!("{SESSION_KEY_PREFIX}{id}")
 }
 
 impl FeatureProvider for Tools {
@@ -142,7 +146,19 @@ impl FeatureProvider for Tools {
             role: run.request.role(),
             session: Some(self.session_key(run)),
         };
-        let mut access = ToolAccess::new(self.clone(), caller, run.allowlists().tool_lists());
+        let mut lists = run.allowlists().tool_lists();
+        if let Some(grant) = run.grant {
+            lists.push(
+                grant
+                    .config
+                    .tools
+                    .servers
+                    .iter()
+                    .map(|server| server.name.clone())
+                    .collect(),
+            );
+        }
+        let mut access = ToolAccess::new(self.clone(), caller, lists);
         let approve = self.servers.config().approve.iter();
         let mut settings = json!({
             "servers": access.server_names().collect::<Vec<_>>(),

@@ -26,12 +26,15 @@ pub struct RunAttachments {
     /// The requested files, by path.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, FileContents>,
-    /// The result, if it is an image.
+    /// The result if it is an image, or else the first image inside it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub picture: Option<Picture>,
     /// The result rendered as PNG, if it is an SVG image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub picture_png: Option<Picture>,
+    /// The further images inside the result, which only models receive.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub more_pictures: Vec<Picture>,
     /// Set if the result is a `File`. Its contents are in `files`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result_file: Option<FileLabel>,
@@ -104,13 +107,21 @@ impl From<&ResultFile> for FileLabel {
 }
 
 impl RunAttachments {
+    /// All images in order. The first may appear both as SVG and as PNG.
+    pub fn pictures(&self) -> impl Iterator<Item = &Picture> {
+        self.picture
+            .iter()
+            .chain(&self.picture_png)
+            .chain(&self.more_pictures)
+    }
+
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
         let files = self
             .files
             .iter()
             .map(|(path, it)| path.len() + it.as_bytes().len());
-        let pictures = self.picture.iter().chain(&self.picture_png);
+        let pictures = self.pictures();
         let paths = self.oversized.keys().chain(&self.discarded);
         files
             .chain(pictures.map(|it| it.base64.0.len()))
@@ -178,6 +189,11 @@ pub struct Picture {
     #[schemars(with = "String")]
     #[schema(value_type = String)]
     pub base64: Base64,
+}
+
+impl Picture {
+    /// The media type of SVG images, which model APIs do not accept.
+    pub const SVG: &str = "image/svg+xml";
 }
 
 /// Bytes that are serialized as a base64 string.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Deserialize;
-use worker_protocol::{Done, ResultFile, picture_type};
+use worker_protocol::{Done, PICTURES_MAX, ResultFile, picture_type};
 
 use super::{
     Base64, EntryKind, FileLabel, FileLookup, FilePath, Picture, Refusal, RunAttachments, Workspace,
@@ -30,10 +30,11 @@ impl Workspace {
         bytes_max: u64,
         warnings: &mut Vec<String>,
     ) -> Result<Option<Arc<RunAttachments>>, Refusal> {
-        let mut delivered = match done.handed.as_deref() {
-            Some(handed) => from_worker(handed, bytes_max, warnings),
-            None => RunAttachments::default(),
-        };
+        let mut delivered = RunAttachments::default();
+        warnings.extend(add_pictures(&mut delivered, done, bytes_max));
+        if let Some(handed) = &done.handed {
+            add_files(&mut delivered, handed, bytes_max, warnings);
+        }
         let request = self.file_request.as_deref();
         if request.is_some_and(|it| it.has_changes()) {
             let json = done.handed.as_ref().and_then(|it| it.changed.as_deref());
@@ -106,25 +107,53 @@ impl Workspace {
     }
 }
 
-/// Validates the attachments that the worker sent with the result. The worker is not trusted to respect any limit.
-fn from_worker(
+/// Adds the result's images, and returns a warning if some do not fit. The worker is not trusted to respect any limit.
+fn add_pictures(delivered: &mut RunAttachments, done: &Done, bytes_max: u64) -> Option<String> {
+    let handed = done.handed.as_deref();
+    let embedded = super::embedded_images::find(done.result_json.as_deref().unwrap_or_default());
+    let binary = handed
+        .into_iter()
+        .flat_map(|handed| handed.picture.iter().chain(&handed.nested_pictures));
+    let mut omitted = handed.map_or(0, |handed| u64::from(handed.omitted_pictures));
+    let mut bytes_left = bytes_max;
+    let mut pictures: Vec<Picture> = Vec::new();
+    for bytes in binary.chain(&embedded) {
+        // Tools often put one image in both `content` and `structuredContent`.
+        let is_new = pictures.iter().all(|picture| picture.base64.0 != *bytes);
+        let Some(media_type) = picture_type(bytes).filter(|_| is_new) else {
+            continue;
+        };
+        let is_renderable = pictures.is_empty() || media_type != Picture::SVG;
+        if !is_renderable || pictures.len() == PICTURES_MAX || bytes.len() as u64 > bytes_left {
+            omitted += 1;
+            continue;
+        }
+        bytes_left -= bytes.len() as u64;
+        pictures.push(Picture {
+            media_type: media_type.to_owned(),
+            base64: Base64(bytes.clone().into()),
+        });
+    }
+    let mut pictures = pictures.into_iter();
+    delivered.picture = pictures.next();
+    delivered.more_pictures = pictures.collect();
+    (omitted > 0).then(|| {
+        format!(
+            "{omitted} of the result's images cannot be shown: a run shows at most {PICTURES_MAX}, within `result_bytes` \
+             ({bytes_max}) in total, and only the first can be SVG"
+        )
+    })
+}
+
+/// Adds the returned `File`, and the names of discarded files.
+fn add_files(
+    delivered: &mut RunAttachments,
     handed: &worker_protocol::RunAttachments,
     bytes_max: u64,
     warnings: &mut Vec<String>,
-) -> RunAttachments {
-    let picture = handed.picture.as_ref();
-    let picture = picture.filter(|it| it.len() as u64 <= bytes_max);
-    let mut delivered = RunAttachments {
-        picture: picture.and_then(|bytes| {
-            Some(Picture {
-                media_type: picture_type(bytes)?.to_owned(),
-                base64: Base64(bytes.clone().into()),
-            })
-        }),
-        ..RunAttachments::default()
-    };
+) {
     if let Some(file) = &handed.file {
-        warnings.extend(add_result_file(&mut delivered, file, bytes_max).err());
+        warnings.extend(add_result_file(delivered, file, bytes_max).err());
     }
     // Code often writes a file and then returns its contents, in which case nothing is lost.
     let is_returned = |path: &str| {
@@ -135,7 +164,6 @@ fn from_worker(
     let discarded = handed.discarded.iter().take(NAMED_FILES_MAX);
     let discarded = discarded.filter(|path| is_path(path) && !is_returned(path));
     delivered.discarded = discarded.cloned().collect();
-    delivered
 }
 
 /// Adds a returned `File`, or returns the warning that explains why it is too large.

@@ -12,6 +12,7 @@
 mod attachments;
 mod change;
 mod delivery;
+mod embedded_images;
 mod entry;
 mod failure;
 mod mounts;

@@ -41,14 +41,14 @@ pub(super) struct Inner {
     pub mounts: Mounts,
     pub packages: Box<dyn PackageSource>,
     /// Set if the node runs Python.
-    pub python: OnceLock<Box<dyn PythonSource>>,
+    pub python: Arc<OnceLock<Box<dyn PythonSource>>>,
     /// The directory for the temporary files that hold staged packs.
     pub scratch: PathBuf,
     /// `None` when running standalone, without a node.
     node: Option<(Cluster, Blobs)>,
     /// The pack cache and its total size in bytes.
-    recent: Mutex<(LruCache<BlobId, Pack>, usize)>,
-    pack_index: PackIndex,
+    recent: Arc<Mutex<(LruCache<BlobId, Pack>, usize)>>,
+    pack_index: Arc<PackIndex>,
 }
 
 impl Workspaces {
@@ -64,11 +64,34 @@ impl Workspaces {
             workspace_mb: config.workspace_mb,
             mounts: Mounts::new(config.mounts.clone(), name),
             packages: Box::new(packages),
-            python: OnceLock::new(),
+            python: Arc::default(),
             scratch,
             node,
-            recent: Mutex::new((LruCache::unbounded(), 0)),
-            pack_index: PackIndex::default(),
+            recent: Arc::new(Mutex::new((LruCache::unbounded(), 0))),
+            pack_index: Arc::default(),
+        }))
+    }
+
+    /// The same state with a stdio client's mounts and packages.
+    pub(crate) fn for_client(
+        &self,
+        config: &WorkspaceConfig,
+        packages: impl PackageSource + 'static,
+    ) -> Self {
+        let shared = &self.0;
+        let name = shared
+            .node
+            .as_ref()
+            .map(|(cluster, _)| cluster.name().to_string());
+        Self(Arc::new(Inner {
+            workspace_mb: shared.workspace_mb,
+            mounts: Mounts::new(config.mounts.clone(), name),
+            packages: Box::new(packages),
+            python: Arc::clone(&shared.python),
+            scratch: shared.scratch.clone(),
+            node: shared.node.clone(),
+            recent: Arc::clone(&shared.recent),
+            pack_index: Arc::clone(&shared.pack_index),
         }))
     }
 

@@ -12,11 +12,12 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, Uri, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use common::caller::Caller;
+use common::config::McpReplies;
 use common::erased;
 use futures::{Stream, StreamExt, stream};
 use rmcp::ServerHandler;
@@ -33,6 +34,7 @@ use tokio_util::sync::{CancellationToken, PollSender};
 use super::TransportOptions;
 use super::envelope::{Envelope, cancelled_id, error_reply, not_a_message, read_utf8_body};
 use super::http::key;
+use crate::mcp::replies;
 
 /// Maximum number of messages buffered for a slow client before the handler has to wait.
 const OUTGOING_MESSAGES_MAX: usize = 64;
@@ -72,7 +74,11 @@ impl<H> Clone for SseEndpoint<H> {
     }
 }
 
-async fn open<H: ServerHandler>(State(legacy): State<SseEndpoint<H>>, caller: Caller) -> Response {
+async fn open<H: ServerHandler>(
+    State(legacy): State<SseEndpoint<H>>,
+    caller: Caller,
+    uri: Uri,
+) -> Response {
     let Some((session, up)) = legacy.sessions.open(&caller.owner) else {
         let mut response = error_reply(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -102,7 +108,7 @@ async fn open<H: ServerHandler>(State(legacy): State<SseEndpoint<H>>, caller: Ca
         }
     });
     let on_expiry = OnExpiry::Drain(session.unanswered.subscribe());
-    let mut response = Sse::new(events(session, outgoing, ended))
+    let mut response = Sse::new(events(session, replies::of_uri(&uri), outgoing, ended))
         .keep_alive(
             KeepAlive::new()
                 .interval(legacy.options.keep_alive)
@@ -121,12 +127,18 @@ async fn open<H: ServerHandler>(State(legacy): State<SseEndpoint<H>>, caller: Ca
 /// The stream owns the session: dropping it removes the session and cancels its calls.
 fn events(
     session: OpenSession,
+    form: Option<McpReplies>,
     outgoing: mpsc::Receiver<ServerJsonRpcMessage>,
     ended: CancellationToken,
 ) -> impl Stream<Item = Result<Event, Infallible>> {
+    let form = match form {
+        Some(McpReplies::Text) => "&replies=text",
+        Some(McpReplies::Structured) => "&replies=structured",
+        None => "",
+    };
     let endpoint = Event::default()
         .event("endpoint")
-        .data(format!("/message?sessionId={}", session.id()));
+        .data(format!("/message?sessionId={}{form}", session.id()));
     let until_ended = ended.clone().cancelled_owned();
     let owned = (session, ended.drop_guard());
     let messages = ReceiverStream::new(outgoing).map(move |message| {
@@ -176,7 +188,9 @@ async fn message<H: ServerHandler>(
             return error_reply(StatusCode::BAD_REQUEST, None, error);
         }
     };
-    let Some(session) = session else {
+    // Otherwise the id would let another owner answer this client's forms.
+    let owner = Caller::of_request(&parts).owner;
+    let Some(session) = session.filter(|session| session.owner == owner) else {
         return unknown_session(None);
     };
     let body = match read_utf8_body(body, legacy.options.body_bytes_max).await {

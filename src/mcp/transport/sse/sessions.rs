@@ -19,6 +19,7 @@ pub(super) type Unanswered = watch::Sender<HashSet<String>>;
 /// The parts of an open session that `POST /message` uses.
 #[derive(Clone)]
 pub(super) struct SessionHandle {
+    pub owner: Owner,
     pub messages: mpsc::Sender<ClientJsonRpcMessage>,
     pub unanswered: Unanswered,
 }
@@ -58,6 +59,7 @@ impl Sessions {
         let (sender, receiver) = mpsc::channel(INCOMING_MESSAGES_MAX);
         let unanswered = Unanswered::default();
         let handle = SessionHandle {
+            owner: owner.clone(),
             messages: sender,
             unanswered: unanswered.clone(),
         };

@@ -1,10 +1,12 @@
 //! Approvals: the life of an approval (`waiting`), who may decide (`authors`, `contributors`), other names of a host
-//! (`aliases`), MCP clients (`clients`), lost or unequal nodes (`nodes`), and both webhooks (`webhooks`).
+//! (`aliases`), MCP clients (`clients`, `event_streams`), lost or unequal nodes (`nodes`), and both
+//! webhooks (`webhooks`).
 
 mod aliases;
 mod authors;
 mod clients;
 mod contributors;
+mod event_streams;
 mod nodes;
 mod waiting;
 mod webhooks;

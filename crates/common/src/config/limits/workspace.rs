@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use serde::{Deserialize, Serialize};
+
 use crate::config::range::Range;
 use crate::config::{Error, Settings};
 
@@ -18,7 +20,7 @@ pub struct WorkspaceConfig {
 }
 
 /// A host directory that user code can access.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mount {
     /// The directory's name under `/mnt`.
     pub name: String,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::HeaderName;
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::util::duration;
 
@@ -20,8 +20,8 @@ pub struct Effects {
 }
 
 /// A host's support for idempotency keys: `idempotency = { header = "Idempotency-Key", for = "24h" }`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "IdempotencyTable")]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "IdempotencyTable", into = "IdempotencyTable")]
 pub struct Idempotency {
     /// The header that carries the key.
     pub header: HeaderName,
@@ -29,7 +29,7 @@ pub struct Idempotency {
     pub lasts: Duration,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct IdempotencyTable {
     /// The header that carries the key. Default: `Idempotency-Key`.
@@ -37,6 +37,15 @@ pub(super) struct IdempotencyTable {
     /// How long the host remembers a key, such as `24h`. Required.
     #[serde(rename = "for")]
     lasts: String,
+}
+
+impl From<Idempotency> for IdempotencyTable {
+    fn from(idempotency: Idempotency) -> Self {
+        Self {
+            header: Some(idempotency.header.to_string()),
+            lasts: format!("{}s", idempotency.lasts.as_secs().min(u32::MAX.into())),
+        }
+    }
 }
 
 impl TryFrom<IdempotencyTable> for Idempotency {
@@ -55,7 +64,7 @@ impl TryFrom<IdempotencyTable> for Idempotency {
 }
 
 /// How to handle a request whose response was lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OnUnknown {
     /// Suspend the program until a person decides.

@@ -151,7 +151,7 @@ impl NetLimits {
     }
 }
 
-fn rules(settings: &Settings) -> Result<Vec<NetRule>, NetError> {
+pub(super) fn rules(settings: &Settings) -> Result<Vec<NetRule>, NetError> {
     let tables = settings.net.iter().flatten();
     let tables = tables.map(|(name, table)| table.rule(name));
     let mut rules = tables.collect::<Result<Vec<_>, _>>()?;

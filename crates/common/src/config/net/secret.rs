@@ -37,7 +37,7 @@ pub enum SecretSource {
 }
 
 /// A part of a request in which a secret may appear.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SecretLocation {
     /// The URL's query string.

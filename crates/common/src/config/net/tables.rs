@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::error::NetError;
 use super::hosts::{HostEntry, Hosts};
@@ -16,7 +16,7 @@ use crate::config::{
 const NAME_BYTES_MAX: usize = 64;
 
 /// A `[net.NAME]` table, which defines a network rule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NetTable {
     /// The allowed hosts, in the syntax of `--allow-net`. Required.
@@ -33,9 +33,11 @@ pub struct NetTable {
     safe: bool,
     /// The host's support for idempotency keys.
     #[schemars(with = "Option<super::effects::IdempotencyTable>")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     idempotency: Option<Idempotency>,
     /// How to handle a lost response: `ask`, `again` or `reject`. Default: `again` for PUT and DELETE, otherwise `ask`.
     #[schemars(with = "Option<String>")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     unknown: Option<OnUnknown>,
     /// Whether each request waits for approval.
     approve: bool,

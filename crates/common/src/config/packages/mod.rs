@@ -116,6 +116,56 @@ impl PackagesConfig {
         Self::allowing(allowed, settings, variable).map(Some)
     }
 
+    /// The packages of a stdio client on a node with the configuration `node`, whose limits apply. The node's registries
+    /// and credentials apply only if the client has the same.
+    pub(super) fn for_client(
+        settings: &Settings,
+        node: Option<&Self>,
+        has_same_sources: bool,
+    ) -> Result<Option<Self>, Error> {
+        let client = Self::resolve(settings, &|_| None)?;
+        Ok(client.map(|client| match node {
+            Some(node) if has_same_sources => Self {
+                allowed: client.allowed,
+                hosts: client.hosts,
+                ..node.clone()
+            },
+            Some(node) => Self {
+                bytes_max: node.bytes_max,
+                cache_bytes_max: node.cache_bytes_max,
+                kept_bytes_max: node.kept_bytes_max,
+                timeout: node.timeout,
+                ..client
+            },
+            None => client,
+        }))
+    }
+
+    /// The registries and their credentials, for a digest. Returns `None` if one URL says it all.
+    pub(super) fn private_sources(&self) -> Option<Vec<String>> {
+        if self.credentials.is_empty()
+            && self.scopes.is_empty()
+            && self.unresolved_scopes.is_empty()
+        {
+            return None;
+        }
+        let registry = self.registry.iter().map(ToString::to_string);
+        let scopes = self
+            .scopes
+            .iter()
+            .map(|(scope, url)| format!("{scope} {url}"));
+        let credentials = self.credentials.iter().map(|credential| {
+            format!("{} {}", credential.place, credential.authorization.reveal())
+        });
+        Some(
+            registry
+                .chain(scopes)
+                .chain(self.unresolved_scopes.keys().cloned())
+                .chain(credentials)
+                .collect(),
+        )
+    }
+
     /// The configuration for downloading the Python runtime. No run waits for these large files, so they get more time.
     pub(super) fn for_python(settings: &Settings) -> Result<Self, Error> {
         let mut config = Self::allowing(Vec::new(), settings, &environment_variable)?;

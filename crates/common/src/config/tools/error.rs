@@ -157,6 +157,12 @@ pub enum ServerProblem {
         /// The key.
         key: &'static str,
     },
+    /// `${privateDirectory}` is used where it has no value.
+    #[error(
+        "${{privateDirectory}} works only in `args`, `env` and `roots`, or as the whole `cwd`, of a stdio server that \
+         is not `shared`"
+    )]
+    PrivateDirectory,
     /// The file named by `envFile` cannot be used.
     #[error("cannot read the environment file {}: {reason}", path.display())]
     EnvFile {

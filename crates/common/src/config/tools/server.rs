@@ -1,6 +1,7 @@
 //! The validated configuration of one MCP server.
 
-use std::path::PathBuf;
+use std::num::NonZeroU16;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ pub struct ServerConfig {
     pub start_timeout: Option<Duration>,
     /// Overrides the default time limit for a call.
     pub call_timeout: Option<Duration>,
+    /// Maximum concurrent calls of each process or connection.
+    pub concurrency: Option<NonZeroU16>,
 }
 
 /// How to reach an MCP server.
@@ -52,6 +55,25 @@ pub struct StdioServer {
     pub env: Vec<(String, Template)>,
     /// The working directory, or `None` for the node's.
     pub cwd: Option<PathBuf>,
+    /// Whether the working directory is the private directory instead.
+    pub is_cwd_private: bool,
+    /// The directories that the server gets as MCP roots.
+    pub roots: Vec<Template>,
+}
+
+impl StdioServer {
+    /// These settings with `${privateDirectory}` filled in.
+    #[must_use]
+    pub fn with_private_directory(mut self, path: &Path) -> Self {
+        let values = self.env.iter_mut().map(|(_, value)| value);
+        for template in self.args.iter_mut().chain(values).chain(&mut self.roots) {
+            template.set_private_directory(&path.to_string_lossy());
+        }
+        if self.is_cwd_private {
+            self.cwd = Some(path.to_owned());
+        }
+        self
+    }
 }
 
 /// The address of an HTTP server.
@@ -125,11 +147,25 @@ impl ServerConfig {
 
     /// The names of the secrets that the server receives.
     pub fn secret_names(&self) -> Vec<&str> {
-        let (unnamed, named) = match &self.transport {
-            ServerTransport::Stdio(stdio) => (&stdio.args[..], &stdio.env),
-            ServerTransport::Http(http) => (std::slice::from_ref(&http.url), &http.headers),
+        self.templates().flat_map(Template::secret_names).collect()
+    }
+
+    /// Whether any setting uses `${privateDirectory}`.
+    pub fn uses_private_directory(&self) -> bool {
+        matches!(&self.transport, ServerTransport::Stdio(stdio) if stdio.is_cwd_private)
+            || self.templates().any(Template::uses_private_directory)
+    }
+
+    fn templates(&self) -> impl Iterator<Item = &Template> {
+        let (unnamed, named, roots) = match &self.transport {
+            ServerTransport::Stdio(stdio) => (&stdio.args[..], &stdio.env, &stdio.roots[..]),
+            ServerTransport::Http(http) => {
+                (std::slice::from_ref(&http.url), &http.headers, &[][..])
+            }
         };
-        let templates = unnamed.iter().chain(named.iter().map(|(_, value)| value));
-        templates.flat_map(Template::secret_names).collect()
+        unnamed
+            .iter()
+            .chain(named.iter().map(|(_, value)| value))
+            .chain(roots)
     }
 }

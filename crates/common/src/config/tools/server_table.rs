@@ -3,6 +3,7 @@
 //! The aliases are the spellings of other MCP clients, so that their entries can be used unchanged.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use serde_json::Value;
 use super::error::ServerProblem;
 use super::oauth::{OAuthSettings, OAuthTable};
 use super::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport, StdioServer};
-use super::variables::{Template, Variables};
+use super::variables::{PRIVATE_DIRECTORY, Template, Variables};
 use super::working_directory::needs_workspace;
 use super::{TIMEOUT_SECS_MAX, env_file, http_url};
 use crate::caller::{Owner, Role};
@@ -53,6 +54,8 @@ pub(in crate::config) struct ServerTable {
     env_file: Option<String>,
     /// The program's working directory.
     cwd: Option<String>,
+    /// The directories that the program gets as MCP roots. Default: none.
+    roots: Vec<String>,
 
     /// The endpoint of an HTTP server.
     #[serde(alias = "httpUrl", alias = "serverUrl")]
@@ -101,6 +104,8 @@ pub(in crate::config) struct ServerTable {
     timeout_secs: Option<f64>,
     /// The time limit for a call, in milliseconds.
     timeout: Option<f64>,
+    /// Maximum concurrent calls of each process or connection. Further calls wait. Default: no limit.
+    concurrency: Option<NonZeroU16>,
 
     /// Whether all callers on a node share one process or connection.
     shared: bool,
@@ -175,7 +180,7 @@ impl ServerTable {
         let start_timeout = self
             .start_timeout_secs
             .or(self.startup_timeout_ms.map(seconds));
-        Ok(ServerConfig {
+        let server = ServerConfig {
             name,
             transport: self.transport(variables, warnings)?,
             sharing,
@@ -185,7 +190,12 @@ impl ServerTable {
             exclude_tools: self.exclude_tools.clone(),
             start_timeout: check_timeout("start-timeout-secs", start_timeout, warnings)?,
             call_timeout: check_timeout("timeout-secs", call_timeout, warnings)?,
-        })
+            concurrency: self.concurrency,
+        };
+        if server.uses_private_directory() && (self.shared || self.command.is_none()) {
+            return Err(ServerProblem::PrivateDirectory);
+        }
+        Ok(server)
     }
 
     fn transport(
@@ -321,7 +331,15 @@ impl ServerTable {
             previous = argument;
         }
         let workspace = &variables.workspace;
-        let cwd = if let Some(cwd) = &self.cwd {
+        let is_cwd_private = self.cwd.as_deref() == Some(PRIVATE_DIRECTORY);
+        let roots = self
+            .roots
+            .iter()
+            .map(|root| variables.expand_with_home(root));
+        let roots = roots.collect::<Result<_, _>>()?;
+        let cwd = if is_cwd_private {
+            None
+        } else if let Some(cwd) = &self.cwd {
             Some(workspace.join(expand_path("cwd", cwd, &variables)?))
         } else {
             let samples: Vec<_> = args.iter().map(sample).collect();
@@ -334,6 +352,8 @@ impl ServerTable {
             args,
             env,
             cwd,
+            is_cwd_private,
+            roots,
         })
     }
 
@@ -346,6 +366,9 @@ impl ServerTable {
         if !self.args.is_empty() {
             let (key, transport) = ("args", "HTTP");
             return Err(ServerProblem::WrongTransport { key, transport });
+        }
+        if !self.roots.is_empty() {
+            warnings.push("ignoring `roots`, which applies only to stdio servers".to_owned());
         }
         // Here the environment only supplies variables. If one is needed and missing, its expansion fails.
         let env = self.environment(variables, warnings).unwrap_or_default();

@@ -17,6 +17,8 @@ const WORKSPACE_ALIASES: [&str; 6] = [
     "CLAUDE_PROJECT_DIR",
     "CLAUDE_PLUGIN_ROOT",
 ];
+/// The variable for a directory that only one owner or session uses.
+pub(super) const PRIVATE_DIRECTORY: &str = "${privateDirectory}";
 /// Maximum number of variables inside one default.
 const NESTED_VARIABLES_MAX: usize = 16;
 
@@ -28,6 +30,7 @@ pub struct Template(Vec<Part>);
 enum Part {
     Text(SecretText),
     Secret(String),
+    PrivateDirectory,
 }
 
 impl Template {
@@ -45,6 +48,7 @@ impl Template {
             match part {
                 Part::Text(part) => text.push_str(part.reveal()),
                 Part::Secret(name) => text.push_str(secret(name).reveal()),
+                Part::PrivateDirectory => text.push_str(PRIVATE_DIRECTORY),
             }
         }
         text.into()
@@ -52,9 +56,23 @@ impl Template {
 
     pub(super) fn secret_names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|part| match part {
-            Part::Text(_) => None,
+            Part::Text(_) | Part::PrivateDirectory => None,
             Part::Secret(name) => Some(name.as_str()),
         })
+    }
+
+    pub(super) fn uses_private_directory(&self) -> bool {
+        self.0.contains(&Part::PrivateDirectory)
+    }
+
+    pub(super) fn set_private_directory(&mut self, path: &str) {
+        for part in self
+            .0
+            .iter_mut()
+            .filter(|part| **part == Part::PrivateDirectory)
+        {
+            *part = Part::Text(path.to_owned().into());
+        }
     }
 
     fn push_text(&mut self, text: &str) {
@@ -68,7 +86,7 @@ impl Template {
         for part in other.0 {
             match part {
                 Part::Text(text) => self.push_text(text.reveal()),
-                Part::Secret(_) => self.0.push(part),
+                Part::Secret(_) | Part::PrivateDirectory => self.0.push(part),
             }
         }
     }
@@ -153,6 +171,9 @@ impl Variables<'_> {
         if template.secret_names().next().is_some() {
             return Err(ServerProblem::SecretNotAllowed { key });
         }
+        if template.uses_private_directory() {
+            return Err(ServerProblem::PrivateDirectory);
+        }
         let text = template.render(|_| String::new().into());
         Ok(text.reveal().to_owned())
     }
@@ -215,6 +236,7 @@ impl Variables<'_> {
             });
         }
         let text = match variable {
+            "privateDirectory" => return Ok(Template(vec![Part::PrivateDirectory])),
             "workspaceFolder" => self.workspace.display().to_string(),
             _ if WORKSPACE_ALIASES.contains(&variable) => {
                 (self.environment)(variable).unwrap_or_else(|| self.workspace.display().to_string())

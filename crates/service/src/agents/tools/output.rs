@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::FileCall;
 use super::instructions::Instructions;
 use super::write::WriteInput;
-use crate::code_tool::{model_image, unlabelled_text};
+use crate::code_tool::{model_images, unlabelled_text};
 use crate::run::{Status, StoredReply};
 
 /// Maximum length of a tool result in the conversation, apart from the note that replaces its middle.
@@ -55,10 +55,15 @@ pub fn result(reply: &StoredReply) -> ToolOutput {
     if text.is_empty() {
         text.push_str("(no output)");
     }
+    if model_images(reply).count() > 1 {
+        text.push_str("\nOnly the first image is shown. Return the others one at a time.");
+    }
     ToolOutput {
         is_error: reply.status != Status::Completed,
         is_truncated: reply.is_output_truncated(),
-        image: model_image(reply).map(|image| image.base64.0.clone()),
+        image: model_images(reply)
+            .next()
+            .map(|image| image.base64.0.clone()),
         ..ToolOutput::succeeded(text)
     }
 }

@@ -117,10 +117,18 @@ impl Files {
     ) -> Result<FileView, Error> {
         let permit = self.views.acquire(&caller.owner).await;
         let (engine, heap) = Box::pin(self.sessions()?.engine_and_head(caller, session)).await?;
+        let grant = self
+            .executions
+            .runs()
+            .grant(caller.access.as_ref())
+            .map_err(crate::run::Error::from)?;
+        let workspaces = grant
+            .as_ref()
+            .map_or(self.workspaces(), |grant| &grant.workspaces);
         Ok(FileView {
             tree: SessionTree::new(self.clone(), caller.name(session), engine, heap, cancel),
             mounts: MountedFiles {
-                workspaces: self.workspaces().clone(),
+                workspaces: workspaces.clone(),
                 access,
             },
             _permit: permit,

@@ -66,7 +66,10 @@ impl Default for RunCommands {
 impl RunCommands {
     pub fn new(node: &Inner, run: &RunScope<'_>, calls: &CallMode, output_bytes_max: u64) -> Self {
         let script = run.request.script.clone();
-        Self(match (calls, node.commands.get()) {
+        let is_granted = run
+            .grant
+            .is_none_or(|grant| grant.config.commands.is_some());
+        Self(match (calls, node.commands.get().filter(|_| is_granted)) {
             (CallMode::Repeated(journal), _) => {
                 Mode::Replayed(Arc::new(ReplayedCommands::new(journal, script)))
             }

@@ -3,11 +3,13 @@
 import sys
 from functools import wraps
 from io import BytesIO
+from itertools import islice
 from typing import Any
 
 from . import hooks, runs
 
 IMAGES_MAX = 8
+NESTED_VALUES_MAX = 200
 SIDE_PIXELS_MAX = 8000
 SIDE_PIXELS_MIN = 200
 
@@ -33,7 +35,7 @@ def show(value: Any) -> bool:
         value = value._repr_png_()
         # IPython's protocol allows a pair of data and metadata.
         value = value[0] if isinstance(value, tuple) else value
-    if not isinstance(value, bytes | bytearray) or not _is_image(value):
+    if not is_image_data(value):
         return False
     if _has_room():
         runs.current.images.append(bytes(value))
@@ -43,16 +45,19 @@ def show(value: Any) -> bool:
 def take_picture(result: object) -> bytes | None:
     """Returns one image with all that the run has shown, left open or returned."""
     state = runs.current
-    if type(result) in _PLAIN_TYPES and not _open_figures and not state.images:
+    nested = _nested_images(result)
+    if type(result) in _PLAIN_TYPES and not _open_figures and not state.images and not nested:
         return None
     figure = _figure_of(result)
     is_open = any(manager.canvas.figure is figure for manager in _open_figures.values())
-    if isinstance(result, bytes | bytearray) and _is_image(result):
+    if nested or is_image_data(result):
         # The code has rendered its figure itself.
         _close_figures()
     _show_open_figures()
     if not is_open:
         show(result)
+    for image in nested:
+        show(image)
     # `plt.show()` followed by `fig` gives the same image twice.
     images = list(dict.fromkeys(state.images))
     state.images.clear()
@@ -88,6 +93,12 @@ def attach_open(managers: dict[int, object]) -> None:
     _open_figures.update(managers)
 
 
+def is_image_data(value: object) -> bool:
+    if not isinstance(value, bytes | bytearray):
+        return False
+    return value.startswith(_IMAGE_SIGNATURES) or (value.startswith(b"RIFF") and value[8:12] == b"WEBP")
+
+
 def is_artist(value: object) -> bool:
     return isinstance(value, getattr(sys.modules.get("matplotlib.artist"), "Artist", ()))
 
@@ -103,8 +114,16 @@ def _show_method(self: object, *_args: object, **_kwargs: object) -> None:
     show(self)
 
 
-def _is_image(data: bytes | bytearray) -> bool:
-    return data.startswith(_IMAGE_SIGNATURES) or (data.startswith(b"RIFF") and data[8:12] == b"WEBP")
+def _nested_images(result: object) -> list[object]:
+    """Returns the image data inside lists, tuples and dicts, such as a tool's text and screenshot."""
+    values = [result]
+    # The list grows during the loop, which makes the search breadth-first.
+    for value in values:
+        if type(value) is dict:
+            values.extend(islice(value.values(), NESTED_VALUES_MAX - len(values)))
+        elif type(value) is list or type(value) is tuple:
+            values.extend(value[: NESTED_VALUES_MAX - len(values)])
+    return [value for value in values[1:] if is_image_data(value)]
 
 
 def _figure_of(value: Any) -> Any:

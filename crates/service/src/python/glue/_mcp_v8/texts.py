@@ -10,7 +10,7 @@ from itertools import islice
 from types import FunctionType
 from typing import Any
 
-from . import cells, hooks
+from . import cells, figures, hooks
 
 ITEMS_MAX = 1000
 DEPTH_MAX = 40
@@ -90,7 +90,9 @@ class _Printer:
             if kind in _OTHER_COLLECTIONS and len(value) > ITEMS_MAX:
                 opening, closing = "{}" if isinstance(value, dict) else "[]"
                 return f"{kind.__name__}({opening}{self._format_items(value)}{closing})"
-            if kind in (str, bytes, bytearray):
+            if self._ancestors and figures.is_image_data(value):
+                text = f"<image, {len(value)} bytes>"
+            elif kind in (str, bytes, bytearray):
                 # `cut` removes the place where the two ends meet.
                 keep = self._chars_max + 1
                 text = repr(value[:keep] + value[-keep:] if len(value) > 2 * keep else value)

@@ -1,6 +1,8 @@
 //! Tests of MCP over stdio, as desktop clients use it. All such processes on a machine share one service, which
 //! survives the exit of any of them.
 
+mod access;
+
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -58,7 +60,7 @@ struct Client {
 }
 
 impl Client {
-    async fn start(mut command: Command) -> Self {
+    fn spawn(mut command: Command) -> Self {
         let log = NodeLog::new();
         command
             .stdin(Stdio::piped())
@@ -66,14 +68,18 @@ impl Client {
             .stderr(log.stdio());
         let mut child = command.spawn().expect("the program starts");
         let lines = BufReader::new(child.stdout.take().expect("the stream is piped")).lines();
-        let mut client = Self {
+        Self {
             input: child.stdin.take(),
             child,
             lines,
             _log: log,
             asked: 0,
             instructions: String::new(),
-        };
+        }
+    }
+
+    async fn start(command: Command) -> Self {
+        let mut client = Self::spawn(command);
         let opening = json!({
             "protocolVersion": "2025-06-18",
             "capabilities": {},

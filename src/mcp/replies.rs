@@ -52,11 +52,16 @@ pub(super) fn add_notes(result: &mut CallToolResult, notes: impl IntoIterator<It
     }
 }
 
-/// Adds the list of links, which is the last of several blocks, to the notes.
+/// Adds the list of links to the notes.
 pub(super) fn add_link_note(result: &mut CallToolResult) {
-    if let [_, .., ContentBlock::Text(links)] = &result.content[..] {
-        let note = links.text.clone();
-        add_notes(result, [note]);
+    add_notes(result, link_list(result));
+}
+
+/// The text that lists a result's links, which is the last of several blocks.
+fn link_list(result: &CallToolResult) -> Option<String> {
+    match &result.content[..] {
+        [_, .., ContentBlock::Text(links)] => Some(links.text.clone()),
+        _ => None,
     }
 }
 
@@ -90,6 +95,11 @@ pub(super) fn in_form(mut result: CallToolResult, form: McpReplies) -> CallToolR
         .filter(|_| is_run && body["session"].is_null())
     {
         append_text(&mut result, &format!("Heap: {heap}"));
+    }
+    // Codex keeps both ends of a long text, but drops the text blocks after it.
+    if let Some(links) = link_list(&result) {
+        result.content.pop();
+        append_text(&mut result, &links);
     }
     // Model APIs reject SVG, and the reply also has the image as PNG.
     result.content.retain(

@@ -4,8 +4,9 @@
 //! message is one line of JSON.
 
 use std::io;
+use std::sync::Arc;
 
-use common::config::{Config, NodeSettings};
+use common::config::{ClientAccess, Config};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use service::Services;
@@ -44,8 +45,8 @@ pub(super) enum Admission {
     Accepted {
         /// Whether the guest's code can have side effects outside the cluster.
         may_call_out: bool,
-        /// The settings that the node's successor needs in order to accept the same guests.
-        node_settings: NodeSettings,
+        /// The node's own access, which a guest without any inherits.
+        node_access: Arc<ClientAccess>,
     },
     /// The connection stays silent until the node exits.
     Refused { reason: String },
@@ -112,7 +113,7 @@ pub(super) async fn as_guest(
     } else {
         Admission::Accepted {
             may_call_out: node.may_call_out != Some(false),
-            node_settings: NodeSettings::default(),
+            node_access: Arc::default(),
         }
     };
     Ok((node, admission))
@@ -147,7 +148,7 @@ pub(super) async fn as_node(
     let admission = match &server {
         Ok(server) => Admission::Accepted {
             may_call_out: server.may_call_out(),
-            node_settings: services.config.client_access.node_settings.clone(),
+            node_access: Arc::clone(&services.config.client_access),
         },
         Err(reason) => Admission::Refused {
             reason: reason.clone(),

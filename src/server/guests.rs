@@ -52,6 +52,11 @@ impl Guests {
         }
     }
 
+    /// Whether any guest is connected.
+    pub fn has_any(&self) -> bool {
+        !self.served.is_empty()
+    }
+
     /// Tells the guests to hold further requests for the next node.
     pub fn stop(&self) {
         self.stopping.cancel();

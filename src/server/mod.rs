@@ -149,10 +149,12 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     if let Some(guests) = &guests {
         guests.stop();
     }
-    // The stdio client has disconnected or asked for shutdown, so no one is waiting for its runs.
-    let patience = match client {
-        Some(_) => Duration::ZERO,
-        None => services.config.drain_timeout,
+    // The stdio client has disconnected or asked for shutdown, so only other clients may be waiting for runs.
+    let has_callers = client.is_none() || guests.as_ref().is_some_and(Guests::has_any);
+    let patience = if has_callers {
+        services.config.drain_timeout
+    } else {
+        Duration::ZERO
     };
     let cancelled = drain(services, patience).await;
     node.runner.close().await;

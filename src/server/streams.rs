@@ -1,6 +1,7 @@
 //! Startup in stdio mode: relay to the node that holds the data directory until this process can take it over.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::Config;
@@ -20,7 +21,8 @@ const TAKEOVER_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 #[error(
     "this client needs its own --directory-path, or the same settings and release as mcp-v8 process {pid}. It cannot \
-     share {} with that process, because {reason}",
+     share {} with that process, because {reason}. Restart this client after a change, or once that process has \
+     exited",
     directory.display()
 )]
 struct Refusal {
@@ -36,6 +38,7 @@ pub(super) async fn relay_until_directory_is_free(
     client: &mut StandardClient,
     stop: &ShutdownSignal,
 ) -> anyhow::Result<Option<DataDirectory>> {
+    let mut inherited = None;
     loop {
         let mut holder = match DataDirectory::find(config).await? {
             DirectoryLookup::Home(home) => return Ok(Some(home)),
@@ -55,6 +58,14 @@ pub(super) async fn relay_until_directory_is_free(
             Err(error) if config.cluster.directory.is_some() => return Err(error.into()),
             Err(error) => return Ok(Some(DataDirectory::temporary_fallback(&error)?)),
         };
+        if let Admission::Accepted { node_access, .. } = &admission
+            && config.client_access.is_empty()
+            && inherited
+                .replace(Arc::clone(node_access))
+                .is_some_and(|previous| previous != *node_access)
+        {
+            client.forbid_repeats();
+        }
         tokio::select! {
             closed_by = use_node(config, client, holder, node, admission) => match closed_by? {
                 ClosedBy::Client => return Ok(None),
@@ -77,13 +88,15 @@ async fn use_node(
     match admission {
         Admission::Accepted {
             may_call_out,
-            node_settings,
+            node_access,
         } => {
             tracing::info!(directory = %holder.path.display(), pid, version, "using the node of another process; that process's limits apply");
             let closed_by = client
                 .relay_to_shared_node(holder.stream, may_call_out)
                 .await;
-            if closed_by == ClosedBy::Node && node_settings != config.client_access.node_settings {
+            if closed_by == ClosedBy::Node
+                && node_access.node_settings != config.client_access.node_settings
+            {
                 tokio::time::sleep(TAKEOVER_DELAY).await;
             }
             Ok(closed_by)

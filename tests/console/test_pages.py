@@ -15,7 +15,8 @@ class PageTest(ConsoleTest):
         self.click("Copy configuration")
         expect(page.locator(".toasts")).to_contain_text("Copied")
         server = json.loads(page.evaluate("navigator.clipboard.readText()"))["mcpServers"]["js"]
-        self.assertEqual(server, {"type": "http", "url": f"{self.system.url}/mcp?replies=text", "headers": {"Authorization": "Bearer YOUR_KEY"}})
+        url = f"{self.system.url}/mcp?replies=text"
+        self.assertEqual(server, {"type": "http", "url": url, "headers": {"Authorization": "Bearer YOUR_KEY"}})
         self.check_accessibility()
 
         # The run goes to a node other than the console's.

@@ -252,6 +252,7 @@ class Figures(NotebookTest):
             reply = self.alice.run(setup + value)
             self.assertEqual(self.size(reply), (7, 5))
             self.assertRegex(reply["result_text"], r"'caption', <image, \d+ bytes>")
+        self.assertNotIn("picture", self.alice.run(setup + "[png[:24]]"))
 
     def test_a_large_image_is_scaled_down(self):
         code = "import os\nfrom PIL import Image\nImage.frombytes('L', (400, 400), os.urandom(160_000))"

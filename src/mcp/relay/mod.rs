@@ -1,9 +1,9 @@
 //! Relays the stdio client to a node, and keeps its connection alive when that node is replaced.
 //!
-//! Messages are forwarded as they are. The relay remembers the handshake, which it replays to each new node, and the
-//! unanswered requests.
+//! The relay remembers the handshake, which it replays to each new node, and the unanswered requests.
 
 mod lines;
+mod node_requests;
 mod refusal;
 mod repeat;
 mod replay_state;
@@ -70,7 +70,17 @@ where
         may_call_out: bool,
     ) -> ClosedBy {
         lock(&self.memory).node_may_call_out = may_call_out;
-        self.relay_messages(node, true).await
+        let closed_by = self.relay_messages(node, true).await;
+        let cancellations = lock(&self.memory).node_requests.cancel_all();
+        match write_line(&mut self.output, &cancellations).await {
+            Ok(()) => closed_by,
+            Err(_) => ClosedBy::Client,
+        }
+    }
+
+    /// Keeps the unanswered runs from being sent to the next node, which would give them other access.
+    pub fn forbid_repeats(&mut self) {
+        lock(&self.memory).forbid_repeats();
     }
 
     /// Relays to this process's own node. It has no successor, so its shutdown errors are passed to the client.
@@ -173,6 +183,12 @@ async fn forward_requests(
             let _ = node.shutdown().await;
             return ClosedBy::Client;
         };
+        let line = if is_response(&line) {
+            lock(memory).node_requests.restore_response(&line)
+        } else {
+            Some(line)
+        };
+        let Some(line) = line else { continue };
         let id = lock(memory).record_message(&line);
         if write_line(node, &preserve_subscription_ids(line))
             .await
@@ -240,12 +256,43 @@ async fn forward_responses(
                     continue;
                 }
             },
+            Ok(Envelope {
+                method: Some(_),
+                id: Some(_),
+            }) => {
+                line = lock(memory)
+                    .node_requests
+                    .renumber_request(&line)
+                    .unwrap_or_default();
+            }
+            Ok(Envelope {
+                method: Some(method),
+                ..
+            }) if method == "notifications/cancelled" => {
+                line = lock(memory)
+                    .node_requests
+                    .renumber_cancellation(&line)
+                    .unwrap_or(line);
+            }
             _ => {}
         }
         if write_line(client, &line).await.is_err() {
             return ClosedBy::Client;
         }
     }
+}
+
+/// A message with an id but no method, result or error is invalid, which the node must report.
+fn is_response(line: &[u8]) -> bool {
+    matches!(
+        Envelope::parse(line),
+        Ok(Envelope {
+            method: None,
+            id: Some(_)
+        })
+    ) && [&b"\"result\""[..], b"\"error\""]
+        .iter()
+        .any(|key| memmem::find(line, key).is_some())
 }
 
 /// Marks a request as answered and returns the line for the client. A node's refusal says nothing about what an earlier

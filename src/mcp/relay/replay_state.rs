@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use rmcp::model::RequestId;
 
 use super::super::transport::{Envelope, cancelled_id};
+use super::node_requests::NodeRequests;
 
 /// The client messages that must be replayed to a replacement node.
 #[derive(Default)]
@@ -17,6 +18,7 @@ pub(super) struct ReplayState {
     /// The client's unanswered requests.
     waiting: HashMap<RequestId, PendingRequest>,
     order: u64,
+    pub node_requests: NodeRequests,
     /// Code on the current node can reach the network or write to mounts.
     pub node_may_call_out: bool,
 }
@@ -91,6 +93,14 @@ impl ReplayState {
     pub fn mark_unsent(&mut self, id: &RequestId) {
         if let Some(waiting) = self.waiting.get_mut(id) {
             waiting.is_sent = false;
+        }
+    }
+
+    /// Treats all unanswered requests as if they may have had side effects.
+    pub fn forbid_repeats(&mut self) {
+        for waiting in self.waiting.values_mut() {
+            waiting.is_sent = true;
+            waiting.may_have_called_out = true;
         }
     }
 

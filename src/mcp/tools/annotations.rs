@@ -94,8 +94,7 @@ fn allows_changes(rule: &NetRule) -> bool {
     rule.approve || !(only_reads || rule.effects.safe)
 }
 
-/// A tool's annotations on a node with `config`, or on one that grants no access. A tool counts as destructive unless it
-/// says otherwise.
+/// A tool's annotations on a node with `config`, or on one that grants no access.
 pub(super) fn of(tool: &str, config: Option<&Config>) -> Option<ToolAnnotations> {
     let commands = config
         .and_then(|config| config.commands.as_ref())
@@ -108,9 +107,12 @@ pub(super) fn of(tool: &str, config: Option<&Config>) -> Option<ToolAnnotations>
     Some(match effect(tool)? {
         Effect::Reads => closed.read_only(true),
         Effect::Adds => closed.destructive(false),
-        Effect::Deletes => closed.idempotent(true),
-        Effect::Rewinds => closed,
-        Effect::Cancels => closed.idempotent(true).open_world(code.is_open_world),
+        Effect::Deletes => closed.destructive(true).idempotent(true),
+        Effect::Rewinds => closed.destructive(true),
+        Effect::Cancels => closed
+            .destructive(true)
+            .idempotent(true)
+            .open_world(code.is_open_world),
         Effect::RunsCode => code.annotations(),
         Effect::RunsCommands => commands.annotations(),
         Effect::RunsAgent => code.annotations().open_world(true),

@@ -131,6 +131,11 @@ async fn images_inside_a_result_reach_the_model() {
             8,
             "2 of the result's images",
         ),
+        (
+            "[png(0).subarray(0, 24), Buffer.from('GIF89a is a format')]",
+            0,
+            "Buffer",
+        ),
         ("[new Blob([png(2 ** 20)])]", 0, "result_bytes"),
         (
             "[{ type: 'image', data: 'AAAA' }, Buffer.from('text')]",

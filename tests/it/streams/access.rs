@@ -29,12 +29,12 @@ impl User {
         command
     }
 
-    async fn open(&self, project: &str, settings: &str) -> Client {
+    pub(super) async fn open(&self, project: &str, settings: &str) -> Client {
         Client::start(self.editor(project, settings)).await
     }
 
     /// Kills the process that runs the node, and waits until `successor` has the directory.
-    async fn take_over(&self, successor: &Client) {
+    pub(super) async fn take_over(&self, successor: &Client) {
         kill(self.lock_holder());
         wait_until("the takeover", async || {
             fs::read_to_string(self.data().join("mcp.lock"))
@@ -116,6 +116,16 @@ async fn clients_and_their_tasks_keep_their_own_access() {
     assert_eq!(first.run(&probe, "a").await, of_a);
     assert_eq!(second.run(&probe, "b").await, of_b);
     assert_eq!(plain.run(&probe, "c").await, of_a);
+    let mut command = user.program();
+    command.arg("--allow-commands=false");
+    let mut declining = Client::start(command).await;
+    assert_eq!(
+        declining
+            .run("require('fs').readdirSync('/mnt')", "c")
+            .await,
+        json!([])
+    );
+    declining.disconnect().await;
     first.run("const shared = 7", "a").await;
     assert_eq!(
         second.run(&format!("shared + {READ_NAME}"), "a").await,

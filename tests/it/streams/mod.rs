@@ -2,6 +2,7 @@
 //! survives the exit of any of them.
 
 mod access;
+mod takeover;
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
@@ -54,7 +55,7 @@ struct Client {
     child: Child,
     input: Option<ChildStdin>,
     lines: Lines<BufReader<ChildStdout>>,
-    _log: NodeLog,
+    log: NodeLog,
     asked: u64,
     instructions: String,
 }
@@ -72,7 +73,7 @@ impl Client {
             input: child.stdin.take(),
             child,
             lines,
-            _log: log,
+            log,
             asked: 0,
             instructions: String::new(),
         }
@@ -82,7 +83,7 @@ impl Client {
         let mut client = Self::spawn(command);
         let opening = json!({
             "protocolVersion": "2025-06-18",
-            "capabilities": {},
+            "capabilities": { "elicitation": {} },
             "clientInfo": { "name": "test", "version": "1" },
         });
         let id = client.send_request("initialize", opening).await;

@@ -239,8 +239,18 @@ impl<'s> Evaluator<'_, 's, '_> {
                 done.result_text_bytes = rendered.text_bytes;
                 done.result_text = rendered.text;
                 done.result_truncated = rendered.truncated;
-                done.warnings.extend(rendered.warning);
                 Prelude::attach_result(self.scope, value, bytes_max, done);
+                let has_images = done
+                    .handed
+                    .as_ref()
+                    .is_some_and(|handed| !handed.nested_pictures.is_empty());
+                let exception = if has_images {
+                    ", except images, which are returned separately"
+                } else {
+                    ""
+                };
+                done.warnings
+                    .extend(rendered.warning.map(|warning| warning + exception));
                 Ok(())
             }
             Err(thrown) => {

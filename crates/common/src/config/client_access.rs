@@ -25,6 +25,8 @@ pub struct ClientAccess {
     pub node_settings: NodeSettings,
     /// Whether the client has no such settings of its own, and got these from the process that runs the node.
     is_inherited: bool,
+    /// Whether the client has asked for no access, as with `mount = []`.
+    is_declined: bool,
 }
 
 impl ClientAccess {
@@ -50,6 +52,13 @@ impl ClientAccess {
             access.npm_registry = packages.registry.as_ref().map(ToString::to_string);
             access.npm_hosts = settings.npm_hosts.clone().unwrap_or_default();
         }
+        let lists = [
+            &settings.mount,
+            &settings.allow_net,
+            &settings.allow_packages,
+        ];
+        access.is_declined = access.is_empty()
+            && (settings.allow_commands.is_some() || lists.iter().any(|list| list.is_some()));
         access
     }
 
@@ -62,7 +71,7 @@ impl ClientAccess {
         }
     }
 
-    /// Whether no setting grants access or requires approval.
+    /// Whether no setting grants or declines access, or requires approval.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

@@ -144,7 +144,8 @@ impl ToolAccess {
         if !self.is_listed(|it| it.matches(server, tool)) {
             return denied(format!(
                 "{name} is not allowed: `allow_tools` of the request and of its session must include it. With \
-                 `allow_net`, only the tools in `allow_tools` are allowed"
+                 `allow_net`, only the tools in `allow_tools` are allowed. A stdio client's task can use only the servers \
+                 that this node configures as that client did"
             ));
         }
         Ok(ToolName { server, tool })

@@ -111,13 +111,17 @@ impl Workspace {
 fn add_pictures(delivered: &mut RunAttachments, done: &Done, bytes_max: u64) -> Option<String> {
     let handed = done.handed.as_deref();
     let embedded = super::embedded_images::find(done.result_json.as_deref().unwrap_or_default());
-    let binary = handed
+    let whole = handed.and_then(|handed| handed.picture.as_ref());
+    let nested = handed
         .into_iter()
-        .flat_map(|handed| handed.picture.iter().chain(&handed.nested_pictures));
+        .flat_map(|handed| &handed.nested_pictures);
+    let inner = nested
+        .chain(&embedded)
+        .filter(|bytes| super::embedded_images::is_complete(bytes));
     let mut omitted = handed.map_or(0, |handed| u64::from(handed.omitted_pictures));
     let mut bytes_left = bytes_max;
     let mut pictures: Vec<Picture> = Vec::new();
-    for bytes in binary.chain(&embedded) {
+    for bytes in whole.into_iter().chain(inner) {
         // Tools often put one image in both `content` and `structuredContent`.
         let is_new = pictures.iter().all(|picture| picture.base64.0 != *bytes);
         let Some(media_type) = picture_type(bytes).filter(|_| is_new) else {

@@ -18,6 +18,21 @@ pub(super) fn find(json: &str) -> Vec<Vec<u8>> {
     found
 }
 
+/// Whether data that starts like an image also ends like one. Code that inspects a file often returns only its header,
+/// for which a model's API would reject the whole conversation.
+pub(super) fn is_complete(bytes: &[u8]) -> bool {
+    let has = |marker: &[u8]| memchr::memmem::rfind(bytes, marker).is_some();
+    match worker_protocol::picture_type(bytes) {
+        Some("image/png") => has(b"IEND"),
+        Some("image/jpeg") => has(b"\xff\xd9"),
+        Some("image/gif") => bytes.ends_with(b"\0;"),
+        Some("image/webp") => bytes[4..]
+            .first_chunk()
+            .is_some_and(|size| u32::from_le_bytes(*size) as usize + 8 <= bytes.len()),
+        _ => bytes.trim_ascii_end().ends_with(b">"),
+    }
+}
+
 /// The parser has limited the depth.
 fn collect(value: &Value, found: &mut Vec<Vec<u8>>) {
     let base64 = match value["type"].as_str() {

@@ -15,6 +15,7 @@ SIDE_PIXELS_MIN = 200
 
 _PLAIN_TYPES = frozenset({type(None), bool, int, float, str, list, tuple, dict})
 _IMAGE_SIGNATURES = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"GIF87a", b"GIF89a")
+_IMAGE_ENDINGS = (b"IEND\xaeB`\x82", b"\xff\xd9", b"\0;")
 
 # pyplot's registry of figure managers, once it is imported.
 _open_figures: dict[int, Any] = {}
@@ -35,7 +36,7 @@ def show(value: Any) -> bool:
         value = value._repr_png_()
         # IPython's protocol allows a pair of data and metadata.
         value = value[0] if isinstance(value, tuple) else value
-    if not is_image_data(value):
+    if not _is_image(value):
         return False
     if _has_room():
         runs.current.images.append(bytes(value))
@@ -50,7 +51,7 @@ def take_picture(result: object) -> bytes | None:
         return None
     figure = _figure_of(result)
     is_open = any(manager.canvas.figure is figure for manager in _open_figures.values())
-    if nested or is_image_data(result):
+    if nested or _is_image(result):
         # The code has rendered its figure itself.
         _close_figures()
     _show_open_figures()
@@ -93,7 +94,14 @@ def attach_open(managers: dict[int, object]) -> None:
     _open_figures.update(managers)
 
 
-def is_image_data(value: object) -> bool:
+def is_whole_image(value: object) -> bool:
+    """Returns False for a mere header, which code that inspects a file often returns."""
+    if not isinstance(value, bytes | bytearray) or not _is_image(value):
+        return False
+    return value.endswith(_IMAGE_ENDINGS) or int.from_bytes(value[4:8], "little") + 8 == len(value)
+
+
+def _is_image(value: object) -> bool:
     if not isinstance(value, bytes | bytearray):
         return False
     return value.startswith(_IMAGE_SIGNATURES) or (value.startswith(b"RIFF") and value[8:12] == b"WEBP")
@@ -123,7 +131,7 @@ def _nested_images(result: object) -> list[object]:
             values.extend(islice(value.values(), NESTED_VALUES_MAX - len(values)))
         elif type(value) is list or type(value) is tuple:
             values.extend(value[: NESTED_VALUES_MAX - len(values)])
-    return [value for value in values[1:] if is_image_data(value)]
+    return [value for value in values[1:] if is_whole_image(value)]
 
 
 def _figure_of(value: Any) -> Any:

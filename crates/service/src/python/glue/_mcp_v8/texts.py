@@ -90,7 +90,7 @@ class _Printer:
             if kind in _OTHER_COLLECTIONS and len(value) > ITEMS_MAX:
                 opening, closing = "{}" if isinstance(value, dict) else "[]"
                 return f"{kind.__name__}({opening}{self._format_items(value)}{closing})"
-            if self._ancestors and figures.is_image_data(value):
+            if self._ancestors and figures.is_whole_image(value):
                 text = f"<image, {len(value)} bytes>"
             elif kind in (str, bytes, bytearray):
                 # `cut` removes the place where the two ends meet.

@@ -100,6 +100,19 @@ impl Claim {
         }
     }
 
+    /// Whether any cluster has claimed a bucket's prefix. It lists, because a backup's credentials may not allow reads.
+    ///
+    /// # Errors
+    /// Fails if the bucket request fails.
+    #[boxed]
+    pub async fn exists_in(bucket: &Bucket) -> Result<bool, BucketError> {
+        Ok(bucket
+            .list(KEY)
+            .await?
+            .iter()
+            .any(|object| object.key == KEY))
+    }
+
     /// Returns the renewal period.
     pub fn period(&self) -> Duration {
         self.period

@@ -107,9 +107,10 @@ async fn an_erasure_resumes_and_spares_a_fork_and_a_concurrent_upload() {
     let common_id: &str = Pack::new(common.as_bytes()).id().to_string().leak();
     upload(&first, "erased", "common", &common).await;
     upload(&first, "erased", "private", &CANARY.repeat(20_000)).await;
-    let earlier_cluster = bucket.join("archive/0123");
+    let earlier_cluster = bucket.join("archive/0123456789abcdef0123456789abcdef");
     std::fs::create_dir_all(&earlier_cluster).expect("create a folder");
-    std::fs::write(earlier_cluster.join("state-7"), CANARY).expect("write an object");
+    std::fs::write(earlier_cluster.join("state-00000000000000000007"), CANARY)
+        .expect("write an object");
     assert!(files_with_canary(&bucket.join("blobs")).len() >= 2);
 
     // No blob leaves the bucket before the new snapshot is there.

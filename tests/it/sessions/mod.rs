@@ -16,6 +16,7 @@ mod file_requests;
 mod file_routes;
 mod files;
 mod first_start;
+mod foreign_objects;
 mod garbage;
 mod history;
 mod hostile;

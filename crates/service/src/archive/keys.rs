@@ -1,5 +1,6 @@
 //! The object keys of the archive.
 
+use common::util::hex;
 use storage::Object;
 
 /// The prefix of all of a cluster's objects.
@@ -27,13 +28,18 @@ pub fn is_archive_object(key: &str) -> bool {
     let path = key
         .strip_prefix("archive/")
         .and_then(|path| path.split_once('/'));
-    path.is_some_and(|(_, name)| {
-        name == "left"
-            || name.strip_prefix("log-").and_then(range).is_some()
-            || name
-                .strip_prefix("state-")
-                .is_some_and(|index| index.parse::<u64>().is_ok())
-    })
+    let Some((cluster_id, name)) =
+        path.filter(|(cluster_id, _)| hex::decode::<16>(cluster_id).is_some())
+    else {
+        return false;
+    };
+    let index = name
+        .strip_prefix("state-")
+        .and_then(|index| index.parse().ok());
+    let indexes = name.strip_prefix("log-").and_then(range);
+    name == "left"
+        || index.is_some_and(|index| key == state(cluster_id, index))
+        || indexes.is_some_and(|(first, last)| key == log(cluster_id, first, last))
 }
 
 /// The contents of one cluster's archive.
@@ -56,7 +62,10 @@ impl ArchiveListing {
     pub fn of(objects: Vec<Object>) -> Self {
         let mut kept = Self::default();
         let mut chunks = Vec::new();
-        for object in objects {
+        for object in objects
+            .into_iter()
+            .filter(|object| is_archive_object(&object.key))
+        {
             let Some((_, name)) = object.key.rsplit_once('/') else {
                 continue;
             };
@@ -106,6 +115,8 @@ mod tests {
 
     use super::*;
 
+    const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
+
     fn objects(keys: &[String]) -> Vec<Object> {
         let object = |key: &String| Object {
             key: key.clone(),
@@ -120,14 +131,14 @@ mod tests {
     fn uses_newest_snapshot_and_contiguous_log() {
         assert_eq!(ArchiveListing::of(Vec::new()).end(), None);
         let keys = [
-            log("a", 1, 9),
-            state("a", 9),
-            state("a", 20),
-            log("a", 10, 22),
-            log("a", 21, 21),
-            log("a", 23, 23),
-            log("a", 25, 30),
-            "archive/a/unknown".to_owned(),
+            log(CLUSTER, 1, 9),
+            state(CLUSTER, 9),
+            state(CLUSTER, 20),
+            log(CLUSTER, 10, 22),
+            log(CLUSTER, 21, 21),
+            log(CLUSTER, 23, 23),
+            log(CLUSTER, 25, 30),
+            folder(CLUSTER) + "state-99",
         ];
         let kept = ArchiveListing::of(objects(&keys));
         assert_eq!(kept.state, Some((20, keys[2].clone())));

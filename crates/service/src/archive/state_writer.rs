@@ -61,6 +61,7 @@ impl StateWriter {
         let all = self.bucket.list("archive/").await?;
         let (ours, others): (Vec<_>, Vec<_>) = all
             .into_iter()
+            .filter(|object| keys::is_archive_object(&object.key))
             .partition(|object| object.key.starts_with(&own));
         for key in ArchiveListing::of(ours).needless {
             self.bucket.remove(&key).await?;
@@ -84,6 +85,11 @@ impl StateWriter {
                 None => self.bucket.write(&mark, Bytes::new()).await?,
                 Some(mark) if mark.age < SUPERSEDED_RETENTION => {}
                 Some(_) => {
+                    tracing::info!(
+                        folder,
+                        objects = objects.len(),
+                        "deleting the archive of an earlier cluster"
+                    );
                     // Delete the marker last, so that after a failure the next snapshot finishes the cleanup.
                     objects.sort_by_key(|object| object.key == mark);
                     for object in objects {

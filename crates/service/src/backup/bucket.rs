@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use common::util::record_file::FileError;
 use futures::{Stream, StreamExt as _};
-use storage::{BlobError, BlobId, BlobStore as _, Bucket, ObjectUrl, ObjectWriter, S3Blobs};
+use storage::{BlobError, BlobId, BlobStore as _, Bucket, Claim, ObjectUrl, ObjectWriter, S3Blobs};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -37,10 +37,13 @@ impl BucketRepository {
     /// Connects and checks that the bucket is accessible.
     ///
     /// # Errors
-    /// The bucket does not exist or is unreachable, or access is denied.
+    /// The bucket does not exist or is unreachable, access is denied, or a cluster uses the prefix.
     pub async fn open(url: ObjectUrl) -> Result<Self, Error> {
         let bucket = connect(&url).await;
         bucket.check().await.map_err(BlobError::from)?;
+        if Claim::exists_in(&bucket).await? {
+            return Err(Error::ClaimedPrefix { url });
+        }
         Ok(Self {
             url,
             blobs: S3Blobs::new(Arc::clone(&bucket)),

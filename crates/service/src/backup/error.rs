@@ -88,6 +88,14 @@ pub enum Error {
         /// The object's URL.
         url: ObjectUrl,
     },
+    /// The prefix is a cluster's own storage.
+    #[error(
+        "{url} holds a cluster's data, whose garbage collection would damage the backup; use another prefix"
+    )]
+    ClaimedPrefix {
+        /// The prefix.
+        url: ObjectUrl,
+    },
     /// The cluster could not be restored from the backup.
     #[error(transparent)]
     Restore(#[from] RestoreError),

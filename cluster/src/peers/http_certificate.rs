@@ -64,9 +64,9 @@ impl PemFiles for HttpTlsFiles {
             path: self.key.clone(),
             expected: "an unencrypted private key",
         })?;
-        let mut config = ServerConfig::builder()
-            .with_no_client_auth()
-            .with_single_cert(chain, key)
+        let mut config = ServerConfig::builder_with_provider(super::tls::provider())
+            .with_safe_default_protocol_versions()
+            .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
             .map_err(|cause| TlsError::UnusablePair {
                 cert: self.cert.clone(),
                 key: self.key.clone(),

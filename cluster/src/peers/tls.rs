@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rustls::client::{
     WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
 };
-use rustls::crypto::aws_lc_rs;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -18,6 +18,10 @@ use super::tls_error::{TlsError, describe_tls_failure};
 
 /// The ALPN protocol id of HTTP/2.
 const HTTP_2: &[u8] = b"h2";
+
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(aws_lc_rs::default_provider())
+}
 
 /// The paths of the TLS files, all in PEM format.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +61,7 @@ impl PemFiles for TlsFiles {
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&contents.ca).flatten());
         verify_as_server(leaf, intermediates, &roots)?;
         verify_name(leaf, self.domain.as_deref().or(host))?;
-        let verifier = WebPkiClientVerifier::builder(Arc::new(roots))
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider())
             .build()
             .map_err(|_| CertificateError::UnknownIssuer)?;
         verifier
@@ -79,9 +83,7 @@ pub(super) fn verify_as_server(
     intermediates: &[CertificateDer<'_>],
     roots: &RootCertStore,
 ) -> Result<(), rustls::Error> {
-    let algorithms = aws_lc_rs::default_provider()
-        .signature_verification_algorithms
-        .all;
+    let algorithms = provider().signature_verification_algorithms.all;
     verify_server_cert_signed_by_trust_anchor(
         &leaf.try_into()?,
         roots,
@@ -166,12 +168,15 @@ impl MutualConfig {
         let key = contents
             .key()
             .map_err(|_| "the key is incomplete, encrypted or not in PEM format")?;
-        let operators = WebPkiClientVerifier::builder(Arc::clone(&roots)).build()?;
-        let mut server = ServerConfig::builder()
+        let operators =
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build()?;
+        let mut server = ServerConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()?
             .with_client_cert_verifier(operators)
             .with_single_cert(chain.clone(), key.clone_key())?;
-        let nodes = WebPkiServerVerifier::builder(roots).build()?;
-        let mut client = ClientConfig::builder()
+        let nodes = WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?;
+        let mut client = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()?
             .with_webpki_verifier(nodes)
             .with_client_auth_cert(chain, key)?;
         server.alpn_protocols = vec![HTTP_2.to_vec()];

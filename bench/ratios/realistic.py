@@ -173,3 +173,21 @@ def beside_monty(harness: Harness) -> Iterator[Comparison]:
     for peer in MONTY_RUNS_PER_PROCESS:
         yield speed(f"`{empty.name}`", empty_times, "stateless", peer)
         yield from summarize(compared, "stateless", peer)
+
+
+def stored_bytes(harness: Harness) -> Iterator[Comparison]:
+    """The deltas of a session that runs every script without packages five times."""
+    if "baseline" not in harness.programs:
+        return
+    scripts = [script for script in script_catalog.load() if not script.packages] * RUNS_PER_ROUND
+
+    def kib_per_run(client: Client, session: str) -> float:
+        total_bytes = 0
+        for script in scripts:
+            client.run(script.imports + script.expression, session=session, **script.fields)
+            total_bytes += client.call(f"/api/sessions/{session}/log?limit=1")["commits"][0]["delta_bytes"]
+        return total_bytes / len(scripts) / 1024
+
+    with harness.nodes() as nodes:
+        sizes = {build: [kib_per_run(Client(address), f"s{n}") for n in range(harness.rounds)] for build, address in nodes.items()}
+    yield Comparison("Stored changes of a realistic script ÷ baseline", "KiB", sizes["current"], sizes["baseline"])

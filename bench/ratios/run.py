@@ -41,6 +41,7 @@ PARTS = {
     "tool-call": idle_costs.tool_call,
     "const": idle_costs.long_history,
     "regression": small_runs.regression,
+    "stored": realistic.stored_bytes,
 }
 
 

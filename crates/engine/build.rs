@@ -90,6 +90,7 @@ fn main() {
     let worker = out.join("worker");
     fs::copy(&built, &worker).expect("a worker was built");
     let bytes = fs::read(&worker).expect("just written");
+    check_v8_version(&bytes);
     check_linking(&bytes);
     let program_sha256 = base::program_sha256(&bytes);
     let is_native = env::var("HOST").is_ok_and(|host| host == target);
@@ -112,6 +113,25 @@ fn write_packed(path: &Path) -> PathBuf {
     let path = path.with_extension("zst");
     fs::write(&path, packed).expect("a writable OUT_DIR");
     path
+}
+
+/// Fails the build if the linked V8 library is not the crate's version. A library's file name has no version, and an
+/// outdated one may link. The check reads the executable, so it also covers cross builds.
+fn check_v8_version(worker: &[u8]) {
+    let text = |name| String::from_utf8_lossy(program::section(worker, name).unwrap_or_default());
+    let crate_version = text(".v8_crate_version");
+    // V8 omits a patch level of 0.
+    let expected = crate_version.strip_suffix(".0").unwrap_or(&crate_version);
+    let constants = text(".rodata");
+    let linked = constants
+        .split_once("-rusty\0")
+        .and_then(|(before, _)| before.rsplit('\0').next())
+        .unwrap_or("unknown");
+    assert!(
+        linked == expected,
+        "the V8 library has version {linked}, but the `v8` crate needs {expected}. Replace or remove the library in \
+         RUSTY_V8_ARCHIVE or RUSTY_V8_MIRROR (by default ../shared/v8)"
+    );
 }
 
 /// Fails the build if a required wrapper is not in effect. Such a worker would start, and then misbehave.

@@ -16,10 +16,6 @@ const COLLECT: &str = "_ZN2v88internal4Heap14CollectGarbageENS0_15AllocationSpac
 const RELEASE_POOL: &str = "_ZN2v88internal15MemoryAllocator30ReleasePooledChunksImmediatelyEv";
 /// `v8::internal::Isolate::use_optimizer`
 const USE_OPTIMIZER: &str = "_ZN2v88internal7Isolate13use_optimizerEv";
-/// `v8::internal::TransitionsAccessor::ExpectedTransition<uint8_t>`
-const ONE_BYTE_KEY: &str = "_ZN2v88internal19TransitionsAccessor18ExpectedTransitionIhEENSt4__Cr4pairINS0_6HandleINS0_6StringEEENS5_INS0_3MapEEEEENS_4base6VectorIKT_EE";
-/// `v8::internal::TransitionsAccessor::ExpectedTransition<uint16_t>`
-const TWO_BYTE_KEY: &str = "_ZN2v88internal19TransitionsAccessor18ExpectedTransitionItEENSt4__Cr4pairINS0_6HandleINS0_6StringEEENS5_INS0_3MapEEEEENS_4base6VectorIKT_EE";
 /// `v8::internal::wasm::StackPool::GetOrAllocate`
 const TAKE_STACK: &str = "_ZN2v88internal4wasm9StackPool13GetOrAllocateEv";
 /// `v8::internal::wasm::StackPool::ReleaseFinishedStacks`
@@ -42,9 +38,6 @@ pub fn of(architecture: &str) -> Vec<(&'static str, &'static str)> {
         ("release_pool", RELEASE_POOL),
         // The periodic decision whether to optimize a function: see `src/prelude/host/vm/timeout.rs`.
         ("use_optimizer", USE_OPTIMIZER),
-        // The search for a JSON key among those of earlier objects: see `src/isolate/json_keys.rs`.
-        ("one_byte_key", ONE_BYTE_KEY),
-        ("two_byte_key", TWO_BYTE_KEY),
         // The pool of WebAssembly stacks: see `src/isolate/wasm_stacks.rs`.
         ("take_stack", TAKE_STACK),
         ("release_stacks", RELEASE_STACKS),

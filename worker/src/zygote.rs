@@ -20,7 +20,7 @@ pub fn receive_start() -> Start {
 /// Starts V8 and waits for orders. Runs on the V8 thread.
 pub fn start_v8(start: &Start) -> ! {
     check_cpu();
-    let flags = isolate::flags(&start.more_v8_flags);
+    let flags = isolate::flags::with(&start.more_v8_flags);
     Isolate::enter(&flags, |isolate| {
         if let Err(other) = arch::check_cpu_dispatch() {
             fail_startup(other);

@@ -62,17 +62,6 @@ pub const PROBES: &[Probe] = &[
         expected: "2",
     },
     Probe {
-        hook: "TransitionsAccessor::ExpectedTransition",
-        source_file: "isolate/json_keys.rs",
-        purpose: Purpose::Correctness,
-        // The first key decides whether the text has one or two bytes per character.
-        scripts: &[r"for (const first of ['narrow', 'wide\u0100']) {
-                const parse = (key) => JSON.parse(JSON.stringify({ [first]: 0, [key]: 0 }));
-                console.log('\n' in ['\\', '\n'].map(parse)[1]);
-            }"],
-        expected: "true true",
-    },
-    Probe {
         hook: "Isolate::SetStackLimit",
         source_file: "isolate/limits.rs",
         purpose: Purpose::Correctness,
@@ -118,10 +107,12 @@ pub const PROBES: &[Probe] = &[
             "start('cell', (() => { let done; sleep(1).then(() => done()); return new Promise((resolve) => done = resolve) })())",
             "start('generator', (async function* () { await sleep(1) })().next())",
             "start('fromAsync', Array.fromAsync([sleep(1)]))",
+            "start('any', Promise.any([Promise.reject(), sleep(1), (async () => { await sleep(60_000); console.log('lost') })()]))",
+            "start('try', Promise.try(sleep, 1))",
             "start('subclass', (class extends Promise {}).resolve(sleep(1)).then(() => {}))",
             "void sleep(60_000).then(() => console.log('abandoned'))",
         ],
-        expected: "await then all allSettled race older rejected closure cell generator fromAsync subclass",
+        expected: "await then all allSettled race older rejected closure cell generator fromAsync any try subclass",
     },
     Probe {
         hook: "StackPool::GetOrAllocate",

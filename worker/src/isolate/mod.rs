@@ -1,14 +1,15 @@
 //! The worker's V8 instance: one isolate with one context.
 
 mod cleanup;
+mod cpp_vector;
 mod deadline;
 mod drain;
 mod ending;
 mod errors;
+pub mod flags;
 mod garbage;
 mod globals;
 mod imports;
-mod json_keys;
 mod limits;
 mod names;
 mod old_generation;
@@ -35,35 +36,6 @@ use crate::address_space::written_pages::TypicalPages;
 use crate::prelude::{self, Prelude};
 use crate::run_state::State;
 
-/// V8's flags. They are part of an engine's identity: changing one creates a new engine.
-///
-/// * V8 runs on one thread, with no background work.
-/// * The seeds are constant, because every worker of an engine starts from the same pages and nothing relies on them.
-/// * The page that holds the flags stays writable, because the mapping table does not cover the executable's data.
-/// * Incremental marking is off, because every run would pay for a collection that spans several runs.
-/// * Detection of ineffective collections is off. V8 treats a heap as full when collections free little and take most
-///   of the time, which appears to be so in a session because its clock stops between runs.
-/// * The heap may double between collections, within its limit. By default, a heap this small may grow by only a third.
-/// * The young generation grows as far as the `young_generation` module allows.
-/// * Code is optimized later than by default, because no background thread does the compiling.
-/// * A running loop goes directly to Turbofan. Without a background thread, it would stay in Maglev's slower code.
-/// * Code has type feedback from its first call. Without it, reading a global searches one context per earlier run.
-/// * The stack size is only an upper bound for `wasm_stacks`. The main stack's limit is set separately.
-/// * Collections keep WebAssembly's baseline code. Every fork of a template would otherwise compile it again.
-const FLAGS: &str = "--single-threaded --hash-seed=20261 --random-seed=20261 \
-    --no-freeze-flags-after-init --no-incremental-marking \
-    --no-detect-ineffective-gcs-near-heap-limit --heap-growing-percent=100 \
-    --max-semi-space-size=16 --invocation-count-for-maglev=3000 --invocation-count-for-turbofan=12000 \
-    --no-maglev-osr --no-lazy-feedback-allocation \
-    --stack-size=65536 --no-flush-liftoff-code";
-
-/// The complete V8 flags, including the extra ones that the node requested.
-pub fn flags(more: &str) -> String {
-    let flags = [FLAGS, crate::arch::V8_BASELINE_FLAGS, more];
-    let all: Vec<&str> = flags.into_iter().flat_map(str::split_whitespace).collect();
-    all.join(" ")
-}
-
 /// A live isolate with its handles, on V8's thread.
 pub struct Isolate<'a, 's, 'i> {
     scope: &'a mut v8::PinScope<'s, 'i>,
@@ -83,14 +55,8 @@ impl Isolate<'_, '_, '_> {
         flags: &str,
         body: impl FnOnce(&mut Isolate<'_, '_, '_>) -> std::convert::Infallible,
     ) -> ! {
+        flags::set(flags);
         wasm_flags::locate();
-        let given = std::iter::once("").chain(flags.split_whitespace());
-        let unknown = v8::V8::set_flags_from_command_line(given.map(str::to_owned).collect());
-        assert!(
-            unknown.len() <= 1,
-            "V8 has no flag {}",
-            unknown[1..].join(" ")
-        );
         v8::V8::set_entropy_source(|buffer: &mut [u8]| {
             buffer.fill(0x5a);
             true

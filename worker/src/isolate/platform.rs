@@ -1,5 +1,16 @@
 //! The single-threaded V8 platform. Its foreground tasks run when the event loop pumps them.
 
+// The V8 version that the crate's bindings describe. `crates/engine/build.rs` compares it with the linked library's.
+core::arch::global_asm!(
+    ".pushsection .v8_crate_version",
+    r#".ascii "{}.{}.{}.{}""#,
+    ".popsection",
+    const v8::MAJOR_VERSION,
+    const v8::MINOR_VERSION,
+    const v8::BUILD_NUMBER,
+    const v8::PATCH_LEVEL,
+);
+
 /// Starts V8 on the single-threaded platform.
 pub fn initialize() -> v8::SharedRef<v8::Platform> {
     let platform = v8::new_single_threaded_default_platform(false).make_shared();

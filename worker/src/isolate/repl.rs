@@ -5,8 +5,9 @@
 //! `src/debug/debug-interface.h`) directly, because the inspector protocol would dirty twenty more pages per run.
 
 use core::ffi::{c_int, c_void};
-use core::ptr::{self, NonNull};
+use core::ptr::NonNull;
 
+use super::cpp_vector::CppVector;
 use super::errors::Thrown;
 use super::run::{Evaluator, Settled};
 use crate::positions::{ErrorPosition, SCRIPT_NAME};
@@ -17,14 +18,6 @@ const DEFAULT_MODE: c_int = 0;
 
 /// The property in which V8 returns the value of a REPL script.
 const RESULT: &str = ".repl_result";
-
-/// The layout of V8's `std::vector`: pointers to the first element, the end of the elements and the end of capacity.
-#[repr(C)]
-struct Vector<T> {
-    begin: *mut T,
-    end: *mut T,
-    capacity_end: *mut T,
-}
 
 // In the C++ ABI, `v8::Local` and `v8::MaybeLocal` are passed and returned as the single pointer that they wrap.
 unsafe extern "C" {
@@ -41,7 +34,7 @@ unsafe extern "C" {
     #[link_name = "_ZN2v85debug23GlobalLexicalScopeNamesENS_5LocalINS_7ContextEEEPNSt4__Cr6vectorINS_6GlobalINS_6StringEEENS4_9allocatorIS8_EEEE"]
     fn global_lexical_scope_names(
         context: *const v8::Context,
-        names: *mut Vector<NonNull<v8::String>>,
+        names: *mut CppVector<NonNull<v8::String>>,
     );
 }
 
@@ -211,26 +204,15 @@ impl<'s> Evaluator<'_, 's, '_> {
     pub fn declared_names(&mut self) -> Vec<String> {
         let scope = &mut *self.scope;
         let context = scope.get_current_context();
-        let mut names = Vector {
-            begin: ptr::null_mut(),
-            end: ptr::null_mut(),
-            capacity_end: ptr::null_mut(),
-        };
-        // SAFETY: three null pointers are a valid empty vector, and V8 only appends to it.
-        unsafe { global_lexical_scope_names(&raw const *context, &mut names) };
-        let mut told = Vec::new();
-        let mut next = names.begin;
-        while next != names.end {
-            // SAFETY: `next` is between `begin` and `end`, and each element is a handle that we now own.
-            let name = unsafe {
-                let name = next.read();
-                next = next.add(1);
-                v8::Global::from_raw(scope, name)
-            };
-            told.push(v8::Local::new(scope, name).to_rust_string_lossy(scope));
+        let mut handles = CppVector::empty();
+        // SAFETY: V8 only appends to the vector.
+        unsafe { global_lexical_scope_names(&raw const *context, &mut handles) };
+        let mut names = Vec::new();
+        for handle in handles.as_slice() {
+            // SAFETY: we own each handle, and take it once.
+            let name = unsafe { v8::Global::from_raw(scope, *handle) };
+            names.push(v8::Local::new(scope, name).to_rust_string_lossy(scope));
         }
-        // SAFETY: V8 allocated the buffer with `malloc`, and its elements have been moved out.
-        unsafe { libc::free(names.begin.cast()) };
-        told
+        names
     }
 }

@@ -9,8 +9,9 @@ use std::sync::OnceLock;
 /// a deoptimization, a run would wait for the interpreter's main loop to be compiled again.
 pub static NO_FEEDBACK: FlagPatch =
     FlagPatch::new("--no-wasm-inlining --no-wasm-inlining-call-indirect --no-wasm-deopt");
-/// See `wasm_stacks::STACK_BYTES`.
-pub static LARGE_STACKS: FlagPatch = FlagPatch::new("--wasm-stack-switching-stack-size=65536");
+/// Stacks of `wasm_stacks::STACK_BYTES`, and a pool for eight of them. A full garbage collection empties the pool.
+pub static LARGE_STACKS: FlagPatch =
+    FlagPatch::new("--wasm-stack-switching-stack-size=65536 --wasm-stack-pool-capacity-mb=512");
 
 /// V8 pads its flags to a whole number of pages.
 const FLAG_VALUES_BYTES: usize = 4096;
@@ -27,7 +28,7 @@ pub struct FlagPatch {
     bytes: OnceLock<Vec<(usize, u8)>>,
 }
 
-/// Finds the bytes of all patches. Must be called before V8 is initialized.
+/// Finds the bytes of all patches. Must be called after V8's flags are set, and before V8 is initialized.
 ///
 /// # Panics
 /// If a patch changes nothing.

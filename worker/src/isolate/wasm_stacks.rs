@@ -1,11 +1,11 @@
 //! Manages V8's pool of secondary stacks, on which WebAssembly code runs if it may suspend (JSPI).
 //!
-//! V8's own pool holds 4 MiB, which is less than one Python stack, so every call would map a new one. V8 also never
-//! releases the addresses of a stack that it frees, so a session would eventually reach its address space limit.
+//! V8 never releases the addresses of a stack that it frees, so a session would eventually reach its address space limit.
 
 use core::cell::Cell;
 use core::ffi::c_void;
 
+use super::cpp_vector::CppVector;
 use super::wasm_flags;
 use crate::address_space::layout::PAGE;
 use crate::address_space::mappings;
@@ -13,8 +13,6 @@ use crate::address_space::mappings;
 /// The size of each stack in a Python heap. CPython checks only its own stack in linear memory, and uses up to 18 times
 /// as much of this one. Stacks are reused across runs, so they cannot follow a run's limit.
 const STACK_BYTES: usize = 64 << 20;
-/// Added to the pool's capacity. A full garbage collection empties the pool.
-const EXTRA_POOL_BYTES: usize = 8 * STACK_BYTES;
 /// A stack that was used to this depth is not kept after a run.
 const KEPT_DEPTH_BYTES: usize = 256 << 10;
 
@@ -27,17 +25,14 @@ thread_local! {
 /// The layout of `v8::internal::wasm::StackPool`.
 #[repr(C)]
 struct StackPool {
-    free_begin: *const *const c_void,
-    free_end: *const *const c_void,
-    free_capacity_end: *const *const c_void,
+    free: CppVector<*const c_void>,
     size_bytes: usize,
 }
 
 impl StackPool {
     /// Whether the pool has a stack from before [`use_large_stacks`].
     fn has_small_stack(&self) -> bool {
-        let count = (self.free_end.addr() - self.free_begin.addr()) / size_of::<usize>();
-        self.size_bytes != count * STACK_BYTES
+        self.size_bytes != self.free.as_slice().len() * STACK_BYTES
     }
 }
 
@@ -71,16 +66,14 @@ pub unsafe fn release_deep_stacks() {
     let Some(pool) = USED_POOL.take() else {
         return;
     };
-    // SAFETY: the pool lives as long as the isolate, and owns the readable stacks between its two pointers.
+    // SAFETY: the pool lives as long as the isolate. Unless it has a small stack, each stack has `STACK_BYTES`.
     unsafe {
-        let mut entry = (*pool).free_begin;
-        while entry != (*pool).free_end {
-            let page = stack_start(*entry).wrapping_add(STACK_BYTES - KEPT_DEPTH_BYTES);
-            if (*pool).has_small_stack() || *page.cast::<[u8; PAGE]>() != [0; PAGE] {
-                mappings::with_decommit_as_unmap(|| real_release_stacks(pool));
-                return;
-            }
-            entry = entry.add(1);
+        let was_deep = |stack: &*const c_void| {
+            let page = stack_start(*stack).add(STACK_BYTES - KEPT_DEPTH_BYTES);
+            *page.cast::<[u8; PAGE]>() != [0; PAGE]
+        };
+        if (*pool).has_small_stack() || (*pool).free.as_slice().iter().any(was_deep) {
+            mappings::with_decommit_as_unmap(|| real_release_stacks(pool));
         }
     }
 }
@@ -89,22 +82,15 @@ pub unsafe fn release_deep_stacks() {
 #[unsafe(export_name = "__wrap__ZN2v88internal4wasm9StackPool13GetOrAllocateEv")]
 #[unsafe(link_section = ".wrap.take_stack")]
 unsafe extern "C" fn take_stack(pool: *mut StackPool) -> *mut c_void {
-    if !USES_LARGE_STACKS.get() {
-        // SAFETY: the pool is the caller's, and the call decommits nothing but deleted stacks.
-        return unsafe { mappings::with_decommit_as_unmap(|| real_take_stack(pool)) };
-    }
-    USED_POOL.set(Some(pool));
-    // SAFETY: the pool is the caller's. Both sizes are multiples of the stack size, so V8's loop ends at 0. Its last
-    // subtraction may wrap around, which the addition undoes. The call decommits nothing but deleted stacks.
+    // SAFETY: the pool is the caller's, and the calls decommit nothing but deleted stacks.
     unsafe {
-        if (*pool).has_small_stack() {
-            mappings::with_decommit_as_unmap(|| real_release_stacks(pool));
+        if USES_LARGE_STACKS.get() {
+            USED_POOL.set(Some(pool));
+            if (*pool).has_small_stack() {
+                mappings::with_decommit_as_unmap(|| real_release_stacks(pool));
+            }
         }
-        let hidden_bytes = (*pool).size_bytes.min(EXTRA_POOL_BYTES);
-        (*pool).size_bytes -= hidden_bytes;
-        let stack = mappings::with_decommit_as_unmap(|| real_take_stack(pool));
-        (*pool).size_bytes = (*pool).size_bytes.wrapping_add(hidden_bytes);
-        stack
+        mappings::with_decommit_as_unmap(|| real_take_stack(pool))
     }
 }
 

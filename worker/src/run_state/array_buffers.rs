@@ -21,6 +21,7 @@ static VTABLE: v8::RustAllocatorVtable<ArrayBuffers> = v8::RustAllocatorVtable {
     allocate_uninitialized: allocate_zeroed,
     free: free_buffer,
     drop: drop_allocator,
+    max_allocation_size: None,
 };
 
 /// Always zeroes the memory, even when V8 does not require it, so that bytes a script never wrote do not depend on

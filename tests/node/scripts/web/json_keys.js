@@ -1,4 +1,4 @@
-// A key keeps its value whatever keys earlier objects had. See worker/src/isolate/json_keys.rs.
+// A key keeps its value whatever keys earlier objects had.
 const assert = require("node:assert/strict");
 
 const characters = ["\\", "\n", '"', "n", "u", "0", "\0", "\u00e9", "\u2028", "\ud800"];

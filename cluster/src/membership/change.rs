@@ -12,7 +12,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::change_error::ChangeError;
 use super::copies::CopyCheck;
 use super::discover::{PeerInfo, identify, identify_request};
-use super::{copies, joiner_level};
+use super::{are_voters_changing, copies, joiner_level};
 use crate::erased::TrackerExt as _;
 use crate::ids::DirectoryId;
 use crate::node::{Core, MemberParts, Writer};
@@ -199,14 +199,7 @@ impl Members {
         {
             return Err(ChangeError::ComputeNode { name: record.name });
         }
-        // During joint consensus the voters include nodes that are about to be demoted.
-        if metrics
-            .membership_config
-            .membership()
-            .get_joint_config()
-            .len()
-            > 1
-        {
+        if are_voters_changing(&metrics) {
             return Err(ChangeError::InProgress);
         }
         let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
@@ -254,6 +247,9 @@ impl Members {
         let permit = self.begin_change().await?;
         let metrics = member.raft.metrics().borrow_watched().clone();
         self.require_member(&metrics, node)?;
+        if are_voters_changing(&metrics) {
+            return Err(ChangeError::InProgress);
+        }
         if !metrics
             .membership_config
             .voter_ids()
@@ -445,7 +441,7 @@ impl Members {
         retain: bool,
         deadline: Instant,
     ) -> Result<(), ChangeError> {
-        // Spawned because the change takes two steps, and the caller may stop waiting before the second.
+        // Spawned so that the permit lasts as long as the change, even if the caller stops waiting.
         let raft = member.raft.clone();
         let changed = async move {
             let _permit = permit;

@@ -1,7 +1,8 @@
 //! Completes a change of voters that a previous leader left unfinished.
 //!
-//! A change takes two steps: to a joint configuration of the old and new voters, then to the new voters alone. If the
-//! leader fails in between and no node takes the second step, every commit needs both majorities forever.
+//! Adding or removing one voter takes one log entry. A leader of 0.5.0 or earlier takes two steps instead: to a joint
+//! configuration of the old and new voters, then to the new voters alone. If it fails in between and no node takes the
+//! second step, every commit needs both majorities forever.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use openraft::raft::Precondition;
 use openraft::{ChangeMembers, ServerState};
 
 use crate::node::{Core, MemberParts};
+use crate::types::RaftMetrics;
 
 /// Delay before a rejected second step is retried. The first step may not be committed yet.
 const RETRY: Duration = Duration::from_millis(300);
@@ -19,14 +21,26 @@ const RETRY: Duration = Duration::from_millis(300);
 /// On the leader, leaves a joint configuration that an earlier leader entered.
 pub(crate) async fn finish_joint_consensus_loop(core: Arc<Core>) {
     let member = core.member.get().expect("the node is a member");
-    let mut metrics = member.raft.server_metrics();
+    let mut leadership = member.leader.clone();
     loop {
-        if !finish_if_due(member).await {
+        if finish_if_due(member).await {
+            leadership.changed().await;
+        } else {
             tokio::time::sleep(RETRY).await;
-        } else if metrics.changed().await.is_err() {
-            return;
         }
     }
+}
+
+/// Whether a change of voters is unfinished. Raft uses a membership as soon as it is in the log, although the next
+/// leader may discard it.
+pub(crate) fn are_voters_changing(metrics: &RaftMetrics) -> bool {
+    let effective = metrics.membership_config.membership().get_joint_config();
+    let committed = metrics
+        .committed_membership_config
+        .membership()
+        .get_joint_config();
+    // A node that has just been initialized knows no committed voters.
+    effective.len() > 1 || (effective != committed && !committed.is_empty())
 }
 
 /// Takes the second step if it is due. Returns false if the caller must check again.

@@ -282,7 +282,7 @@ impl Core {
         status.committed_index = index(metrics.cluster_committed);
         status.snapshot_index = index(metrics.snapshot);
         status.purged_index = index(metrics.purged);
-        status.joint = membership.get_joint_config().len() > 1;
+        status.joint = crate::membership::are_voters_changing(metrics);
         let voters: Vec<u64> = membership.voter_ids().collect();
         let replication = metrics.replication.as_ref();
         status.members = membership

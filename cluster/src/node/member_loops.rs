@@ -400,7 +400,8 @@ async fn record_idle_check(core: &Core, period: Duration) -> Option<()> {
 async fn address_loop(core: Arc<Core>) {
     let member = core.member.get().expect("the node is a member");
     let mut records = core.state.watch_nodes();
-    let mut metrics = member.raft.server_metrics();
+    let metrics = member.raft.server_metrics();
+    let mut leadership = member.leader.clone();
     loop {
         let membership = metrics.borrow_watched().membership_config.clone();
         for (&node, known) in membership.membership().nodes() {
@@ -416,17 +417,15 @@ async fn address_loop(core: Arc<Core>) {
         core.peers.set_addresses(nodes.collect::<Vec<_>>());
         tokio::select! {
             changed = records.changed() => if changed.is_err() { return },
-            changed = metrics.changed() => if changed.is_err() { return },
+            () = leadership.changed() => {}
         }
     }
 }
 
-/// Fails the node when Raft stops unexpectedly.
+/// Relays Raft's changes, and fails the node when Raft stops unexpectedly.
 async fn fatal_loop(core: Arc<Core>) {
     let member = core.member.get().expect("the node is a member");
-    // The full metrics change several times per write. The server metrics rarely change, and also close with Raft.
-    let mut metrics = member.raft.server_metrics();
-    while metrics.changed().await.is_ok() {}
+    member.leader.relay_changes().await;
     if core.stop.is_cancelled() {
         return;
     }
@@ -441,7 +440,8 @@ async fn fatal_loop(core: Arc<Core>) {
 /// On a learner that should become a voter, requests promotion until it is granted.
 async fn promotion_loop(core: Arc<Core>) {
     let member = core.member.get().expect("the node is a member");
-    let mut metrics = member.raft.server_metrics();
+    let metrics = member.raft.server_metrics();
+    let mut leadership = member.leader.clone();
     let target = core.options.voter_target(&core.home.marker().name);
     while core.home.marker().wants_vote {
         let membership = metrics.borrow_watched().membership_config.clone();
@@ -467,7 +467,7 @@ async fn promotion_loop(core: Arc<Core>) {
             }
         }
         // The promotion arrives as a log entry, which changes the metrics.
-        let _ = tokio::time::timeout(RETRY, metrics.changed()).await;
+        let _ = tokio::time::timeout(RETRY, leadership.changed()).await;
     }
 }
 

@@ -1,12 +1,10 @@
 //! Tests membership changes and restarts with two in-process nodes.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
-use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use futures::poll;
-use openraft::ChangeMembers;
+use openraft::async_runtime::WatchReceiver as _;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tonic::Code;
@@ -18,6 +16,7 @@ use crate::peers::Purpose;
 use crate::proto::VoteRequest;
 use crate::proto::raft_client::RaftClient;
 use crate::raft::RaftTimings;
+use crate::types::{EntryPayload, Membership};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -87,12 +86,20 @@ async fn next_leader_completes_voter_change() {
         .get()
         .expect("the node is a member")
         .raft;
-    {
-        // Drop the future, so that only the first of the two steps happens.
-        let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-        let mut changed = pin!(raft.change_membership(change, true));
-        assert!(poll!(&mut changed).is_pending());
-    }
+    // This is the first of the two steps that a leader of 0.5.0 takes.
+    let current = raft.metrics().borrow_watched().membership_config.clone();
+    let members: BTreeMap<_, _> = current
+        .nodes()
+        .map(|(node, member)| (*node, member.clone()))
+        .collect();
+    let voters = vec![
+        current.voter_ids().collect(),
+        members.keys().copied().collect(),
+    ];
+    let joint = Membership::new(voters, members).unwrap();
+    raft.append_membership(joint, EntryPayload::Blank, [])
+        .await
+        .unwrap();
     wait("the first step", async || second.status().joint).await;
     let deadline = Instant::now() + TIMEOUT;
     let promoted = first.members().promote(id, deadline).await;
@@ -174,5 +181,21 @@ async fn reconnects_to_dead_follower_are_rate_limited() {
     }
     // Expect a heartbeat every 100 ms, plus reports, plus replication retries every 50 to 500 ms.
     assert!((5..200).contains(&calls), "{calls} calls in 2 s");
+    first.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_uncommitted_promotion_is_reported_as_unfinished() {
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (first, second, id) = pair(&directories, RaftTimings::default()).await;
+    second.shutdown().await;
+    drop(second);
+    let deadline = Instant::now() + Duration::from_secs(2);
+    assert_eq!(
+        first.members().promote(id, deadline).await,
+        Err(ChangeError::Unknown)
+    );
+    let status = first.status();
+    assert!(status.joint && status.members.iter().all(|member| member.voter));
     first.shutdown().await;
 }

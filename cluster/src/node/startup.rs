@@ -76,8 +76,6 @@ impl Cluster {
         let free_min = options.disk_free_min;
         let snapshots_leave = full_without_reserve_below(free_min, segment_bytes);
         let on_thread_start = options.on_log_thread_start;
-        // Raft's first histogram fills large shared tables. Do that while the data directory waits for the disk.
-        drop(spawn_blocking(base2histogram::Histogram::<()>::new));
         let opened = spawn_blocking(move || {
             let mut directory = Directory::open(&directory, name.as_ref())?;
             if rejoins {

@@ -38,7 +38,7 @@ pub struct Status {
     pub purged_index: u64,
     /// All members, according to the local log.
     pub members: Vec<MemberStatus>,
-    /// Whether a change of voters is in progress (joint consensus).
+    /// Whether a change of voters is uncommitted, or between the two steps of joint consensus.
     pub joint: bool,
     /// Bytes of log on disk.
     pub log_bytes: u64,

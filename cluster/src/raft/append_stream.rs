@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt as _};
 use openraft::errors::RPCError;
 use openraft::network::RPCTypes;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use prost::Message as _;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::Streaming;
@@ -116,9 +116,8 @@ where
         context: &mut Context<'_>,
     ) -> Poll<Option<proto::AppendRequest>> {
         let message = ready!(self.poll_message(context));
-        if message.is_some() {
-            self.unanswered.sent();
-        }
+        // The end of the stream can time out like a request, because openraft waits until the follower has ended its own.
+        self.unanswered.sent();
         Poll::Ready(message)
     }
 }
@@ -200,7 +199,7 @@ impl Replies {
 }
 
 impl Stream for Replies {
-    type Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+    type Item = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = &mut *self;
@@ -220,7 +219,7 @@ impl Stream for Replies {
             Poll::Ready(Some(Ok(reply))) => {
                 let sent_at = this.unanswered.answered();
                 let result = append_result(reply);
-                if let (Some(sent_at), Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) =
+                if let (Some(sent_at), Ok(Ok(_) | Err(AppendError::Conflict { .. }))) =
                     (sent_at, &result)
                 {
                     this.network.record_follower_ack(sent_at);

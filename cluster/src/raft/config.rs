@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
-/// Minimum heartbeat interval, in milliseconds. openraft checks its clock about five times per interval.
+/// Minimum heartbeat interval, in milliseconds.
 pub const HEARTBEAT_MS_MIN: u64 = 10;
 /// Maximum election timeout, in milliseconds.
 pub const ELECTION_MS_MAX: u64 = 60_000;
@@ -54,7 +54,7 @@ impl Default for RaftTimings {
 /// The Raft timeouts are out of range or inconsistent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimingsError {
-    /// The heartbeat interval is below the resolution of openraft's clock.
+    /// The heartbeat interval is too short for a round trip.
     #[error(
         "the heartbeat interval of {heartbeat_ms} ms is below the minimum of {HEARTBEAT_MS_MIN} ms"
     )]
@@ -161,14 +161,13 @@ impl RaftTimings {
             install_snapshot_timeout: SNAPSHOT_IDLE_TIMEOUT_MS,
             max_payload_entries: APPEND_ENTRIES_MAX,
             max_append_entries: Some(BATCH_ENTRIES_MAX),
-            api_batch_capacity: BATCH_ENTRIES_MAX,
+            api_batch_capacity: Some(BATCH_ENTRIES_MAX),
             // Waiting to fill a batch adds latency for a single writer. Under load, batches fill up anyway.
-            api_batch_linger_ms: 0,
+            api_batch_linger_ms: Some(0),
             api_channel_size: Some(CHANNEL_SIZE),
             notification_channel_size: Some(CHANNEL_SIZE),
-            backoff: BACKOFF.to_owned(),
-            // Otherwise a restarted leader would resume at once and serve reads at the commit index on its disk, which
-            // may be older than the writes it has acknowledged. Holding an election is safe.
+            backoff: Some(BACKOFF.to_owned()),
+            // Otherwise a restarted leader would campaign at once and without a pre-vote, which could depose its successor.
             enable_leader_restore: Some(false),
             // A follower whose log went backwards has lost data, which must never be hidden.
             allow_log_reversion: Some(false),

@@ -5,8 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::errors::MembershipError;
-
 use crate::command::Command;
 use crate::proto;
 use crate::types::{
@@ -25,8 +23,8 @@ pub enum ConvertError {
         field: &'static str,
     },
     /// A voter set is empty, or a voter is not a member.
-    #[error("membership is inconsistent")]
-    Membership(#[from] MembershipError<u64>),
+    #[error("the membership has an empty voter set, or a voter that is not a member")]
+    Membership,
 }
 
 fn required_field<T>(
@@ -157,7 +155,10 @@ impl TryFrom<proto::Membership> for Membership {
             .into_iter()
             .map(|(node, member)| (node, member.into()))
             .collect();
-        Ok(Self::new(voters, members)?)
+        if voters.iter().any(BTreeSet::is_empty) {
+            return Err(ConvertError::Membership);
+        }
+        Self::new(voters, members).map_err(|_| ConvertError::Membership)
     }
 }
 
@@ -364,7 +365,7 @@ mod tests {
         for message in [voters(&[]), voters(&[1])] {
             assert!(matches!(
                 Membership::try_from(message),
-                Err(ConvertError::Membership(_))
+                Err(ConvertError::Membership)
             ));
         }
     }

@@ -2,8 +2,8 @@
 //! fields.
 
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use super::ConvertError;
@@ -42,14 +42,15 @@ impl TryFrom<proto::AppendRequest> for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-impl From<StreamAppendResult<TypeConfig>> for proto::AppendReply {
-    fn from(result: StreamAppendResult<TypeConfig>) -> Self {
+impl From<AppendResult<TypeConfig>> for proto::AppendReply {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
         let outcome = match result {
             Ok(matching) => Outcome::Matching(proto::Matching {
                 log_id: matching.map(Into::into),
             }),
-            Err(StreamAppendError::Conflict(at)) => Outcome::Conflict(at.into()),
-            Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(vote.into()),
+            // Without the hint, the leader finds the last common entry by binary search.
+            Err(AppendError::Conflict { log_id, hint: _ }) => Outcome::Conflict(log_id.into()),
+            Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote.into()),
         };
         Self {
             outcome: Some(outcome),
@@ -63,15 +64,18 @@ impl From<StreamAppendResult<TypeConfig>> for proto::AppendReply {
 /// Fails if the reply is missing a required field.
 pub(super) fn append_result(
     reply: proto::AppendReply,
-) -> Result<StreamAppendResult<TypeConfig>, ConvertError> {
+) -> Result<AppendResult<TypeConfig>, ConvertError> {
     let outcome = reply.outcome.ok_or(ConvertError::Missing {
         message: "AppendReply",
         field: "outcome",
     })?;
     Ok(match outcome {
         Outcome::Matching(matching) => Ok(log_id(matching.log_id)?),
-        Outcome::Conflict(at) => Err(StreamAppendError::Conflict(at.try_into()?)),
-        Outcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.try_into()?)),
+        Outcome::Conflict(at) => Err(AppendError::Conflict {
+            log_id: at.try_into()?,
+            hint: None,
+        }),
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote.try_into()?)),
     })
 }
 
@@ -80,7 +84,7 @@ impl From<VoteRequest<TypeConfig>> for proto::VoteRequest {
         Self {
             vote: Some(request.vote.into()),
             last_log_id: request.last_log_id.map(Into::into),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
@@ -92,7 +96,8 @@ impl TryFrom<proto::VoteRequest> for VoteRequest<TypeConfig> {
         Ok(Self {
             vote: vote(request.vote, "VoteRequest", "vote")?,
             last_log_id: log_id(request.last_log_id)?,
-            leadership_transfer: request.leadership_transfer,
+            // The message does not name the leader, so the voter decides whose transfer it is.
+            leadership_transfer_from: None,
         })
     }
 }
@@ -210,8 +215,11 @@ mod tests {
         for result in [
             Ok(None),
             Ok(Some(some_log_id(0))),
-            Err(StreamAppendError::Conflict(some_log_id(8))),
-            Err(StreamAppendError::HigherVote(vote)),
+            Err(AppendError::Conflict {
+                log_id: some_log_id(8),
+                hint: None,
+            }),
+            Err(AppendError::HigherVote(vote)),
         ] {
             assert_eq!(append_result(result.clone().into()), Ok(result));
         }
@@ -231,7 +239,7 @@ mod tests {
         let request = VoteRequest {
             vote,
             last_log_id: Some(some_log_id(7)),
-            leadership_transfer: true,
+            leadership_transfer_from: None,
         };
         let message = proto::VoteRequest::from(request.clone());
         assert_eq!(VoteRequest::try_from(message), Ok(request));
@@ -242,6 +250,14 @@ mod tests {
         };
         let message = proto::VoteReply::from(response.clone());
         assert_eq!(VoteResponse::try_from(message), Ok(response));
+    }
+
+    #[test]
+    fn a_transfer_is_a_flag_on_the_wire() {
+        let mut request = VoteRequest::<TypeConfig>::new(Vote::new(5, 3), None);
+        request.leadership_transfer_from = Some(Vote::new_committed(4, 2));
+        let bytes = prost::Message::encode_to_vec(&proto::VoteRequest::from(request));
+        assert_eq!(bytes, [0x0a, 6, 0x0a, 4, 0x08, 5, 0x10, 3, 0x18, 1]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use openraft::Snapshot;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{self as messages, AppendEntriesRequest, StreamAppendError};
+use openraft::raft::{self as messages, AppendEntriesRequest, AppendError};
 use openraft::storage::RaftStateMachine;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
@@ -183,7 +183,7 @@ where
             .stream_append(requests)
             .map(move |result| match result {
                 Ok(result) => {
-                    if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+                    if !matches!(result, Err(AppendError::HigherVote(_))) {
                         last_contact.record_contact();
                     }
                     Ok(result.into())
@@ -196,13 +196,21 @@ where
     }
 
     async fn vote(&self, request: Request<VoteRequest>) -> Result<Response<VoteReply>, Status> {
+        let raft = self.voter()?;
+        let is_transfer = request.get_ref().leadership_transfer;
         let request = request.into_inner().try_into().map_err(malformed)?;
         let mut request: messages::VoteRequest<TypeConfig> = request;
         let voting = self.vacancy.voting(Instant::now());
-        // This flag makes openraft ignore its lease. Later messages from a leader are queued behind the vote, even if
-        // the caller disconnects.
-        request.leadership_transfer |= voting.is_some();
-        let response = self.voter()?.vote(request).await.map_err(stopped)?;
+        if is_transfer || voting.is_some() {
+            let own_vote = raft.with_raft_state(|state| *state.vote_ref()).await;
+            let own_vote = own_vote.map_err(stopped)?;
+            // A successor campaigns in the term after its leader's, so a delayed transfer leaves a later term's lease alone.
+            let is_successor = own_vote.leader_id.term < request.vote.leader_id.term;
+            // openraft ignores the lease of the leader that this field names.
+            request.leadership_transfer_from = is_successor.then_some(own_vote);
+        }
+        // Later messages from a leader are queued behind the vote, even if the caller disconnects.
+        let response = raft.vote(request).await.map_err(stopped)?;
         if let Some(voting) = voting.filter(|_| response.vote_granted) {
             voting.cast();
         }

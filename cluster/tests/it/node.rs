@@ -5,8 +5,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::node::{Cluster, Failure, Options, Phase, Writer};
-use cluster::proto::PutTag;
+use cluster::peers::Purpose;
 use cluster::proto::command::Kind;
+use cluster::proto::raft_client::RaftClient;
+use cluster::proto::{PutTag, VoteRequest};
+use cluster::types::{LogId, Vote};
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
 
@@ -147,4 +150,36 @@ async fn lost_log_fails_with_remedy() {
         assert!(failure.to_string().contains("members replace"), "{failure}");
         node.shutdown().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_transfer_to_a_later_term_overrides_the_lease() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start_with(Options {
+        listen: Some("127.0.0.1:0".parse().unwrap()),
+        ..Options::single(directory.path().to_owned())
+    })
+    .await;
+    node.serve(tonic::service::Routes::default());
+    write(&node).await;
+    let status = node.status();
+    let channel = node
+        .peers()
+        .channel(status.leader.unwrap(), Purpose::Heartbeat);
+    let mut client = RaftClient::new(channel.unwrap());
+    for (term, leadership_transfer, is_granted) in [
+        (status.term, true, false),
+        (status.term + 1, false, false),
+        (status.term + 1, true, true),
+    ] {
+        let vote = Vote::new(term, 9);
+        let request = VoteRequest {
+            vote: Some(vote.into()),
+            last_log_id: Some(LogId::new(vote.leader_id, 1000).into()),
+            leadership_transfer,
+        };
+        let reply = client.vote(request).await.unwrap().into_inner();
+        assert_eq!(reply.granted, is_granted, "{request:?}");
+    }
+    node.shutdown().await;
 }

@@ -6,6 +6,7 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
+use tokio::sync::watch;
 
 use crate::types::TypeConfig;
 
@@ -18,6 +19,8 @@ const RETRY: Duration = Duration::from_millis(50);
 #[derive(Clone)]
 pub(crate) struct LeaderWatch {
     metrics: Metrics,
+    notifier: watch::Sender<()>,
+    changes: watch::Receiver<()>,
 }
 
 /// A leader in a specific term.
@@ -30,9 +33,32 @@ pub(crate) struct Leader {
 }
 
 impl LeaderWatch {
-    /// Watches the server metrics of a Raft instance.
+    /// Watches the server metrics of a Raft instance. Waiting needs a running [`Self::relay_changes`].
     pub fn new(metrics: Metrics) -> Self {
-        Self { metrics }
+        let (notifier, changes) = watch::channel(());
+        Self {
+            metrics,
+            notifier,
+            changes,
+        }
+    }
+
+    /// Wakes the callers of [`Self::changed`] until Raft stops. On a follower, the metrics change with every append,
+    /// which must not wake each request and loop that waits for another leader.
+    pub async fn relay_changes(&self) {
+        let mut metrics = self.metrics.clone();
+        let mut relayed = None;
+        loop {
+            let mut current = metrics.borrow_watched().clone();
+            current.last_leader_contact = None;
+            if relayed.as_ref() != Some(&current) {
+                relayed = Some(current);
+                self.notifier.send_replace(());
+            }
+            if metrics.changed().await.is_err() {
+                return;
+            }
+        }
     }
 
     /// The leader, if one is known.
@@ -74,10 +100,8 @@ impl LeaderWatch {
         }
     }
 
-    /// Waits for any change in the metrics. Never returns once Raft has stopped.
+    /// Waits for a change of the vote, role, leader or membership. Never returns once Raft has stopped.
     pub async fn changed(&mut self) {
-        if self.metrics.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
+        self.changes.changed().await.expect("`self` has a sender");
     }
 }

@@ -41,6 +41,8 @@ class Node(Endpoint):
         self.directory = cluster.directory / self.name
         self.log_path = self.directory.with_suffix(".log")
         self.program = cluster.options.program
+        if cluster.options.mixed_with and (number + cluster.options.seed) % 2:
+            self.program = cluster.options.mixed_with
         self.environment: dict[str, str] = {}
         self.joins = False
         self.may_exit = False

@@ -27,6 +27,7 @@ class Options:
     operations: list[str]
     once: bool
     upgrade_from: Path | None
+    mixed_with: Path | None
 
     @property
     def timeout_secs(self) -> float:

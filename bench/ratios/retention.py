@@ -60,7 +60,13 @@ ARCHIVE_LOG = "Bucket: archived log"
 ARCHIVE_OBJECTS = "Bucket: archived log, in objects"
 # Logs are truncated in cycles that may be longer than a quarter, so they have fixed limits. The Raft log has segments of 64 MiB, and
 # the archive takes a snapshot after 64 MiB or 3,600 objects.
-FIXED_LIMITS = {"Data: raft": 2 * 64 + TOLERANCE_MIB, ARCHIVE_LOG: 64 + TOLERANCE_MIB, ARCHIVE_OBJECTS: 4000}
+# The state's file is compacted at 64 MiB plus six times its rows, which "Data: snapshots" measures.
+FIXED_LIMITS = {
+    "Data: raft": 2 * 64 + TOLERANCE_MIB,
+    "Data: state": 64 + TOLERANCE_MIB,
+    ARCHIVE_LOG: 64 + TOLERANCE_MIB,
+    ARCHIVE_OBJECTS: 4000,
+}
 
 # The size of each resource, in MiB unless its name has another unit.
 Sample = dict[str, float]
@@ -153,6 +159,10 @@ def soak(node: Node, bucket: SeaweedFs, minutes: int, round_secs: float) -> bool
     is_level = print_peaks(samples)
     print(f"\nA proxy shortened the bucket sweep's grace period from an hour to {SHORTENED_SWEEP_GRACE.seconds} s.")
     print("Idempotency keys last a day, so their responses were still accumulating in the state and its copies.", flush=True)
+    node.cli("admin", "--directory-path", node.data, "compact")
+    state_mib = footprint.disk_mib(node.data / "state")
+    print(f"After a compaction, the state has {state_mib:.1f} MiB.")
+    is_level &= state_mib <= TOLERANCE_MIB
     verify(node, sessions)
     node.kill()
     verify_backup(node)

@@ -75,6 +75,7 @@ class PageTest(ConsoleTest):
         page = self.open("root", "more", viewport=PHONE)
         self.press("link", "Cluster")
         self.sees("Nodes responding3 of 3")
+        self.sees("Disk of n1: ")
         servers = page.get_by_label("MCP servers").locator("tbody tr")
         expect(servers).to_have_count(2)
         servers.get_by_role("link", name="shop").click()

@@ -198,3 +198,30 @@ async fn a_node_that_alone_lacks_the_bucket_gives_up_its_work() {
     }
     wait_until("a write", async || increment("c").await["result"] == 3).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_low_disk_shrinks_the_cache_of_the_bucket() {
+    let (_objects, server) = s3().await;
+    let root = tempfile::tempdir().expect("a directory");
+    let directory = root.path();
+    let first = node(&server, directory, &[]).await;
+    run(&first, "s", WRITE_FILE).await;
+    let cached = files(&directory.join("blobs"), "");
+    kill(first).await;
+    let cached: Vec<_> = cached
+        .into_iter()
+        .filter(|blob| blob.file_name().is_some_and(|name| name.len() == 64))
+        .collect();
+    assert!(!cached.is_empty());
+
+    let disk = rustix::fs::statvfs(directory).expect("statvfs succeeds");
+    let free_min_mb = ((2 * disk.f_bavail * disk.f_frsize) >> 20).to_string();
+    let low = node(&server, directory, &["--disk-free-min-mb", &free_min_mb]).await;
+    wait_until("an eviction", async || {
+        cached.iter().any(|blob| !blob.exists())
+    })
+    .await;
+    kill(low).await;
+    let recovered = node(&server, directory, &[]).await;
+    assert_eq!(result_text(&recovered, "s", READ_FILE).await, "7");
+}

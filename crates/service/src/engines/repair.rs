@@ -54,13 +54,8 @@ impl Engines {
             } else {
                 parts.base_image
             };
-            let (actual, bytes) = BlobId::of_large(part).await;
-            if actual == id {
-                self.0
-                    .blobs
-                    .put_as(id, bytes.clone(), Instant::now() + STORE_TIMEOUT)
-                    .await?;
-                return Ok(Some(bytes));
+            if self.store_if_matching(&id.0, part.clone()).await? {
+                return Ok(Some(part));
             }
         }
         Ok(None)
@@ -80,22 +75,25 @@ impl Engines {
             (&record.worker_blob, parts.program),
             (&record.base_image_blob, parts.base_image),
         ] {
-            if !self.0.blobs.is_lost(hash) {
-                continue;
-            }
-            let (id, bytes) = BlobId::of_large(bytes).await;
-            if id.0[..] == hash[..] {
-                self.0
-                    .blobs
-                    .put_as(id, bytes, Instant::now() + STORE_TIMEOUT)
-                    .await?;
-                tracing::info!(blob = %id, "stored a lost blob of an engine again");
-            } else {
-                tracing::warn!(
-                    "cannot replace a lost blob of an engine, which was compressed differently"
-                );
+            if self.0.blobs.is_lost(hash) {
+                self.store_if_matching(hash, bytes).await?;
             }
         }
         Ok(())
+    }
+
+    /// Returns whether `bytes` have this hash, and were therefore stored.
+    async fn store_if_matching(&self, hash: &[u8], bytes: Bytes) -> Result<bool, Error> {
+        let (id, bytes) = BlobId::of_large(bytes).await;
+        if id.0[..] != *hash {
+            tracing::warn!(
+                "cannot replace a lost blob of an engine, which was compressed differently"
+            );
+            return Ok(false);
+        }
+        let deadline = Instant::now() + STORE_TIMEOUT;
+        self.0.blobs.put_as(id, bytes, deadline).await?;
+        tracing::info!(blob = %id, "stored a lost blob of an engine again");
+        Ok(true)
     }
 }

@@ -1,4 +1,4 @@
-//! `mcp-v8 session cp`: copies files into and out of a session, like `docker cp`.
+//! `mcp-v8 session cp`: copies files into, out of and between sessions, like `docker cp`.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -63,7 +63,7 @@ impl<E: Into<anyhow::Error>> From<E> for CopyError {
     }
 }
 
-/// Copies `from` to `to`. Exactly one of them must be in a session.
+/// Copies `from` to `to`. At least one of them must be in a session.
 pub async fn copy(server: &Server, from: &str, to: &str) -> anyhow::Result<Exit> {
     let url = server.url.as_str();
     let done = match (CopyLocation::parse(from), CopyLocation::parse(to)) {
@@ -75,7 +75,22 @@ pub async fn copy(server: &Server, from: &str, to: &str) -> anyhow::Result<Exit>
             from @ (CopyLocation::Here(_) | CopyLocation::Stream),
             CopyLocation::There { session, path },
         ) => SessionCopy { url, session }.upload(from, &path).await,
-        _ => bail!("one of FROM and TO must be SESSION:PATH, and the other a local path or -"),
+        (
+            CopyLocation::There { session, path },
+            CopyLocation::There {
+                session: to_session,
+                path: to_path,
+            },
+        ) => {
+            let target = SessionCopy {
+                url,
+                session: to_session,
+            };
+            SessionCopy { url, session }
+                .transfer(&path, &target, &to_path)
+                .await
+        }
+        _ => bail!("at least one of FROM and TO must be SESSION:PATH"),
     };
     match done {
         Ok(()) if to == "-" => Ok(Exit::Completed),
@@ -86,6 +101,14 @@ pub async fn copy(server: &Server, from: &str, to: &str) -> anyhow::Result<Exit>
         Err(CopyError::Refused(exit)) => Ok(exit),
         Err(CopyError::Failed(error)) => Err(error),
     }
+}
+
+/// A session's file, or its directory as a tar archive.
+struct Source<'a> {
+    /// Empty if only the contents of a directory are copied.
+    name: &'a str,
+    is_directory: bool,
+    body: Incoming,
 }
 
 /// A copy into or out of one session.
@@ -132,7 +155,7 @@ impl SessionCopy<'_> {
         self.success_body(reply).await.map(drop)
     }
 
-    async fn download(&self, file: &str, to: CopyLocation) -> Result<(), CopyError> {
+    async fn open<'a>(&self, file: &'a str) -> Result<Source<'a>, CopyError> {
         let (file, only_contents) = match file.strip_suffix("/.") {
             Some(directory) => (directory, true),
             None => (file.trim_end_matches('/'), file == "."),
@@ -143,13 +166,41 @@ impl SessionCopy<'_> {
         let body = self
             .success_body(self.request(Method::GET, file, query, None).await?)
             .await?;
-        let name = file.rsplit('/').next().unwrap_or_default();
+        let name = if is_directory && only_contents {
+            ""
+        } else {
+            file.rsplit('/').next().unwrap_or_default()
+        };
+        Ok(Source {
+            name,
+            is_directory,
+            body,
+        })
+    }
+
+    /// Copies into another session. A directory's archive is not unpacked here, so it keeps its links.
+    async fn transfer(&self, file: &str, target: &Self, to: &str) -> Result<(), CopyError> {
+        let source = self.open(file).await?;
+        // A download that fails must not become a shorter upload.
+        let mut buffer = tempfile::tempfile()?;
+        progress::download(source.body, &buffer, true).await?;
+        buffer.rewind()?;
+        let to = target.destination(to, source.name).await?;
+        target.put_file(&to, source.is_directory, buffer).await
+    }
+
+    async fn download(&self, file: &str, to: CopyLocation) -> Result<(), CopyError> {
+        let Source {
+            name,
+            is_directory,
+            body,
+        } = self.open(file).await?;
         match to {
             CopyLocation::Stream => {
                 Ok(progress::download(body, io::stdout(), !io::stdout().is_terminal()).await?)
             }
             CopyLocation::Here(to) if is_directory => {
-                let to = match to.is_dir() && !only_contents && !name.is_empty() {
+                let to = match to.is_dir() && !name.is_empty() {
                     true => to.join(name),
                     false => to,
                 };
@@ -181,25 +232,38 @@ impl SessionCopy<'_> {
             Some(name) if !only_contents => utf8_name(name)?,
             _ => "",
         };
+        let to = self.destination(file, name).await?;
+        let bytes = if kind.is_dir() {
+            pack(&from)
+        } else {
+            File::open(&from)
+        };
+        let bytes = bytes.with_context(|| format!("can't read {}", from.display()))?;
+        self.put_file(&to, kind.is_dir(), bytes).await
+    }
+
+    /// The path at which a copy to `file` stores a source that is called `name`.
+    async fn destination(&self, file: &str, name: &str) -> Result<String, CopyError> {
         let file = self.compatible_destination(file).await?;
         let into_directory = matches!(file, "" | "." | "/tmp")
             || file.ends_with('/')
             || self.is_directory(file).await?;
         let file = file.trim_end_matches('/');
         let file = if file == "." { "" } else { file };
-        let to = match into_directory {
-            true if Path::new(file).starts_with("/tmp") => format!("{file}/{name}"),
-            true => [file, name].join("/").trim_matches('/').to_owned(),
-            false => file.to_owned(),
-        };
-        let (query, bytes) = match kind.is_dir() {
-            true => (AS_TAR, pack(&from)),
-            false => ("", File::open(&from)),
-        };
-        let bytes = bytes.with_context(|| format!("can't read {}", from.display()))?;
+        Ok(if !into_directory {
+            file.to_owned()
+        } else if Path::new(file).starts_with("/tmp") {
+            format!("{file}/{name}")
+        } else {
+            [file, name].join("/").trim_matches('/').to_owned()
+        })
+    }
+
+    async fn put_file(&self, to: &str, is_archive: bool, bytes: File) -> Result<(), CopyError> {
+        let query = if is_archive { AS_TAR } else { "" };
         let size = bytes.metadata()?.len();
         let body = progress::upload(tokio::fs::File::from_std(bytes), Some(size));
-        self.put(&to, query, body).await
+        self.put(to, query, body).await
     }
 
     /// Release 0.3.0 refused absolute destinations outside the workspace, except that it took those with a trailing

@@ -171,9 +171,9 @@ pub enum SessionCommand {
         #[arg(value_name = "SESSION")]
         session: String,
     },
-    /// Copy files or whole directories into or out of a session's workspace
+    /// Copy files or whole directories into, out of or between sessions
     ///
-    /// One of FROM and TO must be SESSION:PATH. The other is a local path, or - for standard input or output.
+    /// One of FROM and TO must be SESSION:PATH. The other is a second SESSION:PATH, a local path, or - for standard input or output.
     Cp {
         #[arg(value_name = "FROM")]
         from: String,

@@ -61,6 +61,7 @@ impl CommandPolicy {
             Kind::PutServerLogin(_)           => (Wait,   Allow,  SERVER_LOGINS),
             Kind::SetEngineState(set)         => (Wait,   Allow,  used(set.suspended.is_some(), ENGINE_SUSPENSION)),
             Kind::PutEngine(_)                => (Wait,   Refuse, 0),
+            Kind::RecordMigrationObstacle(_)  => (NoWait, Refuse, MIGRATION_OBSTACLES),
             Kind::HandOver(_)                 => (Wait,   Refuse, OWNERS),
             // Erasure. A restored cluster repeats the steps that the archive lacks.
             Kind::BeginErasure(_)             => (Wait,   Allow,  ERASURES),

@@ -144,6 +144,9 @@ pub const COMPLETE_TRIMS: u32 = 12;
 /// First level at which an erasure records that the bucket retains old versions.
 pub const VERSIONED_BUCKETS: u32 = 12;
 
+/// First level at which a session records why it was not migrated.
+pub const MIGRATION_OBSTACLES: u32 = 12;
+
 /// First level at which an engine can be suspended.
 pub(super) const ENGINE_SUSPENSION: u32 = 11;
 

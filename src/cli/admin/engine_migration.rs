@@ -16,6 +16,7 @@ use tonic::Request;
 
 use super::args::OutputFormat;
 use super::connection::Connection;
+use super::engine_usage::{Dependents, EngineUsage};
 use super::error::{AdminError, RetryDecision, retry_decision};
 use super::print::print;
 use crate::cli::Exit;
@@ -38,6 +39,8 @@ struct Report {
     /// The number of unfinished durable programs. `program_ids` lists some of them.
     programs: u64,
     program_ids: Vec<String>,
+    /// The tags of the engine's heaps, if known. They do not prevent its retirement.
+    tags: Option<Dependents>,
     can_retire: bool,
 }
 
@@ -112,6 +115,8 @@ async fn migrate_and_print(
             report.templates.push(RemainingTemplate { owner, name });
         }
     }
+    let usage = EngineUsage::fetch(connection.channels(), &report.engine).await;
+    report.tags = usage.map(|usage| usage.tags);
     print(form, &*report, Report::render)?;
     Ok(
         if report.can_retire || (report.dry_run && !report.has_obstacles()) {
@@ -238,6 +243,11 @@ impl Report {
         if self.programs > 0 {
             let ids = self.program_ids.join(", ");
             lines.push(format!("blocked: durable programs ({}), such as {ids}: let them finish, after `mcp-v8 admin engines resume` if the engine is suspended, or run `mcp-v8 task cancel --force`", self.programs));
+        }
+        if let Some(tags) = self.tags.as_ref().filter(|tags| tags.count > 0) {
+            lines
+                .push("warning: retiring the engine makes these tagged heaps unusable:".to_owned());
+            lines.extend(tags.lines("tag").iter().map(|line| format!("  {line}")));
         }
         lines.push(self.counts());
         let engine = &self.engine;

@@ -7,6 +7,7 @@ mod connection;
 mod contents;
 mod drain;
 mod engine_migration;
+mod engine_usage;
 mod engines;
 mod erase;
 mod error;

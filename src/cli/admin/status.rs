@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::args::OutputFormat;
 use super::connection::Connection;
+use super::engine_usage::EngineUsage;
 use super::erase::ErasureReport;
 use super::error::AdminError;
 use super::members::{MemberRow, rows};
@@ -48,6 +49,8 @@ struct EngineRow {
     suspended: bool,
     /// The nodes that have a newer engine.
     older_than: Vec<String>,
+    /// Null if no endpoint could report it.
+    usage: Option<EngineUsage>,
 }
 
 #[derive(Serialize)]
@@ -113,7 +116,10 @@ struct NodeRow {
 pub async fn status(connection: &Connection, form: OutputFormat) -> Result<Exit, AdminError> {
     let survey = Survey::collect(connection).await?;
     let hashes = survey.state_hashes().await;
-    let status = summary(&survey, &hashes);
+    let mut status = summary(&survey, &hashes);
+    for engine in &mut status.engines {
+        engine.usage = EngineUsage::fetch(survey.channels_with_leader(), &engine.id).await;
+    }
     print(form, &status, table)?;
     Ok(if status.problems.is_empty() {
         Exit::Completed
@@ -164,6 +170,7 @@ fn engine_rows(survey: &Survey) -> Vec<EngineRow> {
                 v8_version: notice.v8_version.clone(),
                 suspended: false,
                 older_than: Vec::new(),
+                usage: None,
             });
             row.suspended |= notice.suspended;
             if notice.older {
@@ -187,6 +194,13 @@ fn engine_warnings(engine: &EngineRow) -> String {
     if engine.suspended {
         text +=
             &format!("{subject} is suspended until you run `mcp-v8 admin engines resume {id:.16}`");
+    }
+    text += "\n  ";
+    match &engine.usage {
+        Some(usage) => text += &usage.lines().join("\n  "),
+        None => {
+            text += "what uses it is unknown: that needs a leader, and an upgraded node among --endpoints"
+        }
     }
     text
 }

@@ -64,6 +64,15 @@ impl Survey {
         self.answers.values().map(|answer| &answer.status)
     }
 
+    /// The channels over which the nodes that follow the confirmed leader responded.
+    pub fn channels_with_leader(&self) -> impl Iterator<Item = PeerChannel> {
+        let leader = self.leader().map(|leader| leader.node);
+        self.answers
+            .values()
+            .filter(move |answer| Some(answer.status.leader) == leader && !answer.status.isolated)
+            .map(|answer| answer.channel.clone())
+    }
+
     /// The responses in the form that the diagnosis takes.
     pub fn report(&self) -> ClusterReport<'_> {
         ClusterReport {

@@ -2,9 +2,9 @@
 
 use cluster::names::Name;
 use cluster::proto::{
-    AddEngineReply, AddEngineRequest, EngineSuspensionReply, ListEngineSessionsReply,
-    ListEngineSessionsRequest, ListEnginesReply, MigrateSessionReply, MigrateSessionRequest,
-    OwnedName, SetEngineReply, SetEngineRequest,
+    AddEngineReply, AddEngineRequest, EngineSuspensionReply, EngineUsageReply,
+    ListEngineSessionsReply, ListEngineSessionsRequest, ListEnginesReply, MigrateSessionReply,
+    MigrateSessionRequest, OwnedName, SetEngineReply, SetEngineRequest,
 };
 use common::audit::AuditNote;
 use common::caller::Owner;
@@ -85,6 +85,13 @@ pub(super) async fn confirm(
     })
 }
 
+pub(super) async fn usage(services: &Services, engine: &str) -> Reply<EngineUsageReply> {
+    let usage = services.migrator().usage(engine).await;
+    usage
+        .map(Response::new)
+        .map_err(|error| migration_failed(&error))
+}
+
 pub(super) async fn list_sessions(
     services: &Services,
     request: ListEngineSessionsRequest,
@@ -135,7 +142,8 @@ pub(super) async fn migrate_session(
         Err(
             Obstacle::ResponseDiffers { .. }
             | Obstacle::StateDiffers { .. }
-            | Obstacle::MayDiffer { .. },
+            | Obstacle::MayDiffer { .. }
+            | Obstacle::Python,
         ) => "differs",
         Err(
             Obstacle::NotReplayable { .. }

@@ -20,15 +20,16 @@ use cluster::proto::{
     BeginMcpLoginRequest, BlobStandingReply, BlobStandingRequest, ChangeMemberReply,
     ChangeMemberRequest, CompactReply, CompactRequest, ContentsReply, ContentsRequest,
     CreateKeyReply, CreateKeyRequest, DeclareBlobsLostReply, DeclareBlobsLostRequest,
-    DiskUsageReply, DiskUsageRequest, EngineSuspensionReply, EraseRequest, ErasureStatus,
-    FinishMcpLoginReply, FinishMcpLoginRequest, ListEngineSessionsReply, ListEngineSessionsRequest,
-    ListEnginesReply, ListEnginesRequest, ListErasuresReply, ListErasuresRequest, ListKeysReply,
-    ListKeysRequest, McpLogoutReply, McpLogoutRequest, MemberChange, MigrateSessionReply,
-    MigrateSessionRequest, MoveLeadReply, MoveLeadRequest, NodeStatusReply, NodeStatusRequest,
-    PurgeLogReply, PurgeLogRequest, ReclaimReply, ReclaimRequest, ResumeEngineRequest,
-    RevokeKeyReply, RevokeKeyRequest, SetDrainingReply, SetDrainingRequest, SetEngineReply,
-    SetEngineRequest, SetTasksPausedReply, SetTasksPausedRequest, StateHashReply, StateHashRequest,
-    SuspendEngineRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
+    DiskUsageReply, DiskUsageRequest, EngineSuspensionReply, EngineUsageReply, EngineUsageRequest,
+    EraseRequest, ErasureStatus, FinishMcpLoginReply, FinishMcpLoginRequest,
+    ListEngineSessionsReply, ListEngineSessionsRequest, ListEnginesReply, ListEnginesRequest,
+    ListErasuresReply, ListErasuresRequest, ListKeysReply, ListKeysRequest, McpLogoutReply,
+    McpLogoutRequest, MemberChange, MigrateSessionReply, MigrateSessionRequest, MoveLeadReply,
+    MoveLeadRequest, NodeStatusReply, NodeStatusRequest, PurgeLogReply, PurgeLogRequest,
+    ReclaimReply, ReclaimRequest, ResumeEngineRequest, RevokeKeyReply, RevokeKeyRequest,
+    SetDrainingReply, SetDrainingRequest, SetEngineReply, SetEngineRequest, SetTasksPausedReply,
+    SetTasksPausedRequest, StateHashReply, StateHashRequest, SuspendEngineRequest,
+    TakeSnapshotReply, TakeSnapshotRequest, Target,
 };
 use common::audit::{AuditNote, NameList};
 use service::Services;
@@ -241,6 +242,10 @@ impl Admin for AdminService {
         engine_calls::confirm(&self.services, change)
             .await
             .map(Response::new)
+    }
+
+    async fn engine_usage(&self, request: Request<EngineUsageRequest>) -> Reply<EngineUsageReply> {
+        engine_calls::usage(&self.services, &request.get_ref().engine).await
     }
 
     async fn list_engine_sessions(

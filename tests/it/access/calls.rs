@@ -30,7 +30,7 @@ enum RequiredCredentials {
     Key(Audience, ResourceKind),
 }
 
-const TABLE: [(&str, RequiredCredentials); 62] = [
+const TABLE: [(&str, RequiredCredentials); 63] = [
     (
         "Tags/Put",
         RequiredCredentials::Key(Audience::Users, ResourceKind::Nothing),
@@ -71,6 +71,7 @@ const TABLE: [(&str, RequiredCredentials); 62] = [
     ("Admin/SuspendEngine", RequiredCredentials::Secret),
     ("Admin/ResumeEngine", RequiredCredentials::Secret),
     ("Admin/ListEngineSessions", RequiredCredentials::Secret),
+    ("Admin/EngineUsage", RequiredCredentials::Secret),
     ("Admin/MigrateSession", RequiredCredentials::Secret),
     ("Admin/CreateKey", RequiredCredentials::Secret),
     ("Admin/ListMcpServers", RequiredCredentials::Secret),

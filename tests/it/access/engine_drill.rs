@@ -394,6 +394,7 @@ impl Drill {
             json!([{"owner": "alice", "name": "base"}])
         );
         assert_eq!(task_result(&self.alice, &parked).await, 3);
+        self.status_explains_what_remains(&report).await;
     }
 
     async fn retire(&self) {
@@ -433,6 +434,25 @@ impl Drill {
         )
         .await;
         self.admin(&["engines", "resume", &own], 0).await;
+    }
+
+    async fn status_explains_what_remains(&self, report: &Value) {
+        let usage = self.engines_in_status().await[0]["usage"].take();
+        let sessions = report["sessions"].as_array().expect("a list");
+        assert_eq!(usage["sessions"]["count"], sessions.len(), "{usage}");
+        assert_eq!(usage["tasks"]["count"], report["programs"], "{usage}");
+        for listed in usage["sessions"]["listed"].as_array().expect("a list") {
+            let reported = sessions
+                .iter()
+                .find(|row| row["owner"] == listed["owner"] && row["name"] == listed["name"])
+                .expect("the report has the session");
+            // The status omits the names of variables and files.
+            let reason = text(&listed["reason"]);
+            let cause = reason
+                .trim_start_matches("a variable")
+                .trim_start_matches("a file");
+            assert!(text(&reported["reason"]).ends_with(cause), "{listed}");
+        }
     }
 
     async fn engines_in_status(&self) -> Value {

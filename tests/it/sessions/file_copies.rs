@@ -83,6 +83,34 @@ async fn files_and_directories_are_copied_both_ways() {
     assert_eq!(read["result"], "from a pipe");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_between_sessions_keeps_links_and_modes() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let here = directory.path();
+    let node = node_in(here, &[]).await;
+    let create = "const fs = require('fs'); fs.mkdirSync('bin/empty', { recursive: true });
+        fs.writeFileSync('bin/run', 'text', { mode: 0o755 }); fs.symlinkSync('bin/run', 'link')";
+    run(&node, "old", create).await;
+    for (from, to) in [
+        ("old:", "new:"),
+        ("old:bin/run", "new:"),
+        ("old:bin", "new:copy"),
+    ] {
+        assert_eq!(cp(&node, here, from, to).await, (Some(0), String::new()));
+    }
+    let read = "const fs = require('fs');
+        [fs.readlinkSync('link'), fs.statSync('link').mode & 0o777, fs.readFileSync('run', 'utf8'), fs.readdirSync('copy')]";
+    assert_eq!(
+        run(&node, "new", read).await["result"],
+        json!(["bin/run", 0o755, "text", ["empty", "run"]])
+    );
+    for from in ["old:nothing", "nothing:"] {
+        let (code, output) = cp(&node, here, from, "unused:").await;
+        assert!(code != Some(0) && output.contains("not_found"), "{output}");
+    }
+    assert_eq!(get(&node, "/api/sessions/unused").await.0, 404);
+}
+
 /// An upload is recorded as a run, so a migration replays it like any other run.
 #[tokio::test(flavor = "multi_thread")]
 async fn migration_preserves_uploaded_files() {

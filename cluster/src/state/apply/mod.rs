@@ -296,6 +296,7 @@ fn dispatch<V: View>(
         Kind::PutImage(command) => commits::put_image(rows, context, command),
         Kind::CreateSession(command) => sessions::create(rows, context, command),
         Kind::MoveSession(command) => sessions::move_to(rows, context, command),
+        Kind::RecordMigrationObstacle(command) => sessions::record_obstacle(rows, command),
         Kind::RenameSession(command) => sessions::rename(rows, context, command),
         Kind::CreateTask(command) => tasks::create(rows, context, command),
         Kind::AssignTask(command) => tasks::assign(rows, context, &command),

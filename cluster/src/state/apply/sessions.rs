@@ -17,6 +17,8 @@
 //! | | the given engine is unknown / retired | NOT_FOUND / WRONG_STATE |
 //! | | the heap has no commit / belongs to another engine | NOT_FOUND / INVALID |
 //! | | otherwise | moves the session; the log index is the new fence, so a run in progress cannot commit |
+//! | RecordMigrationObstacle | the session has moved since `if_reset_ms` | CONFLICT |
+//! | | otherwise | stores the reason until the next move |
 //! | RenameSession | another session has the name | EXISTS; with `replace`, deletes the other session |
 //! | | otherwise | renames the session |
 //! | DeleteSession | the session is not at `if_heap` | CONFLICT |
@@ -195,6 +197,7 @@ pub(super) fn move_to<V: View>(
     }
     garbage::release(rows, &record.heap_id, context.time_ms)?;
     record.heap_id = command.heap_id;
+    record.migration_obstacle.clear();
     // Otherwise, a session that returns to an old heap would look idle.
     if context.level >= SESSION_IDENTITY {
         record.reset_ms = context.time_ms;
@@ -203,6 +206,22 @@ pub(super) fn move_to<V: View>(
     context.principal.clone_into(&mut record.principal);
     rows.put(key, &record)?;
     Ok(claimed(record))
+}
+
+pub(super) fn record_obstacle<V: View>(
+    rows: &mut Transaction<V>,
+    command: proto::RecordMigrationObstacle,
+) -> Result<Outcome, Abort> {
+    let fits = limits::random_id(&command.session_id) && limits::text(&command.reason);
+    require(fits, Reason::Invalid)?;
+    let key = table::session(&command.session_id);
+    let Some(mut record) = rows.record::<SessionRecord>(&key)? else {
+        return refuse(Reason::NotFound);
+    };
+    require(record.reset_ms == command.if_reset_ms, Reason::Conflict)?;
+    record.migration_obstacle = command.reason;
+    rows.put(key, &record)?;
+    Ok(done())
 }
 
 pub(super) fn rename<V: View>(

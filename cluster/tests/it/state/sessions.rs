@@ -1,7 +1,7 @@
-//! Tests the options and the idempotency key of `CreateSession`.
+//! Tests the options and the idempotency key of `CreateSession`, and the record of a failed migration.
 
 use cluster::proto::{self, command::Kind};
-use cluster::state::SESSION_IDENTITY;
+use cluster::state::{CommandPolicy, SESSION_IDENTITY};
 use prost::Message as _;
 
 use super::commands::{create_session, id};
@@ -25,7 +25,7 @@ fn with_options(session: u64) -> proto::CreateSession {
 async fn apply(state: &mut StateHarness, kind: Kind, after_ms: u64) {
     let command = proto::Command {
         time_ms: START_MS + after_ms,
-        level: SESSION_IDENTITY,
+        level: SESSION_IDENTITY.max(CommandPolicy::of(&kind).level),
         kind: Some(kind),
         ..proto::Command::default()
     };
@@ -79,4 +79,37 @@ async fn a_key_creates_one_session_and_a_reset_delays_its_expiry() {
     };
     apply(&mut state, Kind::MoveSession(reset), 30_000).await;
     assert_eq!((expired(90_000).await, expired(90_001).await), (0, 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_migration_obstacle_lasts_until_the_session_moves() {
+    let obstacle = |session_id, if_reset_ms| {
+        Kind::RecordMigrationObstacle(proto::RecordMigrationObstacle {
+            session_id,
+            if_reset_ms,
+            reason: "r".to_owned(),
+        })
+    };
+    let mut bytes = Vec::new();
+    obstacle(vec![1], 2).encode(&mut bytes);
+    assert_eq!(hex(&bytes), "e212080a010110021a0172");
+
+    let directory = tempfile::tempdir().unwrap();
+    let mut state = StateHarness::open(directory.path()).unwrap();
+    state.apply(LogGenerator { seed: 1 }.entries(0..13)).await;
+    let reset = proto::MoveSession {
+        session_id: id(1),
+        ..proto::MoveSession::default()
+    };
+    for (command, expected) in [
+        (Kind::CreateSession(create_session(1, 0)), ""),
+        (obstacle(id(1), 0), "r"),
+        (Kind::MoveSession(reset), ""),
+        (obstacle(id(1), 0), ""),
+        (obstacle(id(1), START_MS), "r"),
+    ] {
+        apply(&mut state, command, 0).await;
+        let session = state.reader.session(&id(1)).await.unwrap().unwrap();
+        assert_eq!(session.migration_obstacle, expected);
+    }
 }

@@ -57,12 +57,17 @@ pub enum Obstacle {
         /// The evidence, as a predicate such as "uses `Date.now`".
         cause: String,
     },
+    /// No replay can show that a Python session keeps its values.
+    #[error(
+        "Python always reads the clock and random numbers, so a replay may change its values; `mcp-v8 session migrate` accepts that"
+    )]
+    Python,
     /// The session would not receive the final heap of its program.
     #[error("it has an unfinished durable program; let that finish, or cancel it")]
     UnfinishedProgram,
     /// The history cannot be replayed.
     #[error(
-        "run {number} cannot be replayed, because {reason}; copy the data to a new session, and delete this one"
+        "run {number} cannot be replayed, because {reason}; copy its files with `mcp-v8 session cp OLD: NEW:`, and delete it"
     )]
     NotReplayable {
         /// The run's number.
@@ -91,6 +96,26 @@ pub enum Obstacle {
     /// A replay or a cluster operation failed.
     #[error("{0}; repeat the command")]
     Failed(#[from] run::Error),
+}
+
+impl Obstacle {
+    /// The reason to store with the session. It is short, and names nothing from the session's heap. `None` if the
+    /// cluster state already shows the obstacle.
+    pub(super) fn summary(&self) -> Option<String> {
+        Some(match self {
+            Self::UnfinishedProgram | Self::Workspace { .. } => return None,
+            Self::StateDiffers { kind, .. } => format!(
+                "a {kind} differs between two replays; `mcp-v8 session migrate` accepts a new value"
+            ),
+            Self::Changed | Self::NotCompared(_) | Self::Failed(_) => {
+                "its migration failed; repeat `mcp-v8 admin engines migrate`".to_owned()
+            }
+            Self::Python
+            | Self::ResponseDiffers { .. }
+            | Self::MayDiffer { .. }
+            | Self::NotReplayable { .. } => self.to_string(),
+        })
+    }
 }
 
 impl From<sessions::Error> for Obstacle {

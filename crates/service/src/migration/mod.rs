@@ -6,17 +6,21 @@
 //!
 //! * `replay`: checks and replays a history.
 //! * `response`, `wording`: compare a replay with the original, also for `mcp-v8 session migrate`.
+//! * `usage`: reports what remains in an engine.
 
 mod error;
 mod replay;
 mod response;
+mod usage;
 mod wording;
 
 use std::collections::HashSet;
 
 use cluster::names::Name;
 use cluster::node::Cluster;
-use cluster::state::PAGE_ROWS_MAX;
+use cluster::proto::command::Kind;
+use cluster::proto::{RecordMigrationObstacle, SessionRecord};
+use cluster::state::{MIGRATION_OBSTACLES, PAGE_ROWS_MAX};
 use common::caller::{Caller, Identity, Owner, Role};
 use common::erased::boxed;
 use common::util::hex;
@@ -28,6 +32,7 @@ pub use self::response::RunResponse;
 use crate::engines::{self, Engines};
 use crate::executions::Executions;
 use crate::files::Files;
+use crate::proposal::Proposal;
 use crate::sessions::{self, HeapId, SessionId};
 use crate::tasks::Tasks;
 
@@ -159,11 +164,38 @@ impl Migrator {
             role: self.role,
             ..Identity::default()
         });
+        let before = self.executions.sessions()?.record(&caller, name).await;
         let mut replayer = Replayer::new(&self.executions, &self.files, &caller);
         let result =
             Box::pin(self.migrate_from(&source, &caller, name, is_dry_run, &mut replayer)).await;
         replayer.discard_unused(&self.cluster).await;
+        if !is_dry_run && let (Ok(session), Err(obstacle)) = (before, &result) {
+            self.record_obstacle(&caller, session, obstacle).await;
+        }
         Ok(result)
+    }
+
+    /// Stores the obstacle for `admin status`, because only a replay can find it again.
+    async fn record_obstacle(&self, caller: &Caller, session: SessionRecord, obstacle: &Obstacle) {
+        let Some(reason) = obstacle.summary() else {
+            return;
+        };
+        if reason == session.migration_obstacle
+            || !self
+                .cluster
+                .state()
+                .all_members_support(MIGRATION_OBSTACLES)
+        {
+            return;
+        }
+        let command = Kind::RecordMigrationObstacle(RecordMigrationObstacle {
+            session_id: session.id,
+            if_reset_ms: session.reset_ms,
+            reason,
+        });
+        if let Err(error) = Proposal::by(&self.cluster, command, caller).send().await {
+            tracing::warn!(%error, "failed to record why a session was not migrated");
+        }
     }
 
     async fn migrate_from(

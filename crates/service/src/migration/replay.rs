@@ -18,8 +18,8 @@ use super::{Obstacle, RunResponse};
 use crate::executions::Executions;
 use crate::files::{self, DiffRequest, Files};
 use crate::proposal::Proposal;
-use crate::run::{self, Execution, ExecutionRequest, StoredReply};
-use crate::sessions::{HeapId, SessionId, Target};
+use crate::run::{self, Execution, ExecutionRequest, Language, StoredReply};
+use crate::sessions::{HeapId, SessionId, Target, language_of};
 
 /// A replay has no side effects, so it is repeated if a busy or leaderless node refuses it.
 const ATTEMPTS_MAX: u32 = 4;
@@ -84,6 +84,7 @@ impl<'a> Replayer<'a> {
         let sessions = self.executions.sessions()?;
         let mut runs = Vec::new();
         let mut next = head;
+        let mut has_python = false;
         while next != self.original {
             let heap = next.ok_or(Obstacle::Changed)?;
             let commit = sessions.commit_at(heap).await?;
@@ -98,8 +99,13 @@ impl<'a> Replayer<'a> {
                     reason,
                 });
             }
+            has_python |= language_of(&commit.language) == Some(Language::Python);
             runs.push(heap);
             next = HeapId::parent_of(&commit)?;
+        }
+        // Replays would load the interpreter twice, only to find that it has read the clock.
+        if has_python {
+            return Err(Obstacle::Python);
         }
         runs.reverse();
         Ok(runs)

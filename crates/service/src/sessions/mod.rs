@@ -63,6 +63,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::commit::attempt::{Attempt, AttemptOutcome};
+pub(crate) use self::commit::language_of;
 pub use self::error::{DISK_FULL_HINT, Error, QUOTA_HINT, hint};
 pub use self::history::compare::{Comparison, Difference, Excerpt, ValuePreview};
 pub use self::history::create::SessionOptions;

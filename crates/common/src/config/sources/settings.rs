@@ -69,7 +69,7 @@ settings! {
     /// Accept browser requests from these origins, such as `https://app.example.com`, comma-separated; * allows all
     #[arg(long, value_name = "ORIGINS", value_delimiter = ',', help_heading = "Listening")]
     allowed_origins: Vec<String>,
-    /// Set the URL at which clients reach this server through a reverse proxy, such as `https://js.example.com`
+    /// Set the URL at which clients reach this server through a reverse proxy, such as `https://js.example.com` or `https://example.com/js`
     /// [default: from the request's headers]
     ///
     /// The OAuth metadata names this URL, and its host is allowed as if it were in --allowed-hosts.

@@ -370,7 +370,7 @@ fn language_name(language: Language) -> &'static str {
 }
 
 /// Parses the name that the API uses for a language.
-pub(super) fn language_of(name: &str) -> Option<Language> {
+pub(crate) fn language_of(name: &str) -> Option<Language> {
     let all = [
         Language::Auto,
         Language::JavaScript,

@@ -1,0 +1,176 @@
+//! Finds the sessions, tags, templates and tasks that depend on an engine, and says how to move each.
+
+use std::collections::HashSet;
+
+use cluster::names::Name;
+use cluster::proto::{
+    EngineDependent, EngineDependents, EngineUsageReply, SessionRecord, TaskRecord, TaskState,
+};
+use cluster::state::{PAGE_ROWS_MAX, StateReader};
+use common::caller::Owner;
+use common::erased::boxed;
+
+use super::{Error, Migrator, Obstacle};
+use crate::sessions;
+use crate::templates::is_python_template;
+
+/// Maximum number of dependents of each kind that a reply names.
+const LISTED_MAX: usize = 100;
+
+const TAG_REASON: &str = "a tagged heap is not migrated; fork it with `mcp-v8 session fork --heap`, migrate the fork, \
+                          and move the tag to its heap";
+
+impl Migrator {
+    /// Reports what depends on the engine whose id starts with `engine`. This scans all sessions, tags and tasks.
+    ///
+    /// # Errors
+    /// Fails if the engine is unknown, or if the cluster state cannot be read.
+    #[boxed]
+    pub async fn usage(&self, engine: &str) -> Result<EngineUsageReply, Error> {
+        let mut scanner = UsageScanner {
+            engine: self.engines.find(engine).await?.id,
+            state: self.cluster.state(),
+            sessions_with_programs: HashSet::new(),
+        };
+        let tasks = scanner.tasks().await?;
+        Ok(EngineUsageReply {
+            sessions: Some(scanner.sessions().await?),
+            tags: Some(scanner.tags().await?),
+            templates: Some(scanner.templates()),
+            tasks: Some(tasks),
+        })
+    }
+}
+
+struct UsageScanner<'a> {
+    state: &'a StateReader,
+    engine: Vec<u8>,
+    /// Filled by [`Self::tasks`].
+    sessions_with_programs: HashSet<Vec<u8>>,
+}
+
+impl UsageScanner<'_> {
+    async fn tasks(&mut self) -> Result<EngineDependents, sessions::Error> {
+        let mut found = EngineDependents::default();
+        let mut after = None;
+        loop {
+            let page = self.state.tasks(after.as_deref(), PAGE_ROWS_MAX).await?;
+            for task in page.rows {
+                if let Some(reason) = task_reason(&task)
+                    && self.state.task_engine(&task).await?.as_ref() == Some(&self.engine)
+                {
+                    add(&mut found, &task.owner, &task.id, reason);
+                    let session = task.program.map(|program| program.session_id);
+                    self.sessions_with_programs.extend(session);
+                }
+                after = Some(task.id);
+            }
+            if !page.more {
+                return Ok(found);
+            }
+        }
+    }
+
+    async fn sessions(&self) -> Result<EngineDependents, sessions::Error> {
+        let mut found = EngineDependents::default();
+        let all = Name::from_stored("");
+        let mut after = None;
+        loop {
+            let page = self
+                .state
+                .sessions(&all, after.as_ref(), PAGE_ROWS_MAX)
+                .await?;
+            for session in page.rows {
+                let name = after.insert(Name::from_stored(&session.name));
+                if session.engine_id == self.engine {
+                    let reason = self.session_reason(session);
+                    add(&mut found, name.owner(), name.plain(), &reason);
+                }
+            }
+            if !page.more {
+                return Ok(found);
+            }
+        }
+    }
+
+    fn session_reason(&self, session: SessionRecord) -> String {
+        if !session.agent.is_empty() {
+            let agent = session.agent;
+            Obstacle::Workspace { agent }.to_string()
+        } else if self.sessions_with_programs.contains(&session.id) {
+            Obstacle::UnfinishedProgram.to_string()
+        } else if session.migration_obstacle.is_empty() {
+            "it has not been migrated; upgrade all nodes, and run `mcp-v8 admin engines migrate`"
+                .to_owned()
+        } else {
+            session.migration_obstacle
+        }
+    }
+
+    async fn tags(&self) -> Result<EngineDependents, sessions::Error> {
+        let mut found = EngineDependents::default();
+        let all = Name::from_stored("");
+        let mut after = None;
+        loop {
+            let page = self.state.tags(&all, after.as_ref(), PAGE_ROWS_MAX).await?;
+            for tag in page.rows {
+                let name = after.insert(Name::from_stored(&tag.name));
+                if !tag.heap_id.is_empty()
+                    && let Some(commit) = self.state.commit(&tag.heap_id).await?
+                    && commit.engine_id == self.engine
+                {
+                    add(&mut found, name.owner(), name.plain(), TAG_REASON);
+                }
+            }
+            if !page.more {
+                return Ok(found);
+            }
+        }
+    }
+
+    fn templates(&self) -> EngineDependents {
+        let mut found = EngineDependents::default();
+        let templates = self.state.templates();
+        for template in templates
+            .all()
+            .filter(|template| template.engine_id == self.engine)
+        {
+            let name = Name::from_stored(&template.name);
+            let reason = if is_python_template(template) {
+                "the cluster deletes it once every node has set up Python in a newer engine"
+            } else {
+                "new sessions start in its engine; run `mcp-v8 template rebuild`, or delete it"
+            };
+            add(&mut found, name.owner(), name.plain(), reason);
+        }
+        found
+    }
+}
+
+/// Why a task needs its engine, or `None` if the task has finished.
+fn task_reason(task: &TaskRecord) -> Option<&'static str> {
+    use TaskState::{Queued, Running, Scheduled, Waiting};
+
+    if !matches!(task.state(), Queued | Running | Scheduled | Waiting) {
+        None
+    } else if task.program.is_some() {
+        Some(
+            "a durable program finishes in the engine in which it started; let it finish, or cancel it",
+        )
+    } else if task.parent_heap.is_empty() {
+        Some("it runs in a session of this engine; migrate that session")
+    } else {
+        Some("it starts from a heap of this engine; let it finish, or replace it")
+    }
+}
+
+fn add(dependents: &mut EngineDependents, owner: &str, name: &str, reason: &str) {
+    dependents.count += 1;
+    if dependents.listed.len() < LISTED_MAX {
+        dependents.listed.push(EngineDependent {
+            owner: Owner::of_record(owner).to_string(),
+            name: name.to_owned(),
+            reason: reason.to_owned(),
+        });
+    }
+}

@@ -1,0 +1,170 @@
+"""A rolling upgrade from release 0.5.0, which has an older V8, and the migration of everything on that V8."""
+
+import contextlib
+import http.client
+import itertools
+import json
+import subprocess
+import tempfile
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from client import Client
+from fixtures import program, python_config
+from testbed import ROOT, Cluster, wait_until
+
+JS = {"language": "javascript"}
+# V8 15.2 lacks this function.
+IS_NEW_V8 = "'zip' in Iterator"
+COUNTERS = {"js-load": ("javascript", "globalThis.n = (globalThis.n ?? 0) + 1"), "py-load": ("python", "n = globals().get('n', 0) + 1\nn")}
+LOAD_ROUNDS_MAX = 1000
+WRITE_FILES = "const fs = require('fs'); fs.writeFileSync('run', 'text', { mode: 0o755 }); fs.symlinkSync('run', 'link')"
+READ_FILES = "const fs = require('fs'); [fs.readlinkSync('link'), fs.readFileSync('link', 'utf8'), fs.statSync('run').mode & 0o777]"
+
+
+class V8UpgradeTests(unittest.TestCase):
+    maxDiff = None
+
+    def setUp(self):
+        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        subprocess.run([ROOT.parent / "shared/formats/released.py", "5", "mcp-v8", directory / "released"], check=True)
+        (directory / "config.toml").write_text(python_config([], "timeout-secs = 120"))
+        self.cluster = Cluster(directory / "released", "--python", f"--config={directory}/config.toml")
+        self.clients = [Client(node.port) for node in self.cluster.nodes]
+        self.client = self.clients[0]
+        self.rounds = 0
+
+    def admin(self, *words):
+        return subprocess.run([program(), "admin", "--endpoints", self.cluster.endpoints, *words], capture_output=True, text=True)
+
+    def admin_until_ok(self, *words):
+        wait_until(f"admin {words}", lambda: self.admin(*words).returncode == 0, interval_secs=0.5)
+
+    def cli(self, *words):
+        return self.cluster.nodes[0].cli(*words, "--url", self.client.url)
+
+    def old_engine(self):
+        [engine] = json.loads(self.admin("-o", "json", "status").stdout)["engines"]
+        return engine
+
+    def assert_remaining(self, **expected):
+        """`expected` maps each kind to names, and those to a part of their reason."""
+        for kind, dependents in self.old_engine()["usage"].items():
+            reasons = {dependent["name"]: dependent["reason"] for dependent in dependents["listed"]}
+            self.assertEqual(reasons.keys(), expected.get(kind, {}).keys(), reasons)
+            self.assertEqual(dependents["count"], len(reasons))
+            for name, reason in reasons.items():
+                self.assertIn(expected[kind][name], reason)
+
+    def increment(self, session):
+        language, code = COUNTERS[session]
+        clients = itertools.islice(itertools.cycle(self.clients), self.rounds, None)
+
+        def attempt():
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                body = {"session": session, "language": language, "code": code}
+                status, reply = next(clients).send("/api/exec", body, headers={"Idempotency-Key": str(self.rounds)})
+                return status not in (429, 503, 504) and reply
+
+        reply = wait_until(f"a run in {session}", attempt, interval_secs=0.2)
+        self.assertEqual(reply.get("result"), self.rounds + 1, reply)
+
+    def send_load(self, stop):
+        while self.rounds < LOAD_ROUNDS_MAX and not stop.wait(0.3):
+            for session in COUNTERS:
+                self.increment(session)
+            self.rounds += 1
+
+    def create_old_data(self):
+        self.client.result("const id = crypto.randomUUID()", session="random", **JS)
+        self.assertFalse(self.client.result(IS_NEW_V8, session="version", **JS))
+        self.cli("tag", "put", "saved", "--heap", self.client.run("const x = 7", session="tagged", **JS)["heap"])
+        self.cli("tag", "put", "no-heap", "1")
+        self.cli("template", "create", "tools", "const double = (n) => 2 * n")
+        self.client.result(WRITE_FILES, session="waiting", **JS)
+        self.js_task = self.client.task(f"[await signal('go'), {IS_NEW_V8}]", session="waiting", **JS)
+        self.python_task = self.client.task("await signal('go') + 1")
+        for task in (self.js_task, self.python_task):
+            task.waiting("signals")
+
+    def upgrade_under_load(self):
+        stop = threading.Event()
+        with ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
+            stack.callback(stop.set)
+            load = pool.submit(self.send_load, stop)
+
+            def serve_on_every_node():
+                goal = self.rounds + len(self.clients)
+                wait_until("more runs", lambda: self.rounds >= goal or load.done())
+
+            serve_on_every_node()
+            for node in self.cluster.nodes:
+                self.admin_until_ok("drain", node.name)
+                self.assertEqual(node.stop(), 0)
+                node.program = program()
+                node.start()
+                self.admin_until_ok("undrain", node.name)
+                # Old and new nodes elect each other.
+                for leader in (node, self.cluster.nodes[-1]):
+                    self.admin_until_ok("transfer-leader", leader.name)
+                    serve_on_every_node()
+                self.assertEqual(self.old_engine()["usage"]["sessions"]["count"], 6)
+        load.result()
+
+    def migrate(self, engine):
+        wait_until("the old Python template to go", lambda: self.old_engine()["usage"]["templates"]["count"] == 1, interval_secs=1)
+        self.assertEqual(self.client.result(f"[double(2), {IS_NEW_V8}]", template="tools", **JS), [4, False])
+        report = self.admin("engines", "migrate", engine)
+        self.assertEqual(report.returncode, 1, report)
+        self.assertIn('tag "saved" of admin', report.stdout)
+        self.cluster.kill()
+        self.cluster.start()
+        self.admin_until_ok("status")
+        self.assert_remaining(
+            sessions={
+                "py-load": "Python always reads the clock",
+                "random": "differs between two replays",
+                "version": "different response",
+                "waiting": "unfinished durable program",
+            },
+            tags={"saved": "session fork"},
+            templates={"tools": "template rebuild"},
+            tasks={self.js_task.id: "finishes in the engine", self.python_task.id: "finishes in the engine"},
+        )
+        self.assertIn("sessions: 4, tagged heaps: 1, templates: 1, unfinished tasks: 2", self.admin("status").stdout)
+
+    def apply_remedies(self, engine):
+        for task, result in ((self.js_task, [1, False]), (self.python_task, 2)):
+            task.signal("go", 1)
+            self.assertEqual(task.result(), result)
+        self.cli("template", "rebuild", "tools")
+        self.cli("session", "migrate", "py-load")
+        self.cli("session", "migrate", "random")
+        self.cli("session", "migrate", "version", "--force")
+        self.cli("session", "fork", "tagged", "fork", "--heap", self.client.call("/api/tags/saved")["heap"])
+        self.assertEqual(self.admin("engines", "migrate", engine).returncode, 1)
+        self.cli("tag", "put", "saved", "--heap", self.client.call("/api/sessions/fork")["heap"])
+        self.assert_remaining(sessions={"waiting": "session cp OLD: NEW:"})
+        self.cli("session", "cp", "waiting:", "new:")
+        self.cli("session", "rename", "new", "waiting", "--replace")
+        self.assert_remaining()
+
+    def test_everything_continues_and_then_leaves_the_old_v8(self):
+        with self.cluster:
+            self.create_old_data()
+            self.upgrade_under_load()
+            engine = self.old_engine()
+            self.assertRegex(engine["v8_version"], r"^15\.2\.")
+            self.migrate(engine["id"])
+            self.apply_remedies(engine["id"])
+            self.assertEqual(self.admin("engines", "retire", engine["id"]).returncode, 0)
+
+            for session in COUNTERS:
+                self.increment(session)
+            self.assertEqual(self.client.result(READ_FILES, session="waiting", **JS), ["run", "text", 0o755])
+            self.assertEqual(self.client.result("x", heap=self.client.call("/api/tags/saved")["heap"], **JS), 7)
+            self.assertEqual(self.client.result(f"[double(2), {IS_NEW_V8}]", template="tools", **JS), [4, True])
+            for session in (*COUNTERS, "random", "version", "waiting"):
+                self.assertTrue(self.client.result(IS_NEW_V8, session=session, **JS), session)

@@ -246,6 +246,10 @@ tests:
     input_series:
       - {series: 'mcp_v8_disk_full_seconds{job="mcp-v8", instance="n1"}', values: '86400x80'}
       - {series: 'mcp_v8_disk_used_bytes{job="mcp-v8", instance="n1", part="blobs"}', values: '1048576x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{alertname="McpV8DiskFilling", instance="n1"}', value: 1}]
     alert_rule_test:
       - alertname: McpV8DiskFilling
         eval_time: 70m

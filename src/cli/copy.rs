@@ -103,7 +103,7 @@ pub async fn copy(server: &Server, from: &str, to: &str) -> anyhow::Result<Exit>
     }
 }
 
-/// A session's file, or its directory as a tar archive.
+/// The download of a session's file or directory.
 struct Source<'a> {
     /// Empty if only the contents of a directory are copied.
     name: &'a str,
@@ -155,14 +155,19 @@ impl SessionCopy<'_> {
         self.success_body(reply).await.map(drop)
     }
 
-    async fn open<'a>(&self, file: &'a str) -> Result<Source<'a>, CopyError> {
+    /// A directory always arrives as an archive, and a file if `as_archive` is set.
+    async fn open<'a>(&self, file: &'a str, as_archive: bool) -> Result<Source<'a>, CopyError> {
         let (file, only_contents) = match file.strip_suffix("/.") {
             Some(directory) => (directory, true),
             None => (file.trim_end_matches('/'), file == "."),
         };
         let file = if file == "." { "" } else { file };
         let is_directory = self.is_directory(file).await?;
-        let query = if is_directory { AS_TAR } else { "" };
+        let query = if is_directory || as_archive {
+            AS_TAR
+        } else {
+            ""
+        };
         let body = self
             .success_body(self.request(Method::GET, file, query, None).await?)
             .await?;
@@ -178,15 +183,46 @@ impl SessionCopy<'_> {
         })
     }
 
-    /// Copies into another session. A directory's archive is not unpacked here, so it keeps its links.
+    /// Copies into another session. The archive is not unpacked here, so it keeps its links and modes.
     async fn transfer(&self, file: &str, target: &Self, to: &str) -> Result<(), CopyError> {
-        let source = self.open(file).await?;
+        let source = self.open(file, true).await?;
         // A download that fails must not become a shorter upload.
         let mut buffer = tempfile::tempfile()?;
         progress::download(source.body, &buffer, true).await?;
         buffer.rewind()?;
         let to = target.destination(to, source.name).await?;
-        target.put_file(&to, source.is_directory, buffer).await
+        if !source.is_directory {
+            let (directory, name) = to.split_at(to.rfind('/').map_or(0, |slash| slash + 1));
+            let directory = directory
+                .strip_suffix('/')
+                .filter(|path| !path.is_empty())
+                .unwrap_or(directory);
+            return target
+                .put_file(directory, true, rename_entry(buffer, name)?)
+                .await;
+        }
+        target.put_file(&to, true, buffer).await?;
+        if matches!(file, "" | ".") && self.persists_tmp().await? {
+            let from = &self.session;
+            let to = &target.session;
+            eprintln!(
+                "mcp-v8: warning: only /workspace was copied, but {from} also stores /tmp and /home/user; copy \
+                 `{from}:/tmp/.` to `{to}:/tmp`, and move home files into /workspace first"
+            );
+        }
+        Ok(())
+    }
+
+    /// Whether the session exists and was created with `persist_tmp`.
+    async fn persists_tmp(&self) -> Result<bool, CopyError> {
+        let reply = http_client::call(self.url, &path(&self.session, ""), None).await?;
+        if reply.status.is_success() {
+            Ok(parse::<SessionBody>(&reply)?.persist_tmp == Some(true))
+        } else if reply.status == StatusCode::NOT_FOUND {
+            Ok(false)
+        } else {
+            Err(CopyError::Refused(report_refusal(&reply)?))
+        }
     }
 
     async fn download(&self, file: &str, to: CopyLocation) -> Result<(), CopyError> {
@@ -194,7 +230,7 @@ impl SessionCopy<'_> {
             name,
             is_directory,
             body,
-        } = self.open(file).await?;
+        } = self.open(file, false).await?;
         match to {
             CopyLocation::Stream => {
                 Ok(progress::download(body, io::stdout(), !io::stdout().is_terminal()).await?)
@@ -269,16 +305,8 @@ impl SessionCopy<'_> {
     /// Release 0.3.0 refused absolute destinations outside the workspace, except that it took those with a trailing
     /// slash as relative. That form means `/tmp` only in a session with `persist_tmp`, which 0.3.0 did not have.
     async fn compatible_destination<'a>(&self, file: &'a str) -> Result<&'a str, CopyError> {
-        if !file.starts_with("/tmp/") || !file.ends_with('/') {
+        if !file.starts_with("/tmp/") || !file.ends_with('/') || self.persists_tmp().await? {
             return Ok(file);
-        }
-        let reply = http_client::call(self.url, &path(&self.session, ""), None).await?;
-        if reply.status.is_success() {
-            if parse::<SessionBody>(&reply)?.persist_tmp == Some(true) {
-                return Ok(file);
-            }
-        } else if reply.status != StatusCode::NOT_FOUND {
-            return Err(CopyError::Refused(report_refusal(&reply)?));
         }
         eprintln!(
             "mcp-v8: copying into /workspace{file}; to copy into {file}, name the destination without a trailing slash"
@@ -300,6 +328,20 @@ fn pack(directory: &Path) -> io::Result<File> {
     archive.follow_symlinks(false);
     archive.append_dir_all("", directory)?;
     let mut file = archive.into_inner()?;
+    file.rewind()?;
+    Ok(file)
+}
+
+/// Returns a copy of a single file's archive, in which the file is called `name`.
+fn rename_entry(archive: File, name: &str) -> anyhow::Result<File> {
+    let mut archive = tar::Archive::new(archive);
+    let entry = archive
+        .entries()?
+        .next()
+        .context("the server sent an empty archive")??;
+    let mut renamed = tar::Builder::new(tempfile::tempfile()?);
+    renamed.append_data(&mut entry.header().clone(), name, entry)?;
+    let mut file = renamed.into_inner()?;
     file.rewind()?;
     Ok(file)
 }

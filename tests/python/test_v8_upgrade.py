@@ -81,6 +81,7 @@ class V8UpgradeTests(unittest.TestCase):
         self.client.result("const id = crypto.randomUUID()", session="random", **JS)
         self.assertFalse(self.client.result(IS_NEW_V8, session="version", **JS))
         self.cli("tag", "put", "saved", "--heap", self.client.run("const x = 7", session="tagged", **JS)["heap"])
+        self.schedule = self.client.task("x", cron="0 0 29 2 *", heap=self.client.call("/api/tags/saved")["heap"], **JS)
         self.cli("tag", "put", "no-heap", "1")
         self.cli("template", "create", "tools", "const double = (n) => 2 * n")
         self.client.result(WRITE_FILES, session="waiting", **JS)
@@ -131,9 +132,9 @@ class V8UpgradeTests(unittest.TestCase):
             },
             tags={"saved": "session fork"},
             templates={"tools": "template rebuild"},
-            tasks={self.js_task.id: "finishes in the engine", self.python_task.id: "finishes in the engine"},
+            tasks={self.js_task.id: "finishes in", self.python_task.id: "finishes in", self.schedule.id: "starts from a heap"},
         )
-        self.assertIn("sessions: 4, tagged heaps: 1, templates: 1, unfinished tasks: 2", self.admin("status").stdout)
+        self.assertIn("sessions: 4, tagged heaps: 1, templates: 1, unfinished tasks: 3", self.admin("status").stdout)
 
     def apply_remedies(self, engine):
         for task, result in ((self.js_task, [1, False]), (self.python_task, 2)):
@@ -146,9 +147,12 @@ class V8UpgradeTests(unittest.TestCase):
         self.cli("session", "fork", "tagged", "fork", "--heap", self.client.call("/api/tags/saved")["heap"])
         self.assertEqual(self.admin("engines", "migrate", engine).returncode, 1)
         self.cli("tag", "put", "saved", "--heap", self.client.call("/api/sessions/fork")["heap"])
-        self.assert_remaining(sessions={"waiting": "session cp OLD: NEW:"})
+        self.assert_remaining(sessions={"waiting": "session cp OLD: NEW:"}, tasks={self.schedule.id: "cancel it"})
         self.cli("session", "cp", "waiting:", "new:")
         self.cli("session", "rename", "new", "waiting", "--replace")
+        self.assertIn(self.schedule.id, self.admin("engines", "migrate", engine).stdout)
+        self.assertIn("1 tasks or schedules", self.admin("engines", "retire", engine).stderr)
+        self.cli("task", "cancel", self.schedule.id)
         self.assert_remaining()
 
     def test_everything_continues_and_then_leaves_the_old_v8(self):

@@ -39,6 +39,11 @@ struct Report {
     /// The number of unfinished durable programs. `program_ids` lists some of them.
     programs: u64,
     program_ids: Vec<String>,
+    /// All unfinished tasks and schedules, if known, including the programs.
+    tasks: Option<Dependents>,
+    /// Whether the engine is suspended or forbidden.
+    #[serde(skip)]
+    is_restricted: bool,
     /// The tags of the engine's heaps, if known. They do not prevent its retirement.
     tags: Option<Dependents>,
     can_retire: bool,
@@ -109,14 +114,18 @@ async fn migrate_and_print(
         .find(|engine| engine.id == report.engine)
     {
         report.can_retire = engine.sessions + engine.templates + engine.programs == 0;
+        report.is_restricted = engine.suspended || engine.state == "forbidden";
         report.programs = engine.programs;
         report.program_ids = engine.program_ids;
         for OwnedName { owner, name } in engine.template_names {
             report.templates.push(RemainingTemplate { owner, name });
         }
     }
-    let usage = EngineUsage::fetch(connection.channels(), &report.engine).await;
-    report.tags = usage.map(|usage| usage.tags);
+    if let Some(usage) = EngineUsage::fetch(connection.channels(), &report.engine).await {
+        report.can_retire &= usage.tasks.count == 0;
+        report.tasks = Some(usage.tasks);
+        report.tags = Some(usage.tags);
+    }
     print(form, &*report, Report::render)?;
     Ok(
         if report.can_retire || (report.dry_run && !report.has_obstacles()) {
@@ -244,10 +253,21 @@ impl Report {
             let ids = self.program_ids.join(", ");
             lines.push(format!("blocked: durable programs ({}), such as {ids}: let them finish, after `mcp-v8 admin engines resume` if the engine is suspended, or run `mcp-v8 task cancel --force`", self.programs));
         }
+        let tasks = self
+            .tasks
+            .as_ref()
+            .filter(|tasks| tasks.count > self.programs);
+        if let Some(tasks) = tasks {
+            lines.push("these tasks and schedules need the engine:".to_owned());
+            lines.extend(tasks.lines("task").iter().map(|line| format!("  {line}")));
+        }
         if let Some(tags) = self.tags.as_ref().filter(|tags| tags.count > 0) {
             lines
                 .push("warning: retiring the engine makes these tagged heaps unusable:".to_owned());
             lines.extend(tags.lines("tag").iter().map(|line| format!("  {line}")));
+        }
+        if self.is_restricted && !lines.is_empty() {
+            lines.push("`session cp` and `session fork` need `mcp-v8 admin engines resume`, and a fork also `allow`; restrict the engine again afterwards".to_owned());
         }
         lines.push(self.counts());
         let engine = &self.engine;
@@ -255,7 +275,7 @@ impl Report {
             format!("no session, template or program uses the engine: run `mcp-v8 admin engines retire {engine:.16}`")
         } else if self.dry_run {
             "this was a dry run: only a replay shows which sessions differ".to_owned()
-        } else if self.has_obstacles() {
+        } else if self.has_obstacles() || tasks.is_some() {
             "the engine is still in use: resolve the lines above, and repeat this command".to_owned()
         } else {
             "the engine has gained sessions meanwhile: forbid it, and repeat this command".to_owned()

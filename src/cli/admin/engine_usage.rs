@@ -18,7 +18,7 @@ pub struct EngineUsage {
     sessions: Dependents,
     pub tags: Dependents,
     templates: Dependents,
-    tasks: Dependents,
+    pub tasks: Dependents,
 }
 
 /// The dependents of one kind. `listed` has the first of them.

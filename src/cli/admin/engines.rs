@@ -12,6 +12,7 @@ use service::sessions::engine_in;
 
 use super::args::OutputFormat;
 use super::connection::Connection;
+use super::engine_usage::EngineUsage;
 use super::error::AdminError;
 use super::print::{columns, print};
 use crate::cli::Exit;
@@ -246,7 +247,7 @@ fn print_suspension(
     })
 }
 
-/// Retires an engine. Unless `force` is set, refuses if any session or waiting task uses it.
+/// Retires an engine. Unless `force` is set, refuses if any session, template or unfinished task uses it.
 pub async fn retire(
     connection: &Connection,
     form: OutputFormat,
@@ -262,6 +263,15 @@ pub async fn retire(
         obstacles.push(format!(
             "{programs} tasks are waiting in engine {engine} and would fail ({some}): let them finish, or use \
              --force"
+        ));
+    }
+    let programs: u64 = used.clone().map(|engine| engine.programs).sum();
+    let usage = EngineUsage::fetch(connection.channels(), engine).await;
+    let unstarted = usage.map_or(0, |usage| usage.tasks.count.saturating_sub(programs));
+    if unstarted > 0 {
+        obstacles.push(format!(
+            "{unstarted} tasks or schedules start in engine {engine} and would fail: `mcp-v8 admin engines migrate \
+             {engine}` lists them; cancel them, or use --force"
         ));
     }
     let templates: u64 = used.clone().map(|it| it.templates).sum();

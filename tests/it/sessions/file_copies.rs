@@ -94,6 +94,7 @@ async fn a_copy_between_sessions_keeps_links_and_modes() {
     for (from, to) in [
         ("old:", "new:"),
         ("old:bin/run", "new:"),
+        ("old:link", "new:deep/renamed"),
         ("old:bin", "new:copy"),
     ] {
         assert_eq!(cp(&node, here, from, to).await, (Some(0), String::new()));
@@ -103,6 +104,12 @@ async fn a_copy_between_sessions_keeps_links_and_modes() {
     assert_eq!(
         run(&node, "new", read).await["result"],
         json!(["bin/run", 0o755, "text", ["empty", "run"]])
+    );
+    let renamed =
+        "[fs.lstatSync('deep/renamed').mode & 0o777, fs.readFileSync('deep/renamed', 'utf8')]";
+    assert_eq!(
+        run(&node, "new", renamed).await["result"],
+        json!([0o755, "text"])
     );
     for from in ["old:nothing", "nothing:"] {
         let (code, output) = cp(&node, here, from, "unused:").await;

@@ -17,8 +17,8 @@ use crate::templates::is_python_template;
 /// Maximum number of dependents of each kind that a reply names.
 const LISTED_MAX: usize = 100;
 
-const TAG_REASON: &str = "a tagged heap is not migrated; fork it with `mcp-v8 session fork --heap`, migrate the fork, \
-                          and move the tag to its heap";
+const TAG_REASON: &str = "a tagged heap is not migrated; run `mcp-v8 session fork ANY NEW --heap HEAP`, migrate NEW, \
+                          and run `mcp-v8 tag put` with the tag's value and the new heap";
 
 impl Migrator {
     /// Reports what depends on the engine whose id starts with `engine`. This scans all sessions, tags and tasks.
@@ -100,7 +100,7 @@ impl UsageScanner<'_> {
         } else if self.sessions_with_programs.contains(&session.id) {
             Obstacle::UnfinishedProgram.to_string()
         } else if session.migration_obstacle.is_empty() {
-            "it has not been migrated; upgrade all nodes, and run `mcp-v8 admin engines migrate`"
+            "it has not been migrated; run `mcp-v8 admin engines migrate` once all nodes are upgraded"
                 .to_owned()
         } else {
             session.migration_obstacle
@@ -160,7 +160,9 @@ fn task_reason(task: &TaskRecord) -> Option<&'static str> {
     } else if task.parent_heap.is_empty() {
         Some("it runs in a session of this engine; migrate that session")
     } else {
-        Some("it starts from a heap of this engine; let it finish, or replace it")
+        Some(
+            "it starts from a heap of this engine; cancel it, and create it again with a migrated heap or template",
+        )
     }
 }
 

@@ -42,6 +42,8 @@ class SeaweedFs(Process):
             return False
 
         self.wait_until("SeaweedFS to accept writes", accepts_writes, interval_secs=0.2)
+        # A new server accepts one write, and then stalls the next for 15 s while it waits for further volume servers.
+        self.wait_until("SeaweedFS to create its volumes", (self.directory / f"{BUCKET}_2.dat").exists, interval_secs=0.2)
         self.request("DELETE", "ready")
 
     def request(self, method: str, key: str, body: bytes = b"") -> tuple[int, bytes]:

@@ -201,8 +201,11 @@ fn report(mut waiting_for: String, mut stack: String) -> ! {
     flush_console();
     let mut position = first_position(&stack);
     if state.is_python_run.get() {
-        // Re-entering interrupted code is acceptable only because it never continues.
-        let location = with_scope(Prelude::python_location);
+        // V8 forbids re-entering interrupted code. That is acceptable here only because the code never continues.
+        let location = with_scope(|scope| {
+            v8::allow_javascript_execution_scope!(let scope, scope);
+            Prelude::python_location(scope)
+        });
         flush_console();
         stack = location.stack;
         position = ErrorPosition {

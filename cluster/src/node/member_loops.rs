@@ -261,6 +261,8 @@ async fn garbage_loop(core: Arc<Core>) {
     };
     let period = (retention.heap_ttl / 4).clamp(GARBAGE_PERIOD_MIN, GARBAGE_PERIOD_MAX);
     let mut beat = tokio::time::interval(period);
+    // A single node leads at once. Data that expired while it was down, or in a backup, stays readable for one period.
+    beat.reset();
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         beat.tick().await;
@@ -356,6 +358,7 @@ async fn delete_idle_session(core: &Core, command: Kind) {
 async fn idle_loop(core: Arc<Core>, idle: Duration) {
     let member = core.member.get().expect("the node is a member");
     let mut beat = tokio::time::interval((idle / 4).clamp(GARBAGE_PERIOD_MIN, IDLE_PERIOD_MAX));
+    beat.reset();
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         beat.tick().await;

@@ -48,6 +48,7 @@ interface Outcome {
   warnings?: string[];
   calls?: Call[];
   picture?: Picture;
+  pictures?: Picture[];
   result_file?: string;
   files?: Record<string, FileContents>;
 }

@@ -128,11 +128,11 @@ function isLossy(result, text) {
  * @param {Partial<Outcome>} outcome
  * @returns {Child}
  */
-function resultView({ picture, result, result_text, result_file }) {
+function resultView({ picture, pictures, result, result_text, result_file }) {
   if (picture) {
     // Python can draw a figure and also return data.
     const hasData = !IMAGE_TEXT.test(result_text ?? "");
-    return [hasData && resultView({ result, result_text }), pictureView(picture, "The result, an image")];
+    return [hasData && resultView({ result, result_text }), (pictures ?? [picture]).map((image) => pictureView(image, "The result, an image"))];
   }
   // Its download stands for it.
   if (result_file) return undefined;

@@ -1,20 +1,13 @@
 //! The resource URIs of files, their contents as resources, and their HTTP download URLs.
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
 use service::run::ExecutionId;
 use service::sessions::HeapId;
 use service::workspace::FileContents;
 
 use super::{resources, run_files, workspace};
-
-/// The characters to escape in one segment of a URI's path.
-const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
-const PATH: &AsciiSet = &SEGMENT.remove(b'/');
+use crate::wire::{PATH, SEGMENT};
 
 /// The URI of a file that an execution returned.
 pub(super) fn execution_file_uri(id: &ExecutionId, path: &str) -> String {

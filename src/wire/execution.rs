@@ -16,7 +16,7 @@ use service::run::{ConsoleLevel, Execution, ExecutionError, Status};
 use service::workspace::{FileContents, Picture};
 use utoipa::ToSchema;
 
-use super::rfc3339;
+use super::{ChangedFileBody, rfc3339};
 
 /// An execution's status and, once it has finished, its outcome.
 ///
@@ -90,6 +90,18 @@ pub struct ExecutionBody {
     /// The result rendered as PNG, if it is an SVG image, as bytes or as a string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub picture_png: Option<Picture>,
+    /// Each image separately, if there are several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub pictures: Vec<Picture>,
+    /// Up to 20 files that the code created or changed in a session or heap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub changed_files: Vec<ChangedFileBody>,
+    /// The number of further changed files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub changed_files_omitted: Option<u64>,
     /// When it was accepted (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub created_at: String,
@@ -218,7 +230,12 @@ impl From<Execution> for ExecutionBody {
             .take()
             .map(Arc::unwrap_or_clone)
             .unwrap_or_default();
+        let (changed_files, changed_files_omitted) =
+            ChangedFileBody::list(&delivered.written, position.session.as_deref());
         Self {
+            changed_files,
+            changed_files_omitted,
+            pictures: delivered.separate_pictures(),
             files: delivered.files,
             picture: delivered.picture,
             picture_png: delivered.picture_png,

@@ -4,6 +4,7 @@
 //! MCP, so its doc comments are shown to users.
 
 mod approval;
+mod changed_file;
 mod client_call;
 mod code_tool;
 pub mod diagnosis;
@@ -27,6 +28,8 @@ mod timeline;
 mod variables;
 
 pub use approval::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
+pub use changed_file::ChangedFileBody;
+pub(crate) use changed_file::{PATH, SEGMENT};
 pub use client_call::{
     CallReceiptBody, CallResultBody, ClaimRequestBody, ClaimedCallsBody, ClientCallBody,
     RenewRequestBody, RenewedCallsBody, StartBody,

@@ -140,6 +140,10 @@ pub struct CommitBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub picture: Option<Picture>,
+    /// Each image separately, if there are several and the request has `pictures=true`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub pictures: Vec<Picture>,
     /// The sizes of the files that the run returned, by path. `/api/sessions/{name}/runs/{run}/files/{path}` serves them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub returned_files: BTreeMap<String, u64>,
@@ -385,6 +389,11 @@ impl CommitBody {
     fn new(commit: Commit, with_picture: bool) -> Result<Self, sessions::Error> {
         let reply = StoredReply::of_commit(commit.heap, &commit.reply)?;
         let attachments = Arc::unwrap_or_clone(reply.delivered.unwrap_or_default());
+        let pictures = if with_picture {
+            attachments.separate_pictures()
+        } else {
+            Vec::new()
+        };
         let files = attachments.files.into_iter();
         Ok(Self {
             heap: commit.heap.to_string(),
@@ -396,6 +405,7 @@ impl CommitBody {
             result: reply.result,
             result_text: reply.result_text,
             picture: attachments.picture.filter(|_| with_picture),
+            pictures,
             returned_files: files
                 .map(|(path, contents)| (path, contents.as_bytes().len() as u64))
                 .collect(),

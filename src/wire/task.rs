@@ -15,7 +15,7 @@ use service::tasks::{FailedAttempt, Task, TaskPage, TaskStatus};
 use service::workspace::{FileContents, Picture};
 use utoipa::ToSchema;
 
-use super::{ErrorBody, LanguageName, WaitingBody, rfc3339};
+use super::{ChangedFileBody, ErrorBody, LanguageName, WaitingBody, rfc3339};
 
 /// Skipped occurrences of a schedule.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
@@ -254,6 +254,18 @@ pub struct ReportBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub picture_png: Option<Picture>,
+    /// Each image separately, if there are several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub pictures: Vec<Picture>,
+    /// Up to 20 files that the code created or changed in a session or heap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub changed_files: Vec<ChangedFileBody>,
+    /// The number of further changed files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub changed_files_omitted: Option<u64>,
     /// Warnings for the caller.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -318,6 +330,11 @@ impl From<Task> for TaskBody {
             .as_ref()
             .is_some_and(|it| it.result_text.is_some());
         let not_kept = is_lost.then(|| NOT_PERSISTED_WARNING.to_owned());
+        let session = task
+            .session
+            .as_deref()
+            .filter(|_| !progress.session_moved_on);
+        let report = task.report.map(|reply| ReportBody::new(reply, session));
         Self {
             steps: Some(progress.steps).filter(|it| *it > 0),
             waiting: WaitingBody::of(&progress, has_result).filter(|_| !has_ended),
@@ -364,16 +381,21 @@ impl From<Task> for TaskBody {
             started_at: task.started_ms.map(rfc3339),
             finished_at: task.finished_ms.map(rfc3339),
             heap: task.heap,
-            report: task.report.map(ReportBody::from),
+            report,
             model_reply: None,
         }
     }
 }
 
-impl From<StoredReply> for ReportBody {
-    fn from(reply: StoredReply) -> Self {
+impl ReportBody {
+    fn new(reply: StoredReply, session: Option<&str>) -> Self {
         let attachments = Arc::unwrap_or_clone(reply.delivered.unwrap_or_default());
+        let (changed_files, changed_files_omitted) =
+            ChangedFileBody::list(&attachments.written, session);
         Self {
+            changed_files,
+            changed_files_omitted,
+            pictures: attachments.separate_pictures(),
             status: reply.status,
             result: reply.result,
             result_text: reply.result_text,

@@ -264,6 +264,8 @@ fn attachment_seeds() -> [RunAttachments; 3] {
                 contents: Some(b"a,b".to_vec()),
             }),
             discarded: vec!["/tmp/a.png".to_owned(), "b.txt".to_owned()],
+            figures: vec![b"GIF89a".to_vec()],
+            written: Some(json!({"sizes": {"a.txt": 1}, "omitted": 2}).to_string()),
             ..RunAttachments::default()
         },
         RunAttachments {

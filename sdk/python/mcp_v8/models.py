@@ -18,6 +18,7 @@ from .records import (
     AgentToolCall,
     AgentWarning,
     CallRecord,
+    ChangedFile,
     FailedAttempt,
     ForkOrigin,
     LimitOverrides,
@@ -101,7 +102,10 @@ class Run(Model):
     output_bytes: int | None = None
     calls: list[CallRecord] = Field(default_factory=list)
     picture: Picture | None = None
+    pictures: list[Picture] = Field(default_factory=list)
     picture_png: Picture | None = None
+    changed_files: list[ChangedFile] = Field(default_factory=list)
+    changed_files_omitted: int | None = None
     created_at: str | None = None
     started_at: str | None = None
     finished_at: str | None = None
@@ -151,6 +155,7 @@ class Commit(Model):
     limits: LimitOverrides | None = None
     result_text: str | None = None
     picture: Picture | None = None
+    pictures: list[Picture] = Field(default_factory=list)
     exit_code: int | None = None
     called_out: bool = False
     calls: list[CallRecord] = Field(default_factory=list)

@@ -15,6 +15,12 @@ class CallRecord(TypedDict):
     bytes_received: int
 
 
+class ChangedFile(TypedDict):
+    path: str
+    bytes: int
+    url: NotRequired[str | None]
+
+
 class Picture(TypedDict):
     media_type: str
     base64: str

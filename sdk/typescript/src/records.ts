@@ -63,6 +63,12 @@ export interface ModelReply {
   images: Picture[];
 }
 
+export interface ChangedFile {
+  path: string;
+  bytes: number;
+  url?: string;
+}
+
 export interface Picture {
   media_type: string;
   base64: string;

@@ -6,6 +6,7 @@ import type {
   AgentToolCall,
   AgentWarning,
   CallRecord,
+  ChangedFile,
   FailedAttempt,
   ForkOrigin,
   LimitOverrides,
@@ -162,7 +163,10 @@ export interface Run extends Outcome {
   output_bytes?: number;
   parent?: string;
   picture?: Picture;
+  pictures?: Picture[];
   picture_png?: Picture;
+  changed_files?: ChangedFile[];
+  changed_files_omitted?: number;
   result_truncated?: boolean;
   session?: string;
   started_at?: string;
@@ -201,6 +205,7 @@ export interface Commit extends Outcome {
   limits?: LimitOverrides;
   parent?: string;
   picture?: Picture;
+  pictures?: Picture[];
   replies_kept?: boolean;
   step_of?: string;
   returned_files?: Record<string, number>;

@@ -50,8 +50,8 @@ pub(super) fn blocks(
     blocks
 }
 
-/// Links to the returned files. A file in a session outlives the execution and has no size limit, so the session's
-/// copy is preferred.
+/// Links to the returned and changed files. A file in a session outlives the execution and has no size limit, so the
+/// session's copy is preferred.
 fn file_resources(
     delivered: &RunAttachments,
     id: &ExecutionId,
@@ -61,8 +61,15 @@ fn file_resources(
     let heap = position.and_then(|position| position.heap);
     let returned = delivered.files.iter();
     let returned = returned.map(|(path, contents)| (path, contents.as_bytes().len() as u64));
-    let oversized = delivered.oversized.iter().filter(|_| session.is_some());
-    let files = returned.chain(oversized.map(|(path, bytes)| (path, *bytes)));
+    let written = delivered.written.sizes.iter().filter(|(path, _)| {
+        !delivered.files.contains_key(*path) && !delivered.oversized.contains_key(*path)
+    });
+    let in_session = delivered
+        .oversized
+        .iter()
+        .chain(written)
+        .filter(|_| session.is_some());
+    let files = returned.chain(in_session.map(|(path, bytes)| (path, *bytes)));
     let link = |(path, bytes): (&String, u64)| {
         let result_file = delivered.result_file.as_ref();
         let uri = match (session, heap) {

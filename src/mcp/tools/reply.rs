@@ -14,7 +14,7 @@ use service::workspace::{FileContents, RunAttachments};
 
 use super::attachments;
 use crate::mcp::{replies, resources};
-use crate::wire::ExecutionBody;
+use crate::wire::{ChangedFileBody, ExecutionBody};
 
 /// Maximum size of a result or output in the structured content. Many clients give the model the structured content
 /// instead of the text, so it needs a limit too.
@@ -78,6 +78,8 @@ fn structured(execution: Execution, delivered: Option<&RunAttachments>) -> (Valu
     if let Some(delivered) = delivered {
         body.files = attachments::files_within(delivered, STRUCTURED_BYTES_MAX);
         body.truncated |= body.files.len() < delivered.files.len();
+        (body.changed_files, body.changed_files_omitted) =
+            ChangedFileBody::list(&delivered.written, body.session.as_deref());
         let streams = &delivered.streams;
         let if_small = |stream: &Option<FileContents>| {
             stream

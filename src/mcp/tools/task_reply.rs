@@ -1,6 +1,7 @@
 //! Renders tasks as tool results.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use rmcp::model::{CallToolResult, ContentBlock};
 use service::code_tool::truncate::head_and_tail;
@@ -8,6 +9,7 @@ use service::code_tool::{ReplyText, final_report};
 use service::run::{Execution, RequestSummary};
 use service::sessions::Position;
 use service::tasks::{Task, TaskStatus};
+use service::workspace::RunAttachments;
 
 use super::{attachments, reply};
 use crate::wire::TaskBody;
@@ -60,6 +62,10 @@ pub(in crate::mcp) fn of_task(mut task: Task) -> CallToolResult {
         report
             .warnings
             .extend(attachments::discarded_warning(&delivered));
+        report.delivered = Some(Arc::new(RunAttachments {
+            written: delivered.written.clone(),
+            ..RunAttachments::default()
+        }));
     }
     let mut body = TaskBody::from(task);
     let http = format!("GET /api/tasks/{}", body.task_id);

@@ -140,3 +140,46 @@ async fn upload_is_decoded_by_its_content_encoding() {
     let stored = node.get("/api/sessions/s/files/a").await.text().await;
     assert_eq!(stored.expect("a body"), "text");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reply_links_to_the_files_that_the_code_changed() {
+    let node = Node::start(&[]).await;
+    let run = async |code: &str| {
+        let code = format!(
+            "var fs = require('fs'), write = (path) => fs.writeFileSync(path, 'ab'); {code}"
+        );
+        let request = json!({"code": code, "session": "s", "files": {"given": ""}});
+        node.exec(request).await.1
+    };
+    for (code, expected) in [
+        (
+            "fs.mkdirSync('d'); write('d/a ?#'); write('/tmp/t'); throw 1",
+            &["/tmp/t", "d/a ?#"][..],
+        ),
+        ("fs.readFileSync('/tmp/t'); fs.chmodSync('d', 0o700)", &[]),
+        (
+            "write('gone'); fs.rmSync('gone'); fs.mkdirSync('.git'); write('.git/HEAD')",
+            &[],
+        ),
+        (
+            "fs.renameSync('d', 'e'); write('given')",
+            &["e/a ?#", "given"],
+        ),
+    ] {
+        let reply = run(code).await;
+        let files = reply["changed_files"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default();
+        let paths: Vec<_> = files.iter().map(|file| file["path"].clone()).collect();
+        assert_eq!(paths, expected, "{reply}");
+        for file in files {
+            let response = reqwest::get(node.url(file["url"].as_str().expect("a URL"))).await;
+            let contents = response.expect("a response").text().await.expect("a body");
+            assert_eq!((contents.as_str(), &file["bytes"]), ("ab", &json!(2)));
+        }
+    }
+    let reply = run("for (let i = 0; i < 25; i++) write(`${i}`)").await;
+    assert_eq!(reply["changed_files"].as_array().map(Vec::len), Some(20));
+    assert_eq!(reply["changed_files_omitted"], 5);
+}

@@ -346,3 +346,20 @@ async fn replies_are_short_and_explain_surprises() {
     }
     assert_eq!(text(&run_js(&node, from_template).await), "Result:\n4");
 }
+
+#[tokio::test]
+async fn changed_files_are_named_and_linked() {
+    let node = Node::start(&[]).await;
+    let code = "require('fs').writeFileSync('r.docx', 'ab')";
+    let reply = run_js(&node, json!({"code": code, "session": "s"})).await;
+    assert!(
+        text(&reply).contains("Changed files:\nr.docx (2 bytes)"),
+        "{reply}"
+    );
+    assert!(
+        reply["content"][1]["mimeType"]
+            .to_string()
+            .contains("wordprocessingml")
+    );
+    assert_eq!(read(&node, &reply["content"][1]).await["text"], "ab");
+}

@@ -114,6 +114,12 @@ pub struct RunAttachments {
     /// The number of further such images, which exceed a limit.
     #[prost(uint32, tag = "8")]
     pub omitted_pictures: u32,
+    /// The images that [`Self::picture`] combines, if a Python run has shown several.
+    #[prost(bytes = "vec", repeated, tag = "9")]
+    pub figures: Vec<Vec<u8>>,
+    /// The first few files that the code created or changed, and the number of the others, as JSON.
+    #[prost(string, optional, tag = "10")]
+    pub written: Option<String>,
 }
 
 /// A `File` that is the result of a run.

@@ -50,6 +50,12 @@ impl Prelude {
                         paths.split('\0').map(str::to_owned).collect();
                 }
             }
+            if terms.is_some_and(|terms| !terms.is_temporary)
+                && let Some(json) = call_with_text(scope, "writtenFiles", "")
+                && !json.is_empty()
+            {
+                done.handed.get_or_insert_default().written = Some(json);
+            }
             call_with_text(scope, "tidyFiles", "");
             blocking_calls::take_deferred_frames();
         }

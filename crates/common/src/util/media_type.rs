@@ -7,6 +7,10 @@ const TYPES: &[(&str, &str)] = &[
     ("cjs", "text/javascript; charset=utf-8"),
     ("css", "text/css; charset=utf-8"),
     ("csv", "text/csv; charset=utf-8"),
+    (
+        "docx",
+        "application/vnd.openxmlformats-officedocument.wordprocessingml.document",
+    ),
     ("gif", "image/gif"),
     ("gz", "application/gzip"),
     ("htm", "text/html; charset=utf-8"),
@@ -26,6 +30,11 @@ const TYPES: &[(&str, &str)] = &[
     ("parquet", "application/vnd.apache.parquet"),
     ("pdf", "application/pdf"),
     ("png", "image/png"),
+    (
+        "pptx",
+        "application/vnd.openxmlformats-officedocument.presentationml.presentation",
+    ),
+    ("py", "text/plain; charset=utf-8"),
     ("svg", "image/svg+xml"),
     ("tar", "application/x-tar"),
     ("toml", "application/toml"),
@@ -37,6 +46,7 @@ const TYPES: &[(&str, &str)] = &[
     ("webp", "image/webp"),
     ("woff2", "font/woff2"),
     ("xhtml", "application/xhtml+xml"),
+    ("xls", "application/vnd.ms-excel"),
     (
         "xlsx",
         "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",

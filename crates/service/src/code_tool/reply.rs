@@ -134,6 +134,9 @@ impl ReplyText {
         if let Some(files) = reply.delivered.as_deref().and_then(file_list) {
             text.result_is_cut |= text.add_bounded("Files:\n", &files, LIST_BYTES_MAX);
         }
+        if let Some(files) = reply.delivered.as_deref().and_then(written_list) {
+            text.result_is_cut |= text.add_bounded("Changed files:\n", &files, LIST_BYTES_MAX);
+        }
         if let Some(error) = reply.error.as_ref().filter(|error| error.hint.is_some()) {
             text.notes
                 .extend(limit_advice(error.code).map(str::to_owned));
@@ -295,12 +298,7 @@ fn picture_label(picture: &Picture) -> String {
 /// Replaces the text of a result that is an image or a file, which would be a hex dump, SVG source or metadata.
 fn attachment_label(attachments: &RunAttachments) -> Option<String> {
     if attachments.picture.is_some() {
-        let labels: Vec<_> = attachments
-            .picture
-            .iter()
-            .chain(&attachments.more_pictures)
-            .map(picture_label)
-            .collect();
+        let labels: Vec<_> = attachments.original_pictures().map(picture_label).collect();
         return Some(labels.join("\n"));
     }
     if attachments.picture_png.is_some() {
@@ -320,6 +318,19 @@ fn file_list(attachments: &RunAttachments) -> Option<String> {
                 contents.as_bytes().len()
             )
         })
+        .collect();
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// Leaves out the files that [`file_list`] names.
+fn written_list(attachments: &RunAttachments) -> Option<String> {
+    let written = &attachments.written;
+    let lines: Vec<_> = written
+        .sizes
+        .iter()
+        .filter(|(path, _)| !attachments.files.contains_key(*path))
+        .map(|(path, bytes)| format!("{} ({bytes} bytes)", quoted_path(path)))
+        .chain((written.omitted > 0).then(|| format!("and {} more", written.omitted)))
         .collect();
     (!lines.is_empty()).then(|| lines.join("\n"))
 }

@@ -32,9 +32,15 @@ pub struct RunAttachments {
     /// The result rendered as PNG, if it is an SVG image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub picture_png: Option<Picture>,
-    /// The further images inside the result, which only models receive.
+    /// The further images inside the result.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub more_pictures: Vec<Picture>,
+    /// The images that `picture` combines, if a Python run has shown several.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub figures: Vec<Picture>,
+    /// The files that a run in a session created or changed.
+    #[serde(skip_serializing_if = "WrittenFiles::is_empty")]
+    pub written: WrittenFiles,
     /// Set if the result is a `File`. Its contents are in `files`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result_file: Option<FileLabel>,
@@ -47,6 +53,22 @@ pub struct RunAttachments {
     /// The output of a `bash` run with `separate_output`.
     #[serde(skip_serializing_if = "OutputStreams::is_absent")]
     pub streams: OutputStreams,
+}
+
+/// The files that a run created or changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenFiles {
+    /// The sizes of the first few in bytes, by path.
+    pub sizes: BTreeMap<String, u64>,
+    /// The number of the others.
+    pub omitted: u64,
+}
+
+impl WrittenFiles {
+    /// Whether no file is named.
+    pub fn is_empty(&self) -> bool {
+        self.sizes.is_empty()
+    }
 }
 
 /// The exact output of a command, if the request asked for it.
@@ -111,8 +133,24 @@ impl RunAttachments {
     pub fn pictures(&self) -> impl Iterator<Item = &Picture> {
         self.picture
             .iter()
+            .filter(|_| self.figures.is_empty())
             .chain(&self.picture_png)
+            .chain(&self.figures)
             .chain(&self.more_pictures)
+    }
+
+    /// Each image once, as the code produced it.
+    pub fn original_pictures(&self) -> impl Iterator<Item = &Picture> {
+        self.pictures()
+            .filter(|picture| Some(*picture) != self.picture_png.as_ref())
+    }
+
+    /// Each image, unless `picture` is the only one.
+    pub fn separate_pictures(&self) -> Vec<Picture> {
+        if self.figures.is_empty() && self.more_pictures.is_empty() {
+            return Vec::new();
+        }
+        self.original_pictures().cloned().collect()
     }
 
     /// Approximate size in memory.
@@ -121,8 +159,13 @@ impl RunAttachments {
             .files
             .iter()
             .map(|(path, it)| path.len() + it.as_bytes().len());
-        let pictures = self.pictures();
-        let paths = self.oversized.keys().chain(&self.discarded);
+        let combined = self.picture.iter().filter(|_| !self.figures.is_empty());
+        let pictures = self.pictures().chain(combined);
+        let paths = self
+            .oversized
+            .keys()
+            .chain(&self.discarded)
+            .chain(self.written.sizes.keys());
         files
             .chain(pictures.map(|it| it.base64.0.len()))
             .chain(paths.map(String::len))

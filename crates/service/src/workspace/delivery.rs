@@ -7,11 +7,14 @@ use serde::Deserialize;
 use worker_protocol::{Done, PICTURES_MAX, ResultFile, picture_type};
 
 use super::{
-    Base64, EntryKind, FileLabel, FileLookup, FilePath, Picture, Refusal, RunAttachments, Workspace,
+    Base64, EntryKind, FileLabel, FileLookup, FilePath, Picture, Refusal, RunAttachments,
+    Workspace, WrittenFiles,
 };
 
-/// Maximum number of oversized files, and of discarded files, that a reply names.
+/// Maximum number of oversized, of discarded and of written files that a reply names.
 const NAMED_FILES_MAX: usize = 20;
+/// Enough for that many paths, even if every character is escaped.
+const WRITTEN_JSON_BYTES_MAX: usize = 512 << 10;
 
 #[derive(Deserialize)]
 struct ChangeResult {
@@ -34,6 +37,8 @@ impl Workspace {
         warnings.extend(add_pictures(&mut delivered, done, bytes_max));
         if let Some(handed) = &done.handed {
             add_files(&mut delivered, handed, bytes_max, warnings);
+            delivered.figures = figures(handed, bytes_max).unwrap_or_default();
+            delivered.written = written_files(handed).unwrap_or_default();
         }
         let request = self.file_request.as_deref();
         if request.is_some_and(|it| it.has_changes()) {
@@ -147,6 +152,32 @@ fn add_pictures(delivered: &mut RunAttachments, done: &Done, bytes_max: u64) -> 
              ({bytes_max}) in total, and only the first can be SVG"
         )
     })
+}
+
+/// Returns `None` if the worker has broken a limit, in which case the combined picture stands for the figures.
+fn figures(handed: &worker_protocol::RunAttachments, bytes_max: u64) -> Option<Vec<Picture>> {
+    let bytes: usize = handed.figures.iter().map(Vec::len).sum();
+    if handed.figures.len() > PICTURES_MAX || bytes as u64 > bytes_max {
+        return None;
+    }
+    let picture = |bytes: &Vec<u8>| {
+        let media_type = picture_type(bytes).filter(|media_type| *media_type != Picture::SVG)?;
+        Some(Picture {
+            media_type: media_type.to_owned(),
+            base64: Base64(bytes.clone().into()),
+        })
+    };
+    handed.figures.iter().map(picture).collect()
+}
+
+fn written_files(handed: &worker_protocol::RunAttachments) -> Option<WrittenFiles> {
+    let json = handed
+        .written
+        .as_ref()
+        .filter(|json| json.len() <= WRITTEN_JSON_BYTES_MAX)?;
+    let mut written: WrittenFiles = serde_json::from_str(json).ok()?;
+    written.sizes.retain(|path, _| is_path(path));
+    (written.sizes.len() <= NAMED_FILES_MAX).then_some(written)
 }
 
 /// Adds the returned `File`, and the names of discarded files.

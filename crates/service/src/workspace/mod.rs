@@ -26,7 +26,9 @@ mod staged;
 mod workspaces;
 
 pub(crate) use self::refusal::errno_name;
-pub use attachments::{Base64, FileContents, FileLabel, OutputStreams, Picture, RunAttachments};
+pub use attachments::{
+    Base64, FileContents, FileLabel, OutputStreams, Picture, RunAttachments, WrittenFiles,
+};
 pub use change::{Change, ChangeKind, Conditions, ContentTag, FileInputs, TagMatch};
 pub use entry::{Entry, EntryKind, FileLookup, FileQuery};
 pub use failure::Failure;

@@ -27,7 +27,7 @@ use supervisor::BlockingResult;
 /// Limits on the tool lists that one run records. A worker requests one list for each server, and one for all.
 const TOOL_LISTS_MAX: usize = 1000;
 const TOOL_LIST_KEY_BYTES_MAX: usize = 1024;
-/// Maximum number of different Python requests of one run. A worker makes two, and one for each wheel.
+/// Maximum number of different Python requests of one run. A worker makes two, and one for each installation.
 const PYTHON_REQUESTS_MAX: usize = 500;
 
 /// The file-related part of an execution request.
@@ -72,7 +72,7 @@ impl RunFileRequest {
 /// The part of one run's files that lives in the node rather than in the worker.
 pub struct Workspace {
     all: Workspaces,
-    owner: Owner,
+    pub(crate) owner: Owner,
     /// The projects that the run may read.
     pub(crate) projects: ProjectAccess,
     pub(super) file_request: Option<Arc<RunFileRequest>>,
@@ -482,7 +482,7 @@ fn request_bytes_max(topic: Topic) -> usize {
         // These describe the installed packages and the lock file.
         Topic::Package | Topic::Prepared => 32 << 20,
         // The request is recorded with the run.
-        Topic::Python => 1024,
+        Topic::Python => 16 << 10,
         _ => 1 << 20,
     }
 }

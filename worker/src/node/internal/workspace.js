@@ -10,6 +10,7 @@ const { packLarge } = require("internal:workspace/contents");
 const { indexChangedLogs } = require("internal:workspace/database_logs");
 const mounts = require("internal:workspace/mounts");
 const packs = require("internal:workspace/packs");
+const written = require("internal:workspace/written");
 
 /** `Packing` of `worker-protocol`, for a process that is kept. */
 const AT_THE_END = 2;
@@ -17,6 +18,7 @@ const AT_THE_END = 2;
 makeFixed(ROOT.slice(1), 0o755);
 makeFixed("tmp", 0o1777);
 makeMounts("mnt");
+written.skip();
 
 const change = onPaths("chdir", (from, to) => {
   if (get(to, FOLLOW).entries === null) throw ENOTDIR;

@@ -7,6 +7,7 @@ const { EACCES, EISDIR, ENOENT, ENOTDIR, because } = require("internal:workspace
 const { makeFile, touchContents } = require("internal:workspace/nodes");
 const { FOLLOW, MAKE, NAME, find, get } = require("internal:workspace/paths");
 const tree = require("internal:workspace/tree");
+const written = require("internal:workspace/written");
 const { ObjectSetPrototypeOf, StringPrototypeIndexOf, StringPrototypeSlice } = internal.primordials;
 
 // This module loads after user code, which may have put a read-only property with an export's name on `Object.prototype`.
@@ -105,5 +106,6 @@ exports.change = ({ changes, conditions }) => {
       return refusal(change.path, failure);
     }
   }
+  written.skip();
   return { __proto__: null, Ok: { __proto__: null, created } };
 };

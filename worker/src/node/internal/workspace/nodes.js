@@ -27,12 +27,14 @@ let touches = 0;
  * file. `links` counts the names that lead here, with a directory's own `.` and the `..` of those in it, and `opened`
  * the descriptors. Without any the node is gone. `change` tells one state of its contents from all others.
  * `touched` is the value of `touches` when the node was created, or when its mode, times or names last changed.
+ * `added` is the value of `changes` when it last got a name.
  * `tag` is the name of contents that came from outside, and `mounted` the path below /mnt of what is not ours.
  * `archive` is the package that it came with, which is told of each change.
  * @typedef {object} Node
  * @property {number} number
  * @property {number} mode
  * @property {number} change
+ * @property {number} added
  * @property {number} touched
  * @property {number} links
  * @property {number} opened
@@ -58,7 +60,7 @@ let touches = 0;
 const uncounted = (mode, entries, target, contents) => {
   const ms = now();
   return {
-    number: ++lastNumber, mode, change: 0, touched: ++touches, links: 0, opened: 0, user: USER, group: USER,
+    number: ++lastNumber, mode, change: 0, added: 0, touched: ++touches, links: 0, opened: 0, user: USER, group: USER,
     readMs: ms, writtenMs: ms, changedMs: ms, madeMs: ms, entries, parent: null, name: "", target, contents,
     tag: null, mounted: null, archive: null, log: null,
   };
@@ -72,11 +74,7 @@ const make = (mode, entries, target, contents) => {
 };
 
 exports.makeDirectory = (mode) => make(DIRECTORY | mode, new PrivateMap(), null, null);
-exports.makeFile = (mode) => {
-  // The end of the run looks for discarded files only if this flag is set.
-  host.shared[internal.UNTIDY] = 1;
-  return make(FILE | mode, null, null, empty());
-};
+exports.makeFile = (mode) => make(FILE | mode, null, null, empty());
 exports.makeLink = (target) => make(LINK | 0o777, null, target, null);
 
 /** Its mode, owner or names have changed. @param {Node} node */
@@ -88,6 +86,8 @@ exports.touch = (node) => {
 /** What is in it has changed. @param {Node} node */
 exports.touchContents = (node) => {
   node.change = ++changes;
+  // The end of the run looks for written files only if this flag is set.
+  host.shared[internal.UNTIDY] = 1;
   node.tag = null;
   if (node.archive !== null) node.archive.isChanged = true;
   if (node.entries !== null) changesOfNames++;

@@ -31,6 +31,7 @@ const isMounted = ({ directory }) => directory.mounted !== null;
 const add = ({ directory, name }, node) => {
   directory.entries.set(name, node);
   touchContents(directory);
+  node.added = directory.change;
   node.links++;
   if (node.entries === null) return;
   node.links++;

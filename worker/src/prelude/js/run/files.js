@@ -19,6 +19,8 @@ internal.findFiles = (json) => requireBuiltin("internal:workspace/findings").fin
 internal.discardedFiles = (query) =>
   requireBuiltin("internal:workspace/discarded").discardedPaths(query === "" ? [] : JSONParse(query).paths);
 
+internal.writtenFiles = () => requireBuiltin("internal:workspace/written").take();
+
 /** @param {string} script */
 internal.runShellScript = (script) => JSONStringify(requireBuiltin("internal:commands/shell").runScript(script));
 

@@ -93,7 +93,12 @@ pub async fn me(
         expires_at,
         quotas: state.holdings.uses(&caller.owner).await?,
         python: state.config.run.python.as_ref().map(|python| PythonBody {
-            packages: python.packages.clone(),
+            packages: python
+                .packages
+                .preloaded_entries()
+                .into_iter()
+                .chain(python.packages.on_demand_entries())
+                .collect(),
         }),
     }))
 }

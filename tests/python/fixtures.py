@@ -13,11 +13,12 @@ import uuid
 from functools import cache
 
 from client import Client
+from index_fixture import index_fixture
 from python_runtime import CACHE, RuntimeServer, cached_directory
 from testbed import ROOT, Cluster, Node
 from web_server import WebServer
 
-PACKAGES = ("numpy", "pandas", "matplotlib", "openpyxl", "requests", "httpx")
+PACKAGES = ("@default", "openpyxl", "requests", "httpx")
 SECRET = "correct-horse-battery-staple"
 IS_SOAK = "SOAK" in os.environ
 SEED = int(os.environ.get("SEED", "1"))
@@ -59,7 +60,9 @@ def unique(prefix="s"):
 
 @cache
 def runtime_server():
-    return _resources.enter_context(RuntimeServer())
+    server = _resources.enter_context(RuntimeServer())
+    server.add_to_index(index_fixture())
+    return server
 
 
 @cache
@@ -68,9 +71,10 @@ def web_server():
 
 
 def python_config(packages, config="", source=None):
-    """A configuration file that enables Python. `config` holds further top-level keys and tables."""
+    """A configuration file that enables Python. `config` holds further top-level keys and tables. `packages` may be None."""
     source = source or runtime_server()
-    return f'npm-registry = "{source.registry_url}"\n{config}\n{source.python_table()}packages = {json.dumps(list(packages))}\n'
+    listed = "" if packages is None else f"packages = {json.dumps(list(packages))}\n"
+    return f'npm-registry = "{source.registry_url}"\n{config}\n{source.python_table()}{listed}'
 
 
 def services_config(directory):
@@ -112,7 +116,7 @@ def prepared_data(packages):
             assert "Python is ready" in node.log()
             assert node.stop() == 0
 
-    key = hashlib.sha256(repr(list(packages)).encode()).hexdigest()[:16]
+    key = hashlib.sha256(json.dumps(packages).encode()).hexdigest()[:16]
     return cached_directory(f"builds/{_program.parent.name}/{key}", build) / "data"
 
 
@@ -171,6 +175,12 @@ def shared_node():
     node = _resources.enter_context(SharedNode())
     node.create_clients()
     return node
+
+
+@cache
+def plain_node():
+    """A node with only `--python`, apart from the sources."""
+    return _resources.enter_context(PythonNode(packages=None, name="the plain node"))
 
 
 @cache

@@ -1,12 +1,15 @@
 """Python shares the session's files with JavaScript, commands and the file API."""
 
 import contextlib
+import json
 import os
 import sqlite3
 import tempfile
+from pathlib import Path
 from textwrap import dedent
 
 import fixtures
+from references import native_programs, output_of
 
 ERRNO = """
 import errno, os
@@ -48,6 +51,45 @@ class Files(SessionTest):
         self.assertEqual(self.python("tree()"), {"file": None, "directory": "bash", "link": "bash", "renamed": None, "renamed/é": "api"})
         self.python('with open("deleted", "xb") as file: file.write(bytes(range(256)) * 1000)')
         self.assertEqual(self.alice.download(self.session, "deleted"), bytes(range(256)) * 1000)
+
+    def test_random_operations_on_a_large_tree_match_native_python(self):
+        source = Path(__file__).with_name("file_operations.py").read_text()
+        for seed in range(fixtures.SEED, fixtures.SEED + (20 if fixtures.IS_SOAK else 1)):
+            with self.subTest(seed=seed), tempfile.TemporaryDirectory() as directory:
+                code = f"{source}\nimport json; print(json.dumps(run({seed})))"
+                native = json.loads(output_of(native_programs() / "python", "-c", code, cwd=directory))
+                ours = self.alice.result(f"{source}\nrun({seed})")
+                self.assertIsNone(next((pair for pair in zip(ours, native, strict=True) if pair[0] != pair[1]), None))
+
+    def test_the_directories_of_other_interpreters_lead_to_the_workspace(self):
+        code = """
+            import os, pathlib, sys
+            for number, directory in enumerate(["/mnt/data", "/home/user", "~"]):
+                os.makedirs(os.path.expanduser(directory), exist_ok=True)
+                pathlib.Path(directory, f"m{number}.py").expanduser().write_text("X = 1")
+            sys.path.insert(0, "/mnt/data")
+            import m0
+            pathlib.Path("m0.py").write_text("X = 2")
+            import m0
+            m0.X
+        """
+        client = fixtures.plain_node().client
+        reply = client.run(dedent(code), session=self.session)
+        self.assertEqual((reply.get("result"), [file["path"] for file in reply["changed_files"]]), (2, ["m0.py", "m1.py", "m2.py"]))
+        for path in "/mnt/outputs/a", "/content/a":
+            self.assertIn("/workspace", client.error(f"open({path!r}, 'w')")["message"])
+        self.assertIn("/workspace", client.run("import os; os.mkdir('/out'); open('/out/a', 'w').close()")["warnings"][0])
+
+    def test_commands_and_tasks_report_their_changed_files(self):
+        task = self.alice.task("open('early', 'w').close(); signal('go')", session=self.session)
+        task.waiting("parked")
+        task.signal("go", 1)
+        for reply, path in (task.end()["report"], "early"), (self.alice.run("cp early b", session=self.session, language="bash"), "b"):
+            self.assertEqual(reply["changed_files"], [{"path": path, "bytes": 0, "url": f"/api/sessions/{self.session}/files/{path}"}])
+
+    def test_a_mapping_that_is_too_large_raises(self):
+        error = self.alice.error("import numpy as np; np.memmap('m', 'float64', 'w+', shape=(10000, 10000))")
+        self.assertEqual(error["name"], "MemoryError", error)
 
     def test_open_files_survive_runs_and_renames(self):
         self.python('log = open("log", "a+", buffering=1); log.write("one\\n")')
@@ -268,6 +310,35 @@ class Imports(SessionTest):
         self.javascript('fs.rmSync("state.py")')
         self.assertEqual(self.alice.error("import state", session=self.session)["name"], "ModuleNotFoundError")
 
+    def test_no_loader_runs_a_stale_copy(self):
+        files = {
+            "test_a.py": "import unittest, value\nclass A(unittest.TestCase):\n    def test(self): assert value.N == 1",
+            "main.py": "from value import N",
+            "late.py": "def get():\n    import value\n    return value.N",
+        }
+        self.alice.result("import importlib, late, pathlib, pytest, runpy, unittest", session=self.session, files=files)
+        for check in (
+            "pytest.main(['-q', 'test_a.py']) == 0",
+            "unittest.main('test_a', argv=[''], exit=False).result.wasSuccessful()",
+            "unittest.TextTestRunner().run(unittest.TestLoader().discover('.')).wasSuccessful()",
+            "importlib.import_module('value').N == 1",
+            "__import__('value').N == 1",
+            "runpy.run_path('main.py')['N'] == 1",
+            "late.get() == 1",
+        ):
+            code = f"[pathlib.Path('value.py').write_text(f'N = {{n}}') and {check} for n in (1, 2, 1)]"
+            self.assertEqual(self.python(code), [True, False, True], check)
+        for number in 1, 2:
+            self.alice.upload(self.session, "test_b.py", f"def test(): assert 1 == {number}".encode())
+            self.assertEqual(self.python("int(pytest.main(['-q', 'test_b.py']))"), number - 1)
+
+    def test_a_variable_with_edited_code_has_a_warning(self):
+        self.alice.result("from tool import f\ndef g(): return f()", session=self.session, files={"tool.py": "def f(): return 1"})
+        self.alice.upload(self.session, "tool.py", b"def f(): return 2")
+        for code, result, has_warning in ("0", 0, False), ("g()", 1, True), ("import tool; f()", 1, True), ("f = tool.f; g()", 2, False):
+            reply = self.alice.run(code, session=self.session)
+            self.assertEqual((reply["result"], "warnings" in reply), (result, has_warning), code)
+
     def test_a_module_is_found_after_a_failed_import(self):
         code = """
             import importlib.util, pathlib, sys
@@ -305,9 +376,6 @@ class Processes(SessionTest):
         address = ("127.0.0.1", self.web.server_port)
         for code, alternative in {
             "import threading; threading.Thread(target=print).start()": "asyncio.gather",
-            "import concurrent.futures as futures; futures.ThreadPoolExecutor().submit(print)": "asyncio.gather",
-            "import concurrent.futures as futures; futures.ProcessPoolExecutor()": "use a loop",
-            "import multiprocessing; multiprocessing.Pool(2)": "use a loop",
             "import multiprocessing; multiprocessing.Process(target=print).start()": "use a loop",
             "import subprocess; subprocess.Popen(['true'])": "subprocess.run",
             f"import socket; socket.socket().connect({address})": "httpx",

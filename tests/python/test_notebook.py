@@ -125,76 +125,6 @@ class Values(NotebookTest):
         reply = self.alice.run(f"{self.IMPORTS}[{', '.join(cases)}]")
         self.assertEqual((reply.get("result"), reply.get("warnings", [])), (list(cases.values()), []), reply)
 
-    def test_integer_totals_do_not_wrap_at_32_bits(self):
-        cases = {
-            "pd.Series([3e9, 1]).astype(int).tolist()": [3 * 10**9, 1],
-            "(pd.DataFrame({'a': [10**9]}, dtype=int).a * 3).tolist()": [3 * 10**9],
-            "pd.read_csv(io.StringIO('a\\n3000000000'), dtype={'a': int}).a[0]": 3 * 10**9,
-            "[np.full(3, 10**9).sum(), np.sum([10**9] * 3), np.cumsum([10**9] * 3)[-1]]": [3 * 10**9] * 3,
-            "np.full((2, 1), 10**5).prod(axis=0)": [10**10],
-            "[np.array([value]).astype(int)[0] for value in (3e9, '3000000000', np.datetime64(3 * 10**9, 's'))]": [3 * 10**9] * 3,
-            "[np.einsum('i->', np.full(3, 10**9)), np.einsum('ij,jk', [[3]], [[10**9]])[0, 0]]": [3 * 10**9] * 2,
-            "np.einsum('ii->i', square := np.eye(2, dtype=int)).base is square": True,
-            "[kind([3e9]).to_numpy(dtype=int).item() for kind in (pd.Series, pd.DataFrame, pd.Index, pd.array)]": [3 * 10**9] * 4,
-            "[np.einsum('i->', np.full(2, 2**30), **options) for options in ({'dtype': 'int32'}, {'casting': 'no'})]": [-(2**31), 2**31],
-            "np.bincount(pd.Series([1, 1]).to_numpy(int))": [0, 2],
-            "np.bincount(np.ones(2).astype(int))": [0, 2],
-            "np.repeat([7, 8], np.cumsum([1, 1]))": [7, 8, 8],
-            "np.full(2, 2**30).sum(dtype='int32')": -(2**31),
-        }
-        self.assertEqual(self.result(f"import io\n{self.IMPORTS}[{', '.join(cases)}]"), list(cases.values()))
-
-    def test_an_overflow_of_the_default_integer_has_a_warning(self):
-        for expression in (
-            "a + a", "-a - a", "a * a.T", "a ** 2", "a ** 3", "a << 4", "a.cumsum(axis=0)", "a[0].cumprod()", "a.trace()",
-            "a @ a[::-1].T", "np.stack([a, a.T]) @ a[:, :2]", "a.dot(a)", "np.convolve(a[0], a[1])", "np.add(a, a, out=a)",
-            "np.vecdot(a, a.T)", "np.matvec(a[:2], a[2])", "np.vecmat(a[0], a[:, :2])", "np.lcm(a, 7)",
-            "np.add.at(a[0], [0, 0], a[1, 0]) or a", "np.einsum('ij,jk', a, a, out=a.copy())",
-        ):  # fmt: skip
-            for start, warnings in (-4, 0), (2**30, 1):
-                reply = self.alice.run(
-                    f"import numpy as np; compute = lambda a: {expression}; a = np.arange({start}, {start + 9}).reshape(3, 3)\n"
-                    "np.array_equal(compute(a.astype('int64')).astype('uint32').view('int32'), compute(a))"
-                )
-                self.assertEqual((reply.get("result"), str(reply.get("warnings")).count("overflowed")), (True, warnings), expression)
-        self.alice.run("import numpy as np; np.full(2, 2**30) * 2", session=self.session)
-        self.assertFalse(self.alice.run("np.full(2, 2**30, 'uint32') * 2", session=self.session).get("warnings"))
-
-    def test_negating_the_smallest_default_integer_has_a_warning(self):
-        for expression in "-a", "abs(a)", "np.negative(a, out=a)", "-pd.Series(a)":
-            for value, expected in (1 - 2**31, ([1, 2**31 - 1], 0)), (-(2**31), ([1, -(2**31)], 1)):
-                reply = self.alice.run(f"{self.IMPORTS}a = np.array([-1, {value}]); ({expression}).tolist()")
-                self.assertEqual((reply.get("result"), str(reply.get("warnings")).count("overflowed")), expected, expression)
-
-    def test_integers_in_a_text_are_parsed_exactly(self):
-        cases = {
-            "np.fromstring('1 3000000000', dtype=int, sep=' ')": ["int64", 1, 3 * 10**9],
-            "np.fromstring('1 2', int, sep=' ')": ["int32", 1, 2],
-            "np.fromstring('1 2.5', sep=' ')": ["float64", 1, 2.5],
-            "np.fromfile('a.txt', np.int_, 2, ',')": ["int64", 1, -3 * 10**9],
-            "np.fromfile(file='a.txt', dtype='int', sep=',')": ["int64", 1, -3 * 10**9, 5],
-            "np.fromfile('a.bin', int)": ["int32", 0, 1],
-        }
-        files = "import pathlib; pathlib.Path('a.txt').write_text('1,-3000000000,5'); np.arange(2).tofile('a.bin')\n"
-        code = f"{self.IMPORTS}{files}[[a.dtype.name, *a.tolist()] for a in ({', '.join(cases)})]"
-        self.assertEqual(self.result(code), list(cases.values()))
-
-    def test_a_conversion_that_overflows_has_a_warning(self):
-        def warnings(expression, value):
-            reply = self.alice.run(f"{self.IMPORTS}n = {value}; wide = np.array([1, n], 'int64'); small = np.arange(2)\n{expression};")
-            self.assertEqual(reply["status"], "completed", reply)
-            return str(reply.get("warnings")).count("overflowed")
-
-        sources = "int64", ">i8", "uint32", "uint64", "float32", "float64", "datetime64[s]", "timedelta64[s]"
-        for expression in (
-            *(f"np.array(wide.astype('{source}'), dtype=int)" for source in sources),
-            "small[:] = wide[::-1]", "small += wide", "np.where(small, n, 0)", "np.arange(0, n, n // 9, dtype=int)",
-            "wide.astype(np.int_)", "pd.Series(wide).astype(np.int_)",
-        ):  # fmt: skip
-            self.assertEqual([warnings(expression, value) for value in (2 * 10**9, 3 * 10**9)], [0, 1], expression)
-        exact = "wide.astype(int), np.ma.array(wide, mask=[1, 0]).astype(int), pd.to_numeric(wide, downcast='integer')"
-        self.assertEqual(warnings(f"{exact}, wide.astype('int32'), pd.Series(np.full(2, 2**30)).groupby([0, 0]).sum()", 3 * 10**9), 0)
-
     def test_every_change_has_a_warning(self):
         for code, expected, warning in [
             ("{'a': [float('nan')]}", {"a": [None]}, "result['a'][0] (nan)"),
@@ -243,7 +173,8 @@ class Figures(NotebookTest):
         self.assertEqual(self.size(self.cell("figure"))[1], height)
         reply = self.cell("plt.plot([1, 2]); plt.show(); plt.plot([2, 1]); plt.show(); 7")
         self.assertEqual((self.size(reply)[1], reply["result"], reply["output"]), (2 * height, 7, ""))
-        self.error("plt.plot([1]); 1 / 0")
+        self.assertEqual([self.size({"picture": picture})[1] for picture in reply["pictures"]], [height, height])
+        self.assertEqual(self.size(self.cell("plt.plot([1, 2]); plt.show(); plt.plot([1]); 1 / 0"))[1], height)
         self.assertNotIn("picture", self.cell("1"))
 
     def test_image_data_inside_a_result_is_shown(self):
@@ -282,7 +213,7 @@ class Errors(NotebookTest):
         self.assertEqual(self.error("eval('(')")["code"], "script_error")
 
     def test_missing_packages_name_the_remedy(self):
-        for code in "%pip install scipy", "!pip install scipy", "import scipy.stats", "import pandas\npandas.DataFrame().to_markdown()":
+        for code in "import polars.io", "import pandas\npandas.DataFrame().to_xarray()":
             self.assertRegex(self.alice.error(code)["message"], r"numpy, openpyxl.*`packages`", code)
 
     def test_a_timeout_names_the_line(self):
@@ -337,13 +268,22 @@ class Packages(NotebookTest):
     def test_a_package_is_installed_on_demand_and_matches_its_record(self):
         was_installed, checks = self.result("""
             import base64, hashlib, importlib.metadata, os, site
-            was_installed = "tzdata" in os.listdir(site.getsitepackages()[0])
-            import tzdata
+            was_installed = "tabulate" in os.listdir(site.getsitepackages()[0])
+            import tabulate
             def digest(file):
                 return base64.urlsafe_b64encode(hashlib.sha256(file.read_binary()).digest()).rstrip(b"=").decode()
-            was_installed, [digest(file) == file.hash.value for file in importlib.metadata.files("tzdata") if file.hash]
+            was_installed, [digest(file) == file.hash.value for file in importlib.metadata.files("tabulate") if file.hash]
         """)
         self.assertEqual((was_installed, set(checks)), (False, {True}))
+
+
+class Memory(NotebookTest):
+    def test_a_step_that_only_reads_stores_little(self):
+        self.result("import numpy as np, pandas as pd; df = pd.DataFrame(np.random.rand(10**6, 5)); total = df.sum().sum()")
+        for code in "df.corr()", "df.sort_values(0).tail()", "df.describe()", "len(df[0].tolist())", "assert df.sum().sum() == total":
+            self.result(code)
+            [commit] = self.alice.call(f"/api/sessions/{self.session}/log?limit=1")["commits"]
+            self.assertLess(commit["delta_bytes"], 2 * 10**6, code)
 
 
 class Randomness(NotebookTest):

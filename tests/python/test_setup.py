@@ -70,7 +70,12 @@ class Sources(SetupTest):
             self.source.files[wheel] = intact[wheel]
             node.wait_until("the next attempt", lambda: "building the Python template" in node.log())
             self.assertEqual(node.client.result("import six\nsix.__version__"), "1.17.0")
-            self.assertEqual(set(self.source.requests), {wheel})
+            self.assertEqual({path for path in self.source.requests if "tzdata" not in path}, {wheel})
+
+    def test_a_registry_cannot_substitute_pyodide(self):
+        self.source.files["/npm/pyodide"] = self.source.files["/npm/pyodide"].replace(b"sha512-sK40", b"sha512-AAAA")
+        with self.empty_node([]) as node:
+            self.assert_unavailable(node, "is not the published one")
 
     def test_a_stateless_node_loads_the_interpreter_but_allows_no_npm_package(self):
         with self.empty_node([], "--stateless") as node:
@@ -113,10 +118,68 @@ class Sources(SetupTest):
             ("native", "no pure-Python or WebAssembly wheel"),
             ("picky", "six<1 (required by picky)"),
             ("altered", "does not match its SHA-256 hash"),
+            ("numpy>=2.6", "the only one that mcp-v8 supports"),
             ("broken", "is not a valid wheel"),
         ]:
             with self.subTest(package):
                 self.assertIn(cause, self.local_error(f'index = "{source.index_url}"\npackages = ["{package}"]'))
+
+
+class OnDemand(SetupTest):
+    def start(self, *patterns):
+        node = PythonNode(source=self.source)
+        node.configure(patterns, source=self.source)
+        return self.enterContext(node)
+
+    def test_the_resolver_tries_older_versions(self):
+        for name, version, *requires in [
+            ("a_top", "3", "native"),
+            ("a_top", "2", "middle>=2"),
+            ("a_top", "1", "base", "middle"),
+            ("middle", "2", "six>99"),
+            ("middle", "1", "base<2"),
+            ("middle", "0"),
+            ("base", "2"),
+            ("base", "1"),
+            ("a_left", "2", "base==2"),
+            ("a_left", "1", "base==1"),
+            ("a_right", "1", "base==1"),
+        ]:
+            publish(self.source, name, version, *requires)
+        client = self.start("a-*").client
+        self.assertEqual(client.result("import a_top, middle, base\na_top.VERSION + middle.VERSION + base.VERSION"), "111")
+        self.assertIn("a-left-1 a-right-1 base-1", client.run("%pip install a-left a-right")["output"])
+        self.assertIn("conflicts with version 2, which this session already has", client.error("import a_left, a_right")["message"])
+
+    def test_only_allowed_and_explicit_imports_download(self):
+        publish(self.source, "a_kit", "1", "other; extra == 'all'", module="kit")
+        publish(self.source, "other", "1")
+        client = self.start("a-*").client
+        self.assertIn("match a-*", client.error("import other")["message"])
+        self.assertEqual(client.error("import pydoc; pydoc.resolve('a_kit')")["name"], "ImportError")
+        self.assertEqual(self.source.requests, [])
+        self.assertIn("has no module a_kit", client.error("import a_kit")["message"])
+        self.assertIn("other is not allowed", client.run("%pip install a-kit[all]")["output"])
+        self.assertEqual(client.result("%pip install a-kit\nimport kit; kit.VERSION"), "1")
+
+    def test_a_failed_download_affects_only_its_import(self):
+        wheel = f"/wheels/{SIX_WHEEL}"
+        intact = self.source.files[wheel]
+        self.source.files[wheel] += b"\0"
+        node = self.start("si*")
+        self.assertIn("does not match its SHA-256 hash", node.client.error("n = 1; import six", session="s")["message"])
+        self.source.files[wheel] = intact
+        self.assertEqual(node.client.result("import six; n", session="s"), 1)
+        node.wait_until("the cluster's copy", lambda: "stored a package in the cluster" in node.log())
+        self.source.files.clear()
+        node.restart()
+        for session in "s", "new":
+            self.assertEqual(node.client.result("import six; six.__version__", session=session), "1.17.0")
+
+    def test_requirements_that_the_lock_file_omits_are_installed(self):
+        publish(self.source, "h2", "4")
+        client = self.start("h*").client
+        self.assertRegex(client.run("%pip install httpx[http2]")["output"], "h2-4 httpx.* idna")
 
 
 class Lifecycle(SetupTest):

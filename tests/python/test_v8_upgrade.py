@@ -155,14 +155,25 @@ class V8UpgradeTests(unittest.TestCase):
         self.cli("task", "cancel", self.schedule.id)
         self.assert_remaining()
 
+    def check_old_glue(self):
+        """Neither the upgrade nor a migration replaces a heap's glue, but the warning's remedy does."""
+        [warning] = self.client.run("open('a', 'w').close()", session="py-load")["warnings"]
+        self.assertIn("session cp OLD: NEW:", warning)
+        self.client.result("1", session="py-new")
+        self.cli("session", "cp", "py-load:", "py-new:")
+        reply = self.client.run("%ls", session="py-new")
+        self.assertEqual((reply["output"], reply.get("warnings")), ("a\n", None))
+
     def test_everything_continues_and_then_leaves_the_old_v8(self):
         with self.cluster:
             self.create_old_data()
             self.upgrade_under_load()
+            self.check_old_glue()
             engine = self.old_engine()
             self.assertRegex(engine["v8_version"], r"^15\.2\.")
             self.migrate(engine["id"])
             self.apply_remedies(engine["id"])
+            self.check_old_glue()
             self.assertEqual(self.admin("engines", "retire", engine["id"]).returncode, 0)
 
             for session in COUNTERS:

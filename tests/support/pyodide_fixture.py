@@ -7,7 +7,6 @@ import os
 import shutil
 import subprocess
 import sys
-import tarfile
 import tempfile
 import urllib.request
 import zipfile
@@ -27,8 +26,8 @@ class PypiWheel(NamedTuple):
 
 
 # Packages that Pyodide has built. Its lock file has their versions, hashes and dependencies.
-PYODIDE_PACKAGES = ("httpx", "matplotlib", "numpy", "pandas", "pytz", "requests", "six")
-# These are written into the lock file. Pyodide lacks the first two, and FALLBACK lacks Pyodide's build of tzdata.
+PYODIDE_PACKAGES = ("beautifulsoup4", "httpx", "lxml", "matplotlib", "pandas", "requests", "scikit-learn", "sympy")
+# These are written into the directory's lock file. Pyodide lacks the first two, and FALLBACK lacks Pyodide's build of tzdata.
 PYPI_WHEELS = (
     PypiWheel("openpyxl", "3.1.5", "5282c12b107bffeef825f4617dc029afaf41d0ea60823bbb665ef3079dc79de2", ("et-xmlfile",)),
     PypiWheel("et-xmlfile", "2.0.0", "7a91720bc756843502c3b7504c77b8fe44217c85c537d85037f0f536151b2caa"),
@@ -44,7 +43,7 @@ def download_from_pypi(wheels: Iterable[PypiWheel], directory: Path) -> None:
     with tempfile.NamedTemporaryFile("w") as requirements:
         requirements.writelines(f"{wheel.name}=={wheel.version} --hash=sha256:{wheel.sha256}\n" for wheel in wheels)
         requirements.flush()
-        options = ["--quiet", "--disable-pip-version-check", "--no-deps", "--only-binary=:all:", "--python-version=3.11"]
+        options = ["--quiet", "--disable-pip-version-check", "--no-deps", "--only-binary=:all:", "--python-version=3.12"]
         # A suite's own interpreter has no pip.
         command = ["python3", "-m", "pip", "download", *options, f"--dest={directory}", f"--requirement={requirements.name}"]
         if subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode:
@@ -85,7 +84,6 @@ def download_wheels(url: str, hashes: dict[str, str], directory: Path) -> None:
 def assemble(directory: Path) -> None:
     runtime = directory / "pyodide"
     shutil.copytree(npm_fixture("pyodide") / "node_modules/pyodide", runtime)
-    package_files = sorted(runtime.iterdir())
     version = json.loads((runtime / "package.json").read_text())["version"]
     lock = json.loads((runtime / "pyodide-lock.json").read_text())
     download_from_pypi(PYPI_WHEELS, runtime)
@@ -97,12 +95,13 @@ def assemble(directory: Path) -> None:
         entry = lock["packages"].setdefault(wheel.name, {"install_dir": "site", "package_type": "package", "imports": [module]})
         entry.update(wheel._asdict(), file_name=file.name)
     (runtime / "pyodide-lock.json").write_text(json.dumps(lock))
-    with tarfile.open(directory / "pyodide.tgz", "w:gz", compresslevel=1) as archive:
-        for file in package_files:
-            archive.add(file, f"package/{file.name}")
+    command = ["npm", "pack", "--loglevel=error", "--ignore-scripts", f"pyodide@{version}"]
+    if subprocess.run(command, cwd=directory, stdout=subprocess.DEVNULL, check=False).returncode:
+        raise FixtureError("`npm pack` failed for Pyodide; see its output, and check `npm config get registry`")
+    (directory / f"pyodide-{version}.tgz").rename(directory / "pyodide.tgz")
 
 
 def pyodide_fixture() -> Path:
-    """Returns a directory with the runtime and its wheels in `pyodide`, and the runtime alone in `pyodide.tgz`."""
+    """Returns a directory with the runtime and its wheels in `pyodide`, and npm's unmodified archive in `pyodide.tgz`."""
     key = cache_key(Path(__file__), DEFINITIONS / "pyodide/package-lock.json")
     return create_once(CACHE_ROOT / "python" / f"runtime-{key}", assemble)

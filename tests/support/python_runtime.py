@@ -14,7 +14,7 @@ from typing import Self
 from urllib.parse import unquote, urlsplit
 
 from fixture_cache import CACHE_ROOT, FixtureError, create_once
-from pyodide_fixture import pyodide_fixture
+from pyodide_fixture import PYPI_WHEELS, pyodide_fixture
 
 CACHE = CACHE_ROOT / "python"
 SIMPLE_JSON = "application/vnd.pypi.simple.v1+json"
@@ -50,11 +50,17 @@ class RuntimeServer(ThreadingHTTPServer):
         self.tarball_path = f"/npm/pyodide/-/pyodide-{version}.tgz"
         integrity = "sha512-" + base64.b64encode(hashlib.sha512(tarball).digest()).decode()
         manifest["dist"] = {"tarball": self.url + self.tarball_path, "integrity": integrity}
-        self.files = {f"/wheels/{wheel.name}": wheel.read_bytes() for wheel in runtime.glob("*.whl")} | {
+        self.files = {
             "/npm/pyodide": json.dumps({"name": "pyodide", "dist-tags": {"latest": version}, "versions": {version: manifest}}).encode(),
             f"/npm/pyodide/{version}": json.dumps(manifest).encode(),
             self.tarball_path: tarball,
         }
+        from_pypi = tuple(f"{wheel.name.replace('-', '_')}-" for wheel in PYPI_WHEELS)
+        for wheel in runtime.glob("*.whl"):
+            self.files[f"/{'files' if wheel.name.startswith(from_pypi) else 'wheels'}/{wheel.name}"] = wheel.read_bytes()
+
+    def add_to_index(self, directory: Path) -> None:
+        self.files |= {f"/files/{wheel.name}": wheel.read_bytes() for wheel in directory.glob("*.whl")}
 
     def __enter__(self) -> Self:
         threading.Thread(target=self.serve_forever, args=(0.1,), daemon=True).start()

@@ -4,7 +4,7 @@ declare namespace Prelude {
   interface Host {
     abortPython: (message: string) => never;
     fillSeed: (bytes: Uint8Array) => void;
-    markPythonLoaded: () => void;
+    markPythonLoaded: (glueRevision: number) => void;
   }
 
   interface Internal {
@@ -30,12 +30,13 @@ declare namespace Prelude {
     location: () => { stack: string; line: number } | undefined;
     /** Sets the current run aside, and returns a function that restores it. */
     pause: () => () => void;
+    revision?: number;
     run: (source: string, options: { inputJson: string | undefined; resultBytesMax: number }) => Promise<PythonReply>;
     variables: () => { name: string; text: string }[];
   }
 
-  type PythonReply = { warnings?: string[] } & (
-    | { error?: undefined; json?: string; text: string; isTruncated?: boolean; picture?: Uint8Array }
+  type PythonReply = { warnings?: string[]; picture?: Uint8Array; figures?: Uint8Array[] } & (
+    | { error?: undefined; json?: string; text: string; isTruncated?: boolean }
     | { error: { kind: "thrown" | "syntax"; name: string; message: string; stack: string; line: number; column: number } }
   );
 }

@@ -180,6 +180,9 @@ pub struct Done {
     /// This run loaded the Python interpreter, because its heap had none.
     #[prost(bool, tag = "20")]
     pub has_loaded_python: bool,
+    /// The revision of the Python glue in this heap. It is 0 in the glue and the workers up to 0.5.0.
+    #[prost(uint32, tag = "21")]
+    pub python_glue_revision: u32,
 }
 
 /// A global variable and a summary of its value.

@@ -96,6 +96,7 @@ impl Isolate<'_, '_, '_> {
         self.state.is_python_run.set(false);
         done.supports_python = true;
         done.has_loaded_python = self.state.has_python.get() && !had_python;
+        done.python_glue_revision = self.state.python_glue_revision.get();
         let has_read = nondeterminism::take() || self.prelude.random_state() != random_state;
         done.read_clock_or_random = Some(has_read);
         self.state.console.borrow_mut().end_run();
@@ -190,7 +191,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             done.error = Some(match failure {
                 Failure::Ours(error) => error,
                 Failure::Thrown(thrown) if self.state.is_python_run.get() => {
-                    Prelude::describe_python_error(self.scope, thrown.value, &mut done.warnings)
+                    Prelude::describe_python_error(self.scope, thrown.value, &mut done)
                         .unwrap_or_else(|| self.script_error(thrown))
                 }
                 Failure::Thrown(thrown) => self.script_error(thrown),

@@ -1,6 +1,6 @@
 //! Calls into `js/run/python.js`, which loads and drives the Python interpreter.
 
-use worker_protocol::{Done, ErrorKind, Run, ScriptError};
+use worker_protocol::{Done, ErrorKind, PICTURES_MAX, Run, ScriptError};
 
 use super::{Prelude, element, flag, host, text};
 
@@ -48,18 +48,14 @@ impl Prelude {
         done.result_text = text(scope, result, 1);
         done.result_truncated = flag(scope, result, 2);
         done.result_text_bytes = u64::from(integer(scope, result, 3));
-        if let Some(picture) = element(scope, result, 4).and_then(host::view_bytes) {
-            done.handed.get_or_insert_default().picture = Some(picture);
-        }
-        done.warnings
-            .extend(texts(scope, element(scope, result, 5)));
+        attach(scope, element(scope, result, 4), done);
     }
 
-    /// Describes `thrown` and adds its warnings, if it stands for a Python exception.
+    /// Describes `thrown` and adds its warnings and images to `done`, if it stands for a Python exception.
     pub fn describe_python_error<'s>(
         scope: &mut v8::PinScope<'s, '_>,
         thrown: v8::Local<'s, v8::Value>,
-        warnings: &mut Vec<String>,
+        done: &mut Done,
     ) -> Option<ScriptError> {
         let fields = host::call_internal_caught(scope, "describePythonError", &[thrown])
             .filter(|fields| fields.is_array())?;
@@ -68,7 +64,7 @@ impl Prelude {
         } else {
             ErrorKind::Thrown
         };
-        warnings.extend(texts(scope, element(scope, fields, 6)));
+        attach(scope, element(scope, fields, 6), done);
         Some(ScriptError {
             kind: kind as i32,
             name: text(scope, fields, 1),
@@ -97,6 +93,24 @@ impl Prelude {
             stack: text(scope, fields, 0),
             line: integer(scope, fields, 1),
         }
+    }
+}
+
+/// Stores the result of `attachmentsOf` in `done`.
+fn attach<'s>(
+    scope: &v8::PinScope<'s, '_>,
+    attachments: Option<v8::Local<'s, v8::Value>>,
+    done: &mut Done,
+) {
+    let field = |index| element(scope, attachments?, index);
+    done.warnings.extend(texts(scope, field(0)));
+    if let Some(picture) = field(1).and_then(host::view_bytes) {
+        done.handed.get_or_insert_default().picture = Some(picture);
+    }
+    if let Some(figures) = field(2).filter(|figures| figures.is_array()) {
+        let figure = |index| element(scope, figures, index).and_then(host::view_bytes);
+        done.handed.get_or_insert_default().figures =
+            (0..).map_while(figure).take(PICTURES_MAX).collect();
     }
 }
 

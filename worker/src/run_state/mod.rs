@@ -42,6 +42,8 @@ pub struct State {
     pub has_compiled_wasm: Cell<bool>,
     /// The Python interpreter has been loaded into this heap.
     pub has_python: Cell<bool>,
+    /// The revision that the interpreter's glue reports.
+    pub python_glue_revision: Cell<u32>,
     /// The current run, or the program that it resumes, is written in Python.
     pub is_python_run: Cell<bool>,
     /// The most recent Python run builds a template, whose compiled code all forks inherit.

@@ -25,6 +25,8 @@ mod packages;
 mod placement;
 mod project_access;
 mod python;
+mod python_packages;
+mod python_requirement;
 mod range;
 mod restore;
 mod run_options;
@@ -82,9 +84,9 @@ pub use packages::npmrc::Credential;
 pub use packages::{PackagesConfig, PackagesError, is_package_name};
 pub use placement::PlacementConfig;
 pub use project_access::ProjectAccess;
-pub use python::{
-    PYODIDE_VERSION, PythonConfig, PythonError, PythonSetting, PythonTable, python_package_name,
-};
+pub use python::{PYODIDE_VERSION, PythonConfig, PythonError, PythonSetting, PythonTable};
+pub use python_packages::PythonPackages;
+pub use python_requirement::{PythonRequirement, python_package_name};
 pub use restore::RestoreConfig;
 pub use run_options::RunOptions;
 pub use scrub::ScrubConfig;

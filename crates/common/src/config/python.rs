@@ -9,14 +9,12 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Unexpected, Visitor};
 use url::Url;
 
-use super::{Error, PackagesConfig, Settings};
+use super::python_packages::PACKAGES_MAX;
+use super::{Error, PackagesConfig, PythonPackages, Settings};
 
 /// The version of the npm package `pyodide` that new Python heaps load.
 pub const PYODIDE_VERSION: &str = "314.0.3";
-const DEFAULT_PACKAGES: [&str; 3] = ["numpy", "pandas", "matplotlib"];
 const DEFAULT_INDEX: &str = "https://pypi.org/simple/";
-const PACKAGES_MAX: usize = 200;
-const NAME_BYTES_MAX: usize = 100;
 
 /// The `[python]` table as it is written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -24,8 +22,8 @@ const NAME_BYTES_MAX: usize = 100;
 pub struct PythonTable {
     /// Whether this table turns Python on. `--python` overrides it. Default: true.
     enabled: Option<bool>,
-    /// The packages that code may import, each as `name` or `name==version`. Their dependencies are included.
-    /// Default: numpy, pandas and matplotlib.
+    /// The packages that code may import, with their dependencies: requirements such as `rich>=14` or `httpx[http2]`,
+    /// prefixes such as `acme-*`, `*` for all, and `@default` for the default set.
     packages: Option<Vec<String>>,
     /// A directory with Pyodide and its wheels, which replaces the download.
     runtime: Option<PathBuf>,
@@ -43,8 +41,8 @@ pub struct PythonSetting(PythonTable);
 /// The validated settings of a node that runs Python.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PythonConfig {
-    /// The listed packages, each as `name` or `name==version`, with normalized names.
-    pub packages: Vec<String>,
+    /// The packages that code may import.
+    pub packages: PythonPackages,
     /// The directory that replaces the download.
     pub runtime: Option<PathBuf>,
     /// Where the wheels of Pyodide's lock file are. The path ends with a slash.
@@ -60,7 +58,8 @@ pub struct PythonConfig {
 pub enum PythonError {
     /// An entry of `packages` is invalid.
     #[error(
-        "`packages` in the [python] table: {0:?} is not valid; write entries such as requests or openpyxl==3.1.5"
+        "`packages` in the [python] table: {0:?} is not valid; write entries such as requests, reportlab<5, \
+         httpx[http2], acme-*, * or @default"
     )]
     Package(String),
     /// Two entries of `packages` have the same name.
@@ -81,8 +80,8 @@ impl PythonConfig {
         }
         let table = table.cloned().unwrap_or_default();
         let packages = match &table.packages {
-            Some(entries) => normalized_entries(entries)?,
-            None => DEFAULT_PACKAGES.map(str::to_owned).to_vec(),
+            Some(entries) => PythonPackages::parse(entries)?,
+            None => PythonPackages::default_set(),
         };
         let mut downloads = PackagesConfig::for_python(settings)?;
         // An operator who supplies the runtime does not expect the node to contact public hosts.
@@ -100,52 +99,6 @@ impl PythonConfig {
             downloads,
         }))
     }
-}
-
-/// Normalizes the name of a Python package as indexes do, or returns `None` if it is invalid. The result is safe to use
-/// in file paths and URLs.
-pub fn python_package_name(name: &str) -> Option<String> {
-    let is_alphanumeric = |character: char| character.is_ascii_alphanumeric();
-    let words: Vec<_> = name
-        .split(['-', '_', '.'])
-        .filter(|word| !word.is_empty())
-        .collect();
-    let is_valid = name.len() <= NAME_BYTES_MAX
-        && name.starts_with(is_alphanumeric)
-        && name.ends_with(is_alphanumeric)
-        && words.iter().all(|word| word.chars().all(is_alphanumeric));
-    is_valid.then(|| words.join("-").to_ascii_lowercase())
-}
-
-fn normalized_entries(entries: &[String]) -> Result<Vec<String>, PythonError> {
-    if entries.len() > PACKAGES_MAX {
-        return Err(PythonError::TooManyPackages);
-    }
-    let mut names = Vec::new();
-    let mut normalized = Vec::new();
-    for entry in entries {
-        let invalid = || PythonError::Package(entry.clone());
-        let mut parts = entry.splitn(2, "==").map(str::trim);
-        let name = parts.next().and_then(python_package_name);
-        let name = name.ok_or_else(invalid)?;
-        if names.contains(&name) {
-            return Err(PythonError::Duplicate(name));
-        }
-        normalized.push(match parts.next() {
-            None => name.clone(),
-            Some(version) if looks_like_version(version) => format!("{name}=={version}"),
-            Some(_) => return Err(invalid()),
-        });
-        names.push(name);
-    }
-    Ok(normalized)
-}
-
-fn looks_like_version(text: &str) -> bool {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".!+-_".contains(&byte);
-    text.len() <= NAME_BYTES_MAX
-        && text.starts_with(|first: char| first.is_ascii_digit())
-        && text.bytes().all(is_plain)
 }
 
 impl<'de> Deserialize<'de> for PythonSetting {
@@ -213,14 +166,20 @@ mod tests {
     fn a_local_runtime_has_no_default_sources() {
         let file = "[python]\nruntime = 'x'\npackages = ['Scikit_Learn', 'a.b == 1.0']";
         let config = load(None, file).unwrap().unwrap();
-        assert_eq!(config.packages, ["scikit-learn", "a-b==1.0"]);
+        assert_eq!(
+            config.packages.preloaded_entries(),
+            ["scikit-learn", "a-b==1.0"]
+        );
         assert_eq!((config.wheels_url, config.index), (None, None));
     }
 
     #[test]
     fn rejects_invalid_settings() {
         for (line, expected) in [
-            ("packages = ['numpy>=2']", "is not valid"),
+            ("packages = ['numpy=>2']", "is not valid"),
+            ("packages = ['a*b']", "is not valid"),
+            ("packages = ['/*']", "is not valid"),
+            ("packages = ['a; os_name==\"nt\"']", "is not valid"),
             ("packages = ['../x']", "is not valid"),
             ("packages = ['a==']", "is not valid"),
             ("packages = ['a_b', 'A-B==1']", "lists a-b twice"),

@@ -65,17 +65,15 @@ pub(super) fn code_only_description(
 
 fn introduction(config: &RunConfig) -> String {
     let packages = config.python.iter().flat_map(|python| {
-        python
-            .packages
-            .iter()
-            .filter_map(|entry| entry.split("==").next())
-            .map(str::to_owned)
+        let preloaded = python.packages.preloaded.iter();
+        let names = preloaded.map(|package| package.name.clone());
+        names.chain(python.packages.on_demand_entries())
     });
     let modules = std::iter::once("the standard library".to_owned()).chain(packages);
     format!(
         "Runs Python like a notebook cell, and returns the last expression and printed output. A matplotlib figure \
-         becomes an image. You can import {}. There is no pip, threading or socket. The working directory is \
-         /workspace. NumPy's default integer has 32 bits, so use int64.",
+         becomes an image. You can import {}. There are no sockets, and pools run serially. Save files in /workspace. \
+         Pass int64 arrays to compiled libraries, whose own 32-bit integers can overflow silently.",
         bounded_list(modules, PACKAGES_BYTES_MAX)
     )
 }

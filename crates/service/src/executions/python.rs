@@ -20,14 +20,12 @@ const SYNTAX_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Parses `input`. The result is the message, line and column of a syntax error.
 const SYNTAX_CHECK: &str = "\
-import ast
+from _mcp_v8 import cells
 found = None
 try:
-    ast.parse(input['code'])
+    cells.parse(input['code'], '<task>')
 except SyntaxError as error:
-    # A notebook's magic command is not Python, but the run may accept it.
-    if not (error.text or '').lstrip().startswith(('%', '!')):
-        found = [error.msg, error.lineno, error.offset]
+    found = [error.msg, error.lineno, error.offset]
 found";
 
 impl Executions {

@@ -11,21 +11,21 @@ use super::error::Error;
 /// The overhead charged per entry, so that the number of small entries is bounded too.
 const ENTRY_BYTES: u64 = 1024;
 
-type Fetching<T> = OnceCell<Result<Arc<T>, Error>>;
+type Fetching<T, E> = OnceCell<Result<Arc<T>, E>>;
 
 /// A cache with a size limit in bytes that evicts the least recently used entry first.
-pub struct Cache<T> {
+pub struct Cache<T, E = Error> {
     bytes_max: u64,
-    state: Mutex<State<T>>,
+    state: Mutex<State<T, E>>,
 }
 
-struct State<T> {
+struct State<T, E> {
     kept: LruCache<String, (Arc<T>, u64)>,
     bytes: u64,
-    fetching: HashMap<String, Weak<Fetching<T>>>,
+    fetching: HashMap<String, Weak<Fetching<T, E>>>,
 }
 
-impl<T> Cache<T> {
+impl<T, E: Clone> Cache<T, E> {
     pub fn new(bytes_max: u64) -> Self {
         let state = State {
             kept: LruCache::unbounded(),
@@ -50,8 +50,8 @@ impl<T> Cache<T> {
     pub async fn fill(
         &self,
         key: &str,
-        fetch: impl Future<Output = Result<(T, u64), Error>>,
-    ) -> Result<Arc<T>, Error> {
+        fetch: impl Future<Output = Result<(T, u64), E>>,
+    ) -> Result<Arc<T>, E> {
         let fetching = self.fetching(key);
         let fetched = fetching.get_or_init(|| async {
             let (value, bytes) = fetch.await?;
@@ -62,7 +62,7 @@ impl<T> Cache<T> {
         fetched.await.clone()
     }
 
-    fn fetching(&self, key: &str) -> Arc<Fetching<T>> {
+    fn fetching(&self, key: &str) -> Arc<Fetching<T, E>> {
         let all = &mut self.lock().fetching;
         all.retain(|_, it| it.strong_count() > 0);
         all.get(key).and_then(Weak::upgrade).unwrap_or_else(|| {
@@ -91,7 +91,7 @@ impl<T> Cache<T> {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
+    fn lock(&self) -> MutexGuard<'_, State<T, E>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use common::caller::Caller;
+use common::caller::{Caller, Owner};
 use common::config::{NetConfig, PackagesConfig};
 use common::erased::boxed;
 use egress::Egress;
@@ -16,7 +16,7 @@ use super::unpack::PackageFiles;
 
 const PAGE_BYTES_MAX: u64 = 64 << 20;
 
-/// A registry client that `--allow-packages` does not restrict. Code must never choose what it downloads.
+/// A registry client that `--allow-packages` does not restrict. Its caller decides what code may request.
 pub struct Downloader(Registry);
 
 impl Downloader {
@@ -24,20 +24,34 @@ impl Downloader {
         Self(Registry::new(config, net, egress.net().clone(), None))
     }
 
-    /// Downloads an npm package without its dependencies, and checks it against the registry's integrity value.
+    /// Downloads an npm package without its dependencies, and checks it against `integrity` and the registry's value.
     #[boxed]
-    pub async fn npm_package(&self, name: &str, version: &str) -> Result<Arc<PackageFiles>, Error> {
+    pub async fn npm_package(
+        &self,
+        name: &str,
+        version: &str,
+        integrity: &str,
+    ) -> Result<Arc<PackageFiles>, Error> {
         let owner = Caller::anonymous_admin().owner;
         let (id, release) = self
             .0
             .choose(&owner, &Requirement::parse(name, version)?)
             .await?;
-        Ok(self.0.files(&owner, &id, &release.dist, None).await?.files)
+        Ok(self
+            .0
+            .files(&owner, &id, &release.dist, Some(integrity))
+            .await?
+            .files)
     }
 
     /// Downloads a project's page from a Python index. Also returns its URL after redirects.
     #[boxed]
-    pub async fn page(&self, index: &Url, project: &str) -> Result<(Vec<u8>, Url), Error> {
+    pub async fn page(
+        &self,
+        owner: &Owner,
+        index: &Url,
+        project: &str,
+    ) -> Result<(Vec<u8>, Url), Error> {
         let request = Request {
             registry: index,
             address: &format!("{project}/"),
@@ -46,13 +60,20 @@ impl Downloader {
             bytes_max: PAGE_BYTES_MAX,
             retries: true,
         };
+        let _permit = self.0.downloads.acquire(owner).await;
         let (download, url) = self.0.client.get(&request).await?;
         Ok((download.bytes, url))
     }
 
     /// Downloads a file, which the caller must verify. `address` may be relative to `source`.
     #[boxed]
-    pub async fn file(&self, source: &Url, address: &str, name: &str) -> Result<Vec<u8>, Error> {
+    pub async fn file(
+        &self,
+        owner: &Owner,
+        source: &Url,
+        address: &str,
+        name: &str,
+    ) -> Result<Vec<u8>, Error> {
         let request = Request {
             registry: source,
             address,
@@ -61,6 +82,7 @@ impl Downloader {
             bytes_max: self.0.config.bytes_max,
             retries: true,
         };
+        let _permit = self.0.downloads.acquire(owner).await;
         let (download, _) = self.0.client.get(&request).await?;
         Ok(download.bytes)
     }

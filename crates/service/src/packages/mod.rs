@@ -42,13 +42,14 @@ use futures::future::BoxFuture;
 use serde_json::Value;
 use supervisor::{RunLimits, Workers};
 
+pub(crate) use self::cache::Cache;
 pub(crate) use self::downloader::Downloader;
 pub(crate) use self::error::Error as DownloadError;
 use self::install::Installs;
 pub use self::list::{LockedPackage, list};
 use self::prepared::PreparedImports;
 use self::registry::Registry;
-use self::shared::SharedPackages;
+pub(crate) use self::shared::{SharedId, SharedPackages};
 pub(crate) use self::unpack::PackageFiles;
 use crate::blobs::Blobs;
 use crate::workspace::{Failure, PackageSource, RunPackages, Workspace};

@@ -38,7 +38,7 @@ pub struct Registry {
     catalogs: Cache<Catalog>,
     files: Cache<PackageFiles>,
     shared: Option<SharedPackages>,
-    downloads: FairSemaphore,
+    pub downloads: FairSemaphore,
     readers: FairSemaphore,
 }
 

@@ -72,9 +72,13 @@ impl Archive {
             hash.update(contents);
         }
         let files = PackageFiles::pack(files);
-        let archive = Self {
+        (Self::new(id, &hash.finalize(), &files), files.packs)
+    }
+
+    pub fn new(id: String, sha256: &[u8], files: &PackageFiles) -> Self {
+        Self {
             id,
-            integrity: format!("sha256-{}", BASE64_STANDARD.encode(hash.finalize())),
+            integrity: format!("sha256-{}", BASE64_STANDARD.encode(sha256)),
             packs: files
                 .packs
                 .iter()
@@ -82,11 +86,6 @@ impl Archive {
                 .collect(),
             index_end: files.index_end,
             code_end: files.code_end,
-        };
-        (archive, files.packs)
-    }
-
-    pub fn bytes(&self) -> u64 {
-        self.packs.iter().map(|(_, bytes)| *bytes as u64).sum()
+        }
     }
 }

@@ -1,15 +1,14 @@
 //! Pyodide's lock file, which lists the packages that were built for its version.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use common::config::python_package_name;
 use serde::Deserialize;
 
 use super::error::Error;
 use super::index::Platform;
 
 pub const LOCK_FILE: &str = "pyodide-lock.json";
-/// Packages that import a dependency which the lock file omits.
-const OMITTED_DEPENDENCIES: [(&str, &str); 1] = [("httpx", "idna")];
 
 #[derive(Deserialize)]
 pub struct LockFile {
@@ -18,7 +17,7 @@ pub struct LockFile {
     pub packages: BTreeMap<String, LockedPackage>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub struct LockedPackage {
     pub version: String,
     pub file_name: String,
@@ -35,12 +34,28 @@ impl LockFile {
             serde_json::from_slice(json).map_err(|_| Error::InvalidRuntime { file: LOCK_FILE })?;
         lock.packages
             .retain(|_, package| is_plain(&package.file_name) && is_plain(&package.version));
-        for (name, dependency) in OMITTED_DEPENDENCIES {
-            if let Some(package) = lock.packages.get_mut(name) {
-                package.depends.push(dependency.to_owned());
+        Ok(lock)
+    }
+
+    /// Returns the name of a package that has this top-level module.
+    pub fn provider_of(&self, module: &str) -> Option<&str> {
+        let has_module = |import: &String| import.split('.').next() == Some(module);
+        let mut packages = self.packages.iter();
+        let found = packages.find(|(_, package)| package.imports.iter().any(has_module));
+        found.map(|(name, _)| name.as_str())
+    }
+
+    /// Returns these names and those of all their locked dependencies.
+    pub fn with_dependencies(&self, mut pending: Vec<String>) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        while let Some(name) = pending.pop() {
+            let package = self.packages.get(&name);
+            if names.insert(name) {
+                let dependencies = package.iter().flat_map(|package| &package.depends);
+                pending.extend(dependencies.filter_map(|name| python_package_name(name)));
             }
         }
-        Ok(lock)
+        names
     }
 }
 

@@ -1,10 +1,11 @@
 //! Obtains Pyodide and its packages, serves them to runs, and builds the Python template. See `DESIGN.md`.
 //!
 //! * `setup`: the background task; `template`: the stored templates.
-//! * `resolver`: chooses the wheels; `sources`: downloads and verifies them; `lock_file`, `index`: their formats.
-//! * `distribution`: the result; `provider`: answers a worker's requests for it.
+//! * `resolver`, `demands`: choose the wheels; `sources`, `runtime`: download and verify; `lock_file`, `index`: formats.
+//! * `distribution`: the stored result; `supply`: assembles and extends it; `provider`: answers a worker's requests.
 //! * `glue_files`: embeds `glue/`, which runs in the worker.
 
+mod demands;
 mod distribution;
 mod error;
 mod glue_files;
@@ -12,8 +13,10 @@ mod index;
 mod lock_file;
 mod provider;
 mod resolver;
+mod runtime;
 mod setup;
 mod sources;
+mod supply;
 mod template;
 
 pub use self::setup::PythonSetup;

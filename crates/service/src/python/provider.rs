@@ -1,16 +1,18 @@
 //! Answers the blocking calls of the worker's `python_runtime.js`. Older engines use the same JSON.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::config::PythonConfig;
 use futures::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::distribution::{Archive, Distribution, UnstoredPacks, Wheel};
-use super::resolver::TIME_ZONE_PACKAGE;
+use super::distribution::Wheel;
+use super::error::Error;
+use super::sources::Sources;
+use super::supply::{Supply, TIME_ZONE_PACKAGE, Wanted};
 use crate::workspace::{Failure, PythonSource, Workspace};
 
 /// How long a heap without an interpreter waits for the distribution. The run's own time limit also applies.
@@ -21,8 +23,7 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Serves this node's distribution. Cheap to clone.
 #[derive(Clone)]
 pub struct Provider {
-    /// The names in the operator's list.
-    listed: Vec<String>,
+    sources: Arc<Sources>,
     state: watch::Sender<State>,
 }
 
@@ -33,37 +34,35 @@ enum State {
     Ready(Arc<Supply>),
 }
 
-struct Supply {
-    distribution: Distribution,
-    unstored: UnstoredPacks,
-}
-
 /// `pyodide` is the version that the heap has loaded.
 #[derive(Deserialize)]
 #[serde(tag = "operation", rename_all = "snake_case")]
 enum Request {
     Open,
-    List { pyodide: String },
-    Install { pyodide: String, name: String },
+    List {
+        pyodide: String,
+    },
+    Install {
+        pyodide: String,
+        name: String,
+    },
+    Resolve {
+        pyodide: String,
+        wanted: Wanted,
+        installed: BTreeMap<String, String>,
+    },
 }
 
 impl Provider {
-    pub fn new(config: &PythonConfig) -> Self {
-        let names = config
-            .packages
-            .iter()
-            .filter_map(|entry| entry.split("==").next());
+    pub fn new(sources: Arc<Sources>) -> Self {
         Self {
-            listed: names.map(str::to_owned).collect(),
+            sources,
             state: watch::Sender::new(State::Pending),
         }
     }
 
-    pub fn publish(&self, distribution: Distribution, unstored: UnstoredPacks) {
-        self.state.send_replace(State::Ready(Arc::new(Supply {
-            distribution,
-            unstored,
-        })));
+    pub fn publish(&self, supply: Supply) {
+        self.state.send_replace(State::Ready(Arc::new(supply)));
     }
 
     /// Reports why there is no distribution, unless there is one.
@@ -111,7 +110,16 @@ impl Provider {
                 Ok(json!(supply.distribution))
             }
             Request::List { pyodide } => {
-                let mut reply = json!({"listed": self.listed, "implied": [TIME_ZONE_PACKAGE]});
+                let packages = &self.sources.config.packages;
+                let listed: Vec<_> = packages
+                    .preloaded
+                    .iter()
+                    .map(|package| &package.name)
+                    .collect();
+                let mut reply = json!({
+                    "listed": listed, "implied": [TIME_ZONE_PACKAGE],
+                    "on_demand": packages.on_demand, "prefixes": packages.prefixes,
+                });
                 match self.compatible_supply(&pyodide).await {
                     Ok(supply) => {
                         reply["wheels"] = supply.distribution.wheels.iter().map(summary).collect()
@@ -127,12 +135,26 @@ impl Provider {
                     .wheels
                     .iter()
                     .find(|wheel| wheel.name == name);
-                let wheel = wheel.ok_or_else(|| {
-                    let message = format!("{name:.100} is not allowed; ask the operator to add it to `packages` in [python]");
-                    Failure::new("package_denied", message)
-                })?;
+                let wheel = wheel.ok_or(Error::Denied { name })?;
                 supply.grant(&wheel.archive, workspace);
                 Ok(json!({"file_name": wheel.file_name, "archive": wheel.archive}))
+            }
+            Request::Resolve {
+                pyodide,
+                wanted,
+                installed,
+            } => {
+                let supply = self.compatible_supply(&pyodide).await?;
+                let wheels = supply
+                    .extend(&self.sources, &wanted, &installed, workspace)
+                    .await?;
+                let describe = |wheel: &Wheel| {
+                    let mut fields = summary(wheel);
+                    fields["file_name"] = json!(wheel.file_name);
+                    fields["archive"] = json!(wheel.archive);
+                    fields
+                };
+                Ok(json!({"wheels": wheels.iter().map(describe).collect::<Value>()}))
             }
         }
     }
@@ -148,14 +170,11 @@ impl PythonSource for Provider {
     }
 }
 
-impl Supply {
-    /// Makes an archive readable by a run, and part of its commit.
-    fn grant(&self, archive: &Archive, workspace: &Workspace) {
-        for (id, _) in &archive.packs {
-            match self.unstored.get(id) {
-                Some(pack) => workspace.supply_pack(pack.clone()),
-                None => workspace.refer_to_pack(*id),
-            }
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Denied { .. } => Self::new("package_denied", error),
+            _ => unavailable(error),
         }
     }
 }

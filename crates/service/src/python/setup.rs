@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use cluster::node::Cluster;
 use cluster::proto::TemplateRecord;
 use cluster::state::PYTHON;
-use common::config::{NetConfig, PythonConfig};
+use common::config::NetConfig;
 use common::erased::{self, boxed};
 use common::util::backoff::Backoff;
 use egress::Egress;
@@ -14,11 +14,11 @@ use supervisor::EngineId;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::distribution::UnstoredPacks;
-use super::error::Error;
+use super::distribution::Distribution;
+use super::error::SetupError as Error;
 use super::provider::Provider;
-use super::resolver::resolve;
 use super::sources::Sources;
+use super::supply::Supply;
 use super::template::{TemplateStore, template_name};
 use crate::Readiness;
 use crate::blobs::Blobs;
@@ -37,22 +37,24 @@ const CLEANUP_PERIOD: Duration = Duration::from_secs(60);
 
 /// Sets up Python for the runs of one process.
 pub struct PythonSetup {
-    config: Arc<PythonConfig>,
-    net: NetConfig,
-    egress: Egress,
+    /// The requirements that the template is built from.
+    packages: Vec<String>,
+    sources: Arc<Sources>,
     provider: Provider,
 }
 
 impl PythonSetup {
     /// Returns `None` if Python is off. Otherwise, runs wait for the interpreter until a `start` method supplies it.
     pub fn new(runs: &Runs, net: &NetConfig, egress: &Egress) -> Option<Self> {
-        let config = Arc::new(runs.config().python.clone()?);
-        let provider = Provider::new(&config);
+        let config = runs.config().python.clone()?;
+        let packages = config.packages.preloaded_entries();
+        let downloader = Downloader::new(&config.downloads, net, egress);
+        let sources = Arc::new(Sources::new(config, downloader));
+        let provider = Provider::new(Arc::clone(&sources));
         runs.workspaces().enable_python(provider.clone());
         Some(Self {
-            config,
-            net: net.clone(),
-            egress: egress.clone(),
+            packages,
+            sources,
             provider,
         })
     }
@@ -73,15 +75,14 @@ impl PythonSetup {
     /// # Errors
     /// A file is unavailable or fails its check, or the packages cannot be resolved.
     pub async fn start_standalone(self) -> Result<(), Error> {
-        self.publish(&mut self.sources()).await
+        self.publish(Vec::new()).await
     }
 
     /// Obtains the distribution for a node without sessions, and keeps it in memory. Dropping the handle stops the task.
     pub fn start_stateless(self) -> AbortOnDropHandle<()> {
         AbortOnDropHandle::new(erased::spawn(async move {
-            let mut sources = self.sources();
             let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
-            while let Err(error) = self.publish(&mut sources).await {
+            while let Err(error) = self.publish(Vec::new()).await {
                 self.back_off(error, &mut backoff).await;
             }
             tracing::warn!(
@@ -99,9 +100,9 @@ impl PythonSetup {
         sessions: Sessions,
         templates: Templates,
     ) -> AbortOnDropHandle<()> {
+        self.sources.attach(cluster.clone(), blobs);
         let store = TemplateStore {
             cluster,
-            blobs,
             sessions,
             templates,
         };
@@ -112,7 +113,7 @@ impl PythonSetup {
                 store
                     .sessions
                     .set_python_template(PythonTemplate::Named(record.name.clone()));
-                tracing::info!(template = record.name, packages = ?self.config.packages, "Python is ready");
+                tracing::info!(template = record.name, packages = ?self.packages, "Python is ready");
                 clean_up_until_changed(&store, &record).await;
                 previous = Some(record);
             }
@@ -127,11 +128,10 @@ impl PythonSetup {
         ready: &Readiness,
         previous: Option<TemplateRecord>,
     ) -> TemplateRecord {
-        let mut sources = self.sources();
         let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         loop {
             ready.ok().await;
-            match self.attempt(store, &mut sources, previous.clone()).await {
+            match self.attempt(store, previous.clone()).await {
                 Ok(record) => return record,
                 // An election should not fail the requests that are waiting.
                 Err(Error::Cluster(error)) if backoff.nominal_delay() <= QUIET_RETRY_DELAY_MAX => {
@@ -157,14 +157,11 @@ impl PythonSetup {
     async fn attempt(
         &self,
         store: &TemplateStore,
-        sources: &mut Sources,
         previous: Option<TemplateRecord>,
     ) -> Result<TemplateRecord, Error> {
         let engine = store.sessions.current_engine().await?;
-        let name = template_name(engine, &self.config.packages);
-        let built = self
-            .build_if_missing(store, &name, engine, sources, previous)
-            .await;
+        let name = template_name(engine, &self.packages);
+        let built = self.build_if_missing(store, &name, engine, previous).await;
         // A node that has failed leaves the queue too, because another node may be able to reach the sources.
         claims::announce(&store.cluster, &name, false).await?;
         // A failure does not matter if another node has built the template meanwhile.
@@ -173,10 +170,8 @@ impl PythonSetup {
             return Err(sessions::Error::TemplateNotFound { name }.into());
         };
         let distribution = store.distribution(&record).await?;
-        self.provider.publish(
-            distribution.ok_or(Error::Replaced { name })?,
-            UnstoredPacks::new(),
-        );
+        let distribution = distribution.ok_or(Error::Replaced { name })?;
+        self.provider.publish(Supply::of_template(distribution));
         Ok(record)
     }
 
@@ -186,7 +181,6 @@ impl PythonSetup {
         store: &TemplateStore,
         name: &str,
         engine: EngineId,
-        sources: &mut Sources,
         previous: Option<TemplateRecord>,
     ) -> Result<(), Error> {
         if store.usable(name, engine)?.is_some() {
@@ -211,22 +205,15 @@ impl PythonSetup {
             }
             sleep(QUEUE_POLL_PERIOD).await;
         }
-        sources.reuse(store.distributions(previous).await, store.blobs.clone());
-        self.publish(sources).await?;
+        self.publish(store.distributions(previous).await).await?;
         store.sessions.set_python_template(PythonTemplate::Building);
         tracing::info!(template = name, "building the Python template");
-        store.build(name, &self.config.packages).await
+        store.build(name, &self.packages).await
     }
 
-    fn sources(&self) -> Sources {
-        let downloader = Downloader::new(&self.config.downloads, &self.net, &self.egress);
-        Sources::new(Arc::clone(&self.config), downloader)
-    }
-
-    async fn publish(&self, sources: &mut Sources) -> Result<(), Error> {
-        let distribution = resolve(sources).await?;
+    async fn publish(&self, templates: Vec<Distribution>) -> Result<(), Error> {
         self.provider
-            .publish(distribution, sources.unstored.clone());
+            .publish(Supply::assemble(&self.sources, templates).await?);
         Ok(())
     }
 

@@ -13,9 +13,8 @@ use sha2::{Digest as _, Sha256};
 use supervisor::EngineId;
 
 use super::distribution::Distribution;
-use super::error::Error;
+use super::error::SetupError as Error;
 use super::glue_files;
-use crate::blobs::Blobs;
 use crate::run::{ExecutionRequest, Language, PYTHON_SETUP_CODE, StoredReply};
 use crate::sessions::{self, HeapId, PYTHON_TEMPLATE_PREFIX, Sessions, python_claims as claims};
 use crate::templates::{TemplateOptions, TemplateSource, Templates, is_python_template};
@@ -28,7 +27,6 @@ const LISTED_CHARS_MAX: usize = 200;
 /// The Python templates of a cluster.
 pub struct TemplateStore {
     pub cluster: Cluster,
-    pub blobs: Blobs,
     pub sessions: Sessions,
     pub templates: Templates,
 }

@@ -111,6 +111,9 @@ impl FinishGuard {
             if done.has_loaded_python && self.record.context.could_use_python_template {
                 warnings.push(super::python::SLOW_START_WARNING.to_owned());
             }
+            if limits.is_python && done.python_glue_revision == 0 && !is_paused {
+                warnings.push(super::python::OLD_GLUE_WARNING.to_owned());
+            }
             let bytes_max = limits.run.result_bytes_max;
             delivered = workspace.deliver(done, bytes_max, &mut warnings).await?;
             if self.record.context.cleanup.has_using && !done.supports_top_level_using {

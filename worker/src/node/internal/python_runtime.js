@@ -13,7 +13,8 @@ const { directoryOf, installed } = require("internal:modules/installed");
 
 /**
  * The operator's current list. A node without wheels for this heap's Pyodide sends a `reason` instead of `wheels`.
- * @typedef {{ listed: string[], implied: string[], wheels?: WheelSummary[], reason?: string }} PackageList
+ * @typedef {{ listed: string[], implied: string[], wheels?: WheelSummary[], reason?: string,
+ *   on_demand?: [string, string][], prefixes?: string[] }} PackageList
  */
 
 /** @param {object} body */
@@ -84,6 +85,20 @@ exports.open = () => {
         : request({ operation: "install", pyodide: own.pyodide, name });
       if (file === undefined) throw new Error(`${name} is unavailable: ${list.reason}`);
       return `${mount(file.archive)}/${file.file_name}`;
+    },
+
+    listOnDemand() {
+      const { on_demand: packages = [], prefixes = [] } = currentList(own);
+      return { packages, prefixes };
+    },
+
+    /** @param {object} wanted @param {Record<string, string>} versions of the installed packages */
+    resolvePackages(wanted, versions) {
+      /** @type {{ wheels: (WheelSummary & WheelFile)[] }} */
+      const { wheels } = request({ operation: "resolve", pyodide: own.pyodide, wanted, installed: versions });
+      return wheels.map(({ name, version, imports, depends, install_dir, archive, file_name }) => ({
+        name, version, imports, depends, installDirectory: install_dir, isListed: false, path: `${mount(archive)}/${file_name}`,
+      }));
     },
   };
 };

@@ -7,13 +7,16 @@ use crate::run_state::{State, exit_fatally};
 
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
 
-/// `markPythonLoaded()`: records that the interpreter is ready.
+/// `markPythonLoaded(glueRevision)`: records that the interpreter is ready.
 pub fn mark_loaded(
-    _scope: &mut v8::PinScope<'_, '_>,
-    _arguments: v8::FunctionCallbackArguments<'_>,
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
     _result: v8::ReturnValue<'_, v8::Value>,
 ) {
-    State::current().has_python.set(true);
+    let revision = arguments.get(0).uint32_value(scope).unwrap_or(0);
+    let state = State::current();
+    state.has_python.set(true);
+    state.python_glue_revision.set(revision);
 }
 
 /// `abortPython(message)`: exits the process, so that the interpreter's state is never committed.

@@ -30,6 +30,7 @@ declare namespace Bridge {
   interface Pyodide {
     _module: EmscriptenModule;
     registerJsModule(name: string, module: object): void;
+    setInterruptBuffer(buffer: object | undefined): void;
     pyimport(name: string): any;
   }
 
@@ -45,14 +46,20 @@ declare namespace Bridge {
       FSNode: new (parent: FileNode, name: string, mode: number, device: number) => FileNode;
       root: FileNode & { contents: Record<string, FileNode> };
       streams: (FileStream | null)[];
+      filesystems: { MEMFS: { ops_table: Record<string, { node: NodeOperations }> } };
+      chdir(path: string): void;
       closeStream(fd: number | null): void;
       getPath(node: FileNode): string;
       hashAddNode(node: FileNode): void;
       isDir(mode: number): boolean;
       isFile(mode: number): boolean;
       isLink(mode: number): boolean;
+      lookupNode(parent: FileNode, name: string): FileNode;
       mayDelete(parent: FileNode, name: string, isDirectory: boolean): number;
+      mknod(path: string, mode: number, device: number): FileNode;
+      open(path: string, flags: number, mode: number): FileStream;
       rmdir(path: string): void;
+      symlink(target: string, path: string): void;
     };
   }
 
@@ -62,6 +69,7 @@ declare namespace Bridge {
     mode: number;
     mount: object;
     mounted: { root: FileNode } | null;
+    node_ops: NodeOperations;
     isNew?: boolean;
   }
 

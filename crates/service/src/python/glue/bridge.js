@@ -1,9 +1,11 @@
 // Connects the interpreter to the session's files, secrets and host calls. `_mcp_v8/bridge.py` is the Python side.
 
+import { Buffer } from "node:buffer";
+import { pbkdf2Sync, scryptSync } from "node:crypto";
 import process from "node:process";
-import { runCommand } from "./commands.js";
+import { runCommand, setAlarm } from "./commands.js";
 import { trackDatabases } from "./databases.js";
-import { fileVersion, mountSessionFiles } from "./files.js";
+import { fileActivity, fileVersion, mountSessionFiles } from "./files.js";
 import { createOperations } from "./operations.js";
 import { trackTransactions } from "./transactions.js";
 
@@ -15,6 +17,14 @@ function listSecrets() {
     if (typeof value === "string" && /^mcpv8_\w+$/.test(value) && value.startsWith(`mcpv8_${name}_`)) lines += `${name}=${value}\n`;
   }
   return lines;
+}
+
+/** Computes PBKDF2 if the request has a digest, and otherwise scrypt. All bytes are hexadecimal. @param {string} requestJson */
+function deriveKey(requestJson) {
+  const { password, salt, length, digest, iterations, ...costs } = JSON.parse(requestJson);
+  const [passwordBytes, saltBytes] = [password, salt].map((text) => Buffer.from(text, "hex"));
+  const key = digest ? pbkdf2Sync(passwordBytes, saltBytes, iterations, length, digest) : scryptSync(passwordBytes, saltBytes, length, costs);
+  return key.toString("hex");
 }
 
 /**
@@ -40,6 +50,7 @@ export function installBridge(pyodide, host) {
     transactions.publish();
   };
   const refresh = () => {
+    fileActivity.generation++;
     transactions.refresh();
     databases.refresh();
   };
@@ -47,6 +58,9 @@ export function installBridge(pyodide, host) {
   pyodide.registerJsModule("_mcp_v8_bridge", {
     ...createOperations(host),
     file_version: fileVersion,
+    file_generation: () => fileActivity.generation,
+    derive_key: deriveKey,
+    set_alarm: (/** @type {number | undefined} */ delayMs) => setAlarm(pyodide, delayMs),
     /** @param {string} requestJson @param {Uint8Array} input */
     run_command(requestJson, input) {
       publish();

@@ -1,7 +1,30 @@
-// Runs a program in the command sandbox, for `_mcp_v8/commands.py`.
+// Runs a program in the command sandbox, and times a script in the interpreter, for `subprocess.run`.
 
 import process from "node:process";
 import { describeFailure } from "./operations.js";
+
+const SIGALRM = 14;
+const ALARM_REPEAT_MS = 20;
+const POLLS_PER_CLOCK_READ = 64;
+const { now } = Date;
+
+/**
+ * Raises SIGALRM after a delay, and then repeatedly until it is cancelled. CPython polls this buffer between instructions.
+ * @param {Bridge.Pyodide} pyodide @param {number | undefined} delayMs undefined cancels the alarm
+ */
+export function setAlarm(pyodide, delayMs) {
+  if (delayMs === undefined) return pyodide.setInterruptBuffer(undefined);
+  let dueMs = now() + delayMs;
+  let polls = 0;
+  pyodide.setInterruptBuffer({
+    get 0() {
+      if (++polls % POLLS_PER_CLOCK_READ !== 0 || now() < dueMs) return 0;
+      dueMs = now() + ALARM_REPEAT_MS;
+      return SIGALRM;
+    },
+    set 0(_cleared) {},
+  });
+}
 
 /**
  * @param {string} requestJson the program with its arguments, and options of `spawnSync`

@@ -7,13 +7,24 @@ import fs from "node:fs";
 import process from "node:process";
 
 const SHARED_DIRECTORIES = ["workspace", "tmp", "mnt"];
+/** Other code interpreters keep the user's files in these directories, so they are links to the workspace. */
+const HOME_DIRECTORIES = ["/home/pyodide", "/home/user", "/home/sandbox"];
+const DATA_DIRECTORY = "/mnt/data";
+/** The directories of the interpreter and its libraries. */
+const SYSTEM_PATH = /^\/(dev|lib|proc|usr|var\/cache)\//;
+/** Keeps `os.path.samefile` from confusing the interpreter's files with the session's, which have the same inodes. */
+const PRIVATE_DEVICE = 0x7fff;
 const NEW_FILE_PERMISSIONS = 0o666;
 const PERMISSION_BITS = 0o7777;
 const SEEK_CUR = 1;
 const SEEK_END = 2;
 const PROT_WRITE = 2;
 const MAP_SHARED = 1;
+/** Emscripten's values, which are those of x86. */
+const O_CREAT_EXCL = 0o300;
+const O_NOFOLLOW = 0o400000;
 const MERGE_BYTES = 2 ** 20;
+const MUTATIONS = new Set(["setattr", "rename", "unlink", "write", "msync"]);
 
 // User code can replace the members of the module.
 const {
@@ -22,7 +33,14 @@ const {
   utimesSync, writeSync,
 } = fs;
 const { umask } = process;
-const { O_APPEND, O_RDWR, O_WRONLY, S_IFDIR, S_IFREG } = fs.constants;
+const { O_APPEND, O_RDWR, O_WRONLY, S_IFDIR, S_IFLNK, S_IFREG } = fs.constants;
+
+export const fileActivity = {
+  /** Increases whenever the session's files may have changed. */
+  generation: 0,
+  /** A file that the run has created where only this interpreter can read it. @type {string | undefined} */
+  privatePath: undefined,
+};
 
 /** The inode and what changes with the contents. It is empty if the file cannot be read. @param {string} path */
 export function fileVersion(path) {
@@ -78,10 +96,12 @@ export function mountSessionFiles(module, onMapped, isOutdated) {
       name,
       /** @param {unknown[]} args */
       (...args) => {
+        if (MUTATIONS.has(name)) fileActivity.generation++;
         try {
           return operation(...args);
         } catch (/** @type {any} */ error) {
-          throw typeof error?.code === "string" ? errnoError(error.code) : error;
+          if (typeof error?.code === "string") throw errnoError(error.code);
+          throw error instanceof RangeError ? errnoError("ENOMEM") : error;
         }
       },
     ]);
@@ -98,10 +118,18 @@ export function mountSessionFiles(module, onMapped, isOutdated) {
     return Object.assign(node, { mount, node_ops: nodeOperations, stream_ops: streamOperations });
   };
 
+  /** Stands in for a mount named `data`. @param {Bridge.FileNode} parent @param {string} name @returns {Bridge.FileNode} */
+  const dataLink = (parent, name) => {
+    const getattr = () => Object.assign(lstatSync("/workspace"), { mode: S_IFLNK | 0o777 });
+    return Object.assign(createNode(parent, name, S_IFLNK), { node_ops: { ...nodeOperations, getattr, readlink: () => "/workspace" } });
+  };
+
   /** @type {Bridge.NodeOperations} */
   const nodeOperations = withErrno(/** @satisfies {Bridge.NodeOperations} */ ({
     lookup(parent, name) {
-      const stats = lstatSync(childPath(parent, name), { throwIfNoEntry: false });
+      const path = childPath(parent, name);
+      const stats = lstatSync(path, { throwIfNoEntry: false });
+      if (stats === undefined && path === DATA_DIRECTORY) return dataLink(parent, name);
       if (stats === undefined) throw errnoError("ENOENT");
       return Object.assign(createNode(parent, name, stats.mode), { id: stats.ino });
     },
@@ -213,12 +241,13 @@ export function mountSessionFiles(module, onMapped, isOutdated) {
       return 0;
     },
     mmap(stream, length, position, protection, flags) {
+      const original = protection & PROT_WRITE && flags & MAP_SHARED ? new Uint8Array(length) : undefined;
       const address = module.mmapAlloc(length);
       if (address === 0) throw errnoError("ENOMEM");
       streamOperations.read(stream, module.HEAPU8, address, length, position);
-      if (protection & PROT_WRITE && flags & MAP_SHARED) {
-        const byPosition = mappings.get(stream) ?? new Map();
-        mappings.set(stream, byPosition.set(position, module.HEAPU8.slice(address, address + length)));
+      if (original !== undefined) {
+        original.set(module.HEAPU8.subarray(address, address + length));
+        mappings.set(stream, (mappings.get(stream) ?? new Map()).set(position, original));
       }
       if (position === 0) onMapped(stream, address);
       return { ptr: address, allocated: true };
@@ -242,7 +271,27 @@ export function mountSessionFiles(module, onMapped, isOutdated) {
     FS.root.contents[name] = node;
     FS.hashAddNode(node);
   }
-  const { hashAddNode, mayDelete } = FS;
+  FS.chdir("/workspace");
+  FS.rmdir(HOME_DIRECTORIES[0]);
+  for (const path of HOME_DIRECTORIES) FS.symlink("/workspace", path);
+  const { hashAddNode, lookupNode, mayDelete, mknod, open } = FS;
+  // The cache's keys are inode numbers, which the session and the interpreter's own file system assign independently.
+  FS.lookupNode = (parent, name) => {
+    if (parent.mount !== mount) return lookupNode(parent, name);
+    if (!FS.isDir(parent.mode)) throw errnoError("ENOTDIR");
+    return parent.node_ops.lookup(parent, name);
+  };
+  for (const { node: operations } of Object.values(FS.filesystems.MEMFS.ops_table)) {
+    const { getattr } = operations;
+    operations.getattr = (node) => Object.assign(getattr(node), { dev: PRIVATE_DEVICE });
+  }
+  // Emscripten would follow a dangling link, and create its target.
+  FS.open = (path, flags, mode) => open(path, (flags & O_CREAT_EXCL) === O_CREAT_EXCL ? flags | O_NOFOLLOW : flags, mode);
+  FS.mknod = (path, mode, device) => {
+    const node = mknod(path, mode, device);
+    if (node.mount !== mount && FS.isFile(mode) && !SYSTEM_PATH.test(path)) fileActivity.privatePath = path;
+    return node;
+  };
   // Unlike Linux, Emscripten refuses to delete the working directory, which breaks `tempfile.TemporaryDirectory`.
   FS.mayDelete = (parent, name, isDirectory) => {
     const errno = mayDelete(parent, name, isDirectory);

@@ -21,6 +21,10 @@ export interface Host extends Bridge.Host {
   listPackages(): Package[];
   /** Returns the path of the package's archive. */
   installPackage(name: string): string;
+  /** The packages, with their modules, and the name prefixes that download on first use. Engines up to 0.5.0 lack this. */
+  listOnDemand?(): { packages: [string, string][]; prefixes: string[] };
+  /** Obtains the wheels that a heap with these versions lacks. Engines up to 0.5.0 lack this. */
+  resolvePackages?(wanted: object, installed: Record<string, string>): (Package & { path: string })[];
   /** Writes random bytes, without recording that the run has read any. */
   fillSeed(bytes: Uint8Array): void;
   /** Ends the process, so that the run is never committed. */
@@ -42,9 +46,13 @@ export interface RunError {
   column?: number;
 }
 
-export type Reply =
-  | { json?: string; text: string; isTruncated?: boolean; picture?: Uint8Array; warnings?: string[] }
-  | { error: RunError; warnings?: string[] };
+export type Reply = ({ json?: string; text: string; isTruncated?: boolean } | { error: RunError }) & {
+  /** All images in one. */
+  picture?: Uint8Array;
+  /** Each image, if there are several. */
+  figures?: Uint8Array[];
+  warnings?: string[];
+};
 
 export interface SourceLocation {
   /** One line for each frame, innermost first, as in JavaScript. */
@@ -53,6 +61,7 @@ export interface SourceLocation {
 }
 
 export interface Interpreter {
+  revision: number;
   run(source: string, options: RunOptions): Promise<Reply>;
   /** Sets a durable program aside, so that other runs can use the heap. Returns the function that resumes it. */
   pause(): () => void;
@@ -72,6 +81,7 @@ export interface Pyodide {
   mountNodeFS(path: string, hostPath: string): void;
   pyimport(name: string): any;
   registerJsModule(name: string, module: object): void;
+  setInterruptBuffer(buffer: object | undefined): void;
 }
 
 /** A file, and an open file, of Emscripten's file system. */

@@ -5,14 +5,38 @@
 import { constants, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
 
+/** Libraries keep their caches here, because the home directory is the workspace. */
+const CACHE_DIRECTORY = "/var/cache";
+
+/**
+ * Pyodide takes any suspended call with the same stack address for the one that resumes, and drops its C stack unsaved
+ * (pyodide/pyodide#6421). With these edits, the resuming call leaves the list by identity, and the others are saved.
+ */
+const STACK_CORRECTIONS = [
+  ["stackStates.at(-1).stop<stop){", "stackStates.at(-1).stop<=stop){"],
+  ["restore(){let total=evictStackUpTo(", "restore(){stackStates=stackStates.filter(state=>state!==this);let total=evictStackUpTo("],
+];
+
+/** Evaluates Emscripten's module with the corrections, and returns its default export. @param {string} path */
+function loadCorrectedModule(path) {
+  let source = readFileSync(path, "utf8");
+  for (const [original, replacement] of [...STACK_CORRECTIONS, ["export default ", "return "]]) {
+    const parts = source.split(original);
+    if (parts.length !== 2) throw new Error("pyodide.asm.mjs differs from the supported version; supply an unmodified copy of Pyodide");
+    source = parts.join(replacement);
+  }
+  const url = `file://${path}`;
+  return new Function(`"use strict";${source.replaceAll("import.meta.url", JSON.stringify(url))}\n//# sourceURL=${url}`)();
+}
+
 /** @param {unknown} error @returns {string} */
 function describeFatalError(error) {
   const { name, message = error, status } = Object(error);
   if (name === "ExitStatus" || name === "Exit") {
     return `The Python interpreter exited with status ${status}, as after os._exit(). Use sys.exit() to end a run.`;
   }
-  if (error instanceof RangeError) return `The Python interpreter crashed (${message}). Reduce the nesting of the data or calls.`;
-  return `The Python interpreter crashed (${message}).`;
+  const advice = " Reduce the nesting of the data or calls, or raise `array_buffer_mb` if an allocation has failed.";
+  return `The Python interpreter crashed (${message}).${error instanceof RangeError ? advice : ""}`;
 }
 
 /**
@@ -75,13 +99,14 @@ export async function loadRuntime(host) {
     /** @type {Pyodide} */
     const pyodide = await loadPyodide({
       indexURL: host.runtimeDirectory,
+      createPyodideModule: loadCorrectedModule(`${host.runtimeDirectory}/pyodide.asm.mjs`),
       // Packages come from the operator's list, so Pyodide's own installer must not offer any.
       lockFileContents: { info: lock.info, packages: {} },
       stdin: () => null,
       stdout: (/** @type {string} */ line) => host.write(1, `${line}\n`),
       stderr: (/** @type {string} */ line) => host.write(2, `${line}\n`),
       // With a constant hash seed, a replay iterates over sets in the original order.
-      env: { MPLBACKEND: "Agg", PYTHONHASHSEED: "0" },
+      env: { MPLBACKEND: "Agg", PYTHONHASHSEED: "0", MPLCONFIGDIR: `${CACHE_DIRECTORY}/matplotlib`, XDG_CACHE_HOME: CACHE_DIRECTORY },
     });
     module = pyodide._module;
     interceptFatalErrors(pyodide, host);

@@ -5,25 +5,41 @@
 import { Buffer } from "node:buffer";
 import { installBridge } from "./bridge.js";
 import { installDevices } from "./devices.js";
+import { fileActivity } from "./files.js";
+import { createMemoryCleaner } from "./free_memory.js";
 import { requireJournalFiles } from "./journals.js";
 import { loadRuntime, suspendable } from "./loader.js";
 import { FrameReader } from "./location.js";
-import { OVERFLOW_WARNING, OverflowDetector } from "./overflows.js";
-import { createInstaller } from "./packages.js";
+import { OverflowDetector } from "./overflows.js";
+import { createInstaller, resolvePackages } from "./packages.js";
 import { Reseeder } from "./randomness.js";
 import { limitRecursion } from "./recursion.js";
 import { createScheduler } from "./scheduler.js";
 
 const { parse, stringify } = JSON;
+/** The node warns of heaps whose revision has known faults. */
+const REVISION = 1;
 /** @type {Reply} */
 const NO_RESULT = Object.freeze({ text: "None" });
+
+const decodeImage = (/** @type {string} */ base64) => new Uint8Array(Buffer.from(base64, "base64"));
 
 /** @param {string | undefined} encoded @returns {Reply} */
 function decodeReply(encoded) {
   if (encoded === undefined) return NO_RESULT;
   const reply = parse(encoded);
-  if (reply.picture !== undefined) reply.picture = new Uint8Array(Buffer.from(reply.picture, "base64"));
+  if (reply.picture !== undefined) reply.picture = decodeImage(reply.picture);
+  if (reply.figures !== undefined) reply.figures = reply.figures.map(decodeImage);
   return reply;
+}
+
+/** @param {Reply} reply @returns {Reply} */
+function warnOfPrivateFile(reply) {
+  const path = fileActivity.privatePath;
+  if (path === undefined) return reply;
+  fileActivity.privatePath = undefined;
+  const warning = `Only Python can read ${path}. To download a file or share it with other languages, save it in /workspace.`;
+  return { ...reply, warnings: [...(reply.warnings ?? []), warning] };
 }
 
 /** @param {Host} host @returns {Promise<Interpreter>} */
@@ -36,9 +52,12 @@ export async function start(host) {
   const reseeder = new Reseeder(module, host, (id) => reseed(id));
   const scheduler = createScheduler((id) => runCallback(id));
   const overflows = new OverflowDetector(module);
+  const clearFreeMemory = createMemoryCleaner(module);
   const bridge = installBridge(pyodide, host);
   pyodide.registerJsModule("_mcp_v8_core", {
     list_packages: () => stringify(host.listPackages()),
+    list_on_demand: () => stringify(host.listOnDemand?.() ?? { packages: [], prefixes: [] }),
+    resolve_packages: (/** @type {string} */ request) => stringify(resolvePackages(host, parse(request))),
     install_package: createInstaller(pyodide, host),
     schedule: scheduler.schedule,
     locate: () => void frames.location(undefined),
@@ -48,7 +67,7 @@ export async function start(host) {
     watch_dtype: overflows.watchDtype.bind(overflows),
     watch_cast: overflows.watchCast.bind(overflows),
     watch_time_cast: overflows.watchTimeCast.bind(overflows),
-    type_modified: (/** @type {number} */ address) => void module._PyType_Modified(address),
+    widen_boolean_arithmetic: overflows.widenBooleanArithmetic.bind(overflows),
   });
 
   const entry = pyodide.pyimport("_mcp_v8.entry");
@@ -62,16 +81,15 @@ export async function start(host) {
   let current;
 
   return {
+    revision: REVISION,
     async run(source, { inputJson, resultBytesMax }) {
       const run = { thread: module._PyThreadState_Get() };
       current = run;
       reseeder.startRun();
       scheduler.startRun();
-      overflows.hasOverflowed &&= false;
       bridge.beforeRun();
       try {
-        const reply = decodeReply(await execute(source, inputJson, resultBytesMax));
-        return overflows.hasOverflowed ? { ...reply, warnings: [...(reply.warnings ?? []), OVERFLOW_WARNING] } : reply;
+        return warnOfPrivateFile(decodeReply(await execute(source, inputJson, resultBytesMax)));
       } catch (error) {
         // The glue itself has raised, for example because memory is exhausted or the code has replaced a built-in.
         const { type = "RuntimeError", message: stack } = /** @type {Error & { type?: string }} */ (error);
@@ -84,6 +102,7 @@ export async function start(host) {
           bridge.afterRun();
           reseeder.endRun();
           endOutput();
+          clearFreeMemory();
         }
       }
     },
@@ -94,10 +113,9 @@ export async function start(host) {
       entry.pause();
       bridge.afterRun();
       reseeder.endRun();
-      const { hasOverflowed } = overflows;
+      clearFreeMemory();
       return () => {
         current = run;
-        overflows.hasOverflowed = hasOverflowed;
         reseeder.startRun();
         bridge.beforeRun();
         entry.resume();

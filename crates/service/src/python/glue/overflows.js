@@ -1,13 +1,13 @@
-// Notices when arithmetic or a conversion overflows NumPy's default integer, which has 32 bits here and 64 in native Python.
+// Raises OverflowError when arithmetic or a conversion overflows a 32-bit integer, which natively may have 64 bits.
 //
-// NumPy calls its inner loops through the function table. The replacements compute the same wrapped values.
+// NumPy calls its inner loops through the function table. The replacements stop before they store a wrong value.
 
 /** @import { EmscriptenModule } from "./host.js" */
 /** @typedef {(operands: number, sizes: number, strides: number, data: number) => void} InnerLoop */
 
-export const OVERFLOW_WARNING =
-  "An operation on a NumPy array overflowed, so its result is wrong. NumPy's default integer has only 32 bits here: " +
-  'create the array with dtype="int64", or convert it with .astype("int64").';
+const MESSAGE =
+  "the result does not fit in 32 bits. In WebAssembly, libraries create int32 where they natively create int64: " +
+  'convert the operands with .astype("int64") first. For arithmetic that wraps around, use uint32.';
 
 /** Indexes in NumPy 2's ABI: of `functions` in a ufunc, of `_PyDataType_GetArrFuncs` in the API, and of `dotfunc` and `fill` in its result. */
 const UFUNC_LOOPS = 6;
@@ -19,7 +19,16 @@ const UFUNC_METHODS = 32;
 const BOUND_METHOD = 3;
 const STRIDED_LOOPS = [12, 13, 14, 15];
 const INDEXED_LOOP = 16;
+const METHOD_FLAGS = 6;
+/** With this flag, NumPy checks for an exception after each call of the loop. */
+const REQUIRES_PYTHON_API = 1;
+/** Indexes of `dt_slots` in the class of a dtype, and of `common_dtype` in those slots. */
+const DTYPE_SLOTS = 122;
+const COMMON_DTYPE = 3;
 const { abs, clz32, imul } = Math;
+
+/** @param {number} value */
+const isOutOfRange = (value) => value >= 2 ** 31 || value < -(2 ** 31);
 
 /** NaN and values beyond 64 bits are invalid in native NumPy too. @param {number} value */
 const needs64Bits = (value) => (value >= 2 ** 31 || value <= -(2 ** 31) - 1) && abs(value) < 2 ** 63;
@@ -40,57 +49,55 @@ const greatestCommonDivisor = (a, b) => (b === 0 ? a : greatestCommonDivisor(b, 
 const estimatePower = (base, exponent) => ((32 - clz32(abs(base))) * exponent < 32 ? 0 : base ** exponent);
 
 /**
- * Computes `count` results, and returns whether any has overflowed. A reduction reads its own output, so the operands
+ * Computes `count` results, or returns true at the first overflow. A reduction reads its own output, so the operands
  * cannot be checked in advance. One loop for all operators would take twice as long.
  * @typedef {(values: Int32Array, ...countThenStartsAndSteps: number[]) => boolean} Kernel
  */
 
 /** @type {Kernel} */
 const add = (values, count, left, leftStep, right, rightStep, output, outputStep) => {
-  let hasOverflowed = false;
   for (; count > 0; count--, left += leftStep, right += rightStep, output += outputStep) {
     const a = values[left];
     const b = values[right];
     const wrapped = (a + b) | 0;
-    if (wrapped !== a + b) hasOverflowed = true;
+    if (wrapped !== a + b) return true;
     values[output] = wrapped;
   }
-  return hasOverflowed;
+  return false;
 };
 
 /** @type {Kernel} */
 const subtract = (values, count, left, leftStep, right, rightStep, output, outputStep) => {
-  let hasOverflowed = false;
   for (; count > 0; count--, left += leftStep, right += rightStep, output += outputStep) {
     const a = values[left];
     const b = values[right];
     const wrapped = (a - b) | 0;
-    if (wrapped !== a - b) hasOverflowed = true;
+    if (wrapped !== a - b) return true;
     values[output] = wrapped;
   }
-  return hasOverflowed;
+  return false;
 };
 
 /** @type {Kernel} */
 const multiply = (values, count, left, leftStep, right, rightStep, output, outputStep) => {
-  let hasOverflowed = false;
   for (; count > 0; count--, left += leftStep, right += rightStep, output += outputStep) {
     const a = values[left];
     const b = values[right];
     const wrapped = imul(a, b);
-    if (wrapped !== a * b) hasOverflowed = true;
+    if (wrapped !== a * b) return true;
     values[output] = wrapped;
   }
-  return hasOverflowed;
+  return false;
 };
 
 export class OverflowDetector {
-  hasOverflowed = false;
   #module;
+  #message;
 
   /** @param {EmscriptenModule} module */
   constructor(module) {
     this.#module = module;
+    this.#message = module.stringToNewUTF8(MESSAGE);
   }
 
   /** @param {string} name @param {number} ufunc its address @param {number} loopIndex the position of the default integer in its types */
@@ -106,17 +113,35 @@ export class OverflowDetector {
       power: this.#checked(original, estimatePower),
       left_shift: this.#checked(original, (value, bits) => value * (bits < 32 ? (1 << bits) >>> 0 : 2 ** 32)),
       lcm: this.#checked(original, (a, b) => abs((a / greatestCommonDivisor(a, b)) * b)),
-      negative: this.#checked(original, (value) => -value),
-      absolute: this.#checked(original, abs),
+      gcd: this.#checked(original, (a, b) => abs(greatestCommonDivisor(a, b))),
+      floor_divide: this.#checked(original, (a, b) => (b === -1 ? -a : 0)),
+      divmod: this.#checked(original, (a, b) => (b === -1 ? -a : 0), false),
+      negative: this.#checked(original, (value) => -value, false),
+      absolute: this.#checked(original, abs, false),
       matmul: this.#product((sizes, strides) => [sizes, strides]),
       vecdot: this.#product(([terms], [left, right]) => [[1, terms, 1], [0, left, right, 0, 0, 0]]),
       matvec: this.#product(([rows, terms], [row, left, right, output]) => [[rows, terms, 1], [row, left, right, 0, output, 0]]),
       vecmat: this.#product(([terms, columns], [left, right, column, output]) => [[1, terms, columns], [0, left, right, column, 0, output]]),
     };
     this.#replace(slot, loops[name], "viiii");
-    // Without a loop of its own, `ufunc.at` uses the replacement.
     const typesAndMethod = this.#module._PyList_GetItem(this.#word(ufunc, UFUNC_METHODS), loopIndex);
-    this.#wordsAt(this.#module._PyTuple_GetItem(typesAndMethod, 1))[INDEXED_LOOP] = 0;
+    const method = this.#wordsAt(this.#module._PyTuple_GetItem(typesAndMethod, 1));
+    method[METHOD_FLAGS] |= REQUIRES_PYTHON_API;
+    // Without a loop of its own, `ufunc.at` uses the replacement.
+    method[INDEXED_LOOP] = 0;
+  }
+
+  /** Makes `mask * 5` an int64 array. The arguments are the addresses of dtype classes. @param {number} pythonInt @param {number} bool @param {number} int64 */
+  widenBooleanArithmetic(pythonInt, bool, int64) {
+    const slot = this.#word(this.#word(pythonInt, DTYPE_SLOTS), COMMON_DTYPE);
+    const original = this.#module.getWasmTableEntry(slot);
+    /** @type {(own: number, other: number) => number} */
+    const commonType = (own, other) => {
+      if (other !== bool) return original(own, other);
+      this.#module._Py_IncRef(int64);
+      return int64;
+    };
+    this.#replace(slot, commonType, "iii");
   }
 
   /** Covers `dot`, `inner`, `convolve` and `arange`. @param {number} capsule the address of NumPy's C API @param {number} dtype */
@@ -128,7 +153,7 @@ export class OverflowDetector {
     /** Continues the sequence of the first two values. @param {number} values @param {number} count @param {number} array */
     const fill = (values, count, array) => {
       const first = this.#word(values, 0);
-      if (needs64Bits(first + (count - 1) * (this.#word(values, 1) - first))) this.hasOverflowed = true;
+      if (needs64Bits(first + (count - 1) * (this.#word(values, 1) - first))) return this.#raise();
       return original(values, count, array);
     };
     this.#replace(slot, fill, "iiii");
@@ -145,21 +170,24 @@ export class OverflowDetector {
       const original = this.#module.getWasmTableEntry(slot);
       /** @type {(...addresses: number[]) => number} */
       const loop = (context, operands, sizes, strides, data) => {
-        if (!this.#word(muteFlag, 0)) this.#checkRange(source, this.#word(operands, 0), this.#word(strides, 0), this.#word(sizes, 0));
-        return original(context, operands, sizes, strides, data);
+        const isLossy = !this.#word(muteFlag, 0) && this.#hasLargeValue(source, this.#word(operands, 0), this.#word(strides, 0), this.#word(sizes, 0));
+        return isLossy ? this.#raise() : original(context, operands, sizes, strides, data);
       };
       this.#replace(slot, loop, "iiiiii");
     }
   }
 
-  /** Dates and durations use NumPy's older interface for casts. @param {number} capsule @param {number} dtype @param {number} targetNumber */
-  watchTimeCast(capsule, dtype, targetNumber) {
+  /**
+   * Dates and durations use NumPy's older interface for casts.
+   * @param {number} capsule @param {number} dtype @param {number} targetNumber @param {number} muteFlag
+   */
+  watchTimeCast(capsule, dtype, targetNumber, muteFlag) {
     const slot = this.#word(this.#arrayFunctions(capsule, dtype), targetNumber);
     const original = this.#module.getWasmTableEntry(slot);
     /** @type {(...addresses: number[]) => void} */
     const loop = (source, target, count, ...arrays) => {
-      this.#checkRange("int64", source, BigInt64Array.BYTES_PER_ELEMENT, count);
-      original(source, target, count, ...arrays);
+      if (!this.#word(muteFlag, 0) && this.#hasLargeValue("int64", source, BigInt64Array.BYTES_PER_ELEMENT, count)) this.#raise();
+      else original(source, target, count, ...arrays);
     };
     this.#replace(slot, loop, "viiiii");
   }
@@ -171,12 +199,22 @@ export class OverflowDetector {
   }
 
   /** @param {string} type @param {number} address @param {number} stride @param {number} count */
-  #checkRange(type, address, stride, count) {
+  #hasLargeValue(type, address, stride, count) {
     const memory = new DataView(this.#module.HEAP32.buffer);
     const isTooLarge = RANGE_CHECKS[type];
     for (; count > 0; count--, address += stride) {
-      if (isTooLarge(memory, address >>> 0)) this.hasOverflowed = true;
+      if (isTooLarge(memory, address >>> 0)) return true;
     }
+    return false;
+  }
+
+  /** Sets the exception, and returns the C API's value for a failure. NumPy may have released the GIL. */
+  #raise() {
+    const module = this.#module;
+    const state = module._PyGILState_Ensure();
+    module._PyErr_SetString(this.#word(module._PyExc_OverflowError, 0), this.#message);
+    module._PyGILState_Release(state);
+    return -1;
   }
 
   /** @param {number} slot @param {Function} replacement @param {string} signature */
@@ -201,7 +239,7 @@ export class OverflowDetector {
       const step = (/** @type {number} */ operand) => this.#word(strides, operand) >> 2;
       const count = this.#word(sizes, 0);
       if (kernel(this.#module.HEAP32, count, start(0), step(0), start(inputs - 1), step(inputs - 1), start(inputs), step(inputs))) {
-        this.hasOverflowed = true;
+        this.#raise();
       }
     };
   }
@@ -209,18 +247,28 @@ export class OverflowDetector {
   /**
    * @param {InnerLoop} original
    * @param {(a: number, b: number) => number} estimate ignores `b` if the operator is unary
+   * @param {boolean} canReduce
    * @returns {InnerLoop}
    */
-  #checked(original, estimate) {
+  #checked(original, estimate, canReduce = true) {
+    const scratch = this.#module._malloc(4 * Int32Array.BYTES_PER_ELEMENT);
     return (operands, sizes, strides, data) => {
       const values = this.#module.HEAP32;
-      const [left, right] = this.#wordsAt(operands);
-      const [leftStride, rightStride] = this.#wordsAt(strides);
-      for (let index = this.#word(sizes, 0) - 1; index >= 0; index--) {
-        const value = estimate(values[(left + index * leftStride) >>> 2], values[(right + index * rightStride) >>> 2]);
-        if (value >= 2 ** 31 || value < -(2 ** 31)) this.hasOverflowed = true;
+      const [left, right, output] = this.#wordsAt(operands);
+      const [leftStride, rightStride, outputStride] = this.#wordsAt(strides);
+      const count = this.#word(sizes, 0);
+      // In `reduce` and `accumulate`, each result is the next operand, so NumPy must compute them one at a time.
+      const isChained = canReduce && count > 1 && left + leftStride === output;
+      for (let index = 0; index < count; index++) {
+        const leftAddress = left + index * leftStride;
+        const rightAddress = right + index * rightStride;
+        if (isOutOfRange(estimate(values[leftAddress >>> 2], values[rightAddress >>> 2]))) return void this.#raise();
+        if (isChained) {
+          values.set([1, leftAddress, rightAddress, output + index * outputStride], scratch >>> 2);
+          original(scratch + Int32Array.BYTES_PER_ELEMENT, scratch, strides, data);
+        }
       }
-      original(operands, sizes, strides, data);
+      if (!isChained) original(operands, sizes, strides, data);
     };
   }
 
@@ -238,8 +286,8 @@ export class OverflowDetector {
       exact += a * b;
       wrapped = (wrapped + imul(a, b)) | 0;
     }
-    if (wrapped !== exact) this.hasOverflowed = true;
-    values[output >>> 2] = wrapped;
+    if (wrapped !== exact) this.#raise();
+    else values[output >>> 2] = wrapped;
   }
 
   /**

@@ -54,9 +54,20 @@ function targetPath(name, directory) {
   return scheme === "data" ? `/${rest}` : `${directory}/${rest ?? name}`;
 }
 
+/** @param {Host} host @param {{ wanted: object, installed: Record<string, string> }} request */
+export function resolvePackages(host, { wanted, installed }) {
+  if (host.resolvePackages === undefined) return { failure: "this session's engine cannot install packages; use a new session" };
+  try {
+    return { wheels: host.resolvePackages(wanted, installed) };
+  } catch (error) {
+    const { message, code } = Object(error);
+    return { failure: message, isDenied: code === "package_denied" };
+  }
+}
+
 /**
  * @param {Pyodide} pyodide @param {Host} host
- * @returns {(name: string, directory: string) => string | undefined} Installs a package, or returns why that failed.
+ * @returns {(name: string, directory: string, archivePath?: string) => string | undefined} Installs a package, or returns why that failed.
  */
 export function createInstaller({ FS, ERRNO_CODES }, host) {
   /** @type {PropertyDescriptor & ThisType<FileNode>} */
@@ -103,9 +114,9 @@ export function createInstaller({ FS, ERRNO_CODES }, host) {
     Object.defineProperty(node, "contents", lazyContents);
   }
 
-  return (name, directory) => {
+  return (name, directory, archivePath) => {
     try {
-      const { buffer, byteOffset, length } = readFileSync(host.installPackage(name));
+      const { buffer, byteOffset, length } = readFileSync(archivePath ?? host.installPackage(name));
       /** @type {Map<string, FileNode>} */
       const parents = new Map();
       for (const entry of readZipDirectory(new Uint8Array(buffer, byteOffset, length))) {
@@ -119,6 +130,7 @@ export function createInstaller({ FS, ERRNO_CODES }, host) {
       return undefined;
     } catch (error) {
       const { message, errno } = Object(error);
+      if (error instanceof RangeError) return `${message}; raise \`array_buffer_mb\`, or use a new session`;
       return message ?? `its files could not be created (errno ${errno})`;
     }
   };

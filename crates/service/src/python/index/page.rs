@@ -1,17 +1,18 @@
-//! Chooses a wheel from a project's page in a simple index (PEP 503).
+//! Lists the wheels on a project's page in a simple index (PEP 503).
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use common::config::python_package_name;
 use common::util::hex;
+use pep440_rs::{Version, VersionSpecifiers};
 
-use super::{Platform, Requirement, Version};
+use super::Platform;
 
 const FILE_NAME_BYTES_MAX: usize = 200;
 const ENTITY_BYTES_MAX: usize = 10;
 
 /// A wheel that an index offers.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct WheelLink {
     /// A URL, which may be relative to the page.
     pub address: String,
@@ -19,32 +20,35 @@ pub struct WheelLink {
     pub version: String,
     /// In lowercase hex digits.
     pub sha256: String,
+    /// A yanked file may be chosen only if a requirement pins its version.
+    pub is_yanked: bool,
 }
 
-/// Returns the newest acceptable wheel that has a SHA-256 hash. A prerelease is chosen only if nothing else fits, and a
-/// yanked file only if the requirement pins its version.
-pub fn best_wheel(html: &str, wanted: &Requirement, platform: &Platform) -> Option<WheelLink> {
-    let python = Version::parse(&platform.python)?;
-    let candidates = anchors(html).filter_map(|attributes| {
-        let link = wheel_link(attributes.get("href")?, &wanted.name, platform)?;
-        let version = Version::parse(&link.version)?;
+/// Returns one wheel with a SHA-256 hash for each version, newest first. Prereleases and yanked files come last.
+pub fn usable_wheels(html: &str, name: &str, platform: &Platform) -> Vec<WheelLink> {
+    let python = platform.python.parse::<Version>().ok();
+    let ranked = anchors(html).filter_map(|attributes| {
         let is_yanked = attributes.contains_key("data-yanked");
-        let pythons = attributes.get("data-requires-python");
-        let is_acceptable = wanted.accepts(&link.version)
-            && (!is_yanked || wanted.is_pinned())
-            && pythons.and_then(|specifiers| python.satisfies(specifiers)) != Some(false);
+        let link = wheel_link(attributes.get("href")?, is_yanked, name, platform)?;
+        let version: Version = link.version.parse().ok()?;
+        if let Some(text) = attributes.get("data-requires-python")
+            && let Ok(pythons) = text.parse::<VersionSpecifiers>()
+            && !pythons.contains(python.as_ref()?)
+        {
+            return None;
+        }
         let is_compiled = link.file_name.ends_with("wasm32.whl");
-        is_acceptable.then_some((
-            (!is_yanked, !version.is_prerelease(), version, is_compiled),
+        Some((
+            (!is_yanked, version.is_stable(), version, is_compiled),
             link,
         ))
     });
-    candidates
-        .max_by(|one, other| one.0.cmp(&other.0))
-        .map(|(_, link)| link)
+    let mut links: Vec<_> = BTreeMap::from_iter(ranked).into_values().rev().collect();
+    links.dedup_by(|one, other| one.version == other.version);
+    links
 }
 
-fn wheel_link(href: &str, name: &str, platform: &Platform) -> Option<WheelLink> {
+fn wheel_link(href: &str, is_yanked: bool, name: &str, platform: &Platform) -> Option<WheelLink> {
     let (address, sha256) = href.split_once("#sha256=")?;
     let encoded = address.split('?').next()?.rsplit('/').next()?;
     let file_name = encoded
@@ -67,6 +71,7 @@ fn wheel_link(href: &str, name: &str, platform: &Platform) -> Option<WheelLink> 
         version: version.to_owned(),
         sha256: hex::encode(&hex::decode::<32>(&sha256.to_ascii_lowercase())?),
         file_name,
+        is_yanked,
     })
 }
 

@@ -1,3 +1,5 @@
+use common::config::PythonRequirement as Requirement;
+
 use super::*;
 
 const MARKER: &str = "python_version >= '3.9' and (os_name == \"nt\" or extra == 'Fast_IO')";
@@ -59,18 +61,10 @@ fn wheel() -> Vec<u8> {
     [zip, directory, end].concat()
 }
 
-#[test]
-fn orders_versions() {
-    let texts = "0.9 1.dev1 1a1.dev1 1a1 1a1.post1 1b2 1rc1 1 1.post1.dev1 1-1 1.0.1 1.2 1.10 1!0";
-    let versions: Vec<_> = texts
-        .split(' ')
-        .map(|text| Version::parse(text).expect(text))
-        .collect();
-    assert!(versions.is_sorted_by(|one, next| one < next));
-    assert_eq!(Version::parse("V1.0.0-Alpha.1+x"), Version::parse("1a1"));
-    for text in ["", "1..2", "1.x", "a", "1.", "99999999999999999999"] {
-        assert_eq!(Version::parse(text), None, "{text}");
-    }
+fn evaluate(marker: &str, extra: &str) -> Option<bool> {
+    let lines = [format!("a; {marker}")];
+    let applicable = Requirement::applicable(&lines, &platform().environment()?, extra);
+    Some(!applicable.ok()?.is_empty())
 }
 
 #[test]
@@ -96,6 +90,8 @@ fn matches_requirements() {
         "a=1",
         "a>1,b",
         "a[x",
+        "a[x-]",
+        "a->1",
         "a~=1",
     ] {
         assert_eq!(Requirement::parse(text), None, "{text}");
@@ -117,26 +113,25 @@ fn evaluates_markers() {
         ("colour == 'red'", "", None),
         ("(os_name == 'nt'", "", None),
     ] {
-        assert_eq!(platform().evaluate(marker, extra), expected, "{marker}");
+        assert_eq!(evaluate(marker, extra), expected, "{marker}");
     }
-    assert_eq!(platform().evaluate(&"(".repeat(100_000), ""), None);
+    assert_eq!(evaluate(&"(".repeat(100_000), ""), None);
 }
 
 #[test]
-fn chooses_the_newest_usable_wheel() {
-    for (text, expected) in [
-        (
-            "A.B",
-            Some("../a_b-1.10-cp314-cp314-pyemscripten_2026_0_wasm32.whl"),
-        ),
-        ("a-b<1.2", Some("../a_b-1.0-py2.py3-none-any.whl")),
-        ("a-b>1.10", Some("../a_b-2.0rc1-1-py3-none-any.whl")),
-        ("a-b==3", Some("../a_b-3-py3-none-any.whl")),
-        ("a-b>=3", None),
-    ] {
-        let link = best_wheel(&page(), &Requirement::parse(text).unwrap(), &platform());
-        assert_eq!(link.map(|link| link.address).as_deref(), expected, "{text}");
-    }
+fn lists_usable_wheels_by_preference() {
+    let links = usable_wheels(&page(), "a-b", &platform());
+    let addresses: Vec<_> = links.iter().map(|link| &link.address).collect();
+    assert_eq!(
+        addresses,
+        [
+            "../a_b-1.10-cp314-cp314-pyemscripten_2026_0_wasm32.whl",
+            "../a_b-1.0-py2.py3-none-any.whl",
+            "../a_b-2.0rc1-1-py3-none-any.whl",
+            "../a_b-3-py3-none-any.whl",
+        ]
+    );
+    assert_eq!(links.iter().position(|link| link.is_yanked), Some(3));
 }
 
 #[test]
@@ -171,13 +166,13 @@ fn mutated(original: &[u8], seed: u64) -> Vec<u8> {
 
 #[test]
 fn damaged_input_never_panics_or_yields_unsafe_names() {
-    let wanted = Requirement::parse("a-b<2").unwrap();
+    let environment = platform().environment().unwrap();
     let check = |seed| {
         let text = |original: &str| {
             String::from_utf8_lossy(&mutated(original.as_bytes(), seed)).into_owned()
         };
-        if let Some(link) = best_wheel(&text(&page()), &wanted, &platform()) {
-            assert!(wanted.accepts(&link.version) && !link.file_name.contains('/'));
+        for link in usable_wheels(&text(&page()), "a-b", &platform()) {
+            assert!(!link.file_name.contains('/'));
             assert_eq!(link.sha256.len(), 64);
         }
         if let Some(metadata) = WheelMetadata::read(&mutated(&wheel(), seed)) {
@@ -185,13 +180,12 @@ fn damaged_input_never_panics_or_yields_unsafe_names() {
         }
         let lines = [text(&format!("a.b[x]>=1.0rc1,!=2.*; {MARKER}"))];
         for requirement in
-            Requirement::applicable(&lines, &platform(), "fast-io").unwrap_or_default()
+            Requirement::applicable(&lines, &environment, "fast-io").unwrap_or_default()
         {
             assert!(!requirement.name.contains(['/', '.']));
         }
-        let written = text("1!2.30rc4.post5.dev6");
-        if let Some(version) = Version::parse(&written) {
-            assert_ne!(version.satisfies(&format!("=={written}")), Some(false));
+        if let Some(parsed) = Requirement::parse(&text("a.b[x-y,z] ~=1!2.30rc4.post5, !=3.*")) {
+            assert_eq!(Requirement::parse(&parsed.to_string()), Some(parsed));
         }
     };
     for seed in 0..2000 {

@@ -16,7 +16,7 @@ const METADATA_BYTES_MAX: u64 = 1 << 20;
 const IMPORTS_MAX: usize = 1000;
 
 /// What a wheel provides and needs.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct WheelMetadata {
     /// The names of the top-level modules.
     pub imports: Vec<String>,

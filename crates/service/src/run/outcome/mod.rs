@@ -164,7 +164,23 @@ pub(super) fn not_committed(refused: &CommitRefusal, called_out: bool) -> Stored
     if called_out {
         message = format!("{message}; {NOT_REPEATED}");
     }
-    let hint = "an operator can raise the session limits";
+    let hint = match code {
+        ErrorCode::DeltaLimit => {
+            "delete large variables before the run ends, keep the data in a file, or build it in several runs; an \
+             operator can raise --delta-bytes-max"
+        }
+        ErrorCode::PagesLimit => {
+            "process the data in smaller parts; an operator can raise --touched-pages-max"
+        }
+        ErrorCode::MappingsLimit => "keep fewer buffers; an operator can raise --mappings-max",
+        ErrorCode::AddressLimit => {
+            "keep fewer WebAssembly memories; an operator can raise --address-gb-max"
+        }
+        ErrorCode::PageTablesLimit => {
+            "keep less data in variables; an operator can raise --page-tables-mb-max"
+        }
+        _ => "run the code again; the node's log has the cause",
+    };
     failed(Status::Failed, code, "NotKept", message, Some(hint.into()))
 }
 

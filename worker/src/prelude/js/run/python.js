@@ -34,6 +34,9 @@ const fits = (text, bytesMax) => text.length * 3 <= bytesMax || utf8Length(text)
 /** @param {string} text @param {number} bytesMax */
 const clip = (text, bytesMax) => (fits(text, bytesMax) ? text : cutMiddle(text, bytesMax));
 
+/** What a reply has with and without an error. @param {Prelude.PythonReply} reply */
+const attachmentsOf = ({ warnings, picture, figures }) => [warnings, picture, figures];
+
 /** Returns 0 outside a Python run. */
 const currentMemoryLimit = () => (memoryLimit.run === shared[RUN] ? memoryLimit.bytes : 0);
 
@@ -86,7 +89,7 @@ internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes) => {
   setMemoryLimit(memoryBytes);
   try {
     interpreter ??= await load();
-    markPythonLoaded();
+    markPythonLoaded(interpreter.revision ?? 0);
     reply = await interpreter.run(source, { inputJson, resultBytesMax });
   } catch (error) {
     // Python's own exceptions are replies, so the interpreter is in an unknown state.
@@ -101,7 +104,7 @@ internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes) => {
   const isJsonTooLong = typeof json === "string" && !fits(json, resultBytesMax);
   const textBytes = utf8Length(text);
   const isTruncated = reply.isTruncated === true || isJsonTooLong || textBytes > resultBytesMax;
-  return [isJsonTooLong ? undefined : json, clip(text, resultBytesMax), isTruncated, textBytes, reply.picture, reply.warnings];
+  return [isJsonTooLong ? undefined : json, clip(text, resultBytesMax), isTruncated, textBytes, attachmentsOf(reply)];
 };
 
 // Other runs may use the heap of a paused program before it resumes.
@@ -121,7 +124,7 @@ internal.describePythonError = (thrown) => {
   const { kind, name, message, stack, line, column } = reply.error;
   return [
     kind === "syntax", clip(name, ERROR_TEXT_BYTES_MAX), clip(message, ERROR_TEXT_BYTES_MAX), clip(stack, ERROR_TEXT_BYTES_MAX),
-    line, column, reply.warnings,
+    line, column, attachmentsOf(reply),
   ];
 };
 

@@ -16,11 +16,21 @@ LIBRARY_PATCHES = {
     "urllib3.contrib.emscripten": ("http_socket", "disable_browser_transport"),
     "httpx": ("httpx_transport", "patch_httpx"),
     "mmap": ("mapped_files", "patch_mmap"),
+    "concurrent.futures.thread": ("pools", "patch_thread_executor"),
+    "concurrent.futures.process": ("pools", "patch_process_executor"),
+    "multiprocessing.pool": ("pools", "patch_multiprocessing"),
+    "hashlib": ("libraries", "patch_hashlib"),
+    "IPython.core.display_functions": ("libraries", "patch_ipython"),
+    "matplotlib._text_helpers": ("libraries", "patch_glyph_warning"),
+    "numpy.linalg._linalg": ("libraries", "patch_linalg"),
+    "pandas.io.formats.style": ("libraries", "patch_styler"),
+    "plotly.io": ("libraries", "patch_plotly"),
+    "pyarrow": ("libraries", "connect_pyarrow"),
+    "tqdm.std": ("libraries", "patch_tqdm"),
 }
 
 
 def install() -> None:
-    os.chdir("/workspace")
     os.environ["PWD"] = "/workspace"
     vars(builtins).update(
         tools=tools.Tools(),

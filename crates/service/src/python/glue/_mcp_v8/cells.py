@@ -46,7 +46,11 @@ def compile_cell(source: str) -> tuple[CodeType | None, CodeType | None]:
         lines = [source + "\n"]
     sources[name] = lines
     linecache.cache[name] = (len(source), None, lines, name)
-    tree = _parse(source, name)
+    return compile_lines(lines, name)
+
+
+def compile_lines(lines: list[str], name: str) -> tuple[CodeType | None, CodeType | None]:
+    tree = parse("".join(lines), name)
     body = tree.body
     last = body.pop() if body and type(body[-1]) is ast.Expr and not _has_semicolon(body[-1], lines) else None
     statements = compile(tree, name, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT) if body else None
@@ -67,17 +71,18 @@ async def evaluate_async(statements: CodeType | None, expression: CodeType | Non
     return value
 
 
-def _parse(source: str, name: str) -> Any:
+def parse(source: str, name: str) -> Any:
+    """Magic commands are found through their syntax errors, so that valid Python is never changed."""
     while True:
         try:
             return compile(source, name, "exec", _PARSE_FLAGS)
         except SyntaxError as error:
-            # Notebooks often start with this command, which asks for what happens here anyway.
-            if error.lineno is None or (error.text or "").split() != ["%matplotlib", "inline"]:
+            from .magics import translate
+
+            translated = translate(StringIO(source, newline=None).readlines(), error.lineno or 0)
+            if translated is None:
                 raise
-            lines = StringIO(source, newline=None).readlines()
-            lines[error.lineno - 1] = lines[error.lineno - 1].partition("%")[0] + "pass\n"
-            source = "".join(lines)
+            source = translated
 
 
 def _has_semicolon(statement: Any, lines: list[str]) -> bool:

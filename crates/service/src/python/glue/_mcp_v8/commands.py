@@ -1,4 +1,4 @@
-"""`subprocess.run`, the functions that build on it, and `os.system`, in the sandbox for shell commands."""
+"""`subprocess.run`, the functions that build on it, and `os.system`. Programs other than Python run in the command sandbox."""
 
 import errno
 import io
@@ -9,13 +9,18 @@ import posix
 import subprocess
 import sys
 from collections.abc import Mapping
-from typing import Any
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
 
 import _mcp_v8_bridge
 from pyodide.ffi import to_js
 
 from .operations import Failure
 
+EXECUTABLE = "/lib/bin/python"
+# The programs that mean this interpreter, and their arguments to it.
+PYTHON_PROGRAMS = {"python": [], "pip": ["-m", "pip"], "pip3": ["-m", "pip"], "pytest": ["-m", "pytest"]}
+SHELLS = ("/bin/sh", "/bin/bash", "sh", "bash")
 DISABLED = "this server does not run commands; its operator can enable them with --allow-commands"
 # They have no effect on a program that runs to completion in its own sandbox.
 IGNORED_OPTIONS = {"bufsize", "close_fds", "pipesize", "process_group", "restore_signals", "start_new_session"}
@@ -24,7 +29,28 @@ IGNORED_OPTIONS = {"bufsize", "close_fds", "pipesize", "process_group", "restore
 _interpreter_environment: dict[str, str] = {}
 
 
+@dataclass(frozen=True)
+class Command:
+    directory: str
+    environment: dict[str, str]
+    input: bytes
+    merges_errors: bool
+    timeout_secs: float | None
+    # False once the server has refused to run a program.
+    has_sandbox: bool = True
+
+
+class Outcome(NamedTuple):
+    # None after a timeout.
+    status: int | None
+    stdout: bytes
+    stderr: bytes
+
+
 def install() -> None:
+    os.mkdir(os.path.dirname(EXECUTABLE))
+    os.close(os.open(EXECUTABLE, os.O_CREAT, 0o755))
+    sys.executable = EXECUTABLE
     _interpreter_environment.update(os.environ)
     vars(subprocess).update(run=run, call=call)
     vars(os)["system"] = vars(posix)["system"] = system
@@ -66,20 +92,11 @@ def run(
         input = input.encode(encoding or "utf-8", errors or "strict")
     words = _command_line(args, shell, executable)
     variables = {os.fsdecode(name): os.fsdecode(value) for name, value in (os.environ if env is None else env).items()}
-    request = {
-        # Only a shared pipe preserves the order of the two streams.
-        "words": ["/bin/sh", "-c", 'exec "$@" 2>&1', "sh", *words] if stderr == subprocess.STDOUT else words,
-        "cwd": os.path.abspath(os.fsdecode(cwd or ".")),
-        "env": dict(variables.items() - _interpreter_environment.items()),
-        "timeout": None if timeout is None else max(1, math.ceil(timeout * 1000)),
-    }
-    result = _mcp_v8_bridge.run_command(json.dumps(request), to_js(bytes(memoryview(input))))
-    outputs: list[Any] = [_deliver(result.stdout.to_bytes(), stdout, sys.stdout), _deliver(result.stderr.to_bytes(), stderr, sys.stderr)]
-    if result.failure is not None:
-        failure = Failure.parse(result.failure)
-        if failure.code == "ETIMEDOUT":
-            raise subprocess.TimeoutExpired(args, timeout or 0, *outputs)
-        raise _to_error(failure, words[0])
+    command = Command(os.path.realpath(os.fsdecode(cwd or ".")), variables, bytes(memoryview(input)), stderr == subprocess.STDOUT, timeout)
+    result = execute(words, command)
+    outputs: list[Any] = [_deliver(result.stdout, stdout, sys.stdout), _deliver(result.stderr, stderr, sys.stderr)]
+    if result.status is None:
+        raise subprocess.TimeoutExpired(args, timeout or 0, *outputs)
     if is_text:
         outputs = [None if data is None else io.TextIOWrapper(io.BytesIO(data), encoding or "utf-8", errors).read() for data in outputs]
     completed = subprocess.CompletedProcess(args, result.status, *outputs)
@@ -97,13 +114,59 @@ def system(command: str) -> int:
     return status << 8 if status >= 0 else -status
 
 
+def python_arguments(words: list[str], command: Command) -> list[str] | None:
+    """Returns None unless the program is this interpreter. With commands, `python3` or a changed PATH selects the host's."""
+    program, *arguments = words
+    if program == EXECUTABLE or (program == "python3" and not command.has_sandbox):
+        return arguments
+    has_own_path = command.has_sandbox and command.environment.get("PATH") not in (None, _interpreter_environment["PATH"])
+    return [*PYTHON_PROGRAMS[program], *arguments] if program in PYTHON_PROGRAMS and not has_own_path else None
+
+
+def execute(words: list[str], command: Command) -> Outcome:
+    if (arguments := python_arguments(words, command)) is not None:
+        from . import scripts
+
+        return scripts.run(arguments, command)
+    if words[0] in SHELLS and words[1:-1] == ["-c"] and (not command.has_sandbox or any(name in words[-1] for name in PYTHON_PROGRAMS)):
+        from . import shell_lines
+
+        if steps := shell_lines.parse(words[-1], command):
+            return shell_lines.run(words[0], steps, command)
+        if EXECUTABLE in words[-1]:
+            raise OSError(errno.ENOTSUP, "this shell syntax cannot start sys.executable; pass subprocess.run a list of arguments")
+    if not command.has_sandbox:
+        from . import file_utilities
+
+        if outcome := file_utilities.run(words, command):
+            return outcome
+        raise OSError(errno.ENOTSUP, DISABLED)
+    return _run_in_sandbox(words, command) or execute(words, replace(command, has_sandbox=False))
+
+
+def _run_in_sandbox(words: list[str], command: Command) -> Outcome | None:
+    """Returns None if the server does not run commands."""
+    request = {
+        # Only a shared pipe preserves the order of the two streams.
+        "words": ["/bin/sh", "-c", 'exec "$@" 2>&1', "sh", *words] if command.merges_errors else words,
+        "cwd": command.directory,
+        "env": dict(command.environment.items() - _interpreter_environment.items()),
+        "timeout": None if command.timeout_secs is None else max(1, math.ceil(command.timeout_secs * 1000)),
+    }
+    result = _mcp_v8_bridge.run_command(json.dumps(request), to_js(command.input))
+    failure = None if result.failure is None else Failure.parse(result.failure)
+    if failure is None or failure.code == "ETIMEDOUT":
+        return Outcome(None if failure else result.status, result.stdout.to_bytes(), result.stderr.to_bytes())
+    if failure.code == "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM":
+        return None
+    raise _to_error(failure, words[0])
+
+
 def _command_line(args: Any, shell: bool, executable: str | None) -> list[str]:
     words = [os.fsdecode(word) for word in ([args] if isinstance(args, str | bytes | os.PathLike) else args)]
     if shell:
         words = ["/bin/sh", "-c", *words]
-    program = os.fsdecode(executable or words[0])
-    # `sys.executable` names no real file, but code uses it to start Python.
-    return ["python3" if program is sys.executable else program, *words[1:]]
+    return [os.fsdecode(executable or words[0]), *words[1:]]
 
 
 def _open(target: Any, mode: str) -> Any:
@@ -129,8 +192,6 @@ def _deliver(data: bytes, target: Any, inherited: Any) -> bytes | None:
 
 
 def _to_error(failure: Failure, program: str) -> OSError:
-    if failure.code == "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM":
-        return OSError(errno.ENOTSUP, DISABLED)
     if failure.code in ("ENOENT", "EACCES"):
         number = getattr(errno, failure.code)
         return OSError(number, os.strerror(number), program)

@@ -3,12 +3,12 @@
 import builtins
 import json
 import sys
-from binascii import b2a_base64
+from contextlib import suppress
 from contextvars import Context
-from types import CoroutineType
+from types import CoroutineType, SimpleNamespace
 from typing import Any, TextIO
 
-from . import bridge, cells, event_loop, figures, hooks, integers, packages, randomness, runs, texts, tracebacks, values
+from . import bridge, cells, event_loop, figures, hooks, integers, packages, randomness, runs, session_imports, texts, tracebacks, values
 from .event_loop import awaiting_frames, run_callback
 from .randomness import reseed
 
@@ -17,6 +17,7 @@ __all__ = ["SOURCES_ADDRESS", "awaiting_frames", "install", "pause", "reseed", "
 SOURCES_ADDRESS = id(cells.sources)
 VARIABLES_MAX = 10_000
 VARIABLE_BYTES_MAX = 16_384
+DETACHED_VALUES_MAX = 10_000
 
 _namespace = vars(sys.modules["__main__"])
 _builtins = vars(builtins)
@@ -37,17 +38,19 @@ def install() -> None:
         module.install()
 
 
-def display(*objects: object) -> None:
-    """Adds figures and images to the run's picture, and prints other values."""
+def display(*objects: object, raw: bool = False, display_id: object = None, **_options: object) -> object:
+    """Adds figures and images to the run's pictures, and prints other values."""
     for value in objects:
         if not figures.show(value):
-            print(texts.describe(value, runs.current.result_bytes_max)[0])
+            print(value if raw else texts.describe(value, runs.current.result_bytes_max)[0])
+    return SimpleNamespace(display=display, update=display) if display_id else None
 
 
 def run(source: str, input_json: str | None, result_bytes_max: int) -> str | None:
     """Returns a `Reply` of host.d.ts as JSON, or None if there is nothing to report."""
     if runs.current.is_active:
         # The worker has ended the previous run while it was suspended.
+        _leave_scripts(runs.current)
         event_loop.abandon_leftovers(runs.current)
         figures.discard()
         _set_aside(runs.current)
@@ -62,9 +65,13 @@ def run(source: str, input_json: str | None, result_bytes_max: int) -> str | Non
         finally:
             if state.tasks or state.failed_tasks:
                 event_loop.end_run(state)
+            session_imports.warn_of_changes()
         reply = _context.run(_describe_result, value, state)
     except BaseException as error:
-        reply = {"error": tracebacks.describe(error, cell, is_compiled=state.is_compiled)}
+        reply = {"error": tracebacks.describe(error, cell, is_compiled=bool(state.code))}
+        # The error matters more than the images, for which memory may be lacking.
+        with suppress(Exception):
+            reply |= figures.take()
         figures.discard()
     finally:
         state.is_active = False
@@ -78,6 +85,7 @@ def run(source: str, input_json: str | None, result_bytes_max: int) -> str | Non
 def pause() -> None:
     global _paused
     state = runs.current
+    _leave_scripts(state)
     data = state.input if _namespace.get("input") is state.input else None
     _paused = (state, data, figures.detach_open())
     _set_aside(state)
@@ -95,6 +103,13 @@ def resume() -> None:
     figures.attach_open(open_figures)
     if data is not None:
         _set_input(state, data)
+    for switch in state.script_switches:
+        switch()
+
+
+def _leave_scripts(state: runs.Run) -> None:
+    for switch in reversed(state.script_switches):
+        switch()
 
 
 def _set_aside(state: runs.Run) -> None:
@@ -109,8 +124,7 @@ def _set_aside(state: runs.Run) -> None:
 def _evaluate(source: str, state: runs.Run) -> object:
     # Python shows a warning once for each line number of a module, and all cells share one module.
     _namespace.pop("__warningregistry__", None)
-    statements, expression = cells.compile_cell(source)
-    state.is_compiled = True
+    statements, expression = state.code = cells.compile_cell(source)
     try:
         if cells.is_async(statements) or cells.is_async(expression):
             value = event_loop.run_top_level(cells.evaluate_async(statements, expression, _namespace), _context)
@@ -126,13 +140,14 @@ def _evaluate(source: str, state: runs.Run) -> object:
 
 
 def _describe_result(value: object, state: runs.Run) -> dict[str, object] | None:
-    picture = figures.take_picture(value)
-    if value is None and picture is None:
+    figures.show_remaining(value)
+    images = figures.take()
+    if value is None and not images:
         return None
     text, is_truncated = texts.describe(value, state.result_bytes_max)
     reply: dict[str, object] = {"text": text}
     if value is not None:
-        _builtins["_"] = value
+        _builtins["_"] = _detached(value)
         try:
             if (encoded := values.result_json(value, state.result_bytes_max, state.warnings)) is not None:
                 reply["json"] = encoded
@@ -140,9 +155,20 @@ def _describe_result(value: object, state: runs.Run) -> dict[str, object] | None
             is_truncated = True
     if is_truncated:
         reply["isTruncated"] = True
-    if picture is not None:
-        reply["picture"] = b2a_base64(picture, newline=False).decode()
-    return reply
+    return reply | images
+
+
+def _detached(value: Any) -> object:
+    """Copies a small result such as `df.sort_values(…).tail()`, because a view would keep a large temporary in the session."""
+    kind = type(value)
+    if kind.__name__ not in ("ndarray", "Series", "DataFrame") or kind.__module__ not in ("numpy", "pandas"):
+        return value
+    if value.size > DETACHED_VALUES_MAX or id(value) in map(id, _namespace.values()):
+        return value
+    copy = value.copy()
+    if kind.__module__ == "pandas":
+        copy.index = value.index.copy(deep=True)
+    return copy
 
 
 def _set_input(state: runs.Run, data: object) -> None:

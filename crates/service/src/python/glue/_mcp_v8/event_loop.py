@@ -11,10 +11,9 @@ from inspect import isawaitable
 from typing import Any
 
 from _mcp_v8_core import schedule
-from pyodide.ffi import run_sync
 from pyodide.webloop import PyodideFuture, PyodideTask, WebLoop
 
-from . import runs, texts
+from . import operations, runs, texts
 from .timers import _result_of
 
 CANCEL_GRACE_SECS = 5
@@ -42,12 +41,8 @@ def install() -> None:
 
 def wait[T](awaitable: Awaitable[T]) -> T:
     """Blocks until the result is ready. Unlike with `run_sync`, neither it nor an exception passes through JavaScript."""
-    future = asyncio.ensure_future(awaitable)
-    if not future.done():
-        finished = future.get_loop().create_future()
-        future.add_done_callback(lambda _: finished.set_result(None))
-        run_sync(finished)
-    return future.result()
+    result: T = operations.block(asyncio.ensure_future(awaitable))
+    return result
 
 
 def run_top_level[T](coroutine: Coroutine[Any, Any, T], context: Context) -> T:
@@ -55,6 +50,12 @@ def run_top_level[T](coroutine: Coroutine[Any, Any, T], context: Context) -> T:
 
 
 def run_callback(callback_id: int) -> None:
+    if (script := operations.active_script) is not None:
+        waiting: Any = _callbacks[callback_id][1]
+        # Pyodide resumes a suspended call from outside its context, so `block` makes this check itself.
+        if not script.owns(waiting.get_context()) and type(waiting._callback).__name__ != "FutureDoneCallback":
+            script.held_callbacks.append(callback_id)
+            return
     loop, handle = _callbacks.pop(callback_id)
     owner = getattr(handle._callback, "__self__", None)  # type: ignore[attr-defined]
     if handle.cancelled() or (isinstance(owner, asyncio.Task) and owner in _abandoned):

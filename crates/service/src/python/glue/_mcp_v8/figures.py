@@ -1,7 +1,9 @@
-"""Turns matplotlib figures and other images into the run's picture."""
+"""Turns matplotlib figures and other images into the run's pictures."""
 
 import sys
+from binascii import b2a_base64
 from functools import wraps
+from importlib import import_module
 from io import BytesIO
 from itertools import islice
 from typing import Any
@@ -32,6 +34,9 @@ def show(value: Any) -> bool:
     if (figure := _figure_of(value)) is not None:
         _show_figure(figure)
         return True
+    if isinstance(value, getattr(sys.modules.get("plotly.basedatatypes"), "BaseFigure", ())):
+        import_module("plotly.io").show(value)
+        return True
     if callable(getattr(type(value), "_repr_png_", None)):
         value = value._repr_png_()
         # IPython's protocol allows a pair of data and metadata.
@@ -43,12 +48,11 @@ def show(value: Any) -> bool:
     return True
 
 
-def take_picture(result: object) -> bytes | None:
-    """Returns one image with all that the run has shown, left open or returned."""
-    state = runs.current
+def show_remaining(result: object) -> None:
+    """Shows what the run has left open or returned."""
     nested = _nested_images(result)
-    if type(result) in _PLAIN_TYPES and not _open_figures and not state.images and not nested:
-        return None
+    if type(result) in _PLAIN_TYPES and not _open_figures and not nested:
+        return
     figure = _figure_of(result)
     is_open = any(manager.canvas.figure is figure for manager in _open_figures.values())
     if nested or _is_image(result):
@@ -59,11 +63,37 @@ def take_picture(result: object) -> bytes | None:
         show(result)
     for image in nested:
         show(image)
+
+
+def take() -> dict[str, object]:
+    """Returns the reply's fields for the images that the run has shown."""
+    state = runs.current
+    if not state.images:
+        return {}
     # `plt.show()` followed by `fig` gives the same image twice.
     images = list(dict.fromkeys(state.images))
     state.images.clear()
-    if not images:
-        return None
+    picture = _combine(images)
+    if picture is None:
+        return {}
+    fields: dict[str, object] = {"picture": b2a_base64(picture, newline=False).decode()}
+    if len(images) > 1:
+        fields["figures"] = [b2a_base64(image, newline=False).decode() for image in _fit(images, state.result_bytes_max)]
+    return fields
+
+
+def _fit(images: list[bytes], bytes_max: int) -> list[bytes]:
+    if sum(map(len, images)) <= bytes_max:
+        return images
+    share = bytes_max // len(images)
+    try:
+        return [image if len(image) <= share else _shrink(_stack([image]), share) for image in images]
+    except (ImportError, OSError):
+        return []
+
+
+def _combine(images: list[bytes]) -> bytes | None:
+    state = runs.current
     if len(images) == 1 and len(images[0]) <= state.result_bytes_max:
         return images[0]
     try:
@@ -141,7 +171,7 @@ def _figure_of(value: Any) -> Any:
 def _has_room() -> bool:
     if len(runs.current.images) < IMAGES_MAX:
         return True
-    runs.current.warn_once(f"The picture has only the first {IMAGES_MAX} images. Save the others to files, or show them in another run.")
+    runs.current.warn_once(f"The reply has only the first {IMAGES_MAX} images. Save the others to files, or show them in another run.")
     return False
 
 

@@ -6,6 +6,9 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any
 
+# What an import statement in the user's code returns instead of a library's module, by name.
+user_views: dict[str, ModuleType] = {}
+
 _import_callbacks: dict[str, list[Callable[[Any], object]]] = {}
 
 

@@ -4,6 +4,7 @@ Emscripten copies the file into memory, and writes it back through the descripto
 `numpy.memmap` close that descriptor at once, so the data would go to whichever file is opened next.
 """
 
+import errno
 import mmap
 import os
 from contextlib import suppress
@@ -17,8 +18,10 @@ class MappedFile(mmap.mmap):
         descriptor = -1 if fileno == -1 else os.dup(fileno)
         try:
             mapped = super().__new__(cls, descriptor, *args, **options)
-        except BaseException:
+        except BaseException as error:
             _close(descriptor)
+            if isinstance(error, OSError) and error.errno == errno.ENOMEM:
+                raise MemoryError("a mapped file is copied into memory here, and a writable one must fit in `array_buffer_mb`") from None
             raise
         mapped._descriptor = descriptor
         return mapped

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from collections.abc import Callable
+from contextvars import Context, ContextVar, copy_context
 from typing import Any, NamedTuple
 
 import _mcp_v8_bridge
@@ -14,6 +15,26 @@ ERROR_TYPES: dict[str, type[Exception]] = {
     "TimeoutError": TimeoutError,
     "TypeError": TypeError,
 }
+
+# Inside a script that `subprocess.run` has started, a future that ends with its time limit.
+script_deadline: ContextVar[asyncio.Future[None] | None] = ContextVar("script_deadline", default=None)
+
+
+class Script(NamedTuple):
+    """A script that has the interpreter's global state, so that all other code must wait."""
+
+    deadline: asyncio.Future[None]
+    held_callbacks: list[int]
+
+    def owns(self, context: Context) -> bool:
+        return context.get(script_deadline) is self.deadline
+
+
+active_script: Script | None = None
+
+
+class ScriptTimeout(KeyboardInterrupt):
+    """Stops a script. Test runners catch all other exceptions."""
 
 
 class Failure(NamedTuple):
@@ -102,6 +123,19 @@ def block(future: asyncio.Future[Any]) -> Any:
     if not future.done():
         # Only None passes through JavaScript, which would convert the result and lose a cancellation.
         done: asyncio.Future[None] = asyncio.Future()
-        future.add_done_callback(lambda _: done.set_result(None))
+
+        def wake(_source: object) -> None:
+            if not done.done():
+                done.set_result(None)
+
+        future.add_done_callback(wake)
+        if (deadline := script_deadline.get()) is not None:
+            deadline.add_done_callback(wake)
         run_sync(done)
+        while active_script is not None and not active_script.owns(copy_context()):
+            run_sync(asyncio.sleep(0))
+        if deadline is not None:
+            deadline.remove_done_callback(wake)
+            if future.cancel():
+                raise ScriptTimeout
     return future.result()

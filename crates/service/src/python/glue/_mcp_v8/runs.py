@@ -1,7 +1,9 @@
 """The state of the current run."""
 
 from asyncio import Task
+from collections.abc import Callable
 from contextvars import Context
+from types import CodeType
 from typing import Any
 
 
@@ -10,15 +12,21 @@ class Run:
         self.context = context
         self.result_bytes_max = result_bytes_max
         self.is_active = False
-        self.is_compiled = False
+        # Empty until the source has been compiled.
+        self.code: tuple[CodeType | None, ...] = ()
         self.input: object = None
         # The user's own variable `input`, which the run's input hides.
         self.shadowed_input: object = None
         self.warnings: list[str] = []
         self.images: list[bytes] = []
+        self.font_messages: set[str] = set()
         # The unfinished tasks, in the order of their creation.
         self.tasks: dict[Task[Any], None] = {}
         self.failed_tasks: list[Task[Any]] = []
+        # For each script that `subprocess.run` is running, outermost first, the function that enters or leaves it.
+        self.script_switches: list[Callable[[], None]] = []
+        # Why an allowed module could not be installed, by name.
+        self.import_failures: dict[str, str] = {}
 
     def warn_once(self, warning: str) -> None:
         if warning not in self.warnings:

@@ -8,7 +8,7 @@ from collections import deque
 from traceback import StackSummary, TracebackException, extract_tb
 from types import TracebackType
 
-from . import cells, packages, texts
+from . import cells, packages, runs, texts
 
 # The number of frames to keep at each end of a traceback. Together they cover the default recursion limit.
 END_FRAMES_MAX = 500
@@ -36,9 +36,9 @@ def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str,
             summary.text = summary.text or lines[error.lineno - 1]
             hint = _syntax_hint(lines[error.lineno - 1].strip())
     else:
-        hint = _import_hint(error) or _await_hint(error, summary.stack)
+        hint = _import_hint(error) or _path_hint(error) or _await_hint(error, summary.stack)
         if isinstance(error, MemoryError):
-            hint = "Delete large variables, process the data in parts, or raise `memory_mb`."
+            hint = "Delete large variables, process the data in parts, or raise `memory_mb`, whose maximum is --memory-mb-max."
         if isinstance(error, NameError) and error.name == "__file__":
             hint = "Submitted code runs like a notebook cell. Use paths relative to /workspace, the working directory."
         frame = next((frame for frame in reversed(summary.stack) if frame.filename == cell), None)
@@ -84,12 +84,10 @@ def _visible_frames(entry: TracebackType | None) -> StackSummary:
 
 
 def _syntax_hint(line: str) -> str | None:
-    if re.match(r"[%!]?\s*(python3? -m |uv )?(pip3?|conda|mamba)\s+install\b", line):
-        return f"A run cannot install packages. {packages.advice()}"
-    if line.startswith("!"):
-        return "IPython's shell escapes are not supported. Send the command as a run in the language `bash`."
     if re.match(r"%%?[a-z]", line):
-        return "IPython's magic commands are not supported. Use plain Python."
+        from .magics import COMMANDS
+
+        return f"Only these magic commands are supported: {' '.join(sorted(name for name in COMMANDS if name.startswith('%')))}."
     if re.match(r"return\b", line):
         return "The result of a run is its last expression, without `return`."
     return None
@@ -114,5 +112,15 @@ def _import_hint(error: BaseException) -> str | None:
         if isinstance(candidate, ModuleNotFoundError) and candidate.name and "." not in candidate.name:
             if candidate.name in sys.stdlib_module_names:
                 return "This module of the standard library is not available in WebAssembly."
-            return packages.advice()
-    return None
+            return runs.current.import_failures.get(candidate.name) or packages.advice()
+    # pandas sometimes drops the cause, and only names the package.
+    messages = [argument for argument in error.args if isinstance(argument, str)]
+    return "\n".join(failure for module, failure in runs.current.import_failures.items() if any(module in text for text in messages))
+
+
+def _path_hint(error: BaseException) -> str | None:
+    path = error.filename if isinstance(error, OSError) else None
+    if not isinstance(path, str) or not path.startswith("/") or os.path.realpath(path).startswith(("/workspace", "/tmp", "/lib/")):
+        return None
+    is_in_mount = path.startswith("/mnt/") and os.path.isdir("/".join(path.split("/")[:3]))
+    return None if is_in_mount else "The session's files are in /workspace, the working directory."

@@ -16,8 +16,8 @@ from .hooks import after_import
 type ErrorFactory = Callable[[], Exception]
 
 SOCKETS_MESSAGE = "sockets are not available in this sandbox; for HTTP, use urllib.request, requests or httpx"
-THREADS = partial(RuntimeError, "can't start new thread: this sandbox has no threads; use a loop, or asyncio.gather for concurrent calls")
-PROCESSES = partial(OSError, errno.ENOTSUP, "multiprocessing is not available in this sandbox; use a loop, or several runs or tasks")
+THREADS = partial(RuntimeError, "can't start new thread: this sandbox has no threads; use a loop, ThreadPoolExecutor or asyncio.gather")
+PROCESSES = partial(OSError, errno.ENOTSUP, "this sandbox has no processes; use a loop, multiprocessing.Pool, or several tasks")
 POPEN = partial(OSError, errno.ENOTSUP, "background processes are not available in Python; use subprocess.run, or a bash run")
 SOCKETS = partial(OSError, errno.ENOTSUP, SOCKETS_MESSAGE)
 RESOLVER = partial(socket.gaierror, socket.EAI_FAIL, SOCKETS_MESSAGE)
@@ -27,9 +27,7 @@ REFUSED: dict[str, dict[str, ErrorFactory]] = {
     "threading": {"_start_joinable_thread": THREADS},
     "os": {"fork": PROCESSES},
     "multiprocessing.process": {"BaseProcess.start": PROCESSES},
-    "multiprocessing.context": dict.fromkeys(["BaseContext.Pool", "BaseContext.Manager", "BaseContext.Queue"], PROCESSES),
-    "multiprocessing.pool": {"ThreadPool.__new__": THREADS},
-    "concurrent.futures.process": {"ProcessPoolExecutor.__init__": PROCESSES},
+    "multiprocessing.context": dict.fromkeys(["BaseContext.Manager", "BaseContext.Queue"], PROCESSES),
     "subprocess": {"Popen.__init__": POPEN},
     "pyodide.webloop": {"WebLoop.subprocess_exec": POPEN, "WebLoop.subprocess_shell": POPEN, "WebLoop.create_server": SOCKETS},
     "socket": {

@@ -20,6 +20,7 @@ RESULT_BYTES_MAX = 2**20
 
 
 async def warm_up() -> None:
+    packages.may_download = False
     index = packages.available()
     listed = [package for package in index.values() if package["isListed"]]
     for package in listed:
@@ -34,6 +35,7 @@ async def warm_up() -> None:
                 exercise()
         tuning.exercise_interpreter()
         await _exercise_glue()
+    packages.may_download = True
     randomness.forget_seeds()
     cells.forget_all()
     vars(sys.modules["__main__"]).pop("_mcp_v8", None)
@@ -80,8 +82,9 @@ def _exercise_numpy() -> None:
     _render(matrix @ matrix, matrix.mean(), np.sort(matrix).std(axis=0), np.percentile(matrix, 50), np.unique(np.arange(4)))
     # V8 optimizes the loops of overflows.js.
     numbers = np.arange(1000)
+    indexes = numbers.astype(np.int64)
     for _ in range(1000):
-        (numbers**2 - numbers * numbers + 1) @ numbers
+        (numbers**2 - numbers * numbers + 1)[indexes] @ numbers
 
 
 def _exercise_pandas() -> None:

@@ -1,0 +1,68 @@
+"""Gives 64 bits to the integers that pandas and SciPy create from the user's types and lists."""
+
+import sys
+from functools import wraps
+from typing import Any
+
+from . import hooks
+from .integer_methods import adapt_methods
+from .widening import TOTAL_TYPES, Function, as_operand, computing, counting, for_user, native_dtype, typed
+
+SPARSE_FORMATS = ("bsr", "coo", "csc", "csr", "dia", "dok", "lil")
+# Functions whose compiled loops compute in their arguments' type, without a check.
+SCIPY_ARITHMETIC = {
+    "scipy.signal": "convolve convolve2d correlate correlate2d",
+    "scipy.ndimage": "convolve convolve1d correlate correlate1d",
+}
+
+
+def install() -> None:
+    hooks.after_import("pandas", _adapt_pandas)
+    hooks.after_import("scipy.sparse", _adapt_sparse)
+    for name in SCIPY_ARITHMETIC:
+        hooks.after_import(name, _adapt_arithmetic)
+
+
+def _adapt_pandas(pandas: Any) -> None:
+    original_dtype = pandas.api.types.pandas_dtype
+    original_accumulate = pandas.core.nanops.na_accum_func
+
+    @wraps(original_dtype)
+    def pandas_dtype(dtype: object) -> object:
+        return original_dtype(native_dtype(dtype))
+
+    def accumulate(values: Any, function: Function, **options: object) -> object:
+        if function.__name__ in ("cumsum", "cumprod") and values.dtype.kind in TOTAL_TYPES:
+            values = values.astype(TOTAL_TYPES[values.dtype.kind], copy=False)
+        return original_accumulate(values, function, **options)
+
+    for name, module in list(sys.modules.items()):
+        if name.startswith("pandas.") and vars(module).get("pandas_dtype") is original_dtype:
+            vars(module)["pandas_dtype"] = pandas_dtype
+    pandas.core.nanops.na_accum_func = accumulate
+    for owner in pandas.DataFrame, pandas.core.base.IndexOpsMixin, pandas.core.arrays.BaseMaskedArray:
+        adapt_methods(owner, "to_numpy", typed)
+    adapt_methods(pandas.core.base.IndexOpsMixin, "argmax argmin", counting)
+
+
+def _adapt_sparse(sparse: Any) -> None:
+    for name in SPARSE_FORMATS:
+        for kind in "array", "matrix":
+            adapt_methods(getattr(sparse, f"{name}_{kind}"), "__init__", _initializing_sparse)
+            adapt_methods(getattr(sparse, f"{name}_{kind}"), "astype", typed)
+    for name in "diags", "diags_array", "eye", "eye_array", "identity", "random", "random_array":
+        setattr(sparse, name, for_user(getattr(sparse, name), typed))
+
+
+def _initializing_sparse(initialize: Function) -> Function:
+    def call(matrix: object, arg1: Any, *args: object, **options: object) -> None:
+        # A tuple is a shape, or the data followed by its positions.
+        data = (*map(as_operand, arg1[:1]), *arg1[1:]) if type(arg1) is tuple else as_operand(arg1)
+        initialize(matrix, data, *args, **options)
+
+    return typed(initialize, call)
+
+
+def _adapt_arithmetic(module: Any) -> None:
+    for name in SCIPY_ARITHMETIC[module.__name__].split():
+        setattr(module, name, for_user(getattr(module, name), computing))

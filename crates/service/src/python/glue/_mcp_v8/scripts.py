@@ -1,0 +1,201 @@
+"""Runs `python ARGUMENTS` in this interpreter. A second one would take many seconds to start and to import the packages."""
+
+import asyncio
+import getopt
+import os
+import random
+import runpy
+import signal
+import sys
+import time
+import warnings
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from contextvars import Context
+from copy import deepcopy
+from pathlib import Path
+from tempfile import TemporaryFile
+from textwrap import dedent
+from types import FrameType, ModuleType
+
+from _mcp_v8_bridge import set_alarm
+from _mcp_v8_core import schedule
+
+from . import operations, pip, runs, session_imports, tracebacks
+from .commands import Command, Outcome
+from .operations import Script, ScriptTimeout, script_deadline
+from .process_state import STREAMS, ImmediateExit, ProcessState
+
+USAGE_STATUS = 2
+# An exception in these modules could lose a callback, or interrupt the clean-up.
+UNINTERRUPTIBLE = ("_mcp_v8", "asyncio", "pyodide", "contextlib")
+
+# When the innermost script must end, on the clock of `time.time`.
+_end_time: float | None = None
+
+
+def run(arguments: list[str], command: Command) -> Outcome:
+    # These raise the errors of a real process, before any state has changed.
+    os.listdir(command.directory)
+    if any(not name or "=" in name or "\0" in name + value for name, value in command.environment.items()):
+        raise ValueError("illegal environment variable")
+    with ExitStack() as stack:
+        source, output, errors = files = [stack.enter_context(TemporaryFile(buffering=0, dir="/tmp")) for _ in STREAMS]
+        source.write(command.input)
+        source.seek(0)
+        descriptors = [file.fileno() for file in (source, output, output if command.merges_errors else errors)]
+        state = ProcessState(command.directory, command.environment, descriptors)
+        stack.callback(state.close)
+        _isolate_libraries(stack)
+        # An empty context keeps settings such as the precision of `decimal` apart.
+        status = Context().run(_run_in_state, arguments, state, command.timeout_secs)
+        for file in files:
+            file.seek(0)
+        return Outcome(status, output.read(), errors.read())
+
+
+def _isolate_libraries(stack: ExitStack) -> None:
+    """Libraries stay loaded, so their most used settings are restored after the script."""
+    stack.callback(random.setstate, random.getstate())
+    random.seed()
+    if numpy_random := sys.modules.get("numpy.random"):
+        stack.callback(numpy_random.set_state, numpy_random.get_state())
+        numpy_random.seed()
+    if matplotlib := sys.modules.get("matplotlib"):
+        stack.enter_context(matplotlib.rc_context())
+    if config := sys.modules.get("pandas._config.config"):
+        stack.callback(config._global_config.update, deepcopy(config._global_config))
+
+
+def _run_in_state(arguments: list[str], state: ProcessState, timeout_secs: float | None) -> int | None:
+    loop = asyncio.get_event_loop()
+    deadline: asyncio.Future[None] = asyncio.Future()
+    script_deadline.set(deadline)
+    end_time = min(filter(None, (_end_time, None if timeout_secs is None else time.time() + timeout_secs)), default=None)
+    timer = None if end_time is None else loop.call_later(end_time - time.time(), deadline.set_result, None)
+    held_callbacks: list[int] = []
+    state.add(operations, active_script=Script(deadline, held_callbacks))
+    state.add(sys.modules[__name__], _end_time=end_time)
+    handler = signal.signal(signal.SIGALRM, _interrupt)
+    try:
+        with _entered(state):
+            status = _run_to_exit(arguments, state)
+    except ScriptTimeout:
+        return None
+    finally:
+        signal.signal(signal.SIGALRM, handler)
+        if timer is not None:
+            timer.cancel()
+        for callback_id in held_callbacks:
+            schedule(callback_id)
+    return None if deadline.done() or (end_time is not None and time.time() >= end_time) else status
+
+
+@contextmanager
+def _entered(state: ProcessState) -> Iterator[None]:
+    def switch() -> None:
+        set_alarm(None)
+        state.switch()
+        if _end_time is not None:
+            set_alarm((_end_time - time.time()) * 1000)
+
+    owner = runs.current
+    owner.script_switches.append(switch)
+    switch()
+    try:
+        for number, name in enumerate(STREAMS):
+            errors = "backslashreplace" if name == "stderr" else "strict"
+            stream = open(number, "w" if number else "r", buffering=1, encoding="utf-8", errors=errors, closefd=False)  # noqa: SIM115
+            vars(sys).update({name: stream, f"__{name}__": stream})
+        yield
+    finally:
+        owner.script_switches.pop()
+        # The next run has already left the scripts of an abandoned one.
+        if owner is runs.current:
+            switch()
+
+
+def _interrupt(_number: int, frame: FrameType | None) -> None:
+    if frame is not None and not str(frame.f_globals.get("__name__")).startswith(UNINTERRUPTIBLE):
+        raise ScriptTimeout
+
+
+def _run_to_exit(arguments: list[str], state: ProcessState) -> int:
+    status = _exit_status(lambda: _execute(arguments), state)
+    while state.exit_handlers:
+        _exit_status(state.exit_handlers.pop(), state)
+    # Releasing the variables flushes the files that the script has left open.
+    for module in session_imports.exchange(session_imports.ModuleSet({}, {})).modules.values():
+        for name in reversed(list(vars(module))):
+            if not name.startswith("__") and not isinstance(vars(module)[name], ModuleType):
+                vars(module)[name] = None
+    return status
+
+
+def _exit_status(function: Callable[[], object], state: ProcessState) -> int:
+    try:
+        function()
+    except (ScriptTimeout, asyncio.CancelledError):
+        raise
+    except SystemExit as request:
+        if isinstance(request, ImmediateExit):
+            state.exit_handlers.clear()
+        if request.code is None or isinstance(request.code, int):
+            return (request.code or 0) & 0xFF
+        print(request.code, file=sys.stderr)
+        return 1
+    except BaseException as error:
+        print(tracebacks.describe(error, "", is_compiled=True)["stack"], file=sys.stderr)
+        return 1
+    return 0
+
+
+def _usage_error(message: str) -> SystemExit:
+    print(f"python: {message}", file=sys.stderr)
+    return SystemExit(USAGE_STATUS)
+
+
+def _parse(arguments: list[str]) -> tuple[dict[str, str], list[str]]:
+    """Returns the interpreter's options, which end with -c or -m, and the remaining arguments."""
+    end = next((index + (1 if word[2:] else 2) for index, word in enumerate(arguments) if word.startswith(("-c", "-m"))), len(arguments))
+    try:
+        options, operands = getopt.getopt(arguments[:end], "c:m:W:X:BEIPqsSuV", ["version"])
+    except getopt.GetoptError as error:
+        raise _usage_error(f"{error} in this sandbox") from None
+    return dict(options), operands + arguments[end:]
+
+
+def _execute(arguments: list[str]) -> None:
+    options, operands = _parse(arguments)
+    namespace = vars(sys.modules["__main__"])
+    if "-W" in options:
+        vars(warnings)["_processoptions"]([options["-W"]])
+    if "-V" in options or "--version" in options:
+        print("Python", sys.version.split()[0])
+    elif options.get("-m") == "pip":
+        sys.exit(pip.main(operands))
+    elif "-m" in options:
+        _start(["-m", *operands], os.getcwd())
+        vars(runpy)["_run_module_as_main"](options["-m"])
+    elif "-c" in options:
+        _start(["-c", *operands], "")
+        exec(compile(dedent(options["-c"]), "<string>", "exec"), namespace)
+    elif not operands or operands[0] == "-":
+        _start(operands or [""], "")
+        exec(compile(sys.stdin.read(), "<stdin>", "exec"), namespace)
+    elif os.path.isdir(operands[0]) or operands[0].endswith((".zip", ".pyz")):
+        _start(operands, os.path.abspath(operands[0]))
+        vars(runpy)["_run_module_as_main"]("__main__", alter_argv=False)
+    else:
+        path = namespace["__file__"] = os.path.abspath(operands[0])
+        _start(operands, os.path.dirname(os.path.realpath(path)))
+        try:
+            source = Path(path).read_bytes()
+        except OSError as error:
+            raise _usage_error(f"can't open file {path!r}: [Errno {error.errno}] {error.strerror}") from None
+        exec(compile(source, path, "exec"), namespace)
+
+
+def _start(arguments: list[str], directory: str) -> None:
+    sys.argv = arguments
+    sys.path.insert(0, directory)

@@ -27,7 +27,8 @@ def text_of(result):
 
 class HttpTest(fixtures.PythonTest):
     def test_discovery_and_raw_source(self):
-        self.assertCountEqual(self.alice.call("/api/me")["python"]["packages"], fixtures.PACKAGES)
+        listed = self.alice.call("/api/me")["python"]["packages"]
+        self.assertEqual(listed[:7], ["numpy", "pandas", "matplotlib", "openpyxl", "requests", "httpx", "scipy"])
         self.assertEqual(self.alice.call("/api/exec", b"7 // 2", headers={"Content-Type": "text/x-python"})["result"], 3)
         tool = self.alice.call("/api/code-tool", {"language": "python", "template": "python"})
         self.assertEqual(tool["name"], "run_python")

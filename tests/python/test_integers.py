@@ -32,6 +32,10 @@ repr([np.arange(2), np.zeros(1, "int32"), np.array([np.int32(1)]), np.ones(1, "u
 [isinstance(np.add, np.ufunc), isinstance(np.dtype("f8"), np.dtype), np.sum in {library.sum}, np.sum.__name__ == "sum"]
 (pickle := __import__("pickle")).loads(pickle.dumps([np.sum, np.add]))[0]([1, 2])
 np.searchsorted(a := np.array([3, 1, 2]), 2, sorter=a.argsort()) + np.random.binomial(a, 1) + (a.put(a[1:], 0) or a)
+[*((types := pd.DataFrame({"v": [1]}).dtypes) == int), *(types != "int"), *types.eq(int), pd.api.types.is_dtype_equal(types.v, int)]
+[c.dtype.name for s in [pd.Series([3, 1])] for c in (pd.cut(s, 2, labels=False), pd.factorize(s)[0], s.factorize()[0], s.argsort())]
+[(s := pd.Series([2 * 10**9] * 2, dtype="Int32")).sum(), s.cumsum()[1], s.cummax()[1], s.max()]
+__import__("random").Random(1).sample(range(10**9, 10**10, 3), 3)
 [np.ones(2).view(int), (np.matrix([[10**5, 1]]) * 10**5).A1, np.multiply.outer([10**5], [10**5, 1])[0]]
 """
 # `a` has 32-bit integers of about 2 ** 30 here, and `wide` has one that does not fit.
@@ -42,7 +46,7 @@ np.einsum("ij,jk", a, a, out=a.copy()); library.sum(a); library.cumsum(a); libra
 -(a[:1, 0] * -2); abs(a[:1, 0] * -2); a[:1, 0] * -2 // -1; a[0, 0] * 2; 2 * a[0, 0]; sum(a[0]); a[0, 0] ** 2; 1 << a[0, 0] % 33 + 39
 np.tile(a, 999) * 2; a[0].__iadd__(wide); a.__setitem__(0, wide); wide.astype(a.dtype); library.array(wide * 1.0, int)
 library.where(a, 2**40, 0); library.arange(0, 2**32, 2**29, dtype=int); pd.Series(a[0]) * 2; np.repeat(a[0], wide); np.vdot(a, a)
-np.random.geometric(1e-15, 9)
+np.random.geometric(1e-15, 9); np.random.default_rng().choice(3 * 10**9, 3, replace=False); pd.Series(np.append(a, -a)).diff()
 """
 
 
@@ -93,6 +97,10 @@ filled = lil_array((1, 2), dtype=int)
 filled[0] = values
 [(m @ m.T).toarray().item() for m in (csr_array([values]), coo_matrix((values, ([0, 0], [0, 1]))), filled)]"""
         self.assertEqual(self.alice.result(code), [6_100_000_000] * 3)
+
+    def test_distributions_take_integer_parameters(self):
+        code = "from scipy import stats; stats.beta(30, 970).mean(), stats.randint(0, 50_001).mean(), stats.binom.rvs([5], 1, size=1)[0]"
+        self.assertEqual(self.alice.result(code), [0.03, 25_000, 5])
 
     def test_an_unchecked_version_is_refused(self):
         error = self.alice.error("import importlib, numpy.version; numpy.version.__version__ = '2.6.0'; importlib.reload(numpy)")

@@ -5,7 +5,9 @@ import random
 from fixtures import IS_SOAK, SEED, PythonTest
 
 PROGRAM = """
-import asyncio, time, urllib.request
+import asyncio, gc, time, urllib.request
+# The collector reads the frames of suspended tasks.
+gc.set_threshold(50)
 def nested(depth, action):
     # `max` and `map` keep their state on the C stack.
     return max(map(lambda n: nested(depth - 1, action) + n, [depth])) if depth else action()

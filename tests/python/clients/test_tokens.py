@@ -21,7 +21,7 @@ class TokenTest(fixtures.PythonTest):
         without = tool_list(Node(fixtures.program()))
         many = [*fixtures.PACKAGES, *(f"package-{number}==1.{number}.0" for number in range(100))]
         lists = {
-            "six packages": tool_list(fixtures.PythonNode(packages=fixtures.PACKAGES)),
+            "the usual packages": tool_list(fixtures.PythonNode(packages=fixtures.PACKAGES)),
             "106 packages": tool_list(fixtures.PythonNode(packages=many, is_prepared=False)),
         }
         for name in "openai-community/gpt2", "HuggingFaceTB/SmolLM2-135M-Instruct":

@@ -1,9 +1,10 @@
 // Loads Pyodide, and makes sure that a broken interpreter ends the process.
 
-/** @import { Host, Pyodide } from "./host.js" */
+/** @import { EmscriptenModule, Host, Pyodide } from "./host.js" */
 
 import { constants, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
+import { currentFrameIndex } from "./location.js";
 
 /** Libraries keep their caches here, because the home directory is the workspace. */
 const CACHE_DIRECTORY = "/var/cache";
@@ -15,7 +16,33 @@ const CACHE_DIRECTORY = "/var/cache";
 const STACK_CORRECTIONS = [
   ["stackStates.at(-1).stop<stop){", "stackStates.at(-1).stop<=stop){"],
   ["restore(){let total=evictStackUpTo(", "restore(){stackStates=stackStates.filter(state=>state!==this);let total=evictStackUpTo("],
+  // For `hideEvictedFrames`.
+  ["stackState=new StackState;", "stackState=new Module.StackState;"],
 ];
+
+/**
+ * The garbage collector walks the frames of suspended calls, and some of their links are on the C stack, which another
+ * call may have reused (pyodide/pyodide#6464). Frames that are still in place stay visible, for a timeout's report.
+ * @param {EmscriptenModule} module
+ */
+function hideEvictedFrames(module) {
+  module.StackState = class extends module.StackState {
+    #frameIndex = currentFrameIndex(module);
+    #frame = module.HEAPU32[this.#frameIndex];
+
+    /** @param {number} address */
+    _save_up_to(address) {
+      const savedBytes = super._save_up_to(address);
+      if (savedBytes > 0) module.HEAPU32[this.#frameIndex] = 0;
+      return savedBytes;
+    }
+
+    restore() {
+      module.HEAPU32[this.#frameIndex] = this.#frame;
+      return super.restore();
+    }
+  };
+}
 
 /** Evaluates Emscripten's module with the corrections, and returns its default export. @param {string} path */
 function loadCorrectedModule(path) {
@@ -109,6 +136,7 @@ export async function loadRuntime(host) {
       env: { MPLBACKEND: "Agg", PYTHONHASHSEED: "0", MPLCONFIGDIR: `${CACHE_DIRECTORY}/matplotlib`, XDG_CACHE_HOME: CACHE_DIRECTORY },
     });
     module = pyodide._module;
+    hideEvictedFrames(pyodide._module);
     interceptFatalErrors(pyodide, host);
     copyGluePackage(pyodide, host);
     return pyodide;

@@ -11,6 +11,12 @@ const USER_FILE = /^(<cell-|\/workspace\/|\/tmp\/|\/mnt\/)/;
 /** Indexes into `_Py_DebugOffsets` of CPython 3.14, the table of field offsets that it publishes for debuggers. */
 const FIELD = { currentFrame: 26, previousFrame: 32, frameCode: 33, codeFile: 40, codeName: 41, objectType: 51 };
 
+/** The index in `HEAPU32` of a structure's field. @param {EmscriptenModule} module @param {number} address @param {number} field */
+const fieldIndex = (module, address, field) => (address + module.HEAPU32[(module.__PyRuntime >>> 2) + 2 * field]) >>> 2;
+
+/** Where the running thread keeps its innermost frame. @param {EmscriptenModule} module */
+export const currentFrameIndex = (module) => fieldIndex(module, module._PyThreadState_Get(), FIELD.currentFrame);
+
 export class FrameReader {
   #module;
   #sources;
@@ -52,9 +58,7 @@ export class FrameReader {
 
   /** @param {number} address @param {number} field @returns {number} */
   #read(address, field) {
-    const words = this.#module.HEAPU32;
-    const offset = words[(this.#module.__PyRuntime >>> 2) + 2 * field];
-    return words[(address + offset) >>> 2] ?? 0;
+    return this.#module.HEAPU32[fieldIndex(this.#module, address, field)] ?? 0;
   }
 
   /** @param {number} address @returns {string} */

@@ -7,7 +7,7 @@
 
 const MESSAGE =
   "the result does not fit in 32 bits. In WebAssembly, libraries create int32 where they natively create int64: " +
-  'convert the operands with .astype("int64") first. For arithmetic that wraps around, use uint32.';
+  'convert the operands with np.int64() or .astype("int64") first. For arithmetic that wraps around, use uint32.';
 
 /** Indexes in NumPy 2's ABI: of `functions` in a ufunc, of `_PyDataType_GetArrFuncs` in the API, and of `dotfunc` and `fill` in its result. */
 const UFUNC_LOOPS = 6;

@@ -26,6 +26,7 @@ LIBRARY_PATCHES = {
     "pandas.io.formats.style": ("libraries", "patch_styler"),
     "plotly.io": ("libraries", "patch_plotly"),
     "pyarrow": ("libraries", "connect_pyarrow"),
+    "random": ("libraries", "patch_random"),
     "tqdm.std": ("libraries", "patch_tqdm"),
 }
 

@@ -2,6 +2,7 @@
 
 import operator
 import sys
+import warnings
 from array import array as word_array
 from functools import wraps
 from typing import Any
@@ -90,6 +91,8 @@ def _adapt_astype() -> None:
         caller = sys._getframe().f_back
         if is_user_code(caller):
             dtype = native_dtype(dtype)
+            if array.dtype.kind == "f" and np.dtype(dtype).kind in "iu" and not np.isfinite(array).all():
+                warnings.warn("invalid value encountered in cast", RuntimeWarning, stacklevel=2)
             # This wraps around natively too. A dtype object, in contrast, may stand for the default integer.
             may_wrap = array.dtype.kind in "iu" and (dtype is np.int32 or (type(dtype) is str and dtype.lstrip("<>") in ("int32", "i4")))
         else:

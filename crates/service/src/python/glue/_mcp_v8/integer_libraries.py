@@ -4,11 +4,18 @@ import sys
 from functools import wraps
 from typing import Any
 
+import numpy as np
+
 from . import hooks
 from .integer_methods import adapt_methods
-from .widening import TOTAL_TYPES, Function, as_operand, computing, counting, for_user, native_dtype, typed
+from .widening import TOTAL_TYPES, Function, as_operand, computing, creating, for_user, is_narrow, native_dtype, typed
 
 SPARSE_FORMATS = ("bsr", "coo", "csc", "csr", "dia", "dok", "lil")
+# These modules compute with the user's numbers, and pass no indexes to compiled code.
+WIDE_MODULES = (
+    *("pandas.core.array_algos.masked_accumulations", "pandas.core.array_algos.masked_reductions"),
+    *("scipy.linalg._special_matrices", "scipy.stats._distn_infrastructure", "scipy.stats.contingency"),
+)
 # Functions whose compiled loops compute in their arguments' type, without a check.
 SCIPY_ARITHMETIC = {
     "scipy.signal": "convolve convolve2d correlate correlate2d",
@@ -21,11 +28,34 @@ def install() -> None:
     hooks.after_import("scipy.sparse", _adapt_sparse)
     for name in SCIPY_ARITHMETIC:
         hooks.after_import(name, _adapt_arithmetic)
+    for name in WIDE_MODULES:
+        hooks.after_import(name, _treat_as_user)
+
+
+def _treat_as_user(module: Any) -> None:
+    module.np = hooks.user_views["numpy"]
+    if hasattr(module, "asarray"):
+        module.asarray = creating(np.asarray)
+
+
+def _indexing(function: Function) -> Function:
+    """For a function of pandas whose first result holds positions or codes."""
+
+    def widen(value: Any) -> Any:
+        return value.astype(np.int64) if getattr(value, "dtype", None) == np.intp else value
+
+    def call(*args: object, **options: object) -> object:
+        result = function(*args, **options)
+        return (widen(result[0]), *result[1:]) if type(result) is tuple else widen(result)
+
+    return call
 
 
 def _adapt_pandas(pandas: Any) -> None:
     original_dtype = pandas.api.types.pandas_dtype
     original_accumulate = pandas.core.nanops.na_accum_func
+    original_diff = pandas.core.algorithms.diff
+    original_get_dtype = pandas.core.dtypes.common._get_dtype
 
     @wraps(original_dtype)
     def pandas_dtype(dtype: object) -> object:
@@ -36,13 +66,24 @@ def _adapt_pandas(pandas: Any) -> None:
             values = values.astype(TOTAL_TYPES[values.dtype.kind], copy=False)
         return original_accumulate(values, function, **options)
 
+    def diff(values: Any, *args: object, **options: object) -> object:
+        if is_narrow(values):
+            # The compiled loop has no check, but this conversion does.
+            np.nan_to_num(original_diff(values.astype(np.int64), *args, **options)).astype(np.intp)
+        return original_diff(values, *args, **options)
+
     for name, module in list(sys.modules.items()):
         if name.startswith("pandas.") and vars(module).get("pandas_dtype") is original_dtype:
             vars(module)["pandas_dtype"] = pandas_dtype
     pandas.core.nanops.na_accum_func = accumulate
+    pandas.core.algorithms.diff = diff
+    pandas.core.dtypes.common._get_dtype = lambda value: original_get_dtype(np.int64 if value is int else value)
     for owner in pandas.DataFrame, pandas.core.base.IndexOpsMixin, pandas.core.arrays.BaseMaskedArray:
         adapt_methods(owner, "to_numpy", typed)
-    adapt_methods(pandas.core.base.IndexOpsMixin, "argmax argmin", counting)
+    for owner in pandas.Series, pandas.Index:
+        adapt_methods(owner, "argmax argmin argsort factorize searchsorted", _indexing)
+    for name in "cut", "factorize", "qcut":
+        setattr(pandas, name, for_user(getattr(pandas, name), _indexing))
 
 
 def _adapt_sparse(sparse: Any) -> None:

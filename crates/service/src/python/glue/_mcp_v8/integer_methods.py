@@ -105,8 +105,11 @@ def _adapt_dtypes() -> None:
 
     def comparing(original: Function) -> Function:
         def compare(dtype: object, other: object) -> object:
-            is_name = other is int or type(other) is str
-            return original(dtype, native_dtype(other) if is_name and is_user_code(sys._getframe().f_back) else other)
+            if (other is int or type(other) is str) and (caller := sys._getframe().f_back) is not None:
+                # pandas evaluates `df.dtypes == int` for the user.
+                is_for_user = is_user_code(caller) or "/pandas/" in caller.f_code.co_filename
+                other = native_dtype(other) if is_for_user else other
+            return original(dtype, other)
 
         return compare
 
@@ -150,6 +153,7 @@ def _adapt_random(module: Any) -> None:
     adapt_methods(legacy, DISTRIBUTIONS, counting)
     adapt_methods(legacy, "randint", drawing)
     adapt_methods(legacy, "choice permutation", _constructing)
+    set_method(module.Generator, "choice", _refusing_large_populations(module.Generator.choice))
     adapt_methods(module.Generator, "choice permutation permuted", _constructing)
     adapt_methods(module.Generator, "integers", typed)
 
@@ -163,3 +167,15 @@ def _refusing_saturation(method: Function) -> Function:
         return numbers
 
     return draw
+
+
+def _refusing_large_populations(method: Function) -> Function:
+    """NumPy's loop counter would overflow, and never reach its end."""
+
+    @wraps(method)
+    def choice(generator: object, a: Any, size: object = None, replace: bool = True, *args: object, **options: object) -> object:
+        if not replace and isinstance(a, int | np.integer) and a >= 2**31:
+            raise OverflowError("the population's size does not fit in 32 bits; use random.sample(range(n), size)")
+        return method(generator, a, size, replace, *args, **options)
+
+    return choice

@@ -1,4 +1,4 @@
-"""Adapts libraries that expect a browser, system fonts, threads, OpenSSL or floating-point exceptions."""
+"""Adapts libraries that expect a browser, system fonts, threads, OpenSSL, 64 bits or floating-point exceptions."""
 
 import ast
 import builtins
@@ -8,6 +8,7 @@ import json
 import logging
 import os
 import sys
+from functools import wraps
 from importlib import reload
 from types import SimpleNamespace
 from typing import Any
@@ -68,6 +69,23 @@ def patch_linalg(module: Any) -> None:
     members = vars(module._umath_linalg)
     fallible = [name for name in members if name.startswith(("inv", "solve", "cholesky", "eig", "svd", "lstsq"))]
     module._umath_linalg = SimpleNamespace(members | {name: checked(members[name]) for name in fallible})
+
+
+def patch_random(module: Any) -> None:
+    """`len` fails for a range of more than 2 ** 31 numbers, such as all ten-digit ids."""
+    original = module.Random.sample
+
+    @wraps(original)
+    def sample(generator: Any, population: Any, k: int, **options: object) -> object:
+        if type(population) is not range or not population[sys.maxsize :] or options or not 0 <= k <= sys.maxsize:
+            return original(generator, population, k, **options)
+        chosen: dict[int, None] = {}
+        while len(chosen) < k:
+            chosen[generator.randrange(population.start, population.stop, population.step)] = None
+        return list(chosen)
+
+    module.Random.sample = sample
+    module.sample = module._inst.sample
 
 
 def patch_tqdm(module: Any) -> None:

@@ -54,6 +54,11 @@ class Invocation(NamedTuple):
     def words(self) -> list[str]:
         return shlex.split(self.expanded(), comments=True)
 
+    def required_words(self) -> list[str]:
+        if words := self.words():
+            return words
+        raise ValueError("this magic command needs the name of a file")
+
 
 def translate(lines: list[str], error_line: int) -> str | None:
     """Replaces the command that has caused a syntax error. Returns None if there is no supported one."""
@@ -115,7 +120,7 @@ def _capture(call: Invocation) -> None:
 
 
 def _write_file(call: Invocation) -> None:
-    *options, path = call.words() or [""]
+    *options, path = call.required_words()
     with open(os.path.expanduser(path), "a" if {"-a", "--append"} & set(options) else "w") as file:
         file.write(call.body)
     print(f"Writing {path}")
@@ -138,7 +143,7 @@ def _pip(call: Invocation) -> None:
 
 
 def _run_file(call: Invocation) -> None:
-    words = [word for word in call.words() if word != "-i"] or [""]
+    words = [word for word in call.required_words() if word != "-i"] or [""]
     namespace = call.frame.f_globals
     arguments, path = sys.argv, sys.path[:]
     sys.argv = words

@@ -1,6 +1,7 @@
 """Generates programs with large integers, and evaluates them. Both sides of test_integers.py execute this file."""
 
 import random
+import sys
 import warnings
 
 # Each creates six integers. L is a list, N a large number and K a small one.
@@ -47,11 +48,18 @@ def generate(seed):
     def line(prefix, choices):
         expression = rng.choice(choices.strip().replace("\n", "; ").split("; "))
         values = [number() * rng.choice([1, 1, 1, -1]) for _ in range(6)]
-        return f"L, N, K = {values}, {number()}, {rng.randrange(2, 20)}\n{prefix} {expression}"
+        return f"L, N, K = {values}, {number()}, {rng.randrange(2, 20)}\n{prefix} integers({expression})"
 
     lines = [f"np.random.seed({seed})", line("a =", SOURCES), line("b =", SOURCES)]
     lines += [line(rng.choice(["a =", "a =", "b =", "a = a.copy(); a +=", "a = a.copy(); a[:] ="]), STEPS) for _ in range(rng.randrange(3))]
     return "\n".join([*lines, line("result =", RESULTS)])
+
+
+def integers(value):
+    """Mixing uint64 and int64 gives floats, whose rounding and out-of-range conversions differ between native machines too."""
+    if sys.modules["numpy"].asarray(value).dtype.kind == "f":
+        raise TypeError("the program has left the integers")
+    return value
 
 
 def evaluate(programs):
@@ -59,7 +67,7 @@ def evaluate(programs):
     warnings.simplefilter("ignore")
     outcomes = []
     for program in programs:
-        namespace = {"__name__": "__main__"}
+        namespace = {"__name__": "__main__", "integers": integers}
         try:
             exec(f"import sys, numpy as np, pandas as pd; library = sys.modules['numpy']\n{program}", namespace)
             outcomes.append(str(namespace["np"].asarray(namespace["result"]).tolist()))

@@ -1,15 +1,11 @@
-//! Python's dependency specifications (PEP 508), such as `httpx[http2] >=0.27; python_version > "3.9"`.
+//! Python's dependency specifications (PEP 508), such as `httpx[http2] >=0.27`.
 
 use std::fmt;
 
 use pep440_rs::{Operator, Version, VersionSpecifiers};
-use pep508_rs::{MarkerEnvironment, MarkerTree, VersionOrUrl};
-use url::Url;
 
 const NAME_BYTES_MAX: usize = 100;
 const TEXT_BYTES_MAX: usize = 1000;
-/// The parser recurses for each parenthesis, and its decision diagram can grow exponentially with the comparisons.
-const MARKER_PUNCTUATION_MAX: usize = 64;
 
 /// A package and the versions of it that are acceptable.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,48 +30,23 @@ impl PythonRequirement {
 
     /// Returns `None` if the text is invalid, names a URL or has a marker.
     pub fn parse(text: &str) -> Option<Self> {
-        // pep508_rs panics on a name or an extra that ends with punctuation.
-        let names = text.split(['<', '>', '=', '!', '~', '(']).next()?;
-        let has_valid_names = names
-            .split(['[', ']', ',', ' ', '\t'])
-            .all(|name| name.is_empty() || python_package_name(name).is_some());
-        if !has_valid_names || text.len() > TEXT_BYTES_MAX || text.contains(';') || !text.is_ascii()
-        {
-            return None;
-        }
-        let parsed: pep508_rs::Requirement<Url> = text.parse().ok()?;
+        let text =
+            Some(text.trim()).filter(|text| text.len() <= TEXT_BYTES_MAX && text.is_ascii())?;
+        let is_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.".contains(byte);
+        let (name, rest) = text.split_at(text.bytes().take_while(is_name).count());
+        let (extras, rest) = match rest.trim_start().strip_prefix('[') {
+            Some(list) => list.split_once(']')?,
+            None => ("", rest),
+        };
+        let extras = extras
+            .split(',')
+            .map(str::trim)
+            .filter(|extra| !extra.is_empty());
         Some(Self {
-            name: parsed.name.to_string(),
-            extras: parsed.extras.iter().map(ToString::to_string).collect(),
-            specifiers: match parsed.version_or_url {
-                None => VersionSpecifiers::empty(),
-                Some(VersionOrUrl::VersionSpecifier(specifiers)) => specifiers,
-                Some(VersionOrUrl::Url(_)) => return None,
-            },
+            name: python_package_name(name)?,
+            extras: extras.map(python_package_name).collect::<Option<_>>()?,
+            specifiers: rest.trim_matches(['(', ')', ' ', ',']).parse().ok()?,
         })
-    }
-
-    /// Parses the `Requires-Dist` values that apply to an extra, which may be empty.
-    ///
-    /// # Errors
-    /// Returns the first invalid value.
-    pub fn applicable<'a>(
-        lines: &'a [String],
-        environment: &MarkerEnvironment,
-        extra: &str,
-    ) -> Result<Vec<Self>, &'a String> {
-        let extra = extra.parse().ok();
-        let mut requirements = Vec::new();
-        for line in lines {
-            let (text, marker) = match line.split_once(';') {
-                Some((text, marker)) => (text, parse_marker(marker).ok_or(line)?),
-                None => (line.as_str(), MarkerTree::TRUE),
-            };
-            if marker.evaluate(environment, extra.as_slice()) {
-                requirements.push(Self::parse(text).ok_or(line)?);
-            }
-        }
-        Ok(requirements)
     }
 
     /// Whether the specifiers match this version.
@@ -102,13 +73,6 @@ impl fmt::Display for PythonRequirement {
         }
         formatter.write_str(&self.specifiers.to_string().replace(' ', ""))
     }
-}
-
-fn parse_marker(text: &str) -> Option<MarkerTree> {
-    let is_simple = text.len() <= TEXT_BYTES_MAX
-        && text.is_ascii()
-        && text.matches(['(', '"', '\'']).count() <= MARKER_PUNCTUATION_MAX;
-    is_simple.then(|| text.parse().ok())?
 }
 
 /// Normalizes the name of a Python package as indexes do, or returns `None` if it is invalid. The result is safe to use

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use common::config::PythonRequirement;
-use pep508_rs::MarkerEnvironment;
 
 use super::distribution::{Archive, Wheel};
 use super::error::Error;
+use super::index::Platform;
 use super::lock_file::LockFile;
 use super::sources::{Candidate, WheelFile};
 
@@ -80,18 +80,18 @@ impl Choice {
     fn demands(
         &self,
         lines: &[String],
-        environment: &MarkerEnvironment,
+        platform: &Platform,
         extra: &str,
         kind: DemandKind,
     ) -> Result<Vec<Demand>, Error> {
         let name = &self.wheel.name;
         let requirements =
-            PythonRequirement::applicable(lines, environment, extra).map_err(|text| {
-                Error::Requirement {
+            platform
+                .requirements(lines, extra)
+                .map_err(|text| Error::Requirement {
                     origin: name.clone(),
                     text: text.clone(),
-                }
-            })?;
+                })?;
         let demand = |requirement| Demand {
             requirement,
             dependent: Some(name.clone()),
@@ -102,21 +102,13 @@ impl Choice {
 
     /// The lock file omits some of a wheel's own requirements, by mistake or because they cannot work in WebAssembly.
     /// Its versions were tested together, so they override the wheel's ranges.
-    fn base_demands(
-        &self,
-        environment: &MarkerEnvironment,
-        lock: &LockFile,
-    ) -> Result<Vec<Demand>, Error> {
-        let mut demands = self.demands(
-            &self.wheel.requires,
-            environment,
-            "",
-            DemandKind::Dependency,
-        )?;
+    fn base_demands(&self, lock: &LockFile) -> Result<Vec<Demand>, Error> {
+        let mut demands =
+            self.demands(&self.wheel.requires, &lock.info, "", DemandKind::Dependency)?;
         if self.is_locked {
             let declared = self.demands(
                 &self.file.metadata.requires,
-                environment,
+                &lock.info,
                 "",
                 DemandKind::Optional,
             );
@@ -137,13 +129,13 @@ impl Choice {
 
     fn extra_demands(
         &self,
-        environment: &MarkerEnvironment,
+        platform: &Platform,
         extra: &str,
         kind: DemandKind,
     ) -> Result<Vec<Demand>, Error> {
         let lines = &self.file.metadata.requires;
-        let base = self.demands(lines, environment, "", kind)?;
-        let mut demands = self.demands(lines, environment, extra, kind)?;
+        let base = self.demands(lines, platform, "", kind)?;
+        let mut demands = self.demands(lines, platform, extra, kind)?;
         demands.retain(|demand| {
             base.iter()
                 .all(|other| other.requirement != demand.requirement)
@@ -157,7 +149,6 @@ impl Choice {
 pub fn collect(
     roots: &[Demand],
     chosen: &BTreeMap<String, Option<Choice>>,
-    environment: &MarkerEnvironment,
     lock: &LockFile,
 ) -> Result<Vec<Demand>, (String, Error)> {
     let mut demands = roots.to_vec();
@@ -174,13 +165,13 @@ pub fn collect(
         let name = &choice.wheel.name;
         let blame = |error| (name.clone(), error);
         if expanded.insert((name, String::new())) {
-            demands.extend(choice.base_demands(environment, lock).map_err(blame)?);
+            demands.extend(choice.base_demands(lock).map_err(blame)?);
         }
         for extra in requirement.extras {
             if expanded.insert((name, extra.clone())) {
                 demands.extend(
                     choice
-                        .extra_demands(environment, &extra, kind)
+                        .extra_demands(&lock.info, &extra, kind)
                         .map_err(blame)?,
                 );
             }

@@ -9,7 +9,7 @@ use common::erased::boxed;
 use super::demands::{self, Choice, Demand, DemandKind};
 use super::distribution::Wheel;
 use super::error::Error;
-use super::lock_file::{LOCK_FILE, LockFile};
+use super::lock_file::LockFile;
 use super::sources::{Candidate, Sources, WheelFile};
 
 const STEPS_MAX: usize = 2000;
@@ -66,16 +66,11 @@ impl Resolver<'_> {
     /// Returns the wheels that `roots` need, other than the installed ones.
     #[boxed]
     pub async fn resolve(&self, roots: &[Demand]) -> Result<Vec<Choice>, Error> {
-        let environment = self
-            .lock
-            .info
-            .environment()
-            .ok_or(Error::InvalidRuntime { file: LOCK_FILE })?;
         let mut search = Search::default();
         for _ in 0..STEPS_MAX {
             // With cached wheels, nothing else in this loop yields.
             tokio::task::yield_now().await;
-            match demands::collect(roots, &search.chosen, &environment, self.lock) {
+            match demands::collect(roots, &search.chosen, self.lock) {
                 Err((name, error)) => search.backjump([name].into(), error)?,
                 Ok(demands) => {
                     self.check_allowed(&demands)?;

@@ -61,12 +61,6 @@ fn wheel() -> Vec<u8> {
     [zip, directory, end].concat()
 }
 
-fn evaluate(marker: &str, extra: &str) -> Option<bool> {
-    let lines = [format!("a; {marker}")];
-    let applicable = Requirement::applicable(&lines, &platform().environment()?, extra);
-    Some(!applicable.ok()?.is_empty())
-}
-
 #[test]
 fn matches_requirements() {
     for (text, accepted, rejected) in [
@@ -113,9 +107,9 @@ fn evaluates_markers() {
         ("colour == 'red'", "", None),
         ("(os_name == 'nt'", "", None),
     ] {
-        assert_eq!(evaluate(marker, extra), expected, "{marker}");
+        assert_eq!(platform().evaluate(marker, extra), expected, "{marker}");
     }
-    assert_eq!(evaluate(&"(".repeat(100_000), ""), None);
+    assert_eq!(platform().evaluate(&"(".repeat(100_000), ""), None);
 }
 
 #[test]
@@ -166,7 +160,6 @@ fn mutated(original: &[u8], seed: u64) -> Vec<u8> {
 
 #[test]
 fn damaged_input_never_panics_or_yields_unsafe_names() {
-    let environment = platform().environment().unwrap();
     let check = |seed| {
         let text = |original: &str| {
             String::from_utf8_lossy(&mutated(original.as_bytes(), seed)).into_owned()
@@ -179,8 +172,9 @@ fn damaged_input_never_panics_or_yields_unsafe_names() {
             assert!(!metadata.imports.concat().contains(['/', '.']));
         }
         let lines = [text(&format!("a.b[x]>=1.0rc1,!=2.*; {MARKER}"))];
-        for requirement in
-            Requirement::applicable(&lines, &environment, "fast-io").unwrap_or_default()
+        for requirement in platform()
+            .requirements(&lines, "fast-io")
+            .unwrap_or_default()
         {
             assert!(!requirement.name.contains(['/', '.']));
         }

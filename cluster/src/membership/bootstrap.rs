@@ -89,8 +89,10 @@ impl Bootstrap<'_> {
                         return Ok(arrived);
                     }
                 }
-                MembershipState::Adopted { cluster_id, .. } => {
-                    self.wait_for_start(&marker, cluster_id).await?;
+                MembershipState::Adopted {
+                    cluster_id, from, ..
+                } => {
+                    self.wait_for_start(&marker, cluster_id, &from).await?;
                 }
                 MembershipState::Restoring => return Err(Failure::HalfRestored),
                 MembershipState::Empty if self.is_alone() => {
@@ -362,7 +364,12 @@ impl Bootstrap<'_> {
     }
 
     /// Checks once whether the planned cluster has started. If not, waits one round for the founder to revise the plan.
-    async fn wait_for_start(&self, marker: &Marker, adopted: ClusterId) -> Result<(), Failure> {
+    async fn wait_for_start(
+        &self,
+        marker: &Marker,
+        adopted: ClusterId,
+        founder: &NodeName,
+    ) -> Result<(), Failure> {
         let addresses: Vec<_> = self
             .others()
             .chain(self.options.join.iter().cloned())
@@ -372,11 +379,20 @@ impl Bootstrap<'_> {
         let started = found
             .iter()
             .any(|peer| peer.member && peer.cluster_id == Some(adopted));
-        if started {
+        // The founder leaves out a node whose acceptance it has not received. That node has never voted, and can join.
+        let is_left_out = !started
+            && found
+                .iter()
+                .any(|peer| peer.member && peer.name == founder.as_str());
+        if started || is_left_out {
             let step = self.home.transition(move |marker| match marker.standing {
                 MembershipState::Adopted {
                     cluster_id, node, ..
-                } if cluster_id == adopted => Ok(Some(MembershipState::member(cluster_id, node))),
+                } if cluster_id == adopted => Ok(Some(if started {
+                    MembershipState::member(cluster_id, node)
+                } else {
+                    MembershipState::Empty
+                })),
                 _ => Err(()),
             });
             return step.await.map_err(marker_failure).map(drop);

@@ -1,4 +1,4 @@
-//! Tests a node that is adopted while it is still discovering its peers.
+//! Tests races between a founder and a node that it adopts.
 
 use std::time::{Duration, Instant};
 
@@ -149,4 +149,36 @@ async fn node_adopted_during_discovery_is_not_rejected() {
     assert_eq!(node.cluster_id(), Some(cluster_id));
     node.shutdown().await;
     serving.abort();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_left_out_of_a_revised_plan_joins() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = |name: &str| Options {
+        name: Some(name.parse().unwrap()),
+        listen: Some(([127, 0, 0, 1], 0).into()),
+        disk_free_min: 0,
+        ..Options::single(directory.path().join(name))
+    };
+    let founder = Cluster::start(options("n1")).await.unwrap();
+    let node = Cluster::start(Options {
+        join: vec![founder.local_address().unwrap().to_string()],
+        ..options("n2")
+    })
+    .await
+    .unwrap();
+    node.serve(Routes::default());
+    let (_sender, other) = watch::channel(node.local_address().map(|address| address.to_string()));
+    let earlier_plan = Founder {
+        cluster_id: ClusterId::random(),
+        other,
+    };
+    earlier_plan.adopt().await;
+    founder.serve(Routes::default());
+
+    let member = node.member(Instant::now() + Duration::from_secs(60)).await;
+    assert!(member.is_some(), "{:?}", *node.phase().borrow());
+    assert_eq!(node.cluster_id(), founder.cluster_id());
+    node.shutdown().await;
+    founder.shutdown().await;
 }

@@ -11,6 +11,7 @@ use axum::http::{Method, Response, StatusCode};
 use hyper::body::Incoming;
 
 use super::exec::report_refusal;
+use super::extract::extract;
 use super::server::Server;
 use super::session::{parse, path, percent_encode};
 use super::{Exit, http_client, progress};
@@ -243,7 +244,7 @@ impl SessionCopy<'_> {
                 make_directory(&to)?;
                 let archive = tempfile::tempfile_in(&to)?;
                 progress::download(body, &archive, true).await?;
-                Ok(unpack(archive, &to)?)
+                Ok(extract(archive, &to)?)
             }
             CopyLocation::Here(to) => {
                 let to = destination_path(to, OsStr::new(name))?;
@@ -346,25 +347,6 @@ fn rename_entry(archive: File, name: &str) -> anyhow::Result<File> {
     Ok(file)
 }
 
-/// Extracts an archive into `to`. Untrusted code chose the names, so paths that escape `to` are rejected and links are
-/// skipped.
-fn unpack(mut archive: File, to: &Path) -> anyhow::Result<()> {
-    archive.rewind()?;
-    for entry in tar::Archive::new(archive).entries()? {
-        let mut entry = entry?;
-        if entry.link_name_bytes().is_some() {
-            eprintln!("mcp-v8: skipping {:?} because it is a link", entry.path()?);
-            continue;
-        }
-        entry.set_mask(0o022);
-        ensure!(
-            entry.unpack_in(to)?,
-            "the archive from the server contains a path outside the destination directory"
-        );
-    }
-    Ok(())
-}
-
 fn utf8_name(name: &OsStr) -> anyhow::Result<&str> {
     name.to_str()
         .with_context(|| format!("the file name {} is not valid UTF-8", name.display()))
@@ -421,7 +403,7 @@ mod tests {
         archive
             .append(&header, io::empty())
             .expect("append the entry");
-        assert!(unpack(archive.into_inner().expect("finish the archive"), &to).is_err());
+        assert!(extract(archive.into_inner().expect("finish the archive"), &to).is_err());
         assert!(!all.path().join("a").exists());
     }
 }

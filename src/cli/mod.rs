@@ -18,6 +18,7 @@ mod event_stream;
 mod excerpt;
 mod exec;
 mod exit;
+mod extract;
 mod health;
 mod health_probe;
 mod host_files;

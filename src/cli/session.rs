@@ -361,6 +361,9 @@ fn write_session_details(session: &SessionBody, out: &mut dyn io::Write) -> io::
     if let Some(left) = &session.left {
         writeln!(out, "{}", restore_hint(left))?;
     }
+    for warning in &session.warnings {
+        eprintln!("mcp-v8: warning: {warning}");
+    }
     for (name, value) in &session.labels {
         writeln!(out, "label: {name}={value}")?;
     }

@@ -88,6 +88,10 @@ pub struct SessionBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub history_bytes: Option<u64>,
+    /// Warnings about a new fork, such as a package that will repeat its random ids.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub warnings: Vec<String>,
 }
 
 /// A page of sessions. By default they are sorted bytewise by name, and admins see their own first.
@@ -371,6 +375,7 @@ impl From<SessionInfo> for SessionBody {
             created_at: rfc3339(info.created_ms),
             last_used_at: Some(rfc3339(info.used_ms)),
             history_bytes: info.history_bytes,
+            warnings: info.warnings,
         }
     }
 }

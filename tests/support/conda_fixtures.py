@@ -7,7 +7,13 @@ from pathlib import Path
 
 from fixture_cache import CACHE_ROOT, FixtureError, create_once
 
-PACKAGES = {"grpcurl": "grpcurl=1.9.3", "nginx": "nginx=1.31.1", "traefik": "traefik=3.7.1", "weed": "seaweedfs=4.18"}
+PACKAGES = {
+    "grpcurl": "grpcurl=1.9.3",
+    "nginx": "nginx=1.31.1",
+    "node": "nodejs=24.16.0",
+    "traefik": "traefik=3.7.1",
+    "weed": "seaweedfs=4.18",
+}
 
 
 def conda_program(name: str) -> Path:

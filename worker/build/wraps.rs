@@ -5,6 +5,8 @@
 
 /// `v8::internal::ScriptContextTable::Lookup`
 const LOOKUP: &str = "_ZN2v88internal18ScriptContextTable6LookupENS0_12DirectHandleINS0_6StringEEEPNS0_20VariableLookupResultE";
+/// `v8::internal::Context::Lookup`
+const RESOLVE: &str = "_ZN2v88internal7Context6LookupENS0_6HandleIS1_EENS2_INS0_6StringEEENS0_18ContextLookupFlagsEPiPNS0_18PropertyAttributesEPNS0_18InitializationFlagEPNS0_12VariableModeEPb";
 /// `v8::internal::Runtime_StoreGlobalNoHoleCheckForReplLetOrConst`
 const INITIALIZE: &str =
     "_ZN2v88internal47Runtime_StoreGlobalNoHoleCheckForReplLetOrConstEiPmPNS0_7IsolateE";
@@ -28,6 +30,8 @@ pub fn of(architecture: &str) -> Vec<(&'static str, &'static str)> {
     let mut wraps = vec![
         // The lookup of how a name was declared: see `src/isolate/names.rs`.
         ("lookup", LOOKUP),
+        // The lookup of a name inside a `with` statement: see `src/isolate/shadowing/visibility.rs`.
+        ("resolve", RESOLVE),
         // The initialization of a top-level `let` or `const`: see `src/isolate/names.rs`.
         ("initialize", INITIALIZE),
         // Growth of the young generation: see `src/isolate/young_generation.rs`.

@@ -152,6 +152,7 @@ declare namespace Net {
     reason: string;
     headers: Header[];
     has_body: boolean;
+    is_encoded?: boolean;
   }
 
   /** internal/net/outbound/bridge.js describes the members. */

@@ -193,6 +193,7 @@ impl Restore {
                 only: true,
                 fence_index: 0,
                 for_trim: false,
+                is_compressed_pack: false,
             })
         });
         // Every backup contains its own pin, which would block erasures and purges until its lease expired.

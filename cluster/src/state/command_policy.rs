@@ -106,7 +106,7 @@ impl CommandPolicy {
             Kind::DeleteAgent(delete)         => (Wait,   Allow,  AGENTS.max(used(delete.deletes_tasks, AGENT_RESOURCES))),
             // Preparations. The archive is a prefix of the log, so the later command that waits covers them.
             Kind::PutBlob(put) if put.for_trim => (NoWait, Allow, COMPLETE_TRIMS),
-            Kind::PutBlob(_)                  => (NoWait, Refuse, 0),
+            Kind::PutBlob(put)                => (NoWait, Refuse, used(put.is_compressed_pack, COMPRESSED_PACKS)),
             Kind::PutPackage(_)               => (NoWait, Refuse, PACKS),
             Kind::ClaimSession(claim)         => (NoWait, Refuse, used(claim.lapsed_fence > 0, LAPSED_CLAIMS_LEVEL)),
             Kind::MarkTemplateHeap(_)         => (NoWait, Refuse, TEMPLATES),

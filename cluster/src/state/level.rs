@@ -147,6 +147,9 @@ pub const VERSIONED_BUCKETS: u32 = 12;
 /// First level at which a session records why it was not migrated.
 pub const MIGRATION_OBSTACLES: u32 = 12;
 
+/// First level at which nodes read compressed packs.
+pub const COMPRESSED_PACKS: u32 = 12;
+
 /// First level at which an engine can be suspended.
 pub(super) const ENGINE_SUSPENSION: u32 = 11;
 

@@ -58,8 +58,8 @@ pub use self::level::{
 pub(crate) use self::level::{ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, preferred_levels};
 pub use self::level::{COMMIT_BLOBS, HISTORY_PACKS, RUN_MARKERS, SESSION_IDENTITY};
 pub use self::level::{
-    COMPLETE_TRIMS, MCP_FORMS, MIGRATION_OBSTACLES, OWNER_SHARES, PURGES, PYTHON, SESSION_HOLDS,
-    VERSIONED_BUCKETS,
+    COMPLETE_TRIMS, COMPRESSED_PACKS, MCP_FORMS, MIGRATION_OBSTACLES, OWNER_SHARES, PURGES, PYTHON,
+    SESSION_HOLDS, VERSIONED_BUCKETS,
 };
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;

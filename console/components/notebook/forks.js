@@ -54,7 +54,8 @@ export function openForkDialog({ name, owner }, run) {
     content: field("Name of the new session", input, "The fork gets the variables and files of that moment. This session does not change."),
     confirm: "Fork",
     async action() {
-      await post("/api/sessions", { name: input.value, from: name, commit: run }, { query: { owner } });
+      const fork = await post("/api/sessions", { name: input.value, from: name, commit: run }, { query: { owner } });
+      for (const warning of fork.warnings ?? []) toast(warning);
       location.hash = address("sessions", input.value, { owner });
     },
   });

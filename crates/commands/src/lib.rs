@@ -4,6 +4,7 @@
 //! * `sandbox`: confines a command, enforces its limits and gives it a network proxy.
 
 pub mod checkout;
+pub mod pnpm;
 mod sandbox;
 
 pub use sandbox::*;

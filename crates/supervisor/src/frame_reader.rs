@@ -11,7 +11,7 @@ use worker_protocol::{
 const ELEMENT_BYTES_MAX: usize = 8 << 20;
 
 /// Every repeated field in [`FromWorker`].
-const REPEATED_FIELDS: [RepeatedField; 10] = [
+const REPEATED_FIELDS: [RepeatedField; 11] = [
     RepeatedField::of::<LayerReport>(&[1, 3]),
     RepeatedField::packed::<u64>(&[1, 5]), // `constants_used`
     RepeatedField::of::<ConsoleLine>(&[4, 1]),
@@ -22,6 +22,7 @@ const REPEATED_FIELDS: [RepeatedField; 10] = [
     RepeatedField::of::<CallSite>(&[5, 15, 1]),
     RepeatedField::of::<SleepStart>(&[5, 15, 2]),
     RepeatedField::of::<SleepEnd>(&[5, 15, 3]),
+    RepeatedField::of::<String>(&[5, 22]), // `random_state_packages`
 ];
 
 /// Why a worker's frame was rejected.

@@ -91,6 +91,7 @@ pub struct FinishedRun {
 
 /// How a run ended.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "nearly every outcome is `Done`")]
 pub enum Outcome {
     /// The worker reported completion. `Done::error` is set if the script failed.
     Done(Done),

@@ -10,7 +10,7 @@ use common::util::record_file::{Encoder, FileError};
 use egress::StoredJournal;
 use prost::Message;
 use serde_json::json;
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 use service::run::fuzzing::CommandReplayer;
 use service::run::{Status, StoredReply};
 use service::sessions::{ImportPart, ImportReader};
@@ -177,7 +177,7 @@ fn check_journal(text: &str) -> bool {
 /// Stored replies that together use most fields.
 pub(super) fn reply_seeds() -> [Vec<u8>; 3] {
     let path = |text: &str| service::workspace::FilePath::of_request(text).expect("a valid path");
-    let mut packer = Packer::new(|_| Ok(()));
+    let mut packer = Packer::new(PackEncoding::Compressed, |_| Ok(()));
     packer
         .add_file(path("a/b"), PACK_CONTENTS, Some(0o644), Some(1))
         .expect("no I/O");
@@ -201,7 +201,7 @@ pub(super) fn reply_seeds() -> [Vec<u8>; 3] {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let pack = Pack::new(PACK_CONTENTS);
+    let pack = Pack::new(PACK_CONTENTS, PackEncoding::Plain);
     let [upload, run, failure] = reply_seeds().map(|reply| {
         Record::Commit(SessionFileCommit {
             delta: b"delta".to_vec(),

@@ -8,7 +8,7 @@ pub mod worker_frames;
 
 use prost::Message;
 use serde_json::{Value, json};
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 use service::run::StoredReply;
 use worker_protocol::FromWorker;
 use worker_protocol::from_worker::Frame;
@@ -48,7 +48,7 @@ pub fn encode_frames(frames: Vec<Frame>) -> Vec<u8> {
 pub fn file_entry(name: &str) -> Value {
     json!({
         "name": name, "kind": "file", "mode": 0o644, "bytes": 15, "modified_ms": 1.5, "tag": "t",
-        "packed": [{"start": 0, "end": 8, "pack": Pack::new(PACK_CONTENTS).id(), "offset": 2}],
+        "packed": [{"start": 0, "end": 8, "pack": Pack::new(PACK_CONTENTS, PackEncoding::Plain).id(), "offset": 2}],
         "pieces": [[12, "YWJj"]],
     })
 }

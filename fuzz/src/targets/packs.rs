@@ -7,7 +7,7 @@ use cluster::proto::{HistoryPack, PackedCommit};
 use futures::TryStreamExt as _;
 use prost::Message;
 use serde_json::json;
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 use service::history_packs;
 use service::workspace::{ChangeKind, Entry, FilePath, Packer, RunFileRequest, Workspace};
 use storage::BlobId;
@@ -68,8 +68,12 @@ async fn check(input: &[u8]) -> bool {
     let Some(pack) = Pack::of_blob(id, blob.clone()) else {
         return false;
     };
-    let contents = &blob[MAGIC_BYTES..];
-    assert_eq!(Pack::new(contents).id(), id);
+    let Some(contents) = pack.decode().map(|contents| contents.0) else {
+        return false;
+    };
+    assert_eq!(contents.len(), pack.contents_bytes());
+    let encoded_again = Pack::new(&contents, PackEncoding::Compressed);
+    assert_eq!(encoded_again.decode().expect("a valid pack").0, contents);
     let (_, workspace) = FIXTURE.workspace(RunFileRequest::default());
     workspace.supply_pack(pack);
     let offset = input.offset as usize;
@@ -97,7 +101,7 @@ async fn read_pack(
 
 /// Each packed file reads back unchanged.
 async fn check_upload(workspace: &Arc<Workspace>, files: &[Vec<u8>]) {
-    let mut packer = Packer::new(|pack| {
+    let mut packer = Packer::new(PackEncoding::Compressed, |pack| {
         workspace.supply_pack(pack);
         Ok(())
     });
@@ -132,7 +136,11 @@ async fn check_download(entry: &str, offset: u64, length: u64) -> bool {
     };
     Box::pin(workspace.answer(store, None)).await;
     // This read puts the pack into the cache, where the download finds it.
-    let whole = (Pack::new(PACK_CONTENTS).id(), 0, usize::MAX);
+    let whole = (
+        Pack::new(PACK_CONTENTS, PackEncoding::Plain).id(),
+        0,
+        usize::MAX,
+    );
     assert_eq!(read_pack(&workspace, whole).await, PACK_CONTENTS);
     let end = offset.saturating_add(length.min(READ_BYTES_MAX));
     let Ok(chunks) = all
@@ -161,8 +169,9 @@ fn seeds() -> Vec<Vec<u8>> {
         code: "[1]".to_owned(),
         reply,
     });
-    let pack = Pack::new(PACK_CONTENTS);
+    let pack = Pack::new(PACK_CONTENTS, PackEncoding::Plain);
     let inputs = [
+        of_blob(Pack::new(&PACK_CONTENTS.repeat(1000), PackEncoding::Compressed).blob()),
         of_blob(&history_packs::encode(&HistoryPack {
             commits: commits.into(),
         })),

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use prost::Message as _;
 use serde_json::json;
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 use service::run::fuzzing;
 use service::workspace::{FilePath, RunFileRequest};
 use supervisor::{Outcome, take_frame};
@@ -114,7 +114,7 @@ async fn check_done(done: Done) {
             .insert(FilePath::workspace(), Vec::<u8>::new().into());
     }
     let (_, workspace) = FIXTURE.workspace(request);
-    workspace.supply_pack(Pack::new(PACK_CONTENTS));
+    workspace.supply_pack(Pack::new(PACK_CONTENTS, PackEncoding::Plain));
     let mut warnings = Vec::new();
     let delivered = workspace
         .deliver(&done, RESULT_BYTES_MAX as u64, &mut warnings)
@@ -228,6 +228,7 @@ fn seeds() -> Vec<Vec<u8>> {
             stack: "    at code:1:2".to_owned(),
             line: 1,
             column: 2,
+            hint: String::new(),
         };
         runs.push(vec![Frame::Done(Done {
             error: Some(error),

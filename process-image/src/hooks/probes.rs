@@ -32,6 +32,26 @@ pub const PROBES: &[Probe] = &[
         expected: "2",
     },
     Probe {
+        hook: "Isolate::CurrentReferrerScript",
+        source_file: "isolate/shadowing/visibility.rs",
+        purpose: Purpose::Correctness,
+        scripts: &[
+            "const URL = 1; var isNaN = 2",
+            "const code = 'typeof URL + typeof isNaN'; console.log(eval(code), require('vm').runInThisContext(code))",
+        ],
+        expected: "numbernumber functionfunction",
+    },
+    Probe {
+        hook: "Context::Lookup",
+        source_file: "isolate/shadowing/visibility.rs",
+        purpose: Purpose::Correctness,
+        scripts: &[
+            "const URL = 1",
+            "const code = 'with ({}) typeof URL'; console.log(eval(code), require('vm').runInThisContext(code))",
+        ],
+        expected: "number function",
+    },
+    Probe {
         hook: "ScriptContextTable::Lookup",
         source_file: "isolate/names.rs",
         purpose: Purpose::Correctness,

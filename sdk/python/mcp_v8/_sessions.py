@@ -1,5 +1,6 @@
 """Sessions and their files."""
 
+import logging
 from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Any, Unpack
@@ -17,6 +18,8 @@ from .options import SessionLanguage, SessionOptions
 
 WORKSPACE = "/workspace"
 
+logger = logging.getLogger("mcp_v8")
+
 
 class Session(Runner[Mode]):
     """A handle to a session. Once the session is deleted, operations raise `NotFoundError`, even if its name is reused."""
@@ -29,6 +32,8 @@ class Session(Runner[Mode]):
         super().__init__(transport, {"session": self.name, "session_id": self.id}, tools, language)
         self._path = f"/api/sessions/{segment(self.name)}"
         self.files: Files[Mode] = Files(transport, f"{self._path}/files", self.id)
+        for warning in info.get("warnings", ()):
+            logger.warning("session %s: %s", self.name, warning)
 
     def __repr__(self) -> str:
         return f"Session({self.name!r})"

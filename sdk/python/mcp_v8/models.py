@@ -186,6 +186,7 @@ class SessionInfo(Model):
     persist_tmp: bool | None = None
     last_used_at: str | None = None
     history_bytes: int | None = None
+    warnings: list[str] = Field(default_factory=list)
 
 
 class FileInfo(Model):

@@ -16,12 +16,13 @@ export class Session extends Runner {
   readonly files: Files;
   readonly #path: string;
 
-  constructor(transport: Transport, { name, session_id }: SessionInfo, tools?: Tools, language?: SessionLanguage) {
+  constructor(transport: Transport, { name, session_id, warnings = [] }: SessionInfo, tools?: Tools, language?: SessionLanguage) {
     super(transport, { session: name, session_id }, tools, language);
     this.name = name;
     this.id = session_id;
     this.#path = `/api/sessions/${segment(name)}`;
     this.files = new Files(transport, `${this.#path}/files`, session_id);
+    for (const warning of warnings) console.warn(`mcp-v8: session ${name}: ${warning}`);
   }
 
   info(): Promise<SessionInfo> {

@@ -225,6 +225,8 @@ export interface SessionInfo {
   belongs_to?: string;
   engine?: string;
   history_bytes?: number;
+  /** Only in the reply that creates a fork. */
+  warnings?: string[];
   last_used_at?: string;
   left?: string;
   node?: string;

@@ -202,6 +202,9 @@ impl Repl {
         let fork = self
             .change("/api/sessions", request, "session_exists", expected)
             .await?;
+        for warning in &fork.warnings {
+            eprintln!("warning: {warning}");
+        }
         let text = format!("Forked to {name}. To go back: .session {}", self.session);
         self.session = name;
         self.print(&fork, &text)

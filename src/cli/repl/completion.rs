@@ -12,6 +12,7 @@ use crate::wire::VariableListBody;
 /// Lists the properties of `value` at the path `keys`, without calling getters. Arrays and strings show only their
 /// prototype's properties, because they can have millions of indexes.
 const LIST_PROPERTIES: &str = "((value, keys) => {
+  const { Array, ArrayBuffer, Boolean, Object } = this;
   const chain = object => object == null ? [] : [object, ...chain(Object.getPrototypeOf(object))];
   for (const key of keys) {
     value = chain(value).map(object => Object.getOwnPropertyDescriptor(object, key)).find(Boolean)?.value;

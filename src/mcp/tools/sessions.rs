@@ -291,6 +291,9 @@ fn session_reply(verb: &str, body: SessionBody) -> Result<CallToolResult, ToolEr
     if let Some(advice) = &advice {
         text.extend(["\n", advice]);
     }
+    for warning in &body.warnings {
+        text.extend(["\nWarning: ", warning]);
+    }
     Ok(reply::with_notes(text, &body, advice))
 }
 

@@ -7,6 +7,7 @@ mod options;
 mod output;
 mod packs;
 mod scripts;
+mod servers;
 mod state;
 mod temporary;
 

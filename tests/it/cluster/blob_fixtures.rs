@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 
 use super::fleet::Fleet;
 use crate::sessions::exec_with_retries;
@@ -46,7 +46,9 @@ pub async fn create_session(fleet: &Fleet, name: &str) -> String {
         reply.is_ok_and(|reply| reply.status().is_success())
     })
     .await;
-    Pack::new(contents.as_bytes()).id().to_string()
+    Pack::new(contents.as_bytes(), PackEncoding::Compressed)
+        .id()
+        .to_string()
 }
 
 pub async fn assert_session_intact(fleet: &Fleet, name: &str) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 
 use super::fleet::Fleet;
 use super::wire::{Block, NodeProxies};
@@ -237,7 +237,9 @@ async fn a_run_that_cannot_reach_its_files_is_not_committed() {
     assert_eq!(run(&fleet, reader, "first", INCREMENT).await, 1);
     let url = fleet.members[holder].url("/api/sessions/s/files/data.bin");
     let contents = vec![7; 1 << 20];
-    let id = Pack::new(&contents).id().to_string();
+    let id = Pack::new(&contents, PackEncoding::Compressed)
+        .id()
+        .to_string();
     let packs_of = |node| {
         let mut files = blob_files(&fleet, node);
         files.retain(|path| path.ends_with(&id));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use sha1::{Digest as _, Sha1};
+use sha2::{Digest, Sha256};
 
 use super::registry::MockResponse;
 use super::{Registry, assert_import_fails, locked_packages, result, start_node_with_registry};
@@ -143,8 +144,12 @@ async fn unresponsive_registry_times_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn cache_serves_concurrent_runs_within_size_limit() {
     let registry = Registry::start().await;
+    // The cache counts compressed bytes, of which these digits need about 500,000.
+    let digits: String = (0..15_000_u32)
+        .map(|number| format!("{:x}", Sha256::digest(number.to_le_bytes())))
+        .collect();
     for id in ["a@1.0.0", "b@1.0.0"] {
-        registry.publish(id, json!({}), &[("much", &" ".repeat(500_000))]);
+        registry.publish(id, json!({}), &[("much", &digits)]);
     }
     let node = start_node_with_registry(
         &registry,

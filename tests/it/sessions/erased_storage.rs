@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 
 use super::bucket::{node, s3};
 use super::engines::admin;
@@ -104,7 +104,10 @@ async fn an_erasure_resumes_and_spares_a_fork_and_a_concurrent_upload() {
     run(&first, "erased", &format!("++n // {CANARY}")).await;
     wait_until_packed(&first, 2).await;
     let common = "common".repeat(100_000);
-    let common_id: &str = Pack::new(common.as_bytes()).id().to_string().leak();
+    let common_id: &str = Pack::new(common.as_bytes(), PackEncoding::Compressed)
+        .id()
+        .to_string()
+        .leak();
     upload(&first, "erased", "common", &common).await;
     upload(&first, "erased", "private", &CANARY.repeat(20_000)).await;
     let earlier_cluster = bucket.join("archive/0123456789abcdef0123456789abcdef");

@@ -6,6 +6,7 @@ use std::path::Path;
 use reqwest::{Method, StatusCode};
 use rustix::process::Signal;
 use serde_json::json;
+use service::blobs::Pack;
 use sha2::{Digest as _, Sha256};
 
 use super::file_routes::{put, send, status_and_error_code};
@@ -14,16 +15,18 @@ use super::{delete, exec_with_retries, node_in, post, run};
 use crate::cluster::fleet::Fleet;
 use crate::support::{Node, wait_until};
 
-/// Returns the path and payload size of each pack on a node.
+/// Returns the path and decoded size of each pack on a node.
 fn packs(directory: &Path) -> Vec<(std::path::PathBuf, usize)> {
     let pack = |name: String| {
         let path = directory.join("blobs").join(&name[..2]).join(name);
         // Read only the prefix, because tests poll this and the engine's blobs are large.
         let mut file = std::fs::File::open(&path).ok()?;
-        let mut prefix = [0; 8];
-        file.read_exact(&mut prefix).ok()?;
-        let length = file.metadata().ok()?.len() as usize - prefix.len();
-        (&prefix == b"mcpv8pak").then_some((path, length))
+        let mut prefix = [0; 6];
+        file.read_exact(&mut prefix)
+            .ok()
+            .filter(|()| &prefix == b"mcpv8p")?;
+        let pack = Pack::of_blob(storage::BlobId([0; 32]), std::fs::read(&path).ok()?.into())?;
+        Some((path, pack.contents_bytes()))
     };
     blobs(directory).into_iter().filter_map(pack).collect()
 }

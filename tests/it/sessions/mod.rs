@@ -34,6 +34,7 @@ mod persistence;
 pub mod programs;
 mod redeclaration;
 mod reused_heaps;
+mod shadowing;
 mod sqlite;
 mod top_level_return;
 mod top_level_using;

@@ -22,6 +22,8 @@ const routes = {
   },
   duplex: (request, response) => request.pipe(response),
   gzip: (_request, response) => response.setHeader("content-encoding", "gzip").end(zlib.gzipSync("decoded")),
+  checksum: (_request, response) =>
+    response.writeHead(200, { "content-encoding": "gzip", "content-md5": "sum" }).end(zlib.gzipSync(SECRET)),
   large: (_request, response) => response.end(Buffer.alloc(8 << 20, "x")),
   leak: (_request, response) => response.end(SECRET + "x".repeat(1 << 20)),
   empty: (_request, response) => response.writeHead(204).end(),

@@ -183,6 +183,9 @@ pub struct Done {
     /// The revision of the Python glue in this heap. It is 0 in the glue and the workers up to 0.5.0.
     #[prost(uint32, tag = "21")]
     pub python_glue_revision: u32,
+    /// The loaded packages whose random state is in the heap, so that copies of the heap generate the same ids.
+    #[prost(string, repeated, tag = "22")]
+    pub random_state_packages: Vec<String>,
 }
 
 /// A global variable and a summary of its value.
@@ -248,6 +251,9 @@ pub struct ScriptError {
     /// The column, starting at 1, or 0 if unknown.
     #[prost(uint32, tag = "6")]
     pub column: u32,
+    /// A remedy that depends on the heap, or an empty string.
+    #[prost(string, tag = "7")]
+    pub hint: String,
 }
 
 /// Garbage collection has started. The time from here on is not charged to the code.

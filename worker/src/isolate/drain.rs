@@ -26,6 +26,9 @@ const FRAME_WAIT_NS_MAX: i64 = 60_000_000_000;
 /// also measures the run's memory at that point, which costs too much for shorter waits.
 const IDLE_AFTER_NS: i64 = 20_000_000;
 
+/// A settled run that waits this long for a package's timer gets a warning.
+const NOTICEABLE_DELAY_MS: f64 = 500.0;
+
 /// The reason why the event loop stopped.
 pub(super) enum DrainOutcome<'s> {
     /// The run finished with this result.
@@ -127,6 +130,14 @@ impl<'s> Evaluator<'_, 's, '_> {
                 }
                 is_ending = true;
                 wait_ns_max = wait_ns_max.min(grace_ns);
+            }
+            if result.is_some()
+                && !is_pending
+                && left.timeouts
+                && !left.calls
+                && next_ms >= NOTICEABLE_DELAY_MS
+            {
+                Prelude::review_package_timers(self.scope);
             }
             let hears = left.calls || left.listeners || left.signals;
             let wait_ns = match (next_ms >= 0.0, left.waiters) {

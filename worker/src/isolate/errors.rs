@@ -6,7 +6,7 @@ use super::run::Evaluator;
 use crate::positions::{
     ErrorPosition, error_position, first_position, source_position, with_source_positions,
 };
-use crate::prelude;
+use crate::prelude::{self, Prelude};
 use crate::run_state::array_buffers;
 
 /// An uncaught exception.
@@ -99,6 +99,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             kind: kind as i32,
             name: described.name,
             message: described.message,
+            hint: Prelude::package_hint(scope, value, &stack),
             stack,
             line,
             column,

@@ -4,6 +4,7 @@ use worker_protocol::{ErrorKind, ScriptError};
 
 use super::errors::{Failure, Thrown};
 use super::run::Evaluator;
+use crate::prelude::Prelude;
 use crate::source::import_syntax::{Import, Module, Name};
 use crate::source::typescript::Stripped;
 
@@ -40,13 +41,23 @@ impl<'s> Evaluator<'_, 's, '_> {
         let mut script = String::new();
         let mut line = 1;
         for (import, address) in module.imports.iter().zip(&addresses) {
-            let names = self.declared(import, address, stripped)?;
+            let (names, properties) = self.declared(import, address, stripped)?;
             // Keep each import on its original line, so that an error thrown by a module points to its import.
             while line < import.place.0 {
                 script.push('\n');
                 line += 1;
             }
             script.push_str(&declaration(address, &names));
+            for Name {
+                exported, local, ..
+            } in properties
+            {
+                let exported = exported.as_deref().unwrap_or_default();
+                let specifier = &import.specifier;
+                script.push_str(&format!(
+                    "const{{value:{local}}}=await {FROM}({address:?},{exported:?},{specifier:?});"
+                ));
+            }
         }
         if script.trim().is_empty() {
             self.evaluate(&module.code);
@@ -59,12 +70,14 @@ impl<'s> Evaluator<'_, 's, '_> {
 
     /// The names that an import declares. A name that the module does not export and the code does not use is assumed
     /// to be a type. It is not declared, because it would shadow any existing binding of that name.
+    ///
+    /// The second list has the names that a CommonJS module may still have once it has run.
     fn declared<'i>(
         &mut self,
         import: &'i Import,
         address: &str,
         stripped: Option<&Stripped>,
-    ) -> Result<Vec<&'i Name>, Failure<'s>> {
+    ) -> Result<(Vec<&'i Name>, Vec<&'i Name>), Failure<'s>> {
         let names = import.names.iter();
         let exported = names.clone().filter_map(|name| name.exported.as_deref());
         let exported: Vec<&str> = exported.collect();
@@ -77,10 +90,15 @@ impl<'s> Evaluator<'_, 's, '_> {
             let exported = name.exported.as_ref();
             exported.is_some_and(|exported| missing.contains(exported))
         };
-        let mut needed = names.clone().filter(|name| name.is_used);
-        if let Some(name) = needed.find(|name| is_missing(name)) {
+        let needed: Vec<_> = names
+            .clone()
+            .filter(|name| name.is_used && is_missing(name))
+            .collect();
+        if let Some(name) = needed.first()
+            && let Some(exports) = Prelude::describe_exports(self.scope, address)
+        {
             let message = format!(
-                "The requested module '{}' does not provide an export named '{}'",
+                "The requested module '{}' does not provide an export named '{}'{exports}",
                 import.specifier,
                 name.exported.as_deref().unwrap_or_default()
             );
@@ -92,7 +110,7 @@ impl<'s> Evaluator<'_, 's, '_> {
                 stripped,
             ));
         }
-        Ok(names.filter(|name| !is_missing(name)).collect())
+        Ok((names.filter(|name| !is_missing(name)).collect(), needed))
     }
 
     /// The failure for a file that cannot be loaded as a module, or that imports such a file.

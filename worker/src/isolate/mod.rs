@@ -6,6 +6,7 @@ mod deadline;
 mod drain;
 mod ending;
 mod errors;
+mod flag_patches;
 pub mod flags;
 mod garbage;
 mod globals;
@@ -19,10 +20,10 @@ mod python;
 mod rejections;
 mod repl;
 mod run;
+mod shadowing;
 mod source;
 mod stateless;
 mod warm_up;
-mod wasm_flags;
 mod wasm_stacks;
 mod wasm_tiering;
 mod wasm_traps;
@@ -56,7 +57,7 @@ impl Isolate<'_, '_, '_> {
         body: impl FnOnce(&mut Isolate<'_, '_, '_>) -> std::convert::Infallible,
     ) -> ! {
         flags::set(flags);
-        wasm_flags::locate();
+        flag_patches::locate();
         v8::V8::set_entropy_source(|buffer: &mut [u8]| {
             buffer.fill(0x5a);
             true
@@ -84,6 +85,7 @@ impl Isolate<'_, '_, '_> {
         state.context.replace(Some(v8::Global::new(scope, context)));
         deadline::prepare(scope);
         let prelude = Prelude::load(scope);
+        shadowing::record_builtins(scope);
         let mut isolate = Isolate {
             scope,
             state,

@@ -9,6 +9,7 @@ use core::ffi::{c_int, c_void};
 use core::ptr::NonNull;
 use std::cell::{Cell, RefCell};
 
+use super::shadowing;
 use crate::source::declarations::Mode;
 
 /// Mirrors V8's `VariableLookupResult`.
@@ -24,7 +25,7 @@ struct VariableLookupResult {
 }
 
 /// A V8 handle: a pointer to the slot that holds an object's address.
-type Handle = NonNull<*const c_void>;
+pub type Handle = NonNull<*const c_void>;
 
 /// A value of V8's `PropertyAttributes`.
 const DONT_ENUM: c_int = 2;
@@ -75,7 +76,7 @@ unsafe extern "C" fn initialize(
     value
 }
 
-/// Wraps `ScriptContextTable::Lookup` and overrides the mode of redeclared names.
+/// Wraps `ScriptContextTable::Lookup`. Overrides the mode of redeclared names, and hides shadowing ones.
 #[unsafe(export_name = "__wrap__ZN2v88internal18ScriptContextTable6LookupENS0_12DirectHandleINS0_6StringEEEPNS0_20VariableLookupResultE")]
 #[unsafe(link_section = ".wrap.lookup")]
 unsafe extern "C" fn lookup(
@@ -89,6 +90,10 @@ unsafe extern "C" fn lookup(
         // SAFETY: V8 has just initialized `*found`.
         unsafe { (*found).mode = Mode::Let as u8 };
     } else if is_found {
+        // SAFETY: V8 has just initialized `*found`, and it is V8 that has called this function with `name`.
+        if unsafe { (*found).is_repl_mode && shadowing::is_hidden_in_table(name) } {
+            return false;
+        }
         DECLARED_ANEW.with_borrow(|declared| {
             // SAFETY: both handles are live. Names are internalized, so equal names are the same object.
             let is_it = |known: &Handle| unsafe { known.read() == name.read() };
@@ -154,6 +159,9 @@ pub fn make_configurable(scope: &mut v8::PinScope<'_, '_>, name: &str) {
     };
 }
 
-fn internalized<'s>(scope: &v8::PinScope<'s, '_>, name: &str) -> Option<v8::Local<'s, v8::String>> {
+pub fn internalized<'s>(
+    scope: &v8::PinScope<'s, '_>,
+    name: &str,
+) -> Option<v8::Local<'s, v8::String>> {
     v8::String::new_from_utf8(scope, name.as_bytes(), v8::NewStringType::Internalized)
 }

@@ -3,7 +3,7 @@
 use worker_protocol::{Done, FatalKind, Run};
 
 use super::run::{Evaluator, Settled};
-use super::{wasm_flags, wasm_stacks};
+use super::{flag_patches, wasm_stacks};
 use crate::prelude::Prelude;
 use crate::run_state::exit_fatally;
 
@@ -14,7 +14,7 @@ impl<'s> Evaluator<'_, 's, '_> {
         wasm_stacks::use_large_stacks();
         if !self.state.has_compiled_wasm.get() {
             // SAFETY: these flags only affect WebAssembly modules, and there are none yet.
-            unsafe { wasm_flags::NO_FEEDBACK.apply() };
+            unsafe { flag_patches::NO_FEEDBACK.apply() };
         }
         let Some(promise) = Prelude::start_python(self.scope, source, run) else {
             let message = "the run could not start within its stack and memory limits";

@@ -7,7 +7,9 @@ use worker_protocol::{Done, ErrorKind, Language, Run, RunAction};
 use super::drain::DrainOutcome;
 use super::errors::{Failure, Thrown};
 use super::repl::Evaluation;
-use super::{Isolate, deadline, limits, old_generation, wasm_stacks, wasm_traps, young_generation};
+use super::{
+    Isolate, deadline, limits, old_generation, shadowing, wasm_stacks, wasm_traps, young_generation,
+};
 use crate::address_space::{clock, fresh_pages};
 use crate::nondeterminism;
 use crate::positions::SCRIPT_NAME;
@@ -78,6 +80,7 @@ impl Isolate<'_, '_, '_> {
         let hides_input = self.prelude.start_run(self.scope, run);
         self.prelude.set_secret_names(self.scope, &run.secret_names);
         self.prelude.set_features(self.scope, &run.features_json);
+        shadowing::set_features(&run.features_json);
         // Reads before this point are the worker's own.
         nondeterminism::take();
         let random_state = self.prelude.random_state();
@@ -95,6 +98,9 @@ impl Isolate<'_, '_, '_> {
         });
         self.state.is_python_run.set(false);
         done.supports_python = true;
+        done.warnings.extend(self.state.warnings.take());
+        done.random_state_packages
+            .clone_from(&self.state.random_state_packages.borrow());
         done.has_loaded_python = self.state.has_python.get() && !had_python;
         done.python_glue_revision = self.state.python_glue_revision.get();
         let has_read = nondeterminism::take() || self.prelude.random_state() != random_state;

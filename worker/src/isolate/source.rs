@@ -12,6 +12,7 @@ use crate::prelude::map_stack_traces;
 use crate::source::declarations;
 use crate::source::declarations::{Mode, Redeclaration};
 use crate::source::deep_source::with_overflow_guard;
+use crate::source::hoisted_builtins::HoistedBuiltins;
 use crate::source::import_syntax;
 use crate::source::import_syntax::Syntax;
 use crate::source::top_level_return;
@@ -129,9 +130,11 @@ impl<'s> Evaluator<'_, 's, '_> {
     pub(super) fn evaluate(&mut self, code: &str) {
         let rewritten = top_level_using::rewrite(code);
         let code = rewritten.as_deref().unwrap_or(code);
+        let hoisted = self.declare_hoisted_builtins(code);
+        let code = hoisted.as_ref().map_or(code, |hoisted| &hoisted.rest);
         self.begin(code);
         if self.has_redeclaration_error()
-            && let Some(again) = self.declare_again(code)
+            && let Some(again) = self.declare_again(code, hoisted.as_ref())
         {
             for script in again.scripts {
                 self.begin(&script);
@@ -148,8 +151,13 @@ impl<'s> Evaluator<'_, 's, '_> {
     }
 
     /// Makes V8 accept the redeclarations in `code`. Changes nothing if the code is invalid on its own.
-    fn declare_again(&mut self, code: &str) -> Option<Redeclaration> {
-        let declared: BTreeSet<String> = self.declared_names().into_iter().collect();
+    fn declare_again(
+        &mut self,
+        code: &str,
+        hoisted: Option<&HoistedBuiltins>,
+    ) -> Option<Redeclaration> {
+        let mut declared: BTreeSet<String> = self.declared_names().into_iter().collect();
+        declared.retain(|name| hoisted.is_none_or(|hoisted| !hoisted.names.contains(name)));
         let again = with_overflow_guard(|| {
             declarations::rewrite_redeclarations(code, |name| declared.contains(name))
         })?;

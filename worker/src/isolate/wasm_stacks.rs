@@ -6,7 +6,7 @@ use core::cell::Cell;
 use core::ffi::c_void;
 
 use super::cpp_vector::CppVector;
-use super::wasm_flags;
+use super::flag_patches;
 use crate::address_space::layout::PAGE;
 use crate::address_space::mappings;
 
@@ -54,7 +54,7 @@ unsafe extern "C" {
 pub fn use_large_stacks() {
     if !USES_LARGE_STACKS.replace(true) {
         // SAFETY: each existing stack knows its own size.
-        unsafe { wasm_flags::LARGE_STACKS.apply() };
+        unsafe { flag_patches::LARGE_STACKS.apply() };
     }
 }
 

@@ -53,7 +53,10 @@ function setFips(isEnabled) {
   if (isEnabled) throw unavailable("FIPS mode");
 }
 
-const createDiffieHellmanGroup = (name) => new DiffieHellmanGroup(name);
+// The factories are ordinary functions, because packages call them with `new`.
+function createDiffieHellmanGroup(name) {
+  return new DiffieHellmanGroup(name);
+}
 
 module.exports = {
   ...require("internal:crypto/derive"),
@@ -62,15 +65,31 @@ module.exports = {
   ...require("internal:crypto/key_object").publicInterface,
   argon2: rejectArgon2,
   argon2Sync: rejectArgon2,
-  createCipheriv: (name, key, iv, options) => new Cipheriv(name, key, iv, options),
-  createDecipheriv: (name, key, iv, options) => new Decipheriv(name, key, iv, options),
-  createDiffieHellman: (...args) => new DiffieHellman(...args),
+  createCipheriv: function createCipheriv(name, key, iv, options) {
+    return new Cipheriv(name, key, iv, options);
+  },
+  createDecipheriv: function createDecipheriv(name, key, iv, options) {
+    return new Decipheriv(name, key, iv, options);
+  },
+  createDiffieHellman: function createDiffieHellman(...args) {
+    return new DiffieHellman(...args);
+  },
   createDiffieHellmanGroup,
-  createECDH: (curve) => new ECDH(curve),
-  createHash: (algorithm, options) => new Hash(algorithm, options),
-  createHmac: (algorithm, key, options) => new Hmac(algorithm, key, options),
-  createSign: (algorithm, options) => new Sign(algorithm, options),
-  createVerify: (algorithm, options) => new Verify(algorithm, options),
+  createECDH: function createECDH(curve) {
+    return new ECDH(curve);
+  },
+  createHash: function createHash(algorithm, options) {
+    return new Hash(algorithm, options);
+  },
+  createHmac: function createHmac(algorithm, key, options) {
+    return new Hmac(algorithm, key, options);
+  },
+  createSign: function createSign(algorithm, options) {
+    return new Sign(algorithm, options);
+  },
+  createVerify: function createVerify(algorithm, options) {
+    return new Verify(algorithm, options);
+  },
   decapsulate: rejectEncapsulation,
   encapsulate: rejectEncapsulation,
   getDiffieHellman: createDiffieHellmanGroup,

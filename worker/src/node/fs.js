@@ -160,8 +160,12 @@ for (const name of ["watch", "watchFile"]) {
 exports.unwatchFile = (path) => void toPath(path, "filename");
 exports.lchmod = exports.lchmodSync = undefined;
 
-exports.createReadStream = (path, options) => new exports.ReadStream(path, options);
-exports.createWriteStream = (path, options) => new exports.WriteStream(path, options);
+exports.createReadStream = function createReadStream(path, options) {
+  return new exports.ReadStream(path, options);
+};
+exports.createWriteStream = function createWriteStream(path, options) {
+  return new exports.WriteStream(path, options);
+};
 
 /** Loads a part when somebody asks for it; libraries put their own in its place. */
 const loadLater = (name, load) => {

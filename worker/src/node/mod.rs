@@ -4,8 +4,8 @@ mod deno;
 
 /// Wraps a file in `function (exports, require, module, internal, host)`, without changing its line numbers.
 ///
-/// A session can declare its own `crypto` or `Map`, and has already done so when `const crypto = require("crypto")`
-/// runs. The wrapper therefore reads such names from the global object instead of the global scope.
+/// The wrapper reads the common globals once, so that a later assignment such as `globalThis.setTimeout = …` does not
+/// change a loaded module.
 macro_rules! text {
     ($path:expr) => {
         concat!(

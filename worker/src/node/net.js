@@ -29,6 +29,15 @@ Object.assign(Socket.prototype, {
   },
 });
 
+const ownConnect = Socket.prototype.connect;
+internal.checkSocketInterception = () => {
+  if (Socket.prototype.connect === ownConnect) return;
+  host.warn(
+    "net.Socket.prototype.connect is replaced, as by nock 15, but fetch uses no socket here, so its request was not " +
+      "intercepted; use nock 14, or replace globalThis.fetch",
+  );
+};
+
 /** The argument of a server's `drop` event. @param {any} client the handle of a connection */
 const describeConnection = (client) => {
   if (client.getsockname === undefined) return undefined;

@@ -177,9 +177,13 @@ const members = {
 const performance = Object.defineProperties(Object.create(clock), Object.getOwnPropertyDescriptors(members));
 Object.defineProperty(performance, "timeOrigin", { get: () => clock.timeOrigin, enumerable: true });
 
+function createHistogram() {
+  return new Histogram();
+}
+
 module.exports = {
   Performance: clock.constructor, PerformanceEntry, PerformanceMark, PerformanceMeasure, PerformanceObserver,
-  PerformanceObserverEntryList, createHistogram: () => new Histogram(), performance,
+  PerformanceObserverEntryList, createHistogram, performance,
   ...require("internal:missing")("perf_hooks", "PerformanceResourceTiming monitorEventLoopDelay"),
   constants: {},
 };

@@ -65,7 +65,10 @@ const members = {
   constrainedMemory: () => 0,
   cwd,
   debugPort: 9229,
-  dlopen: failing("dlopen", "native addons can't be loaded; use WebAssembly or JavaScript"),
+  dlopen() {
+    const remedy = `use WebAssembly or JavaScript, or ${require("internal:packages/alternatives").USE_A_COMMAND}`;
+    throw require("internal:unavailable").refused("process.dlopen, which loads a native add-on,", remedy);
+  },
   emitWarning,
   execArgv: [],
   execPath: PATH,
@@ -91,7 +94,15 @@ const members = {
   platform: "linux",
   ppid: 0,
   release: { name: "node", lts: versions.lts },
-  report: undefined,
+  // The loaders of native add-ons read the C library from the report before they try to load anything.
+  report: {
+    excludeNetwork: false,
+    getReport: () => ({
+      header: { arch: members.arch, platform: members.platform, nodejsVersion: members.version, glibcVersionRuntime: "2.36" },
+      sharedObjects: [],
+    }),
+    writeReport: failing("report.writeReport", "use process.memoryUsage()"),
+  },
   resourceUsage: () => ({ userCPUTime: Math.round(nowMs() * 1000), systemCPUTime: 0, maxRSS: Math.ceil(memory().rss / 1024) }),
   setSourceMapsEnabled: (value) => void value,
   setUncaughtExceptionCaptureCallback: uncaught.setUncaughtExceptionCaptureCallback,

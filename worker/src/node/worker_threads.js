@@ -4,7 +4,7 @@ const environment = new Map();
 
 module.exports = {
   ...require("internal:missing")("worker_threads", "Worker moveMessagePortToContext postMessageToThread receiveMessageOnPort",
-    "there is one thread. Run code at the same time in other sessions, or one after the other by await"),
+    `there is one thread. Call the code directly, or ${require("internal:packages/alternatives").USE_A_COMMAND}`),
   BroadcastChannel: globalThis.BroadcastChannel, MessageChannel, MessagePort, SHARE_ENV: Symbol("SHARE_ENV"),
   isMainThread: true,
   isInternalThread: false, parentPort: null, resourceLimits: {}, threadId: 0, threadName: "", workerData: null,

@@ -42,8 +42,8 @@ pub static FILES: &[(&str, &str)] = files! {
     "sockets/close_event" "sockets/address" "sockets/outbox" "sockets/connection" "sockets/web_socket"
     "sockets/event_parser" "sockets/event_connection" "sockets/event_source"
     "modules/resolve" "modules/builtins" "modules/require" "modules/import" "modules/commonjs"
-    "modules/node_globals" "modules/preload"
+    "modules/diagnosis" "modules/node_globals" "modules/preload"
     "run/random" "run/start" "run/features" "run/files" "time/durations" "run/program" "run/signals"
     "run/disposal" "run/json_loss" "run/render" "run/describe_error" "run/globals" "run/waits"
-    "run/python" "run/warm_up" "run/warm_up_tools"
+    "run/shadowing" "run/python" "run/warm_up" "run/warm_up_tools"
 };

@@ -4,6 +4,7 @@
 //! `internal` is an object that the files share with each other and with this module. User code can see neither.
 
 mod calls;
+mod diagnosis;
 mod files;
 mod host;
 mod imports;
@@ -13,6 +14,7 @@ mod nested_images;
 mod plain;
 mod program;
 mod python;
+mod shadowing;
 mod shared;
 mod workspace;
 

@@ -66,6 +66,7 @@ impl Prelude {
         };
         attach(scope, element(scope, fields, 6), done);
         Some(ScriptError {
+            hint: String::new(),
             kind: kind as i32,
             name: text(scope, fields, 1),
             message: text(scope, fields, 2),

@@ -28,6 +28,10 @@ pub struct Rejection {
 pub struct State {
     /// Console lines that have not been sent yet.
     pub console: RefCell<ConsoleBuffer>,
+    /// The warnings that the prelude has added to this run.
+    pub warnings: RefCell<Vec<String>>,
+    /// The loaded packages whose random state is in the heap.
+    pub random_state_packages: RefCell<Vec<String>>,
     /// The first uncaught error from a timer, listener or microtask.
     pub uncaught: RefCell<Option<v8::Global<v8::Value>>>,
     /// The value that `process.exit()` threw to end the run successfully.

@@ -20,8 +20,8 @@ use oxc_span::{SourceType, Span};
 use crate::source::edits::{Edit, apply_edits, blank};
 
 /// Wraps the code in an async function, so that it may use `await` and its declarations share one function scope.
-const WRAPPER_PREFIX: &str = "(async function(){";
-const WRAPPER_SUFFIX: &str = "\n})";
+pub(super) const WRAPPER_PREFIX: &str = "(async function(){";
+pub(super) const WRAPPER_SUFFIX: &str = "\n})";
 
 /// The kind of a lexical declaration (one that creates no global property). The numeric values are V8's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub enum Mode {
     Using = 2,
     /// `await using`
     AwaitUsing = 3,
+    /// A `let` that V8 takes for a `var`, so that it accepts a `var` or a function of the same name.
+    Var = 4,
 }
 
 /// The analysis and rewrite of code whose declarations conflict with earlier ones.
@@ -94,7 +96,7 @@ pub fn rewrite_redeclarations(
     })
 }
 
-fn function_body<'p, 'a>(program: &'p Program<'a>) -> Option<&'p FunctionBody<'a>> {
+pub(super) fn function_body<'p, 'a>(program: &'p Program<'a>) -> Option<&'p FunctionBody<'a>> {
     let [Statement::ExpressionStatement(statement)] = program.body.as_slice() else {
         return None;
     };
@@ -104,7 +106,7 @@ fn function_body<'p, 'a>(program: &'p Program<'a>) -> Option<&'p FunctionBody<'a
     }
 }
 
-fn lexical_names(statement: &Statement<'_>) -> Vec<(String, Mode)> {
+pub(super) fn lexical_names(statement: &Statement<'_>) -> Vec<(String, Mode)> {
     match statement {
         Statement::VariableDeclaration(declaration) => {
             let mode = match declaration.kind {
@@ -125,7 +127,7 @@ fn lexical_names(statement: &Statement<'_>) -> Vec<(String, Mode)> {
     }
 }
 
-fn names(declaration: &VariableDeclaration<'_>) -> Vec<String> {
+pub(super) fn names(declaration: &VariableDeclaration<'_>) -> Vec<String> {
     let declarators = declaration.declarations.iter();
     declarators
         .flat_map(|declarator| declarator.id.get_binding_identifiers())
@@ -272,7 +274,7 @@ impl<'a> Visit<'a> for HoistedDeclarations<'_> {
     fn visit_class(&mut self, _: &Class<'a>) {}
 }
 
-fn unwrapped_range(span: Span) -> std::ops::Range<usize> {
+pub(super) fn unwrapped_range(span: Span) -> std::ops::Range<usize> {
     let at = |offset: u32| offset as usize - WRAPPER_PREFIX.len();
     at(span.start)..at(span.end)
 }

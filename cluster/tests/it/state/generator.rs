@@ -200,6 +200,7 @@ pub fn prelude() -> Vec<Kind> {
             only: false,
             fence_index: 0,
             for_trim: false,
+            is_compressed_pack: false,
         }),
         Kind::PutBlob(proto::PutBlob {
             hash: hash(1),
@@ -209,6 +210,7 @@ pub fn prelude() -> Vec<Kind> {
             only: false,
             fence_index: 0,
             for_trim: false,
+            is_compressed_pack: false,
         }),
         Kind::ClaimSession(claim(0, 1)),
         Kind::CommitHeap(commit(CLAIMED, 1, 0)),
@@ -281,6 +283,7 @@ pub fn prelude() -> Vec<Kind> {
             only: false,
             fence_index: 0,
             for_trim: false,
+            is_compressed_pack: false,
         }),
         Kind::CollectGarbage(proto::CollectGarbage {
             heaps_before_ms: 1,
@@ -523,6 +526,7 @@ fn random_command(draws: &mut SeededRng) -> Kind {
             only: draws.once_in(4),
             fence_index: 0,
             for_trim: false,
+            is_compressed_pack: false,
         }),
         8 if draws.once_in(3) => match draws.below(8) {
             0 => agents::delete_agent("agent"),

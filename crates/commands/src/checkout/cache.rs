@@ -99,6 +99,7 @@ impl Checkouts {
             token: None,
             started_ns: i128::MAX,
             disk_bytes: 0,
+            has_pnpm_store_in_home: false,
         }
     }
 

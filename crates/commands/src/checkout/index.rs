@@ -1,8 +1,11 @@
 //! The node's record of a checkout, which shows what a command has changed without reading any file.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use rustix::fs::{FileType, Stat};
+
+use super::pack_writer::Location;
 
 /// The permission bits that are synchronised. Setuid, setgid and sticky bits are not.
 pub(super) const PERMISSIONS: u32 = 0o777;
@@ -40,7 +43,9 @@ pub(super) struct IndexedDirectory {
 pub(super) struct IndexedFile {
     pub status: Status,
     /// The hash of the contents, always computed by the node.
-    pub tag: String,
+    pub tag: Arc<str>,
+    /// Where the workspace has the contents.
+    pub location: Location,
 }
 
 /// The parts of `lstat` that reveal a change.

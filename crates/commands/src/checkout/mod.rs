@@ -3,12 +3,14 @@
 //!
 //! * `cache`: the idle checkouts of a node; `storage`: their directory; `tree`: the format that worker and node exchange.
 //! * `update`: from the workspace to a checkout; `scan`: back again; `revert`: after a killed command.
-//! * `index`: the node's record of a checkout; `directory`: file operations that follow no link; `contents`: packs.
+//! * `index`: the node's record of a checkout; `directory`: file operations that follow no link.
+//! * `contents`: reading and hashing files; `pack_writer`: storing them.
 
 mod cache;
 mod contents;
 mod directory;
 mod index;
+mod pack_writer;
 mod revert;
 mod scan;
 mod storage;
@@ -36,6 +38,8 @@ const WORKSPACE: &str = "workspace";
 /// The directories that commands see as `/tmp` and as their home, if the worker has described them.
 pub(crate) const TMP: &str = "tmp";
 pub(crate) const HOME: &str = "home";
+/// The download caches of package managers, which are never read back.
+const DOWNLOADS: &str = "downloads";
 
 /// The settings of a node's checkouts.
 #[derive(Clone, Debug)]
@@ -135,6 +139,7 @@ pub struct Checkout {
     started_ns: i128,
     /// The size on disk at the last scan, plus what has been written since.
     disk_bytes: u64,
+    has_pnpm_store_in_home: bool,
 }
 
 impl Drop for Checkout {
@@ -147,6 +152,16 @@ impl Checkout {
     /// The directory that a command sees as `/workspace`.
     pub fn workspace(&self) -> PathBuf {
         self.storage.path.join(&self.name).join(WORKSPACE)
+    }
+
+    /// The directory for the download caches of package managers, beside the workspace.
+    pub fn downloads(&self) -> PathBuf {
+        self.storage.path.join(&self.name).join(DOWNLOADS)
+    }
+
+    /// Whether some packages were installed from pnpm's default store. pnpm refuses to continue with another one.
+    pub fn has_pnpm_store_in_home(&self) -> bool {
+        self.has_pnpm_store_in_home
     }
 
     /// The checkout's own directory, if it holds `/tmp` and the home directory beside the workspace.
@@ -193,7 +208,15 @@ impl Checkout {
             packs,
             cancelled,
         };
-        self.disk_bytes += update::update(&mut job, &root, &mut self.index, tree, body)?;
+        let outcome = update::update(&mut job, &root, &mut self.index, tree, body)?;
+        self.disk_bytes += outcome.written_bytes;
+        self.has_pnpm_store_in_home |= outcome.has_pnpm_store_in_home;
+        if root.status(DOWNLOADS)?.is_none() {
+            root.create_directory(DOWNLOADS)?;
+            if let Some(owner) = self.storage.settings.file_owner {
+                root.set_owner(DOWNLOADS, owner)?;
+            }
+        }
         self.started_ns = root.clock_ns()?;
         self.token = Some(self.storage.unique_name());
         Ok(self)

@@ -1,34 +1,37 @@
 //! Finds what a command has changed in a checkout, and stores the new contents. The checkout is not trusted.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ffi::CString;
-use std::sync::atomic::AtomicBool;
+use std::sync::Arc;
 
 use rustix::fs::FileType;
 
-use super::contents::{PackWriter, read_data};
+use super::contents::tag_of;
 use super::directory::Directory;
 use super::index::{Children, Indexed, IndexedDirectory, IndexedFile, Status};
+use super::pack_writer::{Location, PackWriter};
 use super::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, FILE_BYTES_MAX, FileEntry, Tree};
-use super::{Changes, CheckoutError, CheckoutSettings, HOME, Job, check_cancelled};
+use super::{Changes, CheckoutError, DOWNLOADS, HOME, Job};
 
 /// Maximum number of omitted files that are named.
 const NAMED_OMISSIONS_MAX: usize = 10;
 /// A cache with more names than this is dropped, because measuring it would slow down every command.
 const CACHE_ENTRIES_MAX: usize = 1_000_000;
 
-struct Scanner<'a> {
-    settings: &'a CheckoutSettings,
-    cancelled: &'a AtomicBool,
+struct Scanner<'a, 'j> {
+    job: &'a mut Job<'j>,
     started_ns: i128,
-    packs: PackWriter<'a>,
+    packs: PackWriter,
+    /// The new contents of each entry, by the entry's index.
+    locations: Vec<(usize, Location)>,
     changes: Changes,
     /// The path of the current directory, relative to the root of the file system that the command saw.
     path: String,
     /// The link group and the index entry of each changed file that has several names, by inode.
     link_groups: HashMap<u64, (u64, IndexedFile)>,
+    /// The paths under which those files have been reported.
+    linked_paths: HashSet<String>,
     entry_count: usize,
-    stored_bytes: u64,
     disk_bytes: u64,
 }
 
@@ -40,32 +43,51 @@ pub(super) fn scan(
     started_ns: i128,
 ) -> Result<(Changes, u64), CheckoutError> {
     let mut scanner = Scanner {
-        settings: job.settings,
-        cancelled: job.cancelled,
+        job,
         started_ns,
-        packs: PackWriter::new(&mut *job.packs),
+        packs: PackWriter::default(),
+        locations: Vec::new(),
         changes: Changes::default(),
         path: String::new(),
         link_groups: HashMap::new(),
+        linked_paths: HashSet::new(),
         entry_count: 0,
-        stored_bytes: 0,
         disk_bytes: 0,
     };
-    for (name, known) in index {
+    scanner.measure_downloads(root)?;
+    scanner.packs.add_earlier_files(index);
+    for (name, known) in index.iter_mut() {
         scanner.entry(root, name, 0, known)?;
     }
-    let tree = Tree {
-        packs: scanner.packs.finish()?,
-        entries: scanner.changes.tree.entries,
-    };
-    let changes = Changes {
-        tree,
-        ..scanner.changes
-    };
-    Ok((changes, scanner.disk_bytes))
+    if !scanner.link_groups.is_empty() {
+        scanner.report_other_names(index, 0);
+    }
+    scanner.packs.finish(scanner.job)?;
+    set_extents(&mut scanner.changes.tree, &scanner.locations);
+    Ok((scanner.changes, scanner.disk_bytes))
 }
 
-impl Scanner<'_> {
+fn set_extents(tree: &mut Tree, locations: &[(usize, Location)]) {
+    let mut pack_indexes = HashMap::new();
+    for (entry, location) in locations {
+        let extents = location
+            .get()
+            .expect("all packs are complete")
+            .iter()
+            .map(|extent| {
+                let pack = *pack_indexes.entry(&extent.pack).or_insert_with(|| {
+                    tree.packs.push(extent.pack.to_string());
+                    tree.packs.len() - 1
+                });
+                (extent.start, extent.length, Some(pack), extent.offset)
+            });
+        if let EntryKind::File(file) = &mut tree.entries[*entry].kind {
+            file.extents = Some(extents.collect());
+        }
+    }
+}
+
+impl Scanner<'_, '_> {
     fn entry(
         &mut self,
         parent: &Directory,
@@ -73,7 +95,7 @@ impl Scanner<'_> {
         depth: usize,
         known: &mut Indexed,
     ) -> Result<(), CheckoutError> {
-        check_cancelled(self.cancelled)?;
+        self.job.check_cancelled()?;
         let is_tracked = !matches!(known, Indexed::Absent | Indexed::Cache);
         let Some(status) = parent.status(name)? else {
             self.forget(name, depth, known);
@@ -85,9 +107,7 @@ impl Scanner<'_> {
         }
         self.disk_bytes += status.disk_bytes;
         match status.kind {
-            FileType::Directory
-                if !is_tracked && self.settings.caches.iter().any(|it| it == name) =>
-            {
+            FileType::Directory if !is_tracked && self.is_cache(name) => {
                 *known = self.cache(parent, name, status)?;
             }
             FileType::Directory => {
@@ -138,17 +158,7 @@ impl Scanner<'_> {
         indexed: &mut IndexedDirectory,
     ) -> Result<(), CheckoutError> {
         let directory = parent.open_directory(name, status.mode)?;
-        let parent_path_bytes = self.path.len();
-        if depth == 0 && name == HOME {
-            self.path.push_str(crate::sandbox::HOME);
-        } else {
-            self.path.extend(["/", name]);
-        }
-        let kind = EntryKind::Directory {
-            mode: status.mode,
-            is_complete: false,
-        };
-        self.push(name, depth, kind);
+        let parent_path_bytes = self.enter(name, depth, status.mode);
         let entries_before = self.changes.tree.entries.len();
         let listed = indexed.listed.replace(status);
         if !listed.is_some_and(|listed| status.is_unchanged_since(&listed, self.started_ns)) {
@@ -167,6 +177,54 @@ impl Scanner<'_> {
         }
         self.path.truncate(parent_path_bytes);
         Ok(())
+    }
+
+    /// Reports a directory and makes it the current one. Returns the previous length of the path.
+    fn enter(&mut self, name: &str, depth: usize, mode: u32) -> usize {
+        let parent_path_bytes = self.path.len();
+        if depth == 0 && name == HOME {
+            self.path.push_str(crate::sandbox::HOME);
+        } else {
+            self.path.extend(["/", name]);
+        }
+        let kind = EntryKind::Directory {
+            mode,
+            is_complete: false,
+        };
+        self.push(name, depth, kind);
+        parent_path_bytes
+    }
+
+    /// Reports the remaining names of changed files. Moving a directory changes the status of none of its files, so
+    /// their names elsewhere look unchanged.
+    fn report_other_names(&mut self, children: &mut Children, depth: usize) {
+        for (name, child) in children {
+            match child {
+                Indexed::Directory(IndexedDirectory {
+                    mode: Some(mode),
+                    children,
+                    ..
+                }) => {
+                    let parent_path_bytes = self.enter(name, depth, *mode);
+                    let entries_before = self.changes.tree.entries.len();
+                    self.report_other_names(children, depth + 1);
+                    if self.changes.tree.entries.len() == entries_before {
+                        self.changes.tree.entries.pop();
+                    }
+                    self.path.truncate(parent_path_bytes);
+                }
+                Indexed::File(file) => {
+                    if let Some((group, indexed)) =
+                        self.link_groups.get(&file.status.inode).cloned()
+                        && !self.linked_paths.contains(&format!("{}/{name}", self.path))
+                    {
+                        *file = indexed;
+                        self.push(name, depth, EntryKind::HardLink { group });
+                    }
+                }
+                _ => {}
+            }
+        }
     }
 
     fn add_names(
@@ -203,41 +261,40 @@ impl Scanner<'_> {
         status: Status,
         known: Option<&IndexedFile>,
     ) -> Result<IndexedFile, CheckoutError> {
+        if status.has_other_names {
+            self.linked_paths.insert(format!("{}/{name}", self.path));
+        }
         if let Some((group, indexed)) = self.link_groups.get(&status.inode).cloned() {
             self.push(name, depth, EntryKind::HardLink { group });
             return Ok(indexed);
         }
         if status.size > FILE_BYTES_MAX {
-            return Err(self.settings.too_large());
+            return Err(self.job.settings.too_large());
         }
         let file = parent.open_file(name, status.mode)?;
+        let tag = tag_of(&file, status.size, self.job.cancelled)?;
         // A file that has left its hard links needs contents of its own in the workspace, even if they are equal.
-        let candidate = known.filter(|known| {
-            known.status.size == status.size
+        let same = known.filter(|known| {
+            known.tag == tag
                 && (known.status.inode == status.inode || !known.status.has_other_names)
         });
-        let mut same = None;
-        if let Some(known) = candidate
-            && read_data(&file, status.size, |_, _| check_cancelled(self.cancelled))? == known.tag
-        {
-            same = Some(known);
-        }
-        let mut extents = Vec::new();
-        let tag = match same {
-            Some(known) => known.tag.clone(),
-            None => read_data(&file, status.size, |start, bytes| {
-                check_cancelled(self.cancelled)?;
-                self.stored_bytes += bytes.len() as u64;
-                if self.stored_bytes > self.settings.workspace_bytes_max {
-                    return Err(self.settings.too_large());
-                }
-                Ok(self.packs.write(start, bytes, &mut extents)?)
-            })?,
+        let location = match same {
+            Some(known) => Arc::clone(&known.location),
+            None => {
+                let location = match self.packs.reuse(self.job, &tag, status.size) {
+                    Some(location) => location,
+                    None => self.packs.write(self.job, &self.path, &file, status.size)?,
+                };
+                self.locations
+                    .push((self.changes.tree.entries.len(), Arc::clone(&location)));
+                location
+            }
         };
         let indexed = IndexedFile {
             // Opening an unreadable file changes its status.
             status: parent.status(name)?.unwrap_or(status),
             tag,
+            location,
         };
         let link_group = status
             .has_other_names
@@ -252,13 +309,32 @@ impl Scanner<'_> {
                 mode: status.mode,
                 modified_ms: status.modified_ms,
                 size: status.size,
-                tag: Some(indexed.tag.clone()),
-                extents: same.is_none().then_some(extents),
+                tag: Some(indexed.tag.to_string()),
+                extents: None,
                 link_group,
             };
             self.push(name, depth, EntryKind::File(entry));
         }
         Ok(indexed)
+    }
+
+    fn is_cache(&self, name: &str) -> bool {
+        self.job.settings.caches.iter().any(|cache| cache == name)
+            || crate::sandbox::is_tool_cache(&self.path, name)
+    }
+
+    /// Removes the download caches before they can put the next command over its disk limit.
+    fn measure_downloads(&mut self, root: &Directory) -> Result<(), CheckoutError> {
+        let Some(status) = root.status(DOWNLOADS)? else {
+            return Ok(());
+        };
+        let bytes_before = self.disk_bytes;
+        self.cache(root, DOWNLOADS, status)?;
+        if self.disk_bytes - bytes_before > self.job.settings.workspace_bytes_max / 2 {
+            root.remove(DOWNLOADS)?;
+            self.disk_bytes = bytes_before;
+        }
+        Ok(())
     }
 
     /// Measures a cache, or removes it if it is too large or too deep to measure.
@@ -290,7 +366,7 @@ impl Scanner<'_> {
         depth: usize,
         entries_left: &mut usize,
     ) -> Result<u64, CheckoutError> {
-        check_cancelled(self.cancelled)?;
+        self.job.check_cancelled()?;
         if depth > DEPTH_MAX {
             return Err(CheckoutError::TooDeep);
         }

@@ -31,9 +31,16 @@ impl PackStore for MemoryPacks {
         Ok(pack.slice(offset.min(pack.len())..(offset + length).min(pack.len())))
     }
 
-    fn store(&mut self, contents: &[u8]) -> io::Result<String> {
-        self.0.push(Bytes::copy_from_slice(contents));
-        Ok((self.0.len() - 1).to_string())
+    fn store_prefix(&mut self, pending: &[u8]) -> io::Result<(String, usize)> {
+        let length = pending
+            .len()
+            .min(self.pack_bytes_max() - self.0.len() % 300);
+        self.0.push(Bytes::copy_from_slice(&pending[..length]));
+        Ok(((self.0.len() - 1).to_string(), length))
+    }
+
+    fn retain(&mut self, pack: &str) -> bool {
+        !self.0[pack.parse::<usize>().unwrap()].is_empty()
     }
 }
 
@@ -531,4 +538,90 @@ async fn evicts_the_least_recently_used_checkouts() {
     assert_eq!(fixture.checkouts.keys(), [1, 2].map(CheckoutKey::Run));
     fixture.checkouts.clear().await;
     assert_eq!(fixture.checkout_count(), 0);
+}
+
+/// The contents that a scan has reported for each file, by name.
+fn reported_contents(packs: &mut MemoryPacks, tree: &Tree) -> BTreeMap<String, Vec<u8>> {
+    let mut files = BTreeMap::new();
+    for entry in &tree.entries {
+        if let EntryKind::File(FileEntry {
+            extents: Some(extents),
+            ..
+        }) = &entry.kind
+        {
+            let contents: &mut Vec<u8> = files.entry(entry.name.clone()).or_default();
+            for &(start, length, pack, offset) in extents {
+                assert_eq!(start, contents.len() as u64);
+                contents.extend(
+                    packs
+                        .read(&tree.packs[pack.unwrap()], offset, length)
+                        .unwrap(),
+                );
+            }
+        }
+    }
+    files
+}
+
+#[test]
+fn moved_files_reuse_the_packs_that_still_exist() {
+    let mut fixture = Fixture::new();
+    let (checkout, workspace) = fixture.checkout(Vec::new());
+    let files: BTreeMap<_, _> = (0..40)
+        .map(|number| {
+            (
+                number.to_string(),
+                format!("{number},").repeat(number * 31).into_bytes(),
+            )
+        })
+        .collect();
+    fs::create_dir(workspace.join("b")).unwrap();
+    for (name, contents) in &files {
+        fs::write(workspace.join("b").join(name), contents).unwrap();
+    }
+    let (mut checkout, changes) = fixture.scan(checkout).unwrap();
+    assert_eq!(reported_contents(&mut fixture.packs, &changes.tree), files);
+    let pack_count = fixture.packs.0.len();
+    for (from, to, loses_pack) in [("b", "a", false), ("a", "c", false), ("c", "d", true)] {
+        if loses_pack {
+            fixture.packs.0[3].clear();
+        }
+        fs::rename(workspace.join(from), workspace.join(to)).unwrap();
+        let changes;
+        (checkout, changes) = fixture.scan(checkout).unwrap();
+        assert_eq!(reported_contents(&mut fixture.packs, &changes.tree), files);
+        assert_eq!(fixture.packs.0.len() > pack_count, loses_pack);
+    }
+}
+
+#[test]
+fn packages_share_no_pack_with_other_files() {
+    let mut fixture = Fixture::new();
+    let (checkout, workspace) = fixture.checkout(Vec::new());
+    for (path, contents) in [
+        ("README", "a"),
+        ("node_modules/.package-lock.json", "b"),
+        ("node_modules/.pnpm/x@1/node_modules/x/index.js", "X"),
+        ("node_modules/.vite/results.json", "c"),
+        ("node_modules/y/index.js", "Y"),
+        ("package.json", "d"),
+    ] {
+        fs::create_dir_all(workspace.join(path).parent().unwrap()).unwrap();
+        fs::write(workspace.join(path), contents).unwrap();
+    }
+    fixture.scan(checkout).unwrap();
+    assert_eq!(fixture.packs.0, ["XY", "abcd"]);
+}
+
+#[test]
+fn download_caches_stay_until_they_are_too_large() {
+    let mut fixture = Fixture::new();
+    for (bytes, stays) in [(1000, true), (600_000, false)] {
+        let (checkout, _) = fixture.checkout(Vec::new());
+        let archive = checkout.downloads().join("archive");
+        fs::write(&archive, vec![1; bytes]).unwrap();
+        let (_checkout, changes) = fixture.scan(checkout).unwrap();
+        assert_eq!(changes.tree, Tree::default());
+        assert_eq!(archive.exists(), stays);
+    }
 }

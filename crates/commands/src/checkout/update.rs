@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::iter::Peekable;
 use std::os::unix::fs::FileExt as _;
+use std::sync::{Arc, OnceLock};
 use std::{io, slice};
 
 use bytes::Bytes;
@@ -11,8 +12,10 @@ use rustix::fs::Mode;
 use super::contents::TagHasher;
 use super::directory::Directory;
 use super::index::{Children, Indexed, IndexedDirectory, IndexedFile, PERMISSIONS, Status};
+use super::pack_writer::{Location, PackedExtent};
 use super::tree::{DEPTH_MAX, Entry, EntryKind, Extent, FILE_BYTES_MAX, FileEntry, Tree};
 use super::{CheckoutError, HOME, Job, TMP, WORKSPACE};
+use crate::pnpm;
 
 /// A sibling of the workspace that briefly holds an extra name for each file with hard links. The other names are
 /// created from it, so that no path has to be resolved.
@@ -22,21 +25,28 @@ struct Updater<'a, 'j> {
     job: &'a mut Job<'j>,
     root: &'a Directory,
     entries: Peekable<slice::Iter<'a, Entry>>,
-    packs: &'a [String],
+    packs: Vec<Arc<str>>,
     body: &'a Bytes,
     links: Option<Directory>,
     link_groups: HashMap<u64, IndexedFile>,
-    written_bytes: u64,
+    outcome: UpdateOutcome,
 }
 
-/// Applies `tree` to the checkout in `root`. Returns the number of bytes written.
+#[derive(Default)]
+pub(super) struct UpdateOutcome {
+    pub written_bytes: u64,
+    /// A written file says that pnpm's store is in the home directory.
+    pub has_pnpm_store_in_home: bool,
+}
+
+/// Applies `tree` to the checkout in `root`.
 pub(super) fn update(
     job: &mut Job<'_>,
     root: &Directory,
     index: &mut Children,
     tree: &Tree,
     body: &Bytes,
-) -> Result<u64, CheckoutError> {
+) -> Result<UpdateOutcome, CheckoutError> {
     let is_root = |entry: &Entry| {
         [WORKSPACE, TMP, HOME].contains(&entry.name.as_str())
             && matches!(entry.kind, EntryKind::Directory { .. })
@@ -48,11 +58,11 @@ pub(super) fn update(
         job,
         root,
         entries: tree.entries.iter().peekable(),
-        packs: &tree.packs,
+        packs: tree.packs.iter().map(|pack| pack.as_str().into()).collect(),
         body,
         links: None,
         link_groups: HashMap::new(),
-        written_bytes: 0,
+        outcome: UpdateOutcome::default(),
     };
     updater.children(root, index, 0, false)?;
     if updater.entries.next().is_some() || !index.contains_key(WORKSPACE) {
@@ -61,7 +71,7 @@ pub(super) fn update(
     if updater.links.is_some() {
         root.remove(LINKS_DIRECTORY)?;
     }
-    Ok(updater.written_bytes)
+    Ok(updater.outcome)
 }
 
 impl Updater<'_, '_> {
@@ -138,11 +148,12 @@ impl Updater<'_, '_> {
                 )?;
                 Ok(Indexed::Directory(indexed))
             }
-            (EntryKind::File(file), Indexed::File(known))
-                if file.tag.as_ref() == Some(&known.tag)
+            (EntryKind::File(file), Indexed::File(mut known))
+                if file.tag.as_deref() == Some(&known.tag)
                     && file.link_group.is_none()
                     && !known.status.has_other_names =>
             {
+                known.location = self.location(file);
                 Ok(Indexed::File(update_attributes(parent, name, file, known)?))
             }
             (EntryKind::File(file), known) => {
@@ -188,11 +199,13 @@ impl Updater<'_, '_> {
             if start < end || start.saturating_add(length as u64) > entry.size {
                 return Err(CheckoutError::Malformed("an extent is out of order"));
             }
-            self.written_bytes += length as u64;
-            self.job.check_bytes(self.written_bytes)?;
+            self.outcome.written_bytes += length as u64;
+            self.job.check_bytes(self.outcome.written_bytes)?;
             let bytes = self.read(extent)?;
             file.write_all_at(&bytes, start)?;
             hasher.update(start, &bytes);
+            self.outcome.has_pnpm_store_in_home |=
+                name == pnpm::STATE_FILE && pnpm::names_store_in_home(&bytes);
             end = start + length as u64;
         }
         if end < entry.size {
@@ -214,10 +227,28 @@ impl Updater<'_, '_> {
         let indexed = IndexedFile {
             status: status(parent, name)?,
             tag: hasher.finish(entry.size),
+            location: self.location(entry),
         };
         self.link_groups
             .extend(entry.link_group.map(|group| (group, indexed.clone())));
         Ok(indexed)
+    }
+
+    fn location(&self, file: &FileEntry) -> Location {
+        let locate = |&(start, length, pack, offset): &Extent| {
+            let pack = Arc::clone(self.packs.get(pack?)?);
+            Some(PackedExtent {
+                start,
+                length,
+                pack,
+                offset,
+            })
+        };
+        let extents: Option<Box<[_]>> = file
+            .extents
+            .as_ref()
+            .and_then(|extents| extents.iter().map(locate).collect());
+        Arc::new(extents.map(OnceLock::from).unwrap_or_default())
     }
 
     fn read(&mut self, &(_, length, pack, offset): &Extent) -> Result<Bytes, CheckoutError> {

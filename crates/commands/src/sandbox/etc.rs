@@ -26,6 +26,10 @@ pub(super) fn tool_settings(config: &CommandsConfig) -> Vec<(&'static str, Strin
             proxies.concat()
         );
         files.push(("/etc/maven/settings.xml", settings));
+        files.push((
+            "/.yarnrc.yml",
+            super::package_managers::yarn_proxy_settings(),
+        ));
     }
     files
 }

@@ -17,6 +17,7 @@ use super::cgroup::Cgroup;
 use super::error::{SpawnError, TOO_LONG};
 use super::etc::tool_settings;
 use super::layout::generated_files;
+use super::package_managers::{DOWNLOADS, NAMED_WORKSPACE_PARENT};
 use super::temporary::{self, MountPoints};
 use super::types::{CommandSpec, ExtraMount, WORKSPACE};
 use super::{BUBBLEWRAP_PROCESSES, Shared, proxy};
@@ -143,6 +144,7 @@ fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
         .chain(guests)
         .chain(&spec.hidden_directories)
         .chain(&spec.workspace_links)
+        .chain(&spec.project_name)
         .any(|text| text.contains('\0'))
     {
         NUL
@@ -250,6 +252,7 @@ impl Builder {
             let descriptor = self.pass(memory_file(contents.as_bytes())?);
             self.add(["--perms", "0644", "--file", &descriptor, path]);
         }
+        self.add_package_manager_paths(shared, spec)?;
         self.add(&shared.layout.options);
         for mount in &shared.layout.staged {
             self.add_mount(mount)?;
@@ -280,11 +283,38 @@ impl Builder {
             self.add(["--remount-ro", directory]);
         }
         // Bubblewrap itself has an empty environment: `LD_PRELOAD` would run code before the confinement.
-        for (name, value) in shared.base_environment.iter().chain(&spec.env) {
+        let environment = shared
+            .package_managers
+            .environment(&shared.base_environment, spec);
+        for (name, value) in environment.iter().chain(&spec.env) {
             self.add(["--setenv", name, value]);
         }
         self.add(["--chdir", &spec.cwd]);
         Ok((status.into(), mount_points))
+    }
+
+    fn add_package_manager_paths(&mut self, shared: &Shared, spec: &CommandSpec) -> io::Result<()> {
+        for (path, script) in &shared.package_managers.wrappers {
+            let descriptor = self.pass(memory_file(script.as_bytes())?);
+            self.add(["--perms", "0755", "--file", &descriptor, path]);
+        }
+        if let Some(name) = &spec.project_name
+            && !shared.package_managers.wrappers.is_empty()
+        {
+            self.add_mount(&ExtraMount {
+                host: spec.workspace.canonicalize()?,
+                guest: format!("{NAMED_WORKSPACE_PARENT}/{name}"),
+                is_writable: true,
+            })?;
+        }
+        match &spec.downloads {
+            Some(downloads) => self.add_mount(&ExtraMount {
+                host: downloads.canonicalize()?,
+                guest: DOWNLOADS.to_owned(),
+                is_writable: true,
+            }),
+            None => self.add_empty_directory(DOWNLOADS),
+        }
     }
 
     /// Adds a writable directory on the sized tmpfs.

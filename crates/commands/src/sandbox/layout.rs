@@ -56,6 +56,16 @@ const LINKS: [(&str, &str); 2] = [
 /// The kernel's views of the host. The sandbox has its own `/proc` and `/dev`, and no `/sys`.
 const KERNEL_PATHS: [&str; 2] = ["/proc", "/sys"];
 
+/// The names and addresses under which a command reaches its own servers. Other loopback addresses mean the node's host.
+pub(super) const OWN_HOSTS: [&str; 6] = [
+    "localhost",
+    "127.0.0.1",
+    "::1",
+    "0.0.0.0",
+    "sandbox",
+    "ip6-localhost",
+];
+
 const HELP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The part of the file system that is the same for all commands.
@@ -214,6 +224,10 @@ pub(super) fn generated_files() -> [(&'static str, String); 6] {
 
 /// Whether commands find a host's program on their `PATH`. Blocks.
 pub fn has_program(config: &CommandsConfig, name: &str) -> bool {
+    find_program(config, name).is_some()
+}
+
+pub(super) fn find_program(config: &CommandsConfig, name: &str) -> Option<PathBuf> {
     let is_visible = |path: &Path| {
         SYSTEM_PATHS.iter().any(|root| path.starts_with(root))
             || config
@@ -224,7 +238,7 @@ pub fn has_program(config: &CommandsConfig, name: &str) -> bool {
     let environment = base_environment(config);
     let mut candidates =
         std::env::split_paths(&environment["PATH"]).map(|directory| directory.join(name));
-    candidates.any(|path| path.is_file() && is_visible(&path) && is_visible(&resolve(&path)))
+    candidates.find(|path| path.is_file() && is_visible(path) && is_visible(&resolve(path)))
 }
 
 /// The variables that every command starts with. None comes from the node's environment.
@@ -242,11 +256,14 @@ pub(super) fn base_environment(config: &CommandsConfig) -> BTreeMap<String, Stri
         ("LSAN_OPTIONS", "detect_leaks=0"),
     ];
     let proxy = format!("http://127.0.0.1:{}", super::proxy::PORT);
+    // Node.js needs IPv6 addresses in brackets, which httpx rejects. Node.js also splits at spaces, whereas httpx takes
+    // the last entry for one URL.
+    let own_hosts = format!("{},all://localhost/ [::1] [::]", OWN_HOSTS.join(","));
     if !config.allow_net.is_empty() {
         let names = ["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"];
         variables.extend(names.map(|name| (name, proxy.as_str())));
         // Servers that the command starts are reached directly.
-        variables.extend(["NO_PROXY", "no_proxy"].map(|name| (name, "localhost,127.0.0.1,::1")));
+        variables.extend(["NO_PROXY", "no_proxy"].map(|name| (name, own_hosts.as_str())));
     }
     let owned = variables
         .into_iter()

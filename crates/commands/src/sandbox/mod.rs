@@ -2,7 +2,7 @@
 //!
 //! * `layout`, `etc`: the visible paths and the environment. `seccomp`: the system call filters.
 //! * `launch`: bubblewrap's command line. `running`: a command's thread and handle.
-//! * `temporary`: `/tmp` and the home directory.
+//! * `temporary`: `/tmp` and the home directory. `package_managers`: defaults for npm and its relatives.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
 //! * `proxy`: the only way out of the network namespace.
 //! * `verify`: the attempts of `mcp-v8 sandbox`. `toolchains`: the survey of `mcp-v8 doctor`.
@@ -13,6 +13,7 @@ mod error;
 mod etc;
 mod launch;
 mod layout;
+mod package_managers;
 mod processes;
 mod proxy;
 mod running;
@@ -31,7 +32,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use common::config::{CommandsConfig, NetConfig, NetRule};
+use common::config::{CommandsConfig, NetConfig};
 use common::erased::boxed;
 use egress::Egress;
 use egress::policy::Policy;
@@ -42,6 +43,8 @@ pub use self::error::{SpawnError, StartError};
 pub(crate) use self::layout::HOME;
 use self::layout::Layout;
 pub use self::layout::has_program;
+use self::package_managers::PackageManagers;
+pub(crate) use self::package_managers::is_tool_cache;
 use self::proxy::Proxy;
 pub use self::running::RunningCommand;
 pub use self::toolchains::{HostEnvironment, Toolchain, ToolchainStatus, ToolchainSurvey};
@@ -66,6 +69,7 @@ struct Shared {
     host_ids: Option<(u32, u32)>,
     layout: Layout,
     base_environment: BTreeMap<String, String>,
+    package_managers: PackageManagers,
     seccomp_filters: Vec<Vec<u8>>,
     cgroups: Option<CgroupTree>,
     egress: Egress,
@@ -89,7 +93,7 @@ impl Sandbox {
         let cgroups = CgroupTree::find(config.cgroup.as_deref())?;
         let seccomp_filters = seccomp::compile(cgroups.is_some());
         let net = NetConfig {
-            rules: config.allow_net.iter().cloned().map(NetRule::of).collect(),
+            rules: config.net_rules(),
             ..NetConfig::default()
         };
         let is_root = rustix::process::geteuid().is_root();
@@ -99,6 +103,7 @@ impl Sandbox {
             host_ids: is_root.then_some((config.user_id, config.group_id)),
             layout,
             base_environment: layout::base_environment(&config),
+            package_managers: PackageManagers::new(&config),
             seccomp_filters: seccomp_filters.map_err(|it| StartError::Seccomp(it.to_string()))?,
             cgroups,
             egress,
@@ -128,11 +133,6 @@ impl Sandbox {
     /// Whether commands can change a host directory, which makes them unsafe to repeat.
     pub fn has_writable_mount(&self) -> bool {
         self.0.config.has_writable_mount()
-    }
-
-    /// The variables that every command starts with.
-    pub fn base_environment(&self) -> &BTreeMap<String, String> {
-        &self.0.base_environment
     }
 
     /// The limits that are enforced by periodic measurement, so that a command can exceed them briefly.

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -65,6 +65,25 @@ impl ProcessTable {
         if let Some(process) = self.open(&MAIN_PID.to_string()) {
             let _ = pidfd_send_signal(process, signal);
         }
+    }
+
+    /// The first few listening TCP ports of the network namespace. The kernel lists them before all connections.
+    pub fn listening_ports(&self) -> impl Iterator<Item = u16> {
+        const LISTEN_STATE: &str = "0A";
+        const SOCKETS_MAX: usize = 16;
+        let tables = ["1/net/tcp", "1/net/tcp6"]
+            .into_iter()
+            .filter_map(|path| self.open(path));
+        let rows =
+            tables.flat_map(|table| BufReader::new(File::from(table)).lines().take(SOCKETS_MAX));
+        rows.filter_map(|row| {
+            let row = row.ok()?;
+            let mut columns = row.split_ascii_whitespace();
+            let (_, port) = columns.nth(1)?.split_once(':')?;
+            u16::from_str_radix(port, 16)
+                .ok()
+                .filter(|_| columns.nth(1) == Some(LISTEN_STATE))
+        })
     }
 
     pub fn usage(&self) -> Usage {

@@ -188,10 +188,11 @@ impl Proxy {
         let opened = self.egress.net().open_tunnel(to, &permit).await;
         // The messages of denied addresses name the settings of `fetch`.
         opened.map_err(|failure| match failure.code {
-            FailureCode::NetworkDenied => denied(
-                "its address is not allowed; `allow-net` of [commands] must list a private address or its network, \
-                 and must name the host if the node uses a proxy itself",
-            ),
+            FailureCode::NetworkDenied => denied(&format!(
+                "its address is not allowed. For a private address, add a table [commands.net.NAME] with \
+                 `hosts = [\"{to}\"]` and `private = true`. If the node uses a proxy itself, `allow-net` of [commands] \
+                 must name the host"
+            )),
             _ => failure,
         })
     }

@@ -126,6 +126,12 @@ impl RunningCommand {
         self.control.0.init.kill();
     }
 
+    /// The lowest TCP port on which the command is listening.
+    pub fn listening_port(&self) -> Option<u16> {
+        let ports = self.control.0.processes.listening_ports();
+        ports.filter(|port| *port != super::proxy::PORT).min()
+    }
+
     /// The CPU time of all processes, as last measured.
     pub fn cpu_time(&self) -> Duration {
         Duration::from_micros(self.control.0.cpu_micros.load(Ordering::Relaxed))
@@ -163,7 +169,13 @@ fn supervise(
     sender: &mut Option<HandlesSender>,
 ) -> Result<(), SpawnError> {
     let limits = &shared.config.limits;
-    let checkout = spec.persistent_root.as_ref().unwrap_or(&spec.workspace);
+    let downloads_parent = spec
+        .downloads
+        .as_ref()
+        .and_then(|downloads| downloads.parent());
+    let checkout = downloads_parent
+        .or(spec.persistent_root.as_deref())
+        .unwrap_or(&spec.workspace);
     let disk = DiskMeter::new(checkout).map_err(SpawnError::setup)?;
     let cgroup = shared.cgroups.as_ref().map(|tree| tree.create(limits));
     let cgroup = cgroup.transpose().map_err(SpawnError::setup)?;

@@ -11,6 +11,7 @@ use std::{fs, io};
 use rustix::fs::{Dir, Mode, OFlags, openat};
 
 use super::layout::HOME;
+use super::package_managers::is_tool_leftover;
 use crate::checkout;
 
 /// Each directory's path in the sandbox, and its name in a checkout. In the tmpfs, its name is its index here.
@@ -67,7 +68,7 @@ impl MountPoints {
             let found = entries
                 .filter(|entry| !matches!(entry.file_name().to_bytes(), b"." | b".."))
                 .map(|entry| format!("{guest}/{}", entry.file_name().to_string_lossy()))
-                .filter(|path| !is_mount_point(path));
+                .filter(|path| !is_mount_point(path) && !is_tool_leftover(path));
             paths.extend(found.take(DISCARDED_PATHS_MAX));
         }
         paths.sort();

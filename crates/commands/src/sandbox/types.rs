@@ -29,6 +29,12 @@ pub struct CommandSpec {
     pub workspace: PathBuf,
     /// The parent of `workspace`, if its directories `tmp` and `home` replace the empty `/tmp` and home directory.
     pub persistent_root: Option<PathBuf>,
+    /// A sibling of `workspace` that keeps download caches between commands. Without one, they are temporary.
+    pub downloads: Option<PathBuf>,
+    /// Whether pnpm must keep its default store.
+    pub has_pnpm_store_in_home: bool,
+    /// The name of the directory of which the workspace is a copy.
+    pub project_name: Option<String>,
     /// Whether the command gets a third output stream, as descriptor 3.
     pub has_report_pipe: bool,
     /// Further host directories. The disk limit does not cover them.
@@ -55,6 +61,9 @@ impl CommandSpec {
             cwd: WORKSPACE.to_owned(),
             workspace,
             persistent_root: None,
+            downloads: None,
+            has_pnpm_store_in_home: false,
+            project_name: None,
             has_report_pipe: false,
             extra_mounts: Vec::new(),
             hidden_directories: Vec::new(),

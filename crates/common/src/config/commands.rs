@@ -7,7 +7,10 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{HostEntry, HostError, Mount, SecretConfig, SecretSource, Settings, WorkspaceConfig};
+use super::{
+    HostEntry, HostError, Hosts, Mount, NetRule, SecretConfig, SecretSource, Settings,
+    WorkspaceConfig,
+};
 use crate::caller::Role;
 
 /// The user and group `nobody`.
@@ -37,6 +40,8 @@ pub struct CommandsTable {
     checkout_cache_mb: Option<u64>,
     /// The hosts that commands can reach, in the syntax of `--allow-net`.
     allow_net: Vec<String>,
+    /// Further hosts, by the name of a rule.
+    net: BTreeMap<String, CommandRuleTable>,
     /// The time limit of a `bash` run whose request sets none. Default: 120.
     timeout_secs: Option<u64>,
     /// Maximum time limit that a request may set. Default: 3600.
@@ -62,6 +67,17 @@ pub struct CommandsTable {
     bubblewrap: Option<PathBuf>,
 }
 
+/// A `[commands.net.NAME]` table. The proxy cannot see methods or paths, so it has fewer keys than `[net.NAME]`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct CommandRuleTable {
+    /// The hosts that commands can reach.
+    hosts: Vec<String>,
+    /// Whether they may resolve to addresses that are not public.
+    #[serde(default)]
+    private: bool,
+}
+
 /// The validated settings for shell commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandsConfig {
@@ -81,6 +97,8 @@ pub struct CommandsConfig {
     pub checkout_cache_bytes: u64,
     /// The hosts that commands may reach through the proxy.
     pub allow_net: Vec<HostEntry>,
+    /// The entries of `allow_net` that may resolve to addresses that are not public.
+    pub private_hosts: Vec<HostEntry>,
     /// The timeout of a command whose request sets none.
     pub timeout: Duration,
     /// Maximum timeout that a request may set.
@@ -142,6 +160,14 @@ pub enum CommandsError {
     /// An entry of `allow-net` is invalid.
     #[error("`allow-net` of [commands] is not valid: {0}")]
     Host(#[from] HostError),
+    /// An entry of a rule's `hosts` is invalid.
+    #[error("`hosts` of [commands.net.{name}] is not valid: {cause}")]
+    RuleHost {
+        /// The rule's name.
+        name: String,
+        /// Why the entry is invalid.
+        cause: HostError,
+    },
 }
 
 impl Default for CommandsConfig {
@@ -177,6 +203,15 @@ impl CommandsConfig {
         let files = secret_files.chain(other_files.into_iter().flatten());
         config.private_paths = files.cloned().collect();
         Ok((settings.allow_commands == Some(true)).then_some(config))
+    }
+
+    /// The network rules of the proxy.
+    pub fn net_rules(&self) -> Vec<NetRule> {
+        let rule = |entry: &HostEntry| NetRule {
+            private: self.private_hosts.contains(entry),
+            ..NetRule::of(entry.clone())
+        };
+        self.allow_net.iter().map(rule).collect()
     }
 
     /// A sentence for tool descriptions that lists the mounts that commands see.
@@ -221,6 +256,15 @@ impl CommandsTable {
                 .cloned()
                 .ok_or_else(|| invalid("mounts", name, remedy))
         };
+        let mut allow_net = HostEntry::list(&self.allow_net)?;
+        let mut private_hosts = Vec::new();
+        for (name, rule) in &self.net {
+            let hosts = rule.validate(name)?;
+            if rule.private {
+                private_hosts.extend_from_slice(&hosts);
+            }
+            allow_net.extend(hosts);
+        }
         // The default leaves as much space for caches as for committed files.
         let disk_mb = 2 * u64::from(workspace.workspace_mb);
         Ok(CommandsConfig {
@@ -233,7 +277,8 @@ impl CommandsTable {
                 .unwrap_or_else(|| vec!["__pycache__".to_owned()]),
             persist_tmp: self.persist_tmp,
             checkout_cache_bytes: bytes("checkout-cache-mb", self.checkout_cache_mb, 4096, 0)?,
-            allow_net: HostEntry::list(&self.allow_net)?,
+            allow_net,
+            private_hosts,
             timeout: Duration::from_secs(timeout_secs),
             timeout_max: Duration::from_secs(max_secs),
             limits: CommandLimits {
@@ -275,6 +320,24 @@ impl CommandsTable {
             }
         }
         Ok(())
+    }
+}
+
+impl CommandRuleTable {
+    fn validate(&self, name: &str) -> Result<Vec<HostEntry>, CommandsError> {
+        let hosts = HostEntry::list(&self.hosts).map_err(|cause| CommandsError::RuleHost {
+            name: name.to_owned(),
+            cause,
+        })?;
+        if hosts.is_empty() {
+            return Err(invalid("net", name, "list at least one host in `hosts`"));
+        }
+        if self.private && hosts.iter().any(|entry| entry.hosts == Hosts::Public) {
+            let remedy =
+                "with `private = true`, `public` would allow every address; name the hosts";
+            return Err(invalid("net", name, remedy));
+        }
+        Ok(hosts)
     }
 }
 

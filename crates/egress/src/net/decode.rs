@@ -8,8 +8,8 @@ use async_compression::tokio::bufread::{
     BrotliDecoder, DeflateDecoder, GzipDecoder, ZlibDecoder, ZstdDecoder,
 };
 use async_compression::zstd::DParameter;
-use axum::http::HeaderMap;
 use axum::http::header::CONTENT_ENCODING;
+use axum::http::{HeaderMap, HeaderName};
 use tokio::io::{AsyncBufRead, AsyncRead, BufReader, ReadBuf};
 
 /// A decompressed response body.
@@ -19,6 +19,17 @@ pub type DecodedBody = Box<dyn AsyncRead + Send + Unpin>;
 const CODINGS_MAX: usize = 5;
 /// RFC 9659 lets a decoder reject windows larger than 8 MiB.
 const ZSTD_WINDOW_LOG_MAX: u32 = 23;
+
+/// Besides these, all headers that start with `x-amz-checksum-` describe the encoded body.
+const CHECKSUM_HEADERS: [&str; 7] = [
+    "content-digest",
+    "content-md5",
+    "digest",
+    "repr-digest",
+    "x-goog-hash",
+    "x-ms-blob-content-md5",
+    "x-ms-content-crc64",
+];
 
 enum Coding {
     Gzip,
@@ -40,6 +51,20 @@ pub fn decoded(
     left.fold(decoder_for(last, body), |body, coding| {
         decoder_for(coding, BufReader::new(body))
     })
+}
+
+/// The checksum headers that would be false for the result of [`decoded`].
+pub fn checksums_of_encoded_body(headers: &HeaderMap) -> Vec<HeaderName> {
+    if codings(headers).is_none_or(|codings| codings.is_empty()) {
+        return Vec::new();
+    }
+    let is_checksum =
+        |name: &str| CHECKSUM_HEADERS.contains(&name) || name.starts_with("x-amz-checksum-");
+    headers
+        .keys()
+        .filter(|name| is_checksum(name.as_str()))
+        .cloned()
+        .collect()
 }
 
 fn codings(headers: &HeaderMap) -> Option<Vec<Coding>> {

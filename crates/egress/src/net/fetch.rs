@@ -10,7 +10,7 @@ use hyper::ext::ReasonPhrase;
 use serde::Serialize;
 
 use super::connection::{Connection, Target};
-use super::decode::decoded;
+use super::decode::{checksums_of_encoded_body, decoded};
 use super::download::{Download, ReplySender, body_reader};
 use super::pool::{ConnectRole, Key};
 use super::request::OutgoingRequest;
@@ -27,6 +27,9 @@ struct Head<'a> {
     reason: Cow<'a, str>,
     headers: Vec<(&'a str, String)>,
     has_body: bool,
+    /// The body keeps its content coding.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_encoded: bool,
 }
 
 impl Net {
@@ -133,8 +136,7 @@ impl Net {
             );
             let (answer, mut connection) = sent.await?;
             step.answered(answer.status().as_u16());
-            let is_head = outgoing.method == Method::HEAD;
-            let answered = answer_with(answer, is_head, put_back, &outgoing.host, reply);
+            let answered = answer_with(answer, &outgoing, put_back, reply);
             connection.drive_while(answered).await;
             self.0.pool.release(&key, connection);
             Ok(())
@@ -250,20 +252,38 @@ impl Net {
 
 async fn answer_with(
     answer: Response<Incoming>,
-    is_head: bool,
+    request: &OutgoingRequest,
     put_back: Option<Redactor>,
-    host: &str,
     reply: &mut ReplySender,
 ) {
-    let (parts, body) = answer.into_parts();
-    let has_body = !is_head && !is_bodiless(parts.status);
-    let head = head(&parts, has_body, put_back.as_ref());
+    let (mut parts, body) = answer.into_parts();
+    let has_body = request.method != Method::HEAD && !is_bodiless(parts.status);
+    let mut is_encoded = false;
+    if request.may_verify_checksum {
+        for checksum in checksums_of_encoded_body(&parts.headers) {
+            // An encoded body would hide a secret from the redactor, so the checksum has to go instead.
+            if put_back.is_some() {
+                parts.headers.remove(checksum);
+            } else {
+                is_encoded = true;
+            }
+        }
+    }
+    let head = Head {
+        is_encoded,
+        ..head(&parts, has_body, put_back.as_ref())
+    };
     if !has_body {
         reply.answer(&head, None);
         return;
     }
-    let body = decoded(&parts.headers, body_reader(body));
-    let mut download = Download::new(body, put_back, host);
+    let body = body_reader(body);
+    let body = if is_encoded {
+        Box::new(body)
+    } else {
+        decoded(&parts.headers, body)
+    };
+    let mut download = Download::new(body, put_back, &request.host);
     let first = download.first_chunk().await;
     let first = first.as_ref().map(|(bytes, end)| (&bytes[..], end.clone()));
     if reply.answer(&head, first) {
@@ -292,6 +312,7 @@ fn head<'a>(parts: &'a response::Parts, has_body: bool, put_back: Option<&Redact
             .map(|(name, value)| (name.as_str(), text(value.as_bytes())))
             .collect(),
         has_body,
+        is_encoded: false,
     }
 }
 

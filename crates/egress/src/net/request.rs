@@ -33,6 +33,9 @@ struct FetchRequest<'a> {
     /// The number of redirects followed so far.
     #[serde(default)]
     hop: u32,
+    /// The client reads a socket, so it may verify a checksum of the bytes that it receives.
+    #[serde(default)]
+    may_verify_checksum: bool,
 }
 
 /// Header names and values. Each character of a value represents one byte (Latin-1).
@@ -48,6 +51,7 @@ pub struct OutgoingRequest {
     pub headers: HeaderMap,
     pub length: Option<u64>,
     pub hop: u32,
+    pub may_verify_checksum: bool,
 }
 
 impl OutgoingRequest {
@@ -97,6 +101,7 @@ impl OutgoingRequest {
         }
         outgoing.length = parsed.length.or(declared);
         outgoing.hop = parsed.hop;
+        outgoing.may_verify_checksum = parsed.may_verify_checksum;
         Ok(outgoing)
     }
 
@@ -116,6 +121,7 @@ impl OutgoingRequest {
             headers: read_headers(headers)?,
             length: None,
             hop: 0,
+            may_verify_checksum: false,
             host,
             url,
         };

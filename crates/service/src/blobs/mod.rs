@@ -53,7 +53,7 @@ pub use self::in_bucket::{BucketHealth, BucketStorage, VerifyCursor};
 use self::inventory::Inventory;
 pub use self::maintenance::{GRACE, MaintenanceStats};
 pub use self::options::BlobOptions;
-pub use self::pack::{PACK_BYTES_MAX, Pack};
+pub use self::pack::{PACK_BYTES_MAX, Pack, PackContents, PackEncoding};
 pub(crate) use self::pin::CollectionPin;
 pub use self::pin::PinError;
 pub use self::reclaim::ReclaimResult;
@@ -196,6 +196,7 @@ impl Blobs {
             size: bytes.len() as u64,
             fence_index: self.wait_for_holds(id, deadline).await?,
             for_trim: low_disk == LowDisk::Allow,
+            is_compressed_pack: Pack::is_compressed(&bytes),
             ..PutBlob::default()
         };
         if let Some(bucket) = &self.0.bucket {

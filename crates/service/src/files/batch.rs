@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Error, Files};
-use crate::blobs::{Pack, ReferenceGuard};
+use crate::blobs::{Pack, PackEncoding, ReferenceGuard};
 use crate::workspace::{ChangeKind, FileInputs, FilePath, Packer};
 
 /// What a path receives.
@@ -39,10 +39,16 @@ pub(crate) type FileBatch = Vec<(String, FileSource)>;
 /// The changes with which a run writes stored batches, and the guard that protects their blobs until then.
 pub(crate) type StoredBatches = (FileInputs, ReferenceGuard);
 
-fn pack_batches(batches: Vec<FileBatch>, packs: &mpsc::Sender<Pack>) -> io::Result<FileInputs> {
+fn pack_batches(
+    batches: Vec<FileBatch>,
+    encoding: PackEncoding,
+    packs: &mpsc::Sender<Pack>,
+) -> io::Result<FileInputs> {
     let mut inputs = FileInputs::default();
     for batch in batches {
-        let mut packer = Packer::new(|pack| packs.blocking_send(pack).map_err(io::Error::other));
+        let mut packer = Packer::new(encoding, |pack| {
+            packs.blocking_send(pack).map_err(io::Error::other)
+        });
         for (path, source) in batch {
             let path = FilePath::workspace()
                 .join(&path)
@@ -74,7 +80,8 @@ impl Files {
     ) -> Result<io::Result<StoredBatches>, Error> {
         let _permit = self.upload_permit(owner).await?;
         let (sender, packs) = mpsc::channel(1);
-        let packing = spawn_blocking(move || pack_batches(batches, &sender));
+        let encoding = self.workspaces().pack_encoding();
+        let packing = spawn_blocking(move || pack_batches(batches, encoding, &sender));
         let references = self
             .workspaces()
             .store_packs(owner, Box::pin(ReceiverStream::new(packs).map(Ok)))

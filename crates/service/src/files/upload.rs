@@ -65,8 +65,11 @@ impl Upload {
         };
         let _stops = body.stop.clone().drop_guard();
         let (full, packs) = mpsc::channel(1);
+        let encoding = all.pack_encoding();
         let packing = spawn_blocking(move || {
-            let mut packer = Packer::new(|pack| full.blocking_send(pack).map_err(io::Error::other));
+            let mut packer = Packer::new(encoding, |pack| {
+                full.blocking_send(pack).map_err(io::Error::other)
+            });
             let body: Box<dyn Read> = match self.is_gzip_encoded {
                 true => Box::new(GzipReader::new(BufReader::new(body))),
                 false => Box::new(body),

@@ -22,6 +22,8 @@ pub struct Cache<T, E = Error> {
 struct State<T, E> {
     kept: LruCache<String, (Arc<T>, u64)>,
     bytes: u64,
+    /// The values that did not fit, for as long as something else holds them.
+    evicted: HashMap<String, Weak<T>>,
     fetching: HashMap<String, Weak<Fetching<T, E>>>,
 }
 
@@ -30,6 +32,7 @@ impl<T, E: Clone> Cache<T, E> {
         let state = State {
             kept: LruCache::unbounded(),
             bytes: 0,
+            evicted: HashMap::new(),
             fetching: HashMap::new(),
         };
         Self {
@@ -39,10 +42,11 @@ impl<T, E: Clone> Cache<T, E> {
     }
 
     pub fn get(&self, key: &str) -> Option<Arc<T>> {
-        self.lock()
-            .kept
-            .get(key)
-            .map(|(value, _)| Arc::clone(value))
+        let mut state = self.lock();
+        match state.kept.get(key) {
+            Some((value, _)) => Some(Arc::clone(value)),
+            None => state.evicted.get(key)?.upgrade(),
+        }
     }
 
     /// Runs `fetch` and caches the value with the size that it returns. Concurrent callers for one key share a single
@@ -79,14 +83,17 @@ impl<T, E: Clone> Cache<T, E> {
         if let Some((_, before)) = state.kept.pop(key) {
             state.bytes -= before;
         }
+        state.evicted.retain(|_, value| value.strong_count() > 0);
         if bytes > self.bytes_max {
+            state.evicted.insert(key.to_owned(), Arc::downgrade(value));
             return;
         }
         state.kept.put(key.to_owned(), (Arc::clone(value), bytes));
         state.bytes += bytes;
         while state.bytes > self.bytes_max
-            && let Some((_, (_, bytes))) = state.kept.pop_lru()
+            && let Some((key, (value, bytes))) = state.kept.pop_lru()
         {
+            state.evicted.insert(key, Arc::downgrade(&value));
             state.bytes -= bytes;
         }
     }

@@ -10,9 +10,10 @@ use url::Url;
 
 use super::client::Request;
 use super::error::Error;
+use super::files::PackageFiles;
 use super::registry::Registry;
 use super::requirement::Requirement;
-use super::unpack::PackageFiles;
+use crate::workspace::PackSpool;
 
 const PAGE_BYTES_MAX: u64 = 64 << 20;
 
@@ -31,6 +32,7 @@ impl Downloader {
         name: &str,
         version: &str,
         integrity: &str,
+        spool: &PackSpool,
     ) -> Result<Arc<PackageFiles>, Error> {
         let owner = Caller::anonymous_admin().owner;
         let (id, release) = self
@@ -39,7 +41,7 @@ impl Downloader {
             .await?;
         Ok(self
             .0
-            .files(&owner, &id, &release.dist, Some(integrity))
+            .files(&owner, &id, &release.dist, Some(integrity), spool)
             .await?
             .files)
     }

@@ -114,6 +114,11 @@ pub enum Error {
         "a run installs at most {max} packages: import the others in a later run of the session"
     )]
     Many { max: usize },
+    #[error("the node cannot write {package} to its disk ({kind}): free some space, and try again")]
+    Disk {
+        package: String,
+        kind: std::io::ErrorKind,
+    },
     #[error("the node is stopping: try again")]
     Stopping,
     #[error("{by} depends on {name}, and {source}")]
@@ -148,7 +153,10 @@ impl Error {
             | Self::Locked { .. }
             | Self::InvalidLockHash { .. }
             | Self::Archive { .. } => "package_damaged",
-            Self::LargeDownload { .. } | Self::Large { .. } | Self::Many { .. } => "packages_limit",
+            Self::Disk { .. }
+            | Self::LargeDownload { .. }
+            | Self::Large { .. }
+            | Self::Many { .. } => "packages_limit",
             Self::Dependency { source, .. } => source.code(),
         }
     }

@@ -1,21 +1,21 @@
 //! Handles one run's install requests. Engines of other versions use the same JSON, so field names must not change.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common::caller::Owner;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Packages;
 use super::catalog::DependencyKind;
 use super::error::Error;
 use super::graph::{self, Member, PACKAGES_MAX, SessionPackageSet};
 use super::lockfile::Lockfile;
 use super::registry::{RUN_DOWNLOADS_MAX, Registry, VerifiedPackage};
 use super::requirement::{Id, Requirement, Versions};
-use crate::workspace::Workspace;
+use super::{PackageFiles, Packages};
+use crate::workspace::{PackSpool, Workspace};
 
 /// Maximum number of entries read from each list in a request.
 const PRESENT_MAX: usize = 10 * PACKAGES_MAX;
@@ -50,7 +50,8 @@ pub struct Installs {
 struct InstallUsage {
     /// How often each request was made, because a failed request may be repeated.
     asked: HashMap<String, usize>,
-    packages: usize,
+    /// While the run holds these, other runs share them, even if the cache has no room.
+    packages: Vec<Arc<PackageFiles>>,
     bytes: u64,
 }
 
@@ -148,10 +149,12 @@ impl Installs {
             .filter(|_| is_lockable);
         let pinned = pinned.unwrap_or_else(|| lockfile.highest(wanted));
         let (root, members) = graph::resolve(registry, &self.owner, pinned, &present).await?;
-        if self.used().packages + members.len() > PACKAGES_MAX {
+        if self.used().packages.len() + members.len() > PACKAGES_MAX {
             return Err(Error::Many { max: PACKAGES_MAX });
         }
-        let (archives, unavailable) = self.download(registry, &members, lockfile).await?;
+        let (archives, unavailable) = self
+            .download(registry, &members, lockfile, workspace.spool())
+            .await?;
         let members = graph::prune(&root, members, unavailable)?;
         // Record packages only after all downloads succeed, so that a failed import leaves nothing behind.
         let (mut told, mut bytes) = (Vec::new(), 0);
@@ -165,12 +168,11 @@ impl Installs {
                 .iter()
                 .for_each(|it| workspace.supply_pack(it.clone()));
             registry.share(archive);
+            self.used().packages.push(Arc::clone(&archive.files));
             bytes += archive.files.bytes;
             told.push(entry(id, member, archive));
         }
-        let mut used = self.used();
-        used.packages += told.len();
-        used.bytes += bytes;
+        self.used().bytes += bytes;
         Ok(json!({"id": root.to_string(), "packages": told}))
     }
 
@@ -181,6 +183,7 @@ impl Installs {
         registry: &Registry,
         members: &BTreeMap<Id, Member>,
         lockfile: &Lockfile,
+        spool: &PackSpool,
     ) -> Result<(BTreeMap<Id, VerifiedPackage>, BTreeMap<Id, Error>), Error> {
         let fetches = members.iter().map(|(id, member)| {
             registry
@@ -189,6 +192,7 @@ impl Installs {
                     id,
                     &member.release.dist,
                     lockfile.integrity(id),
+                    spool,
                 )
                 .boxed()
         });
@@ -245,7 +249,7 @@ fn entry(
     let packs: Vec<_> = files
         .packs
         .iter()
-        .map(|pack| (pack.id(), pack.contents_bytes()))
+        .map(|pack| (pack.id, pack.contents_bytes))
         .collect();
     json!({
         "id": id.to_string(), "integrity": integrity, "dependencies": dependencies, "peers": peers,

@@ -7,7 +7,7 @@
 //! * `install`: handles one run's requests; `graph`: resolves dependencies.
 //! * `requirement`: version requirements; `catalog`: the versions that a registry offers.
 //! * `registry`, with `cache`, `client`, `integrity` and `unpack`: fetches packages.
-//! * `shared`: stores packages for all nodes.
+//! * `files`: a package's packs; `shared`: stores packages for all nodes.
 //! * `downloader`: fetches the node's own files, for Python.
 //! * `lockfile`: the workspace's package-lock.json.
 //! * `credentials`: tokens for `client`; `reason`: why a registry blocked a package.
@@ -19,6 +19,7 @@ mod client;
 mod credentials;
 mod downloader;
 mod error;
+mod files;
 mod graph;
 mod install;
 mod integrity;
@@ -45,12 +46,12 @@ use supervisor::{RunLimits, Workers};
 pub(crate) use self::cache::Cache;
 pub(crate) use self::downloader::Downloader;
 pub(crate) use self::error::Error as DownloadError;
+pub(crate) use self::files::PackageFiles;
 use self::install::Installs;
 pub use self::list::{LockedPackage, list};
 use self::prepared::PreparedImports;
 use self::registry::Registry;
 pub(crate) use self::shared::{SharedId, SharedPackages};
-pub(crate) use self::unpack::PackageFiles;
 use crate::blobs::Blobs;
 use crate::workspace::{Failure, PackageSource, RunPackages, Workspace};
 
@@ -59,6 +60,7 @@ use crate::workspace::{Failure, PackageSource, RunPackages, Workspace};
 pub struct Packages {
     registry: Option<Arc<Registry>>,
     prepared: Option<Arc<PreparedImports>>,
+    memory_bytes_max: u64,
 }
 
 impl Packages {
@@ -72,7 +74,10 @@ impl Packages {
             let net = egress.net().clone();
             Arc::new(Registry::new(packages, &config.net, net, shared))
         });
+        let python = config.run.python.as_ref().map(|python| &python.downloads);
+        let limits = config.packages.as_ref().or(python);
         Self {
+            memory_bytes_max: limits.map_or(0, |limits| limits.cache_bytes_max / 2),
             registry,
             prepared: None,
         }
@@ -93,6 +98,10 @@ impl Packages {
 }
 
 impl PackageSource for Packages {
+    fn memory_bytes_max(&self) -> u64 {
+        self.memory_bytes_max
+    }
+
     fn for_run(&self, owner: &Owner) -> Box<dyn RunPackages> {
         Box::new(PackagesOfRun {
             packages: self.clone(),

@@ -15,17 +15,19 @@ use super::cache::Cache;
 use super::catalog::{Catalog, Dist, Release};
 use super::client::{Client, NPM_MEDIA_TYPES, Request, host};
 use super::error::Error;
+use super::files::PackageFiles;
 use super::integrity::Integrity;
 use super::requirement::{Id, Requirement};
 use super::shared::{SharedId, SharedPackages};
-use super::unpack::{ArchiveError, PackageFiles, unpack};
+use super::unpack::{ArchiveError, unpack};
+use crate::workspace::PackSpool;
 
 /// How long a cached version list is used without refetching, provided that it has a matching version.
 const CATALOG_TTL: Duration = Duration::from_secs(300);
 /// Maximum number of concurrent downloads across all runs. One run may use at most half of them.
 const DOWNLOADS_MAX: usize = 2 * RUN_DOWNLOADS_MAX;
 pub const RUN_DOWNLOADS_MAX: usize = 8;
-/// Maximum number of downloads parsed at once. Each uses a CPU core and holds all of its files in memory.
+/// Maximum number of downloads parsed at once. Each uses a CPU core.
 const READERS_MAX: usize = 2;
 /// Maximum size of a version list. Mirrors without the abbreviated form send over 100 MB for some packages.
 const CATALOG_BYTES_MAX: u64 = 256 << 20;
@@ -105,6 +107,7 @@ impl Registry {
         id: &Id,
         dist: &Dist,
         locked: Option<&str>,
+        spool: &PackSpool,
     ) -> Result<VerifiedPackage, Error> {
         let reported = Integrity::of(dist).ok_or_else(|| Error::NoIntegrity {
             package: id.to_string(),
@@ -123,12 +126,18 @@ impl Registry {
             Some(files) => files,
             None => {
                 let fetch = Box::pin(async {
-                    let kept = self.shared.as_ref().map(|it| it.get(shared_id));
+                    let kept = self
+                        .shared
+                        .as_ref()
+                        .map(|shared| shared.get(shared_id, spool));
                     let files = match OptionFuture::from(kept).await.flatten() {
                         Some(files) => files,
-                        None => self.fetch_files(owner, id, dist, reported, locked).await?,
+                        None => {
+                            self.fetch_files(owner, id, dist, reported, locked, spool.clone())
+                                .await?
+                        }
                     };
-                    let bytes = files.bytes;
+                    let bytes = files.blob_bytes();
                     Ok((files, bytes))
                 });
                 self.files.fill(&key, fetch).await?
@@ -180,6 +189,7 @@ impl Registry {
         dist: &Dist,
         integrity: Integrity,
         locked: Option<Integrity>,
+        spool: PackSpool,
     ) -> Result<PackageFiles, Error> {
         let registry = self.of(&id.name)?;
         let (package, bytes_max) = (id.to_string(), self.config.bytes_max);
@@ -196,7 +206,8 @@ impl Registry {
                     expected: locked.text(),
                 });
             }
-            unpack(archive, bytes_max).map_err(|source| match source {
+            unpack(archive, bytes_max, &spool).map_err(|source| match source {
+                ArchiveError::Disk { kind } => Error::Disk { package, kind },
                 ArchiveError::Large => Error::Large {
                     package,
                     mb: bytes_max >> 20,

@@ -15,11 +15,12 @@ use sha2::{Digest as _, Sha256};
 use storage::BlobId;
 use tokio::sync::mpsc;
 
+use super::files::PackageFiles;
 use super::graph::PACKAGES_MAX;
-use super::unpack::PackageFiles;
 use crate::blobs;
-use crate::blobs::{Blobs, Pack};
+use crate::blobs::Blobs;
 use crate::proposal::Proposal;
+use crate::workspace::PackSpool;
 
 /// Time limit for making one package durable.
 const STORE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -63,22 +64,22 @@ impl SharedPackages {
     }
 
     /// Reads a package's files from the cluster. Returns `None` on any failure, because the registry is the fallback.
-    pub async fn get(&self, id: SharedId) -> Option<PackageFiles> {
+    pub async fn get(&self, id: SharedId, spool: &PackSpool) -> Option<PackageFiles> {
         let Store { cluster, blobs, .. } = &self.store;
         let record = cluster.state().package(&id.0).await.ok()??;
-        let mut packs = Vec::new();
-        for pack in &record.packs {
-            let id = BlobId::try_from(&pack[..]).ok()?;
-            let blob = blobs.get(id).await.inspect_err(|error| {
-                tracing::warn!(
-                    error = error_chain(error),
-                    "failed to read a stored package; fetching it again"
-                );
-            });
-            packs.push(Pack::of_blob(id, blob.ok()?)?);
-        }
-        let (index_end, code_end) = (record.index_end as usize, record.code_end as usize);
-        Some(PackageFiles::new(packs, index_end, code_end))
+        let ids: Option<_> = record
+            .packs
+            .iter()
+            .map(|pack| BlobId::try_from(&pack[..]).ok())
+            .collect();
+        PackageFiles::load(
+            blobs,
+            spool,
+            ids?,
+            record.index_end as usize,
+            record.code_end as usize,
+        )
+        .await
     }
 
     /// Queues a package for storage without blocking the import. It is skipped if it has left memory by then.
@@ -108,7 +109,7 @@ impl Store {
 
     async fn store(&self, id: SharedId, files: &PackageFiles) -> Result<(), blobs::Error> {
         let state = self.cluster.state();
-        if files.bytes > self.all_bytes_max || !state.all_members_support(PACKS) {
+        if files.blob_bytes() > self.all_bytes_max || !state.all_members_support(PACKS) {
             return Ok(());
         }
         let known = state.package(&id.0).await?;
@@ -121,11 +122,21 @@ impl Store {
         let deadline = Instant::now() + STORE_TIMEOUT;
         let _references = self.blobs.reference_guard();
         for pack in files.packs.iter().filter(|_| known.is_none()) {
-            self.blobs.put(pack.blob().clone(), deadline).await?;
+            // The runs that read this pack report the error.
+            let Ok(pack) = pack.clone().load().await else {
+                return Ok(());
+            };
+            self.blobs
+                .put_as(pack.id(), pack.blob().clone(), deadline)
+                .await?;
         }
         let put = Kind::PutPackage(PutPackage {
             id: id.0.to_vec(),
-            packs: files.packs.iter().map(|it| it.id().0.to_vec()).collect(),
+            // Another node may have stored the same files in another encoding.
+            packs: match known {
+                Some(known) => known.packs,
+                None => files.packs.iter().map(|pack| pack.id.0.to_vec()).collect(),
+            },
             index_end: files.index_end as u64,
             code_end: files.code_end as u64,
             all_bytes_max: self.all_bytes_max,

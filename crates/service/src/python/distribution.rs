@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use storage::BlobId;
 
-use crate::blobs::Pack;
 use crate::packages::PackageFiles;
+use crate::workspace::SpooledPack;
 
 /// The packs that no template refers to yet.
-pub type UnstoredPacks = HashMap<BlobId, Pack>;
+pub type UnstoredPacks = HashMap<BlobId, SpooledPack>;
 
 /// Everything that a heap needs to run Python.
 #[derive(Clone, Serialize, Deserialize)]
@@ -66,7 +66,7 @@ impl Distribution {
 
 impl Archive {
     /// Packs files. This is CPU-intensive, so do not call it on a runtime thread.
-    pub fn pack(id: String, files: BTreeMap<String, Vec<u8>>) -> (Self, Vec<Pack>) {
+    pub fn pack(id: String, files: BTreeMap<String, Vec<u8>>) -> (Self, Vec<SpooledPack>) {
         let mut hash = Sha256::new();
         for contents in files.values() {
             hash.update(contents);
@@ -82,7 +82,7 @@ impl Archive {
             packs: files
                 .packs
                 .iter()
-                .map(|pack| (pack.id(), pack.contents_bytes()))
+                .map(|pack| (pack.id, pack.contents_bytes))
                 .collect(),
             index_end: files.index_end,
             code_end: files.code_end,

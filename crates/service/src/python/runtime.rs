@@ -40,10 +40,12 @@ pub async fn files(sources: &Sources, stored: Option<&Archive>) -> Result<Files,
         files
     } else {
         tracing::info!(version = PYODIDE_VERSION, "downloading Pyodide");
-        let download =
-            sources
-                .downloader
-                .npm_package("pyodide", PYODIDE_VERSION, PYODIDE_INTEGRITY);
+        let download = sources.downloader.npm_package(
+            "pyodide",
+            PYODIDE_VERSION,
+            PYODIDE_INTEGRITY,
+            &sources.spool,
+        );
         match download.await {
             Err(DownloadError::Locked { .. }) => return Err(Error::RuntimeIntegrity),
             package => select(package?).await?,

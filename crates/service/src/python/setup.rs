@@ -49,7 +49,11 @@ impl PythonSetup {
         let config = runs.config().python.clone()?;
         let packages = config.packages.preloaded_entries();
         let downloader = Downloader::new(&config.downloads, net, egress);
-        let sources = Arc::new(Sources::new(config, downloader));
+        let sources = Arc::new(Sources::new(
+            config,
+            downloader,
+            runs.workspaces().spool().clone(),
+        ));
         let provider = Provider::new(Arc::clone(&sources));
         runs.workspaces().enable_python(provider.clone());
         Some(Self {

@@ -16,8 +16,9 @@ use url::Url;
 use super::distribution::{Archive, Wheel};
 use super::error::Error;
 use super::index::{Platform, WheelLink, WheelMetadata, usable_wheels};
-use crate::blobs::{Blobs, Pack};
+use crate::blobs::{Blobs, Pack, PackEncoding};
 use crate::packages::{Cache, DownloadError, Downloader, PackageFiles, SharedId, SharedPackages};
+use crate::workspace::PackSpool;
 
 /// How long a project's page is used without asking the index again.
 const PAGE_TTL: Duration = Duration::from_secs(300);
@@ -26,6 +27,7 @@ const PAGE_TTL: Duration = Duration::from_secs(300);
 pub struct Sources {
     pub config: PythonConfig,
     pub downloader: Downloader,
+    pub spool: PackSpool,
     pages: Cache<Page>,
     /// By file name and hash.
     wheels: Cache<WheelFile, Error>,
@@ -58,11 +60,12 @@ pub struct Page {
 }
 
 impl Sources {
-    pub fn new(config: PythonConfig, downloader: Downloader) -> Self {
+    pub fn new(config: PythonConfig, downloader: Downloader, spool: PackSpool) -> Self {
         let cache_bytes_max = config.downloads.cache_bytes_max;
         Self {
             config,
             downloader,
+            spool,
             pages: Cache::new(cache_bytes_max / 16),
             wheels: Cache::new(cache_bytes_max / 2),
             storage: OnceLock::new(),
@@ -144,7 +147,8 @@ impl Sources {
             let bytes = contents.len() as u64;
             let file = candidate.file_name.clone();
             let expected = candidate.sha256.clone();
-            let verify = move || WheelFile::verify(file, contents, expected, shared_id);
+            let spool = self.spool.clone();
+            let verify = move || WheelFile::verify(file, contents, expected, shared_id, &spool);
             Ok((spawn_blocking(verify).await??, bytes))
         };
         self.wheels.fill(&key, fetch).await
@@ -160,15 +164,8 @@ impl Sources {
     /// Reads a template's archive. Returns `None` on any failure, because the configured source is the fallback.
     pub async fn stored_files(&self, archive: &Archive) -> Option<PackageFiles> {
         let (blobs, _) = self.storage.get()?;
-        let mut packs = Vec::new();
-        for (id, _) in &archive.packs {
-            packs.push(Pack::of_blob(*id, Box::pin(blobs.get(*id)).await.ok()?)?);
-        }
-        Some(PackageFiles::new(
-            packs,
-            archive.index_end,
-            archive.code_end,
-        ))
+        let ids = archive.packs.iter().map(|(id, _)| *id).collect();
+        PackageFiles::load(blobs, &self.spool, ids, archive.index_end, archive.code_end).await
     }
 
     async fn cluster_copy(
@@ -179,7 +176,7 @@ impl Sources {
     ) -> Option<Vec<u8>> {
         let files = match stored.iter().find(|wheel| wheel.sha256 == candidate.sha256) {
             Some(wheel) => self.stored_files(&wheel.archive).await?,
-            None => Box::pin(self.storage.get()?.1.get(id)).await?,
+            None => Box::pin(self.storage.get()?.1.get(id, &self.spool)).await?,
         };
         let file = candidate.file_name.clone();
         spawn_blocking(move || files.read(&file)).await.ok()?
@@ -238,6 +235,7 @@ impl WheelFile {
         contents: Vec<u8>,
         expected: String,
         shared_id: SharedId,
+        spool: &PackSpool,
     ) -> Result<Self, Error> {
         let sha256: [u8; 32] = Sha256::digest(&contents).into();
         if hex::encode(&sha256) != expected {
@@ -249,8 +247,18 @@ impl WheelFile {
             None if !file.ends_with(".whl") => WheelMetadata::default(),
             None => return Err(Error::InvalidWheel { file }),
         };
+        let ranges = [(file.clone(), 0..contents.len() as u64)].into();
+        // A wheel is already compressed.
+        let store = |contents: &[u8]| spool.put(&Pack::new(contents, PackEncoding::Plain));
+        let files =
+            PackageFiles::pack_from(io::Cursor::new(contents), ranges, store).map_err(|error| {
+                DownloadError::Disk {
+                    package: file,
+                    kind: error.kind(),
+                }
+            })?;
         Ok(Self {
-            files: Arc::new(PackageFiles::pack([(file, contents)].into())),
+            files: Arc::new(files),
             sha256,
             metadata,
             shared_id,

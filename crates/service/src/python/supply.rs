@@ -85,7 +85,7 @@ impl Supply {
             .flat_map(|choice| choice.file.files.packs.clone());
         let packs = wheel_packs.chain(runtime_packs).chain(glue_packs);
         Ok(Self {
-            unstored: packs.map(|pack| (pack.id(), pack)).collect(),
+            unstored: packs.map(|pack| (pack.id, pack)).collect(),
             distribution: Distribution {
                 pyodide: PYODIDE_VERSION.to_owned(),
                 runtime,

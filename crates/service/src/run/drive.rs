@@ -101,6 +101,7 @@ impl FinishGuard {
         limits: &Limits,
     ) -> Result<StoredReply, Error> {
         let mut delivered = None;
+        let mut random_state_packages = Vec::new();
         let mut warnings = Vec::new();
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
         if let Outcome::Done(done) = &ended {
@@ -114,6 +115,7 @@ impl FinishGuard {
             if limits.is_python && done.python_glue_revision == 0 && !is_paused {
                 warnings.push(super::python::OLD_GLUE_WARNING.to_owned());
             }
+            random_state_packages = sessions::bounded_package_names(&done.random_state_packages);
             let bytes_max = limits.run.result_bytes_max;
             delivered = workspace.deliver(done, bytes_max, &mut warnings).await?;
             if self.record.context.cleanup.has_using && !done.supports_top_level_using {
@@ -146,6 +148,7 @@ impl FinishGuard {
             );
         }
         reply.delivered = delivered;
+        reply.random_state_packages = random_state_packages;
         reply.warnings.append(&mut warnings);
         self.record.context.commands.attach_streams(&mut reply);
         if !is_paused && let Some(svg) = svg::source(&reply) {

@@ -68,6 +68,9 @@ pub struct StoredReply {
     /// Whether the run read a clock or random numbers. Only set for a replay, and not by versions up to 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_clock_or_random: Option<bool>,
+    /// The loaded packages whose random state is in the heap. A fork warns about them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub random_state_packages: Vec<String>,
     /// The run's inputs, needed to replay it. Only set in the commits of a session.
     #[serde(rename = "given", default, skip_serializing_if = "RunInputs::is_empty")]
     pub inputs: RunInputs,
@@ -198,6 +201,7 @@ impl StoredReply {
             step: None,
             timeline: None,
             read_clock_or_random: None,
+            random_state_packages: Vec::new(),
             inputs: RunInputs::default(),
         }
     }

@@ -25,6 +25,9 @@ pub(super) fn hint(error: &ScriptError) -> Option<&'static str> {
         );
     }
     match error.name.as_str() {
+        "ReferenceError" if message == "Worker is not defined" => Some(
+            "threads are not available: call the function directly, or run the script with `node` in a shell command",
+        ),
         "ReferenceError" => message
             .strip_suffix(" is not defined")
             .and_then(undefined_name_hint),

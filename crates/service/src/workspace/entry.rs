@@ -9,7 +9,7 @@ use storage::BlobId;
 use worker_protocol::Done;
 
 use super::{Base64, ContentTag, Failure, FilePath, Refusal};
-use crate::blobs::Pack;
+use crate::blobs::PackContents;
 use crate::sessions::HeapId;
 
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
@@ -171,7 +171,7 @@ impl Entry {
     ) -> impl Stream<Item = Result<Bytes, Failure>>
     where
         P: Fn(BlobId) -> F + Clone,
-        F: Future<Output = Result<Pack, Failure>>,
+        F: Future<Output = Result<PackContents, Failure>>,
     {
         futures::stream::iter(self.sources(range)).then(move |source| {
             let pack_of = pack_of.clone();

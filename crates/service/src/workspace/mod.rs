@@ -7,7 +7,7 @@
 //! * `workspaces`: state shared by all runs; `run_files`: the files of one run; `staged`: a run's uncommitted packs.
 //! * `change`: changes that requests make to files; `packer`: builds packs from uploaded contents.
 //! * `entry`: file listings from a worker; `attachments`: the files returned with a run; `delivery`: collects them.
-//! * `mounts`: directories of the host; `pack_index`: the packs that a heap may read.
+//! * `mounts`: directories of the host; `pack_index`: the packs that a heap may read; `spool`: those of packages.
 
 mod attachments;
 mod change;
@@ -22,6 +22,7 @@ mod packer;
 mod path;
 mod refusal;
 mod run_files;
+mod spool;
 mod staged;
 mod workspaces;
 
@@ -38,4 +39,5 @@ pub use packer::Packer;
 pub use path::{FilePath, MalformedPath};
 pub use refusal::Refusal;
 pub use run_files::{RunFileRequest, Workspace};
+pub use spool::{PackSpool, SpooledPack};
 pub use workspaces::Workspaces;

@@ -13,6 +13,9 @@ use super::{Failure, Workspace};
 pub trait PackageSource: Send + Sync {
     /// Creates the package state of a new run.
     fn for_run(&self, owner: &Owner) -> Box<dyn RunPackages>;
+
+    /// The memory for the files of all packages, in bytes.
+    fn memory_bytes_max(&self) -> u64;
 }
 
 /// Provides the Python interpreter and its wheels.

@@ -17,10 +17,10 @@ use worker_protocol::{BlockingCall, Operation, Packing, RunFileSettings, Topic};
 
 use super::staged::StagedPacks;
 use super::{
-    Change, Conditions, Failure, FileContents, FileInputs, FilePath, FileQuery, Packer,
-    RunPackages, Workspaces, mounts,
+    Change, Conditions, Failure, FileContents, FileInputs, FilePath, FileQuery, PackSpool, Packer,
+    RunPackages, SpooledPack, Workspaces, mounts,
 };
-use crate::blobs::{PACK_BYTES_MAX, Pack, ReferenceGuard};
+use crate::blobs::{PACK_BYTES_MAX, Pack, PackContents, PackEncoding, ReferenceGuard};
 use crate::sessions::{self, HeapId};
 use supervisor::BlockingResult;
 
@@ -79,8 +79,10 @@ pub struct Workspace {
     /// The heap that the run starts from, whose packs it may read. Unset for the engine's base image.
     pub(crate) start_heap: OnceLock<HeapId>,
     /// The external inputs so far, and those of their packs that may not be stored as blobs yet.
-    inputs: Mutex<(FileInputs, BTreeMap<BlobId, Pack>)>,
+    inputs: Mutex<(FileInputs, BTreeMap<BlobId, SpooledPack>)>,
     staged: Mutex<StagedPacks>,
+    /// Unset unless the run is committed, because compressing would be wasted.
+    encoding: OnceLock<PackEncoding>,
     packages: Box<dyn RunPackages>,
     /// The first read that failed because a pack was temporarily unreachable.
     outage: OnceLock<Failure>,
@@ -121,6 +123,7 @@ impl Workspace {
             start_heap: OnceLock::new(),
             inputs: Mutex::default(),
             staged: Mutex::default(),
+            encoding: OnceLock::new(),
             outage: OnceLock::new(),
         })
     }
@@ -151,6 +154,9 @@ impl Workspace {
     /// Builds the file settings that are sent to the worker with the code. `is_kept` is true for a run in a session or
     /// heap, whose process is retained.
     pub async fn file_settings(self: &Arc<Self>, is_kept: bool) -> RunFileSettings {
+        if is_kept {
+            self.encoding.get_or_init(|| self.all.pack_encoding());
+        }
         let packing = match is_kept {
             false => Packing::WhenFull,
             true if self.all.require_packs().is_ok() => Packing::AtTheEnd,
@@ -179,7 +185,7 @@ impl Workspace {
     /// Packs the request's files and returns its changes as JSON for the worker, or `None` if there are none.
     fn prepare_changes(&self, file_request: &RunFileRequest) -> Option<String> {
         locked(&self.inputs).0 = file_request.uploaded.clone();
-        let mut packer = Packer::new(|pack| {
+        let mut packer = Packer::new(self.encoding(), |pack| {
             self.supply_pack(pack);
             Ok(())
         });
@@ -199,10 +205,19 @@ impl Workspace {
     }
 
     /// Makes a pack readable by the run. If the run is committed, the pack is stored with it.
-    pub fn supply_pack(&self, pack: Pack) {
+    pub fn supply_pack(&self, pack: impl Into<SpooledPack>) {
+        let pack = pack.into();
         let (uploaded, supplied) = &mut *locked(&self.inputs);
-        uploaded.packs.insert(pack.id());
-        supplied.insert(pack.id(), pack);
+        uploaded.packs.insert(pack.id);
+        supplied.insert(pack.id, pack);
+    }
+
+    pub(crate) fn spool(&self) -> &PackSpool {
+        self.all.spool()
+    }
+
+    fn encoding(&self) -> PackEncoding {
+        self.encoding.get().copied().unwrap_or(PackEncoding::Plain)
     }
 
     /// Records a response with the run, so that it can be replayed.
@@ -342,7 +357,7 @@ impl Workspace {
         if contents.len() > PACK_BYTES_MAX {
             return Err(Failure::io("a pack is too large"));
         }
-        let pack = Pack::new(contents);
+        let pack = Pack::new(contents, self.encoding());
         let id = pack.id();
         locked(&self.staged).put(pack, &self.all.0.scratch, 2 * self.all.bytes_max())?;
         Ok(id)
@@ -354,6 +369,20 @@ impl Workspace {
         let id = self.stage_pack(contents)?;
         locked(&self.staged).pin(id);
         Ok(id)
+    }
+
+    /// Whether a pack that one of the run's files has used will be in the history of its commit. A staged one is kept.
+    pub(crate) async fn retain_pack(&self, id: BlobId) -> bool {
+        if locked(&self.staged).pin(id) || locked(&self.inputs).0.packs.contains(&id) {
+            return true;
+        }
+        let Some(heap) = self.start_heap.get() else {
+            return false;
+        };
+        self.all
+            .is_pack_in_history(Some(*heap), id)
+            .await
+            .unwrap_or(false)
     }
 
     /// Makes a stored pack readable by the run, and part of its commit. The run's owner must have access to it.
@@ -390,13 +419,13 @@ impl Workspace {
     }
 
     /// Loads a pack that the run has received, written or inherited, and refuses any other.
-    pub(crate) async fn pack(self: &Arc<Self>, id: BlobId) -> Result<Pack, Failure> {
-        let supplied = locked(&self.inputs).1.get(&id).cloned();
-        if let Some(pack) = supplied {
-            return Ok(pack);
-        }
-        if let Some(pack) = self.staged_pack(id).await? {
-            return Ok(pack);
+    pub(crate) async fn pack(self: &Arc<Self>, id: BlobId) -> Result<PackContents, Failure> {
+        let is_supplied = locked(&self.inputs).1.contains_key(&id);
+        if is_supplied || locked(&self.staged).contains(&id) {
+            return match self.all.cached_pack(&id) {
+                Some(contents) => Ok(contents),
+                None => self.all.decode(self.unstored_pack(id).await?).await,
+            };
         }
         let is_input = locked(&self.inputs).0.packs.contains(&id);
         let loaded = if is_input {
@@ -413,17 +442,15 @@ impl Workspace {
         })
     }
 
-    async fn staged_pack(self: &Arc<Self>, id: BlobId) -> Result<Option<Pack>, Failure> {
-        if !locked(&self.staged).contains(&id) {
-            return Ok(None);
+    async fn unstored_pack(self: &Arc<Self>, id: BlobId) -> Result<Pack, Failure> {
+        let supplied = locked(&self.inputs).1.get(&id).cloned();
+        if let Some(pack) = supplied {
+            return Ok(pack.load().await?);
         }
-        if let Some(pack) = self.all.cached_pack(&id) {
-            return Ok(Some(pack));
-        }
-        let pack = self
+        let staged = self
             .blocking(move |this| locked(&this.staged).get(id))
             .await?;
-        Ok(pack.inspect(|pack| self.all.cache_pack(pack)))
+        staged.ok_or_else(|| Failure::io(format!("there is no pack {id}")))
     }
 
     /// The run's external file inputs, if there are any.
@@ -456,7 +483,7 @@ impl Workspace {
         if unstored.is_empty() {
             return Ok((named, None));
         }
-        let packs = futures::stream::iter(unstored).then(|id| self.pack(id));
+        let packs = futures::stream::iter(unstored).then(|id| self.unstored_pack(id));
         let packs = packs.map_err(|failure| sessions::Error::NotDurable {
             reason: failure.to_string().into(),
         });

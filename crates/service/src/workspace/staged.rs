@@ -62,9 +62,13 @@ impl StagedPacks {
         Ok(())
     }
 
-    /// Keeps a pack until the run ends.
-    pub fn pin(&mut self, id: BlobId) {
-        self.pinned.insert(id);
+    /// Keeps a pack until the run ends. Returns whether it is staged.
+    pub fn pin(&mut self, id: BlobId) -> bool {
+        let is_staged = self.contains(&id);
+        if is_staged {
+            self.pinned.insert(id);
+        }
+        is_staged
     }
 
     pub fn contains(&self, id: &BlobId) -> bool {

@@ -10,6 +10,7 @@ use cluster::node::{Cluster, DiskLevel, ProposeError};
 use cluster::state::PACKS;
 use common::caller::Owner;
 use common::config::WorkspaceConfig;
+use common::erased::spawn_blocking;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use lru::LruCache;
@@ -17,8 +18,8 @@ use storage::BlobId;
 
 use super::mounts::Mounts;
 use super::pack_index::PackIndex;
-use super::{Entry, Failure, PackageSource, PythonSource};
-use crate::blobs::{Blobs, Pack, ReferenceGuard};
+use super::{Entry, Failure, PackSpool, PackageSource, PythonSource};
+use crate::blobs::{Blobs, Pack, PackContents, PackEncoding, ReferenceGuard};
 use crate::quotas::StorageBudget;
 use crate::sessions::{self, HeapId};
 
@@ -44,10 +45,11 @@ pub(super) struct Inner {
     pub python: Arc<OnceLock<Box<dyn PythonSource>>>,
     /// The directory for the temporary files that hold staged packs.
     pub scratch: PathBuf,
+    pub spool: PackSpool,
     /// `None` when running standalone, without a node.
     node: Option<(Cluster, Blobs)>,
     /// The pack cache and its total size in bytes.
-    recent: Arc<Mutex<(LruCache<BlobId, Pack>, usize)>>,
+    recent: Arc<Mutex<(LruCache<BlobId, PackContents>, usize)>>,
     pack_index: Arc<PackIndex>,
 }
 
@@ -60,7 +62,9 @@ impl Workspaces {
         scratch: PathBuf,
     ) -> Self {
         let name = node.as_ref().map(|(cluster, _)| cluster.name().to_string());
+        let cluster = node.as_ref().map(|(cluster, _)| cluster.clone());
         Self(Arc::new(Inner {
+            spool: PackSpool::new(packages.memory_bytes_max(), scratch.clone(), cluster),
             workspace_mb: config.workspace_mb,
             mounts: Mounts::new(config.mounts.clone(), name),
             packages: Box::new(packages),
@@ -89,6 +93,7 @@ impl Workspaces {
             packages: Box::new(packages),
             python: Arc::clone(&shared.python),
             scratch: shared.scratch.clone(),
+            spool: shared.spool.clone(),
             node: shared.node.clone(),
             recent: Arc::clone(&shared.recent),
             pack_index: Arc::clone(&shared.pack_index),
@@ -98,6 +103,14 @@ impl Workspaces {
     /// Lets runs load the Python interpreter from `source`.
     pub(crate) fn enable_python(&self, source: impl PythonSource + 'static) {
         self.0.python.get_or_init(|| Box::new(source));
+    }
+
+    pub(crate) fn spool(&self) -> &PackSpool {
+        &self.0.spool
+    }
+
+    pub(crate) fn pack_encoding(&self) -> PackEncoding {
+        self.0.spool.encoding()
     }
 
     /// Maximum total size of the files in one workspace.
@@ -160,7 +173,11 @@ impl Workspaces {
                 Instant::now() + STORE_TIMEOUT,
             );
             put.await.map_err(sessions::Error::not_durable)?;
-            self.cache_pack(&pack);
+            if !Pack::is_compressed(pack.blob())
+                && let Some(contents) = pack.decode()
+            {
+                self.cache_pack(pack.id(), contents);
+            }
             Ok(())
         });
         kept.await?;
@@ -203,7 +220,7 @@ impl Workspaces {
         &self,
         heap: Option<HeapId>,
         id: BlobId,
-    ) -> Result<Pack, Failure> {
+    ) -> Result<PackContents, Failure> {
         let is_listed = self
             .is_pack_in_history(heap, id)
             .await
@@ -220,7 +237,7 @@ impl Workspaces {
     }
 
     /// Loads a stored pack, from the cache if possible. The caller must have checked access to it.
-    pub(super) async fn pack(&self, id: BlobId) -> Result<Pack, Failure> {
+    pub(super) async fn pack(&self, id: BlobId) -> Result<PackContents, Failure> {
         if let Some(pack) = self.cached_pack(&id) {
             return Ok(pack);
         }
@@ -230,9 +247,23 @@ impl Workspaces {
             is_transient: !error.is_loss(),
             ..Failure::io(error)
         })?;
-        let pack = Pack::of_blob(id, blob).ok_or_else(none)?;
-        self.cache_pack(&pack);
-        Ok(pack)
+        self.decode(Pack::of_blob(id, blob).ok_or_else(none)?).await
+    }
+
+    /// Decodes a pack and caches its contents.
+    pub(super) async fn decode(&self, pack: Pack) -> Result<PackContents, Failure> {
+        let id = pack.id();
+        let contents = if Pack::is_compressed(pack.blob()) {
+            spawn_blocking(move || pack.decode())
+                .await
+                .map_err(Failure::io)?
+        } else {
+            pack.decode()
+        };
+        let contents = contents
+            .ok_or_else(|| Failure::io(format!("pack {id} is damaged; write the file again")))?;
+        self.cache_pack(id, contents.clone());
+        Ok(contents)
     }
 
     pub(crate) fn has_disk_space(&self) -> bool {
@@ -240,19 +271,19 @@ impl Workspaces {
         node.is_none_or(|(cluster, _)| cluster.disk_level() == DiskLevel::Roomy)
     }
 
-    pub(super) fn cached_pack(&self, id: &BlobId) -> Option<Pack> {
+    pub(super) fn cached_pack(&self, id: &BlobId) -> Option<PackContents> {
         self.recent().0.get(id).cloned()
     }
 
-    pub(super) fn cache_pack(&self, pack: &Pack) {
+    fn cache_pack(&self, id: BlobId, contents: PackContents) {
         let (packs, bytes) = &mut *self.recent();
-        if packs.put(pack.id(), pack.clone()).is_none() {
-            *bytes += pack.blob().len();
+        if packs.put(id, contents.clone()).is_none() {
+            *bytes += contents.0.len();
         }
         while (*bytes > RECENT_BYTES_MAX || packs.len() > RECENT_MAX)
             && let Some((_, oldest)) = packs.pop_lru()
         {
-            *bytes -= oldest.blob().len();
+            *bytes -= oldest.0.len();
         }
     }
 
@@ -262,7 +293,7 @@ impl Workspaces {
         self.0.pack_index.clear();
     }
 
-    fn recent(&self) -> MutexGuard<'_, (LruCache<BlobId, Pack>, usize)> {
+    fn recent(&self) -> MutexGuard<'_, (LruCache<BlobId, PackContents>, usize)> {
         self.0.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use egress::{CallContext, Operations, StoredJournal};
 use prost::Message as _;
 use serde_json::Value;
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 use service::client_tools::ClientTools;
 use service::run::fuzzing::{CommandReplayer, signal_request};
 use service::tools::fuzzing::tool_calls;
@@ -67,7 +67,7 @@ async fn check(input: &[u8]) -> bool {
     };
     let context = call_context();
     let (_, workspace) = FIXTURE.workspace(RunFileRequest::default());
-    workspace.supply_pack(Pack::new(PACK_CONTENTS));
+    workspace.supply_pack(Pack::new(PACK_CONTENTS, PackEncoding::Plain));
     let commands = CommandReplayer::new(&JOURNAL);
     #[expect(
         clippy::disallowed_methods,

@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use egress::CallJournal;
 use egress::secrets::placeholder;
 use serde_json::{Value, json};
-use service::blobs::Pack;
+use service::blobs::{Pack, PackEncoding};
 use service::client_tools::ClientTools;
 use storage::BlobId;
 use worker_protocol::from_worker::Frame;
@@ -51,7 +51,7 @@ pub(super) fn tools() -> ClientTools {
 
 fn tree() -> Value {
     let file = json!({"mode": 0o644, "modified_ms": 1, "size": 8, "tag": "t", "extents": [[0, 4, 0, 2], [4, 4, null, 0]], "link_group": 1});
-    json!({"packs": [Pack::new(PACK_CONTENTS).id()], "entries": [
+    json!({"packs": [Pack::new(PACK_CONTENTS, PackEncoding::Plain).id()], "entries": [
         {"depth": 0, "name": "workspace", "kind": {"directory": {"mode": 0o755, "is_complete": true}}},
         {"depth": 1, "name": "a", "kind": {"file": file}},
         {"depth": 1, "name": "b", "kind": {"hard_link": {"group": 1}}},
@@ -201,7 +201,7 @@ pub(super) fn all() -> Vec<Vec<u8>> {
         });
         runs.push(vec![blocking_call(Topic::Package, &request)]);
     }
-    let pack = Pack::new(PACK_CONTENTS).id();
+    let pack = Pack::new(PACK_CONTENTS, PackEncoding::Plain).id();
     runs.push(vec![
         blocking_call(
             Topic::ReadPack,

@@ -37,6 +37,10 @@ duplex.end("two");
 assert.strictEqual(`${(await pieces.next()).value}`, "two");
 assert.strictEqual((await pieces.next()).done, true);
 
+const encoded = await responseOf(http.get(`${input.http}/checksum`));
+assert.strictEqual(encoded.headers["content-encoding"], "gzip");
+const plain = require("node:zlib").gunzipSync(Buffer.concat(await encoded.toArray()));
+assert.strictEqual(await (await fetch(`${input.http}/checksum`)).text(), `${plain}`);
 const decoded = await responseOf(http.get(`${input.http}/gzip`));
 assert.deepStrictEqual([decoded.headers["content-encoding"], (await decoded.toArray()).join("")], [undefined, "decoded"]);
 const large = await responseOf(http.get(`${input.http}/large`));

@@ -18,6 +18,10 @@ const { response, text } = await get(`${input.http}/leak`);
 assert.ok(text === process.env.TOKEN + "x".repeat(1 << 20));
 assert.ok(response.headers["content-length"] > text.length);
 
+// A checksum does not keep a body encoded, which would hide the secret from the redaction.
+const checked = await get(`${input.http}/checksum`);
+assert.deepStrictEqual([checked.text, checked.response.headers["content-md5"]], [process.env.TOKEN, undefined]);
+
 const socket = new WebSocket(`${input.http.replace("http", "ws")}/ws`, { headers });
 assert.strictEqual(`${(await once(socket, "message"))[0]}`, "hello secret");
 socket.close();

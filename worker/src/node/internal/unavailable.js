@@ -1,4 +1,4 @@
-// The error for features that the sandbox lacks. This module has no dependencies, so the loader can use it.
+// The error for features that the sandbox lacks. This module requires nothing while it loads, so the loader can use it.
 
 /**
  * @param {string} feature
@@ -9,4 +9,13 @@ function unavailable(feature, remedy) {
   return Object.assign(error, { code: "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM" });
 }
 
-module.exports = { unavailable };
+/**
+ * Like `unavailable`, for a feature that packages depend on. The error names the package's alternative, if one is known.
+ * @param {string} feature
+ * @param {string} remedy
+ */
+function refused(feature, remedy) {
+  return require("internal:packages/refusals").refuse((alternative = remedy) => unavailable(feature, alternative));
+}
+
+module.exports = { refused, unavailable };

@@ -15,6 +15,10 @@ pub fn install<'s>(scope: &mut v8::PinScope<'s, '_>, host: v8::Local<'s, v8::Obj
         "setPromiseHooks" => set_promise_hooks,
         "memoryUsage" => memory_usage,
         "fetchPages" => fetch_pages,
+        "warn" => warn,
+        "noteRandomState" => note_random_state,
+        "fileOfFunction" => file_of_function,
+        "filesOnStack" => files_on_stack,
     });
 }
 
@@ -101,4 +105,67 @@ pub fn fetch_pages(
         let start = view.data() as usize;
         written_pages::fetch_inside(start..start + view.byte_length());
     }
+}
+
+/// `warn(text)`: adds a warning to the run, unless it has the same one.
+fn warn(
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    _result: v8::ReturnValue<'_, v8::Value>,
+) {
+    let text = arguments.get(0).to_rust_string_lossy(scope);
+    add_once(&mut State::current().warnings.borrow_mut(), text);
+}
+
+/// `noteRandomState(name)`: reports from now on that this package has its random state in the heap.
+fn note_random_state(
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    _result: v8::ReturnValue<'_, v8::Value>,
+) {
+    let name = arguments.get(0).to_rust_string_lossy(scope);
+    add_once(
+        &mut State::current().random_state_packages.borrow_mut(),
+        name,
+    );
+}
+
+fn add_once(texts: &mut Vec<String>, text: String) {
+    const TEXTS_MAX: usize = 16;
+    if texts.len() < TEXTS_MAX && !texts.contains(&text) {
+        texts.push(text);
+    }
+}
+
+/// `fileOfFunction(value)`: returns the path or URL of the script that defines a function.
+fn file_of_function(
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    if let Ok(function) = v8::Local::<v8::Function>::try_from(arguments.get(0))
+        && let Some(name) = function.get_script_origin(scope).resource_name()
+    {
+        result.set(name);
+    }
+}
+
+/// `filesOnStack()`: returns the scripts of the innermost frames, one on each line.
+fn files_on_stack(
+    scope: &mut v8::PinScope<'_, '_>,
+    _arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    const FRAMES_MAX: usize = 64;
+    let mut files = Vec::new();
+    if let Some(trace) = v8::StackTrace::current_stack_trace(scope, FRAMES_MAX) {
+        let names = (0..trace.get_frame_count())
+            .filter_map(|index| trace.get_frame(scope, index)?.get_script_name(scope));
+        files.extend(names.map(|name| name.to_rust_string_lossy(scope)));
+    }
+    result.set(
+        v8::String::new(scope, &files.join("\n"))
+            .unwrap_or_else(|| v8::String::empty(scope))
+            .into(),
+    );
 }

@@ -37,7 +37,10 @@ async fn the_environment_has_nothing_of_the_node() {
     let names = fixture.stdout("echo $(compgen -e)").await;
     assert_eq!(
         names,
-        "GIT_CONFIG_SYSTEM HOME LANG LSAN_OPTIONS PATH PWD SHLVL TERM USER\n"
+        "BUN_INSTALL_BIN BUN_INSTALL_CACHE_DIR BUN_INSTALL_GLOBAL_STORE GIT_CONFIG_SYSTEM HOME LANG LSAN_OPTIONS PATH \
+         PNPM_HOME PWD SHLVL TERM USER XDG_CACHE_HOME XDG_STATE_HOME YARN_ENABLE_GLOBAL_CACHE YARN_GLOBAL_FOLDER \
+         npm_config_cache pnpm_config_enable_global_virtual_store pnpm_config_global_bin_dir pnpm_config_global_dir \
+         pnpm_config_store_dir\n"
     );
     let data = fixture.data.path().to_str().unwrap();
     assert!(

@@ -209,7 +209,7 @@ impl PackagesConfig {
         }
         let hosts = settings.npm_hosts.as_deref().unwrap_or_default();
         let unresolved = npmrc.unresolved.into_iter();
-        let run_mb = settings.packages_mb.unwrap_or(256);
+        let run_mb = settings.packages_mb.unwrap_or(512);
         let cache_mb = settings.packages_cache_mb.unwrap_or(256);
         let kept_mb = settings.packages_kept_mb.unwrap_or(1024);
         let secs = settings.npm_timeout_secs.unwrap_or(20);

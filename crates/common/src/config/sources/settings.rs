@@ -630,10 +630,10 @@ settings! {
     /// Maximum duration of one registry request, in seconds [default: 20]
     #[arg(long, value_name = "SECONDS", help_heading = "Packages")]
     npm_timeout_secs: u64,
-    /// Maximum unpacked size of the packages that one run may install, in MiB [default: 256]
+    /// Maximum unpacked size of the packages that one run may install, in MiB [default: 512]
     #[arg(long, value_name = "MIB", help_heading = "Packages")]
     packages_mb: u64,
-    /// Maximum size of this node's in-memory package cache, in MiB [default: 256]
+    /// Maximum memory for cached packages and those in use, in MiB [default: 256]
     #[arg(long, value_name = "MIB", help_heading = "Packages")]
     packages_cache_mb: u64,
     /// Maximum size of the cluster-wide package cache, excluding packages that sessions use, in MiB; 0 disables it

@@ -1,17 +1,18 @@
 //! Divides a copy into commits, and reads their files into packs.
 
 use std::hash::{DefaultHasher, Hasher as _};
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Seek as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::time::UNIX_EPOCH;
 
+use commands::pnpm;
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 
 use super::plan::CopyPlan;
-use super::walk::{Kind, NS_PER_SEC, ProjectEntry};
-use crate::blobs::Pack;
+use super::walk::{Kind, NS_PER_SEC, ProjectEntry, split};
+use crate::blobs::{Pack, PackEncoding};
 use crate::projects::Error;
 use crate::projects::directory::{ProjectDirectory, is_absent};
 use crate::workspace::{ChangeKind, FileInputs, FilePath, Packer};
@@ -126,9 +127,12 @@ pub(super) fn pack_group(
     project: &ProjectDirectory,
     group: Vec<ProjectEntry>,
     is_environment: bool,
+    encoding: PackEncoding,
     packs: &mpsc::Sender<Pack>,
 ) -> Result<PackedEntries, Error> {
-    let mut packer = Packer::new(|pack| packs.blocking_send(pack).map_err(io::Error::other));
+    let mut packer = Packer::new(encoding, |pack| {
+        packs.blocking_send(pack).map_err(io::Error::other)
+    });
     let mut packed = PackedEntries::default();
     for ProjectEntry { path, kind } in group {
         let failed = |error: io::Error| Error::io(&path, error);
@@ -141,6 +145,9 @@ pub(super) fn pack_group(
             Kind::Directory => packer.add(destination, ChangeKind::Directory),
             Kind::Link { target } => packer.add(destination, ChangeKind::Link { target }),
             Kind::File(_) => match project.open_file(&path) {
+                Ok(file) if is_environment && split(&path).1 == pnpm::STATE_FILE => {
+                    add_pnpm_state(&mut packer, destination, file).map_err(failed)?
+                }
                 Ok(file) => add_file(&mut packer, destination, file).map_err(failed)?,
                 Err(error) if Errno::from_io_error(&error).is_some_and(is_absent) => {
                     packed.is_incomplete = true
@@ -155,6 +162,24 @@ pub(super) fn pack_group(
     }
     packed.inputs = packer.finish().map_err(|error| Error::io(".", error))?;
     Ok(packed)
+}
+
+fn add_pnpm_state(
+    packer: &mut Packer<impl FnMut(Pack) -> io::Result<()>>,
+    path: FilePath,
+    mut file: std::fs::File,
+) -> io::Result<()> {
+    const BYTES_MAX: u64 = 16 << 20;
+    if let Ok(state) = io::read_to_string((&file).take(BYTES_MAX))
+        && (state.len() as u64) < BYTES_MAX
+        && let Some(translated) = pnpm::with_sandbox_store(&state)
+    {
+        return packer
+            .add_file(path, translated.as_bytes(), None, None)
+            .map(drop);
+    }
+    file.rewind()?;
+    add_file(packer, path, file)
 }
 
 fn add_file(

@@ -48,7 +48,7 @@ const CACHED_HEAPS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("the numbe
 /// Makes the project's `locations` lead to the workspace for JavaScript, and names the project for commands. A link
 /// under `/workspace` or `/mnt` would become one of the user's or the host's files.
 const LINK_LOCATIONS: &str = r#"
-  const fs = process.getBuiltinModule("node:fs");
+  const fs = this.process.getBuiltinModule("node:fs");
   const link = (target, path) => {
     if (/^\/(workspace|mnt)(\/|$)/.test(path) || fs.lstatSync(path, { throwIfNoEntry: false })) return;
     fs.mkdirSync(path.slice(0, path.lastIndexOf("/") + 1), { recursive: true });
@@ -246,11 +246,12 @@ impl Projects {
     ) -> Result<(PackedEntries, ReferenceGuard), Error> {
         let (sender, receiver) = mpsc::channel(1);
         let is_environment = batch.is_environment;
+        let encoding = self.files.workspaces().pack_encoding();
         let project = Arc::clone(project);
         let groups = stream::iter(batch.groups).map(move |group| {
             let project = Arc::clone(&project);
             let sender = sender.clone();
-            blocking(move || batch::pack_group(&project, group, is_environment, &sender))
+            blocking(move || batch::pack_group(&project, group, is_environment, encoding, &sender))
         });
         let mut groups = groups.buffered(READERS).boxed();
         let read = async move {

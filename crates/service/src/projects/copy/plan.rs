@@ -143,8 +143,7 @@ impl Planner<'_> {
         match parents(&entry.path).find(|path| self.is_dependency_directory(path)) {
             Some(path) if !listing.has_tracked_files(path) => Some(directory(path)),
             Some(_) => Some(entry.clone()),
-            None => self
-                .is_dependency_directory(&entry.path)
+            None => (self.is_dependency_directory(&entry.path) || has_yarn_packages(&entry.path))
                 .then(|| entry.clone()),
         }
     }
@@ -268,6 +267,12 @@ fn directory(path: &str) -> ProjectEntry {
         path: path.to_owned(),
         kind: Kind::Directory,
     }
+}
+
+/// Whether Yarn's Plug'n'Play loads packages from this directory.
+fn has_yarn_packages(path: &str) -> bool {
+    let (parent, name) = split(path);
+    name == ".yarn" || (split(parent).1 == ".yarn" && matches!(name, "cache" | "unplugged"))
 }
 
 /// Whether a directory holds an installed package, or pnpm's store of them.

@@ -7,7 +7,7 @@ use gix_ignore::glob::wildmatch::Mode;
 use super::walk::ProjectEntry;
 
 /// What installers write outside a dependency directory. Python recreates its bytecode, which would double the files.
-const DEFAULT_PATTERNS: [&str; 9] = [
+const DEFAULT_PATTERNS: [&str; 14] = [
     "*.egg-info/",
     "_version.py",
     "*.cpython-*.so",
@@ -15,6 +15,11 @@ const DEFAULT_PATTERNS: [&str; 9] = [
     "uv.lock",
     "package-lock.json",
     "pnpm-lock.yaml",
+    "yarn.lock",
+    "bun.lock",
+    "bun.lockb",
+    ".pnp.*",
+    "**/.yarn/install-state.gz",
     "Cargo.lock",
     "!__pycache__/",
 ];

@@ -1,7 +1,7 @@
 //! The commands of one execution: reserves their run slots and checkouts, starts them, and reads their changes back.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use super::options::ScriptRun;
 use super::packs::with_packs;
 use super::process::Process;
 use super::protocol::{CommandEnd, CommandFailure, CommandLine, Events, Interest, Opened, Request};
-use super::warnings::CommandWarnings;
+use super::warnings::{CommandWarnings, server_advice};
 use super::{Commands, CommandsError, Reply, empty_reply, options_reply, reply_with};
 use crate::run::admission::{Admission, Admitted, RunSlot};
 use crate::sessions::SessionId;
@@ -66,6 +66,7 @@ impl LiveState {
 struct Reserved {
     id: u64,
     command: CommandLine,
+    is_sync: bool,
     key: CheckoutKey,
     checkout: Checkout,
     slot: Option<RunSlot>,
@@ -73,6 +74,9 @@ struct Reserved {
 
 struct Running {
     process: Arc<Process>,
+    is_sync: bool,
+    /// The files of the run, or of the slice of a durable program, that started the command.
+    started_in: Weak<Workspace>,
     key: CheckoutKey,
     checkout: Checkout,
     /// `None` if the command uses the run's own slot.
@@ -113,7 +117,7 @@ impl LiveCommands {
             } => return self.poll(id, interest, wait_ms, workspace, calls).await,
             Request::Write { id } => self.send(id, |process| process.write(body))?,
             Request::EndInput { id } => self.send(id, Process::end_input)?,
-            Request::Kill { id, signal } => self.send(id, |process| process.signal(signal))?,
+            Request::Kill { id, signal } => self.signal(id, signal)?,
             Request::Close { id } => self
                 .remove(id)
                 .into_iter()
@@ -131,6 +135,13 @@ impl LiveCommands {
 
     pub fn is_running(&self) -> bool {
         !self.state().running.is_empty()
+    }
+
+    pub fn listening_port(&self) -> Option<u16> {
+        self.state()
+            .running
+            .values()
+            .find_map(|command| command.process.listening_port())
     }
 
     pub fn cpu_time(&self) -> Duration {
@@ -227,6 +238,7 @@ impl LiveCommands {
         self.state().reserved = Some(Reserved {
             id,
             command,
+            is_sync,
             key,
             checkout,
             slot,
@@ -287,6 +299,7 @@ impl LiveCommands {
         Reserved {
             id,
             command,
+            is_sync,
             key,
             checkout,
             slot,
@@ -302,7 +315,7 @@ impl LiveCommands {
                 "the node's disk is nearly full, so it starts no commands",
             ));
         }
-        let checkout = with_packs(workspace, move |packs, cancelled| {
+        let checkout = with_packs(workspace, false, move |packs, cancelled| {
             checkout.update(&tree, &body, packs, cancelled)
         })
         .await?;
@@ -319,6 +332,8 @@ impl LiveCommands {
         };
         let spec = CommandSpec {
             persistent_root: checkout.persistent_root(),
+            downloads: Some(checkout.downloads()),
+            has_pnpm_store_in_home: checkout.has_pnpm_store_in_home(),
             has_report_pipe,
             env: command.env.into_iter().collect(),
             cwd: command.cwd,
@@ -338,6 +353,8 @@ impl LiveCommands {
             Ok(command) => {
                 let running = Running {
                     process: Process::start(command, config.limits.output_bytes, stdin),
+                    is_sync,
+                    started_in: Arc::downgrade(workspace),
                     key,
                     checkout,
                     slot,
@@ -356,6 +373,19 @@ impl LiveCommands {
                 Ok(Some(end))
             }
         }
+    }
+
+    fn signal(&self, id: u64, signal: i32) -> Result<(), CommandFailure> {
+        // Code cannot act while a synchronous command runs, so the signal comes from the command's own limits.
+        let is_sync = self
+            .state()
+            .running
+            .get(&id)
+            .is_some_and(|command| command.is_sync);
+        if is_sync && let Some(port) = self.process(id)?.listening_port() {
+            self.state().warnings.add(server_advice(port));
+        }
+        self.send(id, |process| process.signal(signal))
     }
 
     fn send(&self, id: u64, action: impl FnOnce(&Process)) -> Result<(), CommandFailure> {
@@ -412,7 +442,9 @@ impl LiveCommands {
         }
         let discarded = running.process.discarded_paths().await;
         let checkout = running.checkout;
-        let (checkout, changes) = with_packs(workspace, move |packs, cancelled| {
+        // After a step, the files that the command started with may be deleted, and a trim may free their packs.
+        let may_retain = running.started_in.ptr_eq(&Arc::downgrade(workspace));
+        let (checkout, changes) = with_packs(workspace, may_retain, move |packs, cancelled| {
             checkout.scan(packs, cancelled)
         })
         .await?;

@@ -42,7 +42,7 @@ use self::wake::WakeCalls;
 pub use self::warnings::discarded_warning;
 use super::context::CallMode;
 use super::runs::Inner;
-use super::{RunScope, StoredReply};
+use super::{RunScope, Status, StoredReply};
 use crate::sessions::{Scope, SessionLock};
 use crate::workspace::Workspace;
 
@@ -164,6 +164,20 @@ impl RunCommands {
     pub fn attach_streams(&self, reply: &mut StoredReply) {
         if let Some(script) = self.live().and_then(LiveCommands::take_script) {
             script.attach_streams(reply);
+        }
+    }
+
+    /// Extends the hint of a timeout if a command is a server, which a longer timeout would not help.
+    pub fn explain_timeout(&self, reply: &mut StoredReply) {
+        if reply.status == Status::TimedOut
+            && let Some(error) = &mut reply.error
+            && let Some(port) = self.live().and_then(LiveCommands::listening_port)
+        {
+            let mut hint = warnings::server_advice(port);
+            if let Some(usual) = &error.hint {
+                hint.extend([". If it would have ended by itself, ", usual]);
+            }
+            error.hint = Some(hint.into());
         }
     }
 

@@ -10,12 +10,13 @@ use common::erased::spawn_blocking;
 use storage::BlobId;
 use tokio::runtime::Handle;
 
-use crate::blobs::PACK_BYTES_MAX;
+use crate::blobs::{PACK_BYTES_MAX, Pack};
 use crate::workspace::Workspace;
 
 struct WorkspacePacks {
     workspace: Arc<Workspace>,
     runtime: Handle,
+    may_retain: bool,
 }
 
 impl PackStore for WorkspacePacks {
@@ -29,12 +30,18 @@ impl PackStore for WorkspacePacks {
         Ok(pack.map_err(io::Error::other)?.part(offset, length))
     }
 
-    fn store(&mut self, contents: &[u8]) -> io::Result<String> {
+    fn store_prefix(&mut self, pending: &[u8]) -> io::Result<(String, usize)> {
+        let length = Pack::boundary(pending);
         let id = self
             .workspace
-            .stage_command_pack(contents)
+            .stage_command_pack(&pending[..length])
             .map_err(io::Error::other)?;
-        Ok(id.to_string())
+        Ok((id.to_string(), length))
+    }
+
+    fn retain(&mut self, pack: &str) -> bool {
+        self.may_retain
+            && pack_id(pack).is_some_and(|id| self.runtime.block_on(self.workspace.retain_pack(id)))
     }
 }
 
@@ -45,6 +52,7 @@ pub(super) fn pack_id(text: &str) -> Option<BlobId> {
 /// Runs an update or a scan on a blocking thread. Dropping the future cancels the work.
 pub(super) async fn with_packs<T: Send + 'static>(
     workspace: &Arc<Workspace>,
+    may_retain: bool,
     work: impl FnOnce(&mut dyn PackStore, &AtomicBool) -> Result<T, CheckoutError> + Send + 'static,
 ) -> Result<T, CheckoutError> {
     struct CancelOnDrop(Arc<AtomicBool>);
@@ -58,6 +66,7 @@ pub(super) async fn with_packs<T: Send + 'static>(
     let mut packs = WorkspacePacks {
         workspace: Arc::clone(workspace),
         runtime: Handle::current(),
+        may_retain,
     };
     let worked = spawn_blocking(move || work(&mut packs, &cancelled)).await;
     worked.map_err(io::Error::other)?

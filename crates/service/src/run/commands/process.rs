@@ -97,6 +97,10 @@ impl Process {
         self.command.kill();
     }
 
+    pub fn listening_port(&self) -> Option<u16> {
+        self.command.listening_port()
+    }
+
     pub fn cpu_time(&self) -> Duration {
         self.command.cpu_time()
     }

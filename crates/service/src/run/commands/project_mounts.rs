@@ -35,6 +35,9 @@ pub(super) async fn arrange(
             }
         }
         if let Some(project) = project {
+            spec.project_name = project
+                .file_name()
+                .map(|name| name.to_string_lossy().into_owned());
             super::project_path::redirect(&mut spec, &project, &views)?;
         }
         Ok(spec)

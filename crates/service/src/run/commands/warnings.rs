@@ -1,4 +1,4 @@
-//! The warnings about files that a run or its commands have lost.
+//! The warnings about files that a run or its commands have lost, and about servers.
 
 use commands::checkout::Changes;
 
@@ -38,11 +38,20 @@ impl CommandWarnings {
         ));
     }
 
-    fn add(&mut self, warning: String) {
+    pub fn add(&mut self, warning: String) {
         if self.0.len() < WARNINGS_MAX && !self.0.contains(&warning) {
             self.0.push(warning);
         }
     }
+}
+
+/// The remedy for a server that ran until it was killed.
+pub(super) fn server_advice(port: u16) -> String {
+    format!(
+        "the command was listening on port {port}. A server ends with its command, so start it in the background and \
+         query it in the same command: `SERVER >/tmp/log 2>&1 & curl -s --retry 30 --retry-connrefused --retry-delay 1 \
+         http://localhost:{port}/; kill $!`"
+    )
 }
 
 /// The warning about the files that a run without a session wrote and did not return.

@@ -341,9 +341,13 @@ fn from_done(done: Done, limits: &Limits, config: &RunConfig) -> StoredReply {
 }
 
 fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) -> StoredReply {
-    let script_hint = script_hints::hint(&error)
-        .filter(|_| !limits.is_python)
-        .map(Cow::from);
+    let script_hint = if error.hint.is_empty() {
+        script_hints::hint(&error)
+            .filter(|_| !limits.is_python)
+            .map(Cow::from)
+    } else {
+        Some(clip(error.hint.clone(), 2048).into())
+    };
     let (code, hint): (_, Option<Cow<'static, str>>) = match error.kind() {
         ErrorKind::Thrown => (ErrorCode::ScriptError, script_hint),
         ErrorKind::Syntax => (ErrorCode::SyntaxError, script_hint),

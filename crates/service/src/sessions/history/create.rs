@@ -192,8 +192,11 @@ impl Sessions {
         let (_, Outcome::SessionClaimed(created)) = written.await? else {
             return Err(BrokenInvariant("CreateSession had an unexpected outcome").into());
         };
-        self.describe_created(caller, &created.session_id, deadline)
+        let mut session = self
+            .describe_created(caller, &created.session_id, deadline)
             .await
-            .map_err(Error::after_commit)
+            .map_err(Error::after_commit)?;
+        session.warnings.extend(self.fork_warning(heap).await);
+        Ok(session)
     }
 }

@@ -77,6 +77,8 @@ pub struct SessionInfo {
     pub used_ms: u64,
     /// The stored size of the history's deltas and file contents. Computed only on request.
     pub history_bytes: Option<u64>,
+    /// Warnings about a session that has just been created from a heap.
+    pub warnings: Vec<String>,
 }
 
 /// A page of sessions.
@@ -419,6 +421,7 @@ impl Sessions {
             created_ms: record.created_ms,
             used_ms,
             history_bytes: None,
+            warnings: Vec::new(),
         })
     }
 }

@@ -195,6 +195,14 @@ impl Sessions {
                 match part {
                     ImportPart::Engine(id, engine) => self.import_engine(id, *engine).await?,
                     ImportPart::Pack(id, pack) => {
+                        if crate::blobs::Pack::is_compressed(&pack)
+                            && let Some(node) = inner
+                                .cluster
+                                .state()
+                                .member_below(cluster::state::COMPRESSED_PACKS)
+                        {
+                            return Err(cluster::node::ProposeError::OlderMember { node }.into());
+                        }
                         budget.admit(id, pack.len()).await?;
                         references.add(id);
                         let deadline = Instant::now() + PACK_TIMEOUT;

@@ -28,7 +28,7 @@ const DISABLED =
 
 /** Throws unless the node runs commands. @param {string} name the public function */
 exports.requireCommands = (name) => {
-  if (internal.features().commands === undefined) throw unavailable(`child_process.${name}`, DISABLED);
+  if (internal.features().commands === undefined) throw require("internal:unavailable").refused(`child_process.${name}`, DISABLED);
 };
 
 /** @param {any} value @param {string} name @returns {string} */

@@ -58,11 +58,13 @@ class Description {
   body = [];
   #bodyBytes = 0;
   /** The files with several names that are already listed. @type {Set<Node>} */
-  #linked = new Set();
+  linked = new Set();
   #since;
+  #relinked;
 
-  /** @param {Version} since */
-  constructor(since) {
+  /** @param {Version} since @param {Set<Node>} relinked the files to list under all their names */
+  constructor(since, relinked) {
+    this.#relinked = relinked;
     this.#since = since;
   }
 
@@ -76,7 +78,7 @@ class Description {
    */
   visit(name, node, depth, isInNewDirectory) {
     const isNew = isInNewDirectory || node.touched > this.#since.touches;
-    const isChanged = isNew || node.change > this.#since.changes;
+    const isChanged = isNew || node.change > this.#since.changes || (node.links > 1 && this.#relinked.has(node));
     if (node.entries === null) {
       if (isChanged) this.#add(depth, name, this.#leafKind(node));
       return isChanged;
@@ -99,8 +101,8 @@ class Description {
   /** @param {Node} node @returns {EntryKinds} */
   #leafKind(node) {
     if (node.target !== null) return { symlink: { target: node.target.toWellFormed() } };
-    if (this.#linked.has(node)) return { hard_link: { group: node.number } };
-    if (node.links > 1) this.#linked.add(node);
+    if (this.linked.has(node)) return { hard_link: { group: node.number } };
+    if (node.links > 1) this.linked.add(node);
     const contents = /** @type {import("../workspace/contents").Contents} */ (node.contents);
     return {
       file: {
@@ -141,14 +143,19 @@ class Description {
  */
 exports.describe = (since, persistsTmp) => {
   const home = persistsTmp ? homePlace() : undefined;
-  const description = new Description(since ?? { changes: -1, touches: -1 });
   const name = ROOT.slice(1);
-  if (since === undefined || !isCurrent(since)) {
+  const walk = (/** @type {Set<Node>} */ relinked) => {
+    const description = new Description(since ?? { changes: -1, touches: -1 }, relinked);
+    if (since !== undefined && isCurrent(since)) return description;
     description.visit(name, root.entries.get(name), 0, false);
     if (home !== undefined) {
       description.visit("tmp", root.entries.get("tmp"), 0, false);
       description.visit(HOME_ROOT, home.node, 0, home.directory.touched > (since?.touches ?? -1));
     }
-  }
+    return description;
+  };
+  let description = walk(new Set());
+  // The node writes a listed file anew, so its names outside a moved directory must be linked again.
+  if (since !== undefined && description.linked.size > 0) description = walk(description.linked);
   return { tree: { packs: [...description.packs.keys()], entries: description.entries }, body: description.body };
 };

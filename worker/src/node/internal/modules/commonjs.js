@@ -12,6 +12,9 @@ const { cache } = modules;
 /** The record of a module that may still be running. @type {Map<string, Record>} */
 const running = new Map();
 
+/** @param {string} name of a package that has the build of an add-on for one platform */
+const isForThisMachine = (name) => name.includes(`linux-${require("process").arch}`) && !name.includes("musl");
+
 /**
  * Packages with machine code look for it in ways of their own, and advise to install them again, which can't help.
  * @param {any} error what a file has thrown while it was loaded
@@ -19,7 +22,7 @@ const running = new Map();
  */
 const explained = (error, path) => {
   const owner = path.startsWith(modules.PACKAGES) ? require("internal:modules/installed").ownerOf(path) : undefined;
-  const what = owner?.directory?.entries.has("binding.gyp") ? "binding.gyp" : owner?.native[0];
+  const what = owner?.directory?.entries.has("binding.gyp") ? "binding.gyp" : owner?.native.find(isForThisMachine) ?? owner?.native[0];
   const isAboutIt = /native|binding|binary|\.node\b|prebuil|optional dep/i.test(error?.message);
   if (what === undefined || !isAboutIt || error.code === "ERR_DLOPEN_DISABLED") return error;
   return Object.assign(require("internal:modules/packages").nativeAddOn(path, what), { cause: error });

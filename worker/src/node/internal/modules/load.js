@@ -78,6 +78,7 @@ const prepare = (address) => {
     for (const record of fresh) record.isLinked = true;
     return root;
   } catch (error) {
+    if (error instanceof SyntaxError) require("internal:modules/missing_exports").explainLinkError(error, fresh);
     for (const record of fresh) {
       // What `require` has run stays.
       if (!record.isDone) forget(record);

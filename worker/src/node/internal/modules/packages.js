@@ -92,9 +92,10 @@ exports.nativeAddOn = (file, what) => {
     found = exports.around(found.directory);
   }
   const who = found?.data.name === undefined ? "The code" : `The package '${found.data.name}'`;
-  const message = `${who} needs a native add-on (${what}), but native add-ons cannot be loaded in the sandbox: ` +
-    "use a package that is written in JavaScript or WebAssembly";
-  return coded(Error, "ERR_DLOPEN_DISABLED", message);
+  const reason = `${who} needs a native add-on (${what}), but native add-ons cannot be loaded in the sandbox`;
+  const usual = `use a package that is written in JavaScript or WebAssembly, or ${require("internal:packages/alternatives").USE_A_COMMAND}`;
+  const createError = (alternative = usual) => coded(Error, "ERR_DLOPEN_DISABLED", `${reason}: ${alternative}`);
+  return require("internal:packages/refusals").refuse(createError, file);
 };
 
 const has = (object, key) => Object.prototype.hasOwnProperty.call(object, key);

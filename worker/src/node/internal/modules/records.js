@@ -3,6 +3,7 @@
 
 const { isSame } = require("internal:modules/files");
 const packages = require("internal:modules/packages");
+const { noteRandomState } = require("internal:packages/random_state");
 const { changes, changesOfNames } = require("internal:workspace/nodes");
 const { dirname } = require("path");
 const { forgetModule, shared } = host;
@@ -59,6 +60,7 @@ const forget = (record) => {
 };
 exports.forget = forget;
 exports.all = () => [...records.values()];
+exports.count = () => records.size;
 exports.forgetAll = () => records.forEach(forget);
 
 /**
@@ -175,6 +177,7 @@ exports.setAside = () => {
 exports.add = (record) => {
   if (records.size >= RECORDS_MAX) throw new RangeError(`Cannot load more than ${RECORDS_MAX} modules from files`);
   records.set(record.address, record);
+  noteRandomState(record);
 };
 
 /** Notes that a module needs another one. @param {Record} record */

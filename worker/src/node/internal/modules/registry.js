@@ -65,7 +65,9 @@ const install = (name, range, declared, importer, isRequired) => {
     if (reply.error !== undefined) {
       const { code, message } = reply.error;
       if (code === "packages_off") return undefined;
-      const error = new Error(`Cannot install package '${key.slice(0, 200)}': ${message}`, { cause: { code } });
+      const nested = require("internal:modules/nested_package").nestedPackageHint(name);
+      const advice = nested === undefined ? "" : `. But ${nested}`;
+      const error = new Error(`Cannot install package '${key.slice(0, 200)}': ${message}${advice}`, { cause: { code } });
       throw Object.assign(error, { code: isRequired ? "MODULE_NOT_FOUND" : "ERR_MODULE_NOT_FOUND" });
     }
     for (const it of reply.packages) {

@@ -51,6 +51,7 @@ const checkAborted = ({ body, signal }) => {
  * @param {() => InstanceType<typeof HttpCall>} newCall
  */
 const follow = async (request, signal, newCall) => {
+  internal.checkSocketInterception?.();
   // The node refuses a hop too many: how many there may be is its operator's word.
   for (let hop = 0; ; hop++) {
     checkPort(request.url[PORT]);

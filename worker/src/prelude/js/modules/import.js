@@ -102,8 +102,11 @@ internal.missingExports = (address, names) => {
 
 // What declares the imports of code sent as text (`isolate/imports.rs`). A namespace has all values from the start, and
 // some of them are other modules, which take their time; this reads no more than the code names. For a file it is a
-// promise.
-defineGlobal("import\u00b7from", (address) => (isFile(address) ? load().importFile(address) : requireBuiltin(address)));
+// promise. With `name`, it promises one property of a CommonJS module.
+defineGlobal("import\u00b7from", (address, name = undefined, specifier = undefined) => {
+  if (name !== undefined) return requireBuiltin("internal:modules/missing_exports").importProperty(address, name, specifier);
+  return isFile(address) ? load().importFile(address) : requireBuiltin(address);
+});
 
 /** Node's `module.syncBuiltinESMExports`. */
 internal.modules.syncExports = () => {

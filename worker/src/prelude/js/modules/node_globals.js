@@ -17,7 +17,6 @@ const put = (object, name, value) => {
 };
 
 const defineLazily = (name, module) => {
-  if (!isBuiltin(module)) return;
   ReflectDefineProperty(globalThis, name, {
     __proto__: null,
     get() {
@@ -38,6 +37,7 @@ defineGlobal("global", globalThis);
 defineLazily("Buffer", "buffer");
 defineLazily("setImmediate", "timers");
 defineLazily("clearImmediate", "timers");
+defineLazily("DOMMatrix", "internal:dom_matrix");
 
 // In Node the global `performance` is that of `perf_hooks`.
 const performanceNames = [

@@ -90,7 +90,9 @@ const resolve = (specifier, isRequired, referrer = entryFile() ?? MAIN_FILE) => 
   const what = isRequired ? "module" : why[0];
   const file = referrer === MAIN_FILE ? referrer : modules.requireBuiltin("internal:modules/files").pathOf(referrer);
   const from = file === MAIN_FILE ? "" : ` imported from ${file}`;
-  const message = `Cannot find ${what} '${shown(specifier)}'${from}: ${why[1]}`;
+  const mayBeNested = scheme === "" && !modules.requireBuiltin("internal:modules/files").isInstalled(file);
+  const nested = mayBeNested ? modules.requireBuiltin("internal:modules/nested_package").nestedPackageHint(specifier) : undefined;
+  const message = `Cannot find ${what} '${shown(specifier)}'${from}: ${nested ?? why[1]}`;
   const error = errorOf(Error, isRequired ? "MODULE_NOT_FOUND" : why[2], message);
   if (isRequired) define(error, "requireStack", [file], true);
   throw error;

@@ -35,7 +35,7 @@ const addTimers = (waits, isReferenced) => {
   }
 };
 
-internal.describeWaits = () => {
+const listWaits = () => {
   /** @type {Prelude.Abandoned} */
   const waits = list();
   const pending = internal.pending();
@@ -51,4 +51,11 @@ internal.describeWaits = () => {
     text += `${i === 0 ? "" : ", "}${waits[i]}${waits[i + 1] === 1 ? "" : ` (${waits[i + 1]} times)`}`;
   }
   return text;
+};
+
+// A client that reconnects after a refusal waits for nothing but its own timers.
+internal.describeWaits = () => {
+  const waits = listWaits();
+  const refusal = internal.refusalOfRun?.();
+  return refusal === undefined || waits === "" ? waits : `${waits}, after an earlier error (${refusal.message})`;
 };

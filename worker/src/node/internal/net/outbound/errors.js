@@ -1,8 +1,8 @@
 // The errors of connections to other hosts.
 
 const { errorMonitor } = require("node:events");
-const { unavailable } = require("internal:errors");
 const { errno } = require("internal:net/stream_handle");
+const { refused } = require("internal:unavailable");
 
 const { toldFailure } = internal.failures;
 
@@ -44,10 +44,10 @@ const explainTruncation = (request, failure) => {
 
 /** @param {string} authority the host and port @returns {Error} */
 const rawConnectionError = (authority) =>
-  unavailable(
+  refused(
     `A raw TCP connection to ${authority}`,
     "only HTTP/1.1 and WebSocket requests can leave the sandbox, and other protocols reach only the servers that " +
-      "this code has started",
+      `this code has started; ${require("internal:packages/alternatives").USE_A_TOOL}`,
   );
 
 module.exports = { callError, explainTruncation, rawConnectionError };

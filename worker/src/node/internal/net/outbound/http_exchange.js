@@ -53,7 +53,9 @@ class HttpExchange {
     this.target = `${method} ${url.split("/")[2]}`;
     this.#bridge = bridge;
     this.#endpoint = endpoint;
-    this.#request = { method, url, headers: withoutHeaders(headers, CONNECTION_HEADERS), length };
+    this.#request = { method, url, headers: withoutHeaders(headers, CONNECTION_HEADERS), length, may_verify_checksum: true };
+    // With the node's default, a client could get an encoded body that it has not asked for.
+    if (headerValue(headers, "accept-encoding") === undefined) this.#request.headers.push(["accept-encoding", "identity"]);
     this.#isHttp11 = minorVersion > 0;
     // The timeout of an idle connection would wake a durable program.
     this.#keepsAlive = keepsAlive && this.#isHttp11 && shared[PROGRAM] === 0;
@@ -178,7 +180,7 @@ class HttpExchange {
     // The rest of a request that was answered early is discarded, so no other request can follow it.
     this.#keepsAlive &&= this.#isRequestComplete;
     let headers = withoutHeaders(reply.headers, ["connection", "keep-alive", "transfer-encoding", "upgrade"]);
-    if (decodedCodings(headers).length > 0) headers = withoutHeaders(headers, ["content-encoding", "content-length"]);
+    if (!reply.is_encoded && decodedCodings(headers).length > 0) headers = withoutHeaders(headers, ["content-encoding", "content-length"]);
     if (reply.has_body) headers = this.#withFraming(headers, bodyBytes);
     else if (reply.status === 205) headers = [...withoutHeaders(headers, ["content-length"]), ["content-length", "0"]];
     headers.push(["connection", this.#keepsAlive ? "keep-alive" : "close"]);

@@ -1,4 +1,4 @@
-//! The V8 flags that change in a heap that loads Python. Other heaps keep V8's defaults.
+//! The V8 flags that change in a heap that loads Python or shadows a built-in. Other heaps keep V8's defaults.
 //!
 //! Changing a flag through V8's API would also change the hash that validates cached JavaScript code. This module
 //! therefore writes the flags' bytes directly.
@@ -12,6 +12,8 @@ pub static NO_FEEDBACK: FlagPatch =
 /// Stacks of `wasm_stacks::STACK_BYTES`, and a pool for eight of them. A full garbage collection empties the pool.
 pub static LARGE_STACKS: FlagPatch =
     FlagPatch::new("--wasm-stack-switching-stack-size=65536 --wasm-stack-pool-capacity-mb=512");
+/// Equal sources of `eval` and `Function` would share their inline caches, whichever script has compiled them.
+pub static NO_COMPILATION_CACHE: FlagPatch = FlagPatch::new("--no-compilation-cache");
 
 /// V8 pads its flags to a whole number of pages.
 const FLAG_VALUES_BYTES: usize = 4096;
@@ -33,7 +35,7 @@ pub struct FlagPatch {
 /// # Panics
 /// If a patch changes nothing.
 pub fn locate() {
-    for patch in [&NO_FEEDBACK, &LARGE_STACKS] {
+    for patch in [&NO_FEEDBACK, &LARGE_STACKS, &NO_COMPILATION_CACHE] {
         // SAFETY: only this thread uses V8.
         let before = unsafe { FLAG_VALUES };
         v8::V8::set_flags_from_string(patch.flags);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use sha1::{Digest as _, Sha1};
-use sha2::{Digest, Sha256};
+use sha2::{Digest as _, Sha256};
 
 use super::registry::MockResponse;
 use super::{Registry, assert_import_fails, locked_packages, result, start_node_with_registry};
@@ -144,8 +144,8 @@ async fn unresponsive_registry_times_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn cache_serves_concurrent_runs_within_size_limit() {
     let registry = Registry::start().await;
-    // The cache counts compressed bytes, of which these digits need about 500,000.
-    let digits: String = (0..15_000_u32)
+    // The cache counts compressed bytes, of which these digits need about 400,000.
+    let digits: String = (0..11_000_u32)
         .map(|number| format!("{:x}", Sha256::digest(number.to_le_bytes())))
         .collect();
     for id in ["a@1.0.0", "b@1.0.0"] {

@@ -3,7 +3,7 @@
 
 const { PACKAGE, ask } = require("internal:ask");
 const { coded } = require("internal:fs/errors");
-const { isSame, take } = require("internal:modules/files");
+const { isFile, isSame, take } = require("internal:modules/files");
 const { asked, installed, nameOf, ownerOf } = require("internal:modules/installed");
 const { around, nativeAddOn, read } = require("internal:modules/packages");
 const { MAIN_DIRECTORY } = internal.modules;
@@ -52,6 +52,13 @@ const locked = () => {
   return lock;
 };
 
+/** @param {string} id of a dependency of the workspace whose version the node has chosen */
+const warnOfIgnoredLockFile = (id) => {
+  const file = ["yarn.lock", "pnpm-lock.yaml", "bun.lock", "npm-shrinkwrap.json"].find((name) => isFile(`${MAIN_DIRECTORY}/${name}`));
+  if (file === undefined) return;
+  host.warn(`${id} was installed without regard to ${file}; for the locked versions, install into node_modules or use a shell command`);
+};
+
 /** The id for a name and a range; nothing on a node without packages. @returns {string | undefined} */
 const install = (name, range, declared, importer, isRequired) => {
   const key = range === "" ? name : `${name}@${range}`;
@@ -78,6 +85,7 @@ const install = (name, range, declared, importer, isRequired) => {
       }
     }
     id = reply.id;
+    if (declared[name] === range && !(id in hashes)) warnOfIgnoredLockFile(id);
   }
   asked.set(key, id);
   shared.set(name, id);

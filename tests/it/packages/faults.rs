@@ -8,6 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::registry::MockResponse;
 use super::{Registry, assert_import_fails, locked_packages, result, start_node_with_registry};
+use crate::support::wait_until;
 
 const DAMAGED: &str = "package_damaged";
 const FAILED: &str = "registry_failed";
@@ -156,11 +157,20 @@ async fn cache_serves_concurrent_runs_within_size_limit() {
         &["--packages-cache-mb", "1", "--packages-kept-mb", "0"],
     )
     .await;
-    for (name, requests) in [("a", 2), ("a", 0), ("b", 2), ("a", 1)] {
+    for (name, requests) in [("a", 2), ("a", 0), ("b", 2)] {
         let code = format!("import '{name}'");
         futures::future::join_all([(); 3].map(|()| result(&node, None, &code))).await;
         assert_eq!(registry.requests().len(), requests, "{name}");
     }
+    // An evicted package is still shared while the run that prepares its import uses it.
+    let mut requests = 0;
+    wait_until("the evicted package to be fetched again", async || {
+        futures::future::join_all([(); 3].map(|()| result(&node, None, "import 'a'"))).await;
+        requests = registry.requests().len();
+        requests > 0
+    })
+    .await;
+    assert_eq!(requests, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

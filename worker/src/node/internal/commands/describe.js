@@ -155,7 +155,7 @@ exports.describe = (since, persistsTmp) => {
     return description;
   };
   let description = walk(new Set());
-  // The node writes a listed file anew, so its names outside a moved directory must be linked again.
+  // The node recreates a listed file, so its names outside a moved directory must be linked again.
   if (since !== undefined && description.linked.size > 0) description = walk(description.linked);
   return { tree: { packs: [...description.packs.keys()], entries: description.entries }, body: description.body };
 };

@@ -2,7 +2,7 @@ import { Client } from "./client.ts";
 import { Transport } from "./transport.ts";
 
 export interface LocalOptions {
-  /** The server's executable. The default is `mcp-v8` in `PATH`. */
+  /** The server's executable. The default is `mcp-v8` in `PATH`, or else the one in the installed npm package for this platform. */
   binary?: string;
   /** Variables for the node, in addition to this process's, of which it gets all but `MCP_V8_*`. */
   env?: Record<string, string>;

@@ -60,16 +60,25 @@ declare module "node:child_process" {
     unref(): void;
   }
   function spawn(program: string, args: string[], options: { detached?: boolean; env: object; stdio: (string | number)[] }): ChildProcess;
+  function spawnSync(
+    program: string,
+    args: string[],
+    options: { env: object; encoding: "utf8" },
+  ): { status: number | null; stdout: string; stderr: string; error?: Error };
 }
 
 declare module "node:process" {
   const process: import("node:events").EventEmitter & {
+    arch: string;
+    argv: string[];
     env: Record<string, string | undefined>;
     execPath: string;
     platform: string;
     stdin: import("node:stream").Readable;
+    versions: { bun?: string };
     chdir(path: string): void;
     exit(): never;
+    getBuiltinModule?(name: "node:sea"): { isSea(): boolean } | undefined;
     geteuid?(): number;
     umask(mask: number): void;
   };
@@ -98,7 +107,8 @@ declare module "node:fs" {
   function readSync(descriptor: number, buffer: Uint8Array, offset: number, length: number, position: number): number;
   function realpathSync(path: string): string;
   function rmSync(path: string, options: { recursive?: boolean; force: boolean; maxRetries?: number }): void;
-  function statSync(path: string): { isFile(): boolean };
+  function statSync(path: string): { mode: number; size: number; isFile(): boolean };
+  function writeFileSync(path: string, data: string): void;
 }
 
 declare module "node:os" {
@@ -106,9 +116,10 @@ declare module "node:os" {
 }
 
 declare module "node:path" {
+  function dirname(path: string): string;
   function resolve(...paths: string[]): string;
 }
 
 declare module "node:url" {
-  function fileURLToPath(url: URL): string;
+  function fileURLToPath(url: string): string;
 }

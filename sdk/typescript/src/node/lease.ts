@@ -4,25 +4,12 @@ import { createHmac } from "node:crypto";
 import { closeSync, fstatSync, lstatSync, openSync, readSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import process from "node:process";
-import type { Readable } from "node:stream";
 import type { LocalNode } from "../transport.ts";
+import { firstLine, type Greeting, SOCKET_NAME } from "./protocol.ts";
 
-export const PROTOCOL = 1;
-export const SOCKET_NAME = "lib.sock";
-export const START_MS_MAX = 120_000;
 const STOP_MS_MAX = 60_000;
 const LOG_TAIL_BYTES = 2000;
 const TOKEN_SECS = 10 * 365 * 86_400;
-
-/** The line that a watchdog sends to each client. */
-export interface Greeting {
-  protocol: number;
-  url: string;
-  secret: string;
-  log: string;
-  /** What the clients of one node must agree on. */
-  options: Record<string, string>;
-}
 
 /** Keeps the node running until it is closed or its process ends. It does not keep the process running. */
 export class Lease implements LocalNode {
@@ -75,24 +62,6 @@ export class Lease implements LocalNode {
     await this.#ended;
     clearTimeout(timer);
   }
-}
-
-/** Resolves to nothing if the stream fails, ends or stays silent for `START_MS_MAX`. Later data is discarded. */
-export function firstLine(stream: Readable): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(finish, START_MS_MAX);
-    let text = "";
-    function finish(): void {
-      clearTimeout(timer);
-      stream.off("data", append);
-      resolve(/^([^\n]*)\n/.exec(text)?.[1]);
-    }
-    function append(chunk: string): void {
-      text += chunk;
-      if (chunk.includes("\n")) finish();
-    }
-    stream.setEncoding("utf8").on("data", append).on("end", finish).on("error", finish);
-  });
 }
 
 /** Opens a node's log, which its watchdog will delete. The returned function closes it and returns its last lines. */

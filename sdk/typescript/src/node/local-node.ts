@@ -2,15 +2,17 @@
 
 import { spawn } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, realpathSync, rmSync, statSync } from "node:fs";
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { resolve } from "node:path";
 import process from "node:process";
-import { fileURLToPath } from "node:url";
 import type { LocalOptions } from "../local.ts";
 import { sleep } from "../time.ts";
-import { firstLine, followLog, Lease, PROTOCOL, START_MS_MAX } from "./lease.ts";
-import type { WatchdogConfig } from "./watchdog.ts";
+import { findServer } from "./executable.ts";
+import { findInterpreter } from "./interpreter.ts";
+import { followLog, Lease } from "./lease.ts";
+import { firstLine, PROTOCOL, START_MS_MAX, type WatchdogConfig } from "./protocol.ts";
+import { WATCHDOG_TEXT } from "./watchdog-text.ts";
 
 /** A start fails if another process locks the directory first, and that process may be gone by the next attempt. */
 const STARTS_MAX = 3;
@@ -26,10 +28,10 @@ interface NodeCommand {
 /** The node exited before it listened. */
 class StartError extends Error {}
 
-export async function openNode(directory: string | undefined, { binary = "mcp-v8", env = {}, ...settings }: LocalOptions): Promise<Lease> {
+export async function openNode(directory: string | undefined, { binary, env = {}, ...settings }: LocalOptions): Promise<Lease> {
   if (process.platform !== "linux") throw new Error("local() needs Linux; run mcp-v8 in Docker and use connect()");
   const { "directory-path": path = directory, ...flags } = flagsOf(settings);
-  const command = { program: findProgram(binary), flags, env };
+  const command = { program: findServer(binary), flags, env };
   return path === undefined ? start(command) : joinOrStart(command, path);
 }
 
@@ -64,15 +66,16 @@ async function join(command: NodeCommand, directory: string): Promise<Lease | un
 }
 
 async function start(command: NodeCommand, directory?: string): Promise<Lease> {
+  const interpreter = findInterpreter();
   const config = watchdogConfig(command, directory);
-  // The extension is .ts in the source and .js in the package.
-  const script = fileURLToPath(new URL(`watchdog${import.meta.url.slice(-3)}`, import.meta.url));
+  const script = `${config.scratch}/watchdog.mjs`;
+  writeFileSync(script, WATCHDOG_TEXT);
   const log = openSync(config.greeting.log, "a", 0o600);
   const finishLog = followLog(config.greeting.log);
-  const watchdog = spawn(process.execPath, "Deno" in globalThis ? ["run", "--allow-all", "--no-config", script] : [script], {
+  const watchdog = spawn(interpreter.program, [...interpreter.args, script], {
     // Ctrl-C interrupts the application, which may continue to use the node.
     detached: true,
-    env: { ...process.env, NODE_OPTIONS: "" },
+    env: interpreter.env,
     stdio: ["pipe", "pipe", log],
   });
   closeSync(log);
@@ -142,13 +145,6 @@ function isLockedByLocalNode(directory: string): boolean {
   } catch {
     return false;
   }
-}
-
-function findProgram(binary: string): string {
-  const directories = binary.includes("/") ? ["."] : (process.env.PATH?.split(":") ?? []);
-  const found = directories.map((directory) => resolve(directory, binary)).find(isFile);
-  if (!found) throw new Error(`can't find the executable ${binary}; install the server, or pass its path as \`binary\``);
-  return found;
 }
 
 function isFile(path: string): boolean {

@@ -2,24 +2,17 @@
 // An application cannot do this itself, because it may be killed, or exit before the others.
 //
 // Standard input carries the configuration, and counts as a lease until the starting client has connected.
+// The library runs the copy in watchdog-text.ts. After a change, run scripts/embed-watchdog.mjs.
 
 import { spawn } from "node:child_process";
 import { rmSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
 import process from "node:process";
-import { firstLine, type Greeting, SOCKET_NAME } from "./lease.ts";
+import { firstLine, SOCKET_NAME, type WatchdogConfig } from "./protocol.ts";
 
 const STOP_MS_MAX = 5000;
 /** Stops the node if the watchdog is killed, which closes the pipe. Node.js cannot set a parent-death signal. */
 const LAUNCHER = 'exec 3<&0; (read -r _ <&3; kill 0) >/dev/null & exec "$@" </dev/null 3<&-';
-
-export interface WatchdogConfig {
-  command: string[];
-  env: Record<string, string | undefined>;
-  directory: string;
-  scratch: string;
-  greeting: Omit<Greeting, "url">;
-}
 
 async function supervise({ command, env, directory, scratch, greeting }: WatchdogConfig): Promise<void> {
   const node = spawn("/bin/sh", ["-c", LAUNCHER, "sh", ...command], { env, stdio: ["pipe", "pipe", "inherit"] });

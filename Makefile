@@ -9,7 +9,7 @@ build: ## Build the release binary, target/release/mcp-v8
 
 ARCHITECTURES = x86_64 aarch64
 
-dist: ## Build the archives, Debian packages and Python wheels in dist/; ARCHITECTURES=… selects them, PROGRAM=… packages an existing binary
+dist: ## Build the archives, Debian packages, Python wheels and npm packages in dist/; ARCHITECTURES=… selects them, PROGRAM=… packages an existing binary
 ifdef PROGRAM
 	packaging/pack "$(PROGRAM)"
 else

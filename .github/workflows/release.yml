@@ -39,7 +39,9 @@ jobs:
       - run: tests/release/run "$PROGRAM" restart
       - run: tests/release/run "$PROGRAM" python
       - if: matrix.architecture == 'amd64'
-        run: .ci/github-suites
+        run: .ci/github-suites npm-archives
+        env:
+          NPM_ARCHIVES: ${{ github.workspace }}/dist
       - if: matrix.architecture == 'arm64'
         run: scripts/test --suite harness,node-scripts
       # This step is last, so an artifact exists only for a build that passed its tests.

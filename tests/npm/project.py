@@ -24,8 +24,8 @@ CPU = {"x86_64": "x64", "aarch64": "arm64"}[platform.machine()]
 CLIENT, LAUNCHER, SERVER = "mcp-v8-client", "mcp-v8", f"mcp-v8-linux-{CPU}"
 WAIT_SECS = 600
 
-BUNDLERS, MANAGERS, MCP_SDK, WORKERD = (
-    npm_fixture(name) / "node_modules" for name in ("bundlers", "package-managers", "mcp-sdk", "workerd")
+BUNDLERS, FRAMEWORKS, MANAGERS, MCP_SDK, WORKERD = (
+    npm_fixture(name) / "node_modules" for name in ("bundlers", "frameworks", "package-managers", "mcp-sdk", "workerd")
 )
 PROGRAMS = {
     **{name: conda_program("node").with_name(name) for name in ("node", "npm", "npx")},

@@ -1,9 +1,10 @@
 """The contents of the archives."""
 
 import json
+import shutil
 import tarfile
 
-from project import BUNDLERS, CLIENT, CPU, LAUNCHER, SERVER, ProjectTestCase, archive, pack
+from project import BUNDLERS, CLIENT, CPU, FRAMEWORKS, LAUNCHER, SERVER, ProjectTestCase, archive, pack
 from registry import COMPILER
 
 
@@ -30,6 +31,16 @@ class ArchiveTests(ProjectTestCase):
             (self.project / file).write_text(code)
         for compiler in COMPILER, BUNDLERS / "typescript":
             self.output("node", compiler / "bin/tsc", "--strict", "--noEmit", "--module", "node16", "typed.mts", "typed.cts")
+
+    def test_adapters_with_their_frameworks(self):
+        """The build does not have the frameworks, so a type that it inferred from them would be `any`."""
+        self.install(CLIENT, SERVER)
+        (self.scratch / "node_modules").symlink_to(FRAMEWORKS)
+        shutil.copy(self.project / "adapters.mts", self.project / "adapters.cts")
+        options = ["--strict", "--skipLibCheck", "--module", "nodenext"]
+        self.output("node", BUNDLERS / "typescript/bin/tsc", *options, "adapters.mts", "adapters.cts")
+        for file in "adapters.mjs", "adapters.cjs":
+            self.assertEqual(self.output("node", file), "true run_js")
 
     def test_archives_are_reproducible(self):
         builds = []

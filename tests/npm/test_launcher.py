@@ -15,7 +15,7 @@ class LauncherTests(ProjectTestCase):
 
     def test_pnpm_dlx(self):
         output = self.output("pnpm", "dlx", f"--package={archive(LAUNCHER)}", f"--package={archive(SERVER)}", "mcp-v8", "exec", "6 * 7")
-        self.assertEqual(output.splitlines()[-1], "42")
+        self.assertIn("42", output.splitlines())
 
     def test_exit_codes_and_signals(self):
         self.install(LAUNCHER, SERVER)

@@ -55,6 +55,13 @@ class LocalTests(ProjectTestCase):
         self.assert_runs("node", "main.mjs", cwd=self.project, env=self.env | {"NODE_OPTIONS": "--require ./preload.cjs"})
         self.assertEqual((self.project / "loads").read_text(), "xx")
 
+    def test_single_executable_does_not_start_itself(self):
+        self.install(CLIENT, SERVER)
+        (self.project / "sea.cjs").write_text('require("node:sea").isSea = () => true; process.execPath = "/bin/false"')
+        command = [self.bin / "node", "--require=./sea.cjs", "main.mjs"]
+        self.assert_runs(*command, cwd=self.project)
+        self.assertIn("needs `node` in PATH", self.output(*command, env=self.env | {"PATH": str(self.home)}, status=1))
+
     def test_server_in_path_comes_first(self):
         self.install(CLIENT, LAUNCHER, SERVER)
         (self.bin / "mcp-v8").symlink_to(os.environ["PROGRAM"])

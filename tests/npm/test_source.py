@@ -38,6 +38,8 @@ class SourceTests(ProjectTestCase):
     def test_git_with_npm(self):
         self.check_installation("npm", self.git_url())
         self.assertFalse((self.project / "node_modules" / CLIENT / "crates").exists())
+        (self.project / "typed.mts").write_text('export { connect } from "mcp-v8-client";')
+        self.output("node", BUNDLERS / "typescript/bin/tsc", "--strict", "--noEmit", "--module", "nodenext", "typed.mts")
         self.output("esbuild", "--bundle", "--platform=browser", "worker.mjs")
 
     def test_git_with_pnpm(self):
@@ -47,6 +49,9 @@ class SourceTests(ProjectTestCase):
 
     def test_git_with_bun(self):
         self.check_installation("bun", self.git_url(), runtime="bun")
+
+    def test_git_with_a_build_by_bun(self):
+        self.check_installation("bun", "--trust", self.git_url())
 
     def test_build_with_typescript_7(self):
         (self.library / "node_modules").symlink_to(BUNDLERS)

@@ -45,13 +45,21 @@ function findInPlatformPackage(): string | undefined {
   // A linked library is outside the application's directory, and a bundle can be too.
   for (const origin of [library, process.argv[1], "."]) {
     if (!origin) continue;
-    const path = existsSync(origin) ? realpathSync(origin) : resolve(/* turbopackIgnore: true */ origin);
-    const found = ancestors(path)
+    const found = ancestors(resolveLinks(origin))
       .map((directory) => [directory, "node_modules", PLATFORM_PACKAGE, "bin", COMMAND].join("/"))
       .find(isExecutable);
     if (found) return found;
   }
   return undefined;
+}
+
+function resolveLinks(path: string): string {
+  try {
+    return realpathSync(path);
+  } catch {
+    // A bundle can report a virtual path, or one on the machine that built it.
+    return resolve(/* turbopackIgnore: true */ path);
+  }
 }
 
 function ancestors(path: string): string[] {

@@ -1,5 +1,7 @@
 """LangChain's sandbox suite, and a deep agent with a scripted model."""
 
+import asyncio
+
 import mcp_v8
 import pytest
 from bank import FILE, IMAGE, PARALLEL_PAYMENTS, PNG_BASE64, TWO_PAYMENTS, approve_elsewhere
@@ -12,9 +14,10 @@ from langchain_core.messages import AIMessage
 from langchain_tests.integration_tests import SandboxIntegrationTests
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.checkpoint.sqlite import SqliteSaver
+from langgraph.config import get_stream_writer
 from langgraph.types import Command
 from mcp_v8.deepagents import Sandbox, code_tool
-from support import orders
+from support import WAIT_SECS, orders
 
 THREAD = {"configurable": {"thread_id": "chat"}}
 KNOWN_FAILURES = dict.fromkeys(
@@ -189,3 +192,51 @@ def test_state_update_does_not_restart_the_code(js, approver, bank):
     first = agent.invoke({"messages": "Go"}, THREAD)
     agent.update_state(THREAD, {"messages": []}, as_node="model")
     assert (request_of(agent.invoke(None, THREAD)), bank.calls) == (request_of(first), ["start"])
+
+
+def test_replay_of_an_old_checkpoint_decides_no_later_call(js, approver, bank):
+    tool = code_tool(js.session(tools=bank.tools), approver=approver)
+    agent = create_agent(scripted([TWO_PAYMENTS]), [tool], checkpointer=InMemorySaver())
+    first = agent.invoke({"messages": "Go"}, THREAD)
+    checkpoint = agent.get_state(THREAD).config
+    second = agent.invoke(answer(first, True), THREAD)
+    for replay in answer(first, True), answer(first, False), None:
+        assert request_of(agent.invoke(replay, checkpoint)) == request_of(second)
+    assert bank.calls == ["start", 1]
+
+
+async def test_output_can_go_to_the_custom_stream(js):
+    tool = code_tool(js.session(), on_output=lambda line: get_stream_writer()(line))
+    agent = create_agent(scripted(["console.log('a'); console.log('b')"]), [tool])
+    assert [line async for line in agent.astream({"messages": "Go"}, stream_mode="custom")] == ["a", "b"]
+
+
+@pytest.mark.parametrize("durable", [False, True])
+async def test_cancelling_ainvoke_stops_the_code(js, bank, durable, monkeypatch):
+    def interrupt(context):
+        call.get_loop().call_soon_threadsafe(call.cancel)
+        bank.calls.append(context.cancelled.wait(WAIT_SECS))
+
+    for module in "_execution", "_code_task":
+        monkeypatch.setattr(f"mcp_v8.{module}.CANCEL_SECS_MAX", WAIT_SECS)
+    tool = code_tool(js.session(tools=[bank.note, mcp_v8.Tool(interrupt, with_context=True)]), durable=durable)
+    agent = create_agent(scripted(["await tools.interrupt().catch(String); await tools.note({text: 'continued'})"] * 2), [tool])
+    call = asyncio.create_task(agent.ainvoke({"messages": "Go"}))
+    with pytest.raises(asyncio.CancelledError):
+        await call
+    assert "42" in await tool.ainvoke({"code": "6 * 7"})
+    assert bank.calls == [True]
+
+
+async def test_cancellation_stops_a_command(node, monkeypatch):
+    def cancel(response):
+        if b"sleep" in response.request.content:
+            call.get_loop().call_soon_threadsafe(call.cancel)
+
+    monkeypatch.setattr("mcp_v8._execution.CANCEL_SECS_MAX", WAIT_SECS)
+    with mcp_v8.connect(node.url, key=node.key, event_hooks={"response": [cancel]}) as js:
+        sandbox = Sandbox(js.session(persist_tmp=True))
+        call = asyncio.create_task(sandbox.aexecute("sleep 25; touch continued"))
+        with pytest.raises(asyncio.CancelledError):
+            await call
+        assert (await sandbox.aexecute("ls")).output == ""

@@ -1,5 +1,6 @@
 """Pydantic AI's workspace suite, and an agent with a scripted model."""
 
+import asyncio
 import dataclasses
 
 import mcp_v8
@@ -11,7 +12,7 @@ from pydantic_ai.messages import ModelMessagesTypeAdapter, ModelResponse, TextPa
 from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.workspaces import WorkspaceOutputLimitError
 from pydantic_ai.workspaces.conformance import WorkspaceBackendSuite
-from support import orders
+from support import WAIT_SECS, orders
 
 UNSUPPORTED = {
     "test_a_backend_attached_by_ref_reaches_a_detached_process": "processes end with their command",
@@ -71,6 +72,7 @@ class Chat:
         self.approver = approver
         self.codes = ()
         self.returns = []
+        self.lines = []
 
     def respond(self, messages, _info):
         if len(messages) == 1:
@@ -79,7 +81,7 @@ class Chat:
         return ModelResponse([TextPart("\n".join(str(part.content) for part in self.returns))])
 
     def agent(self):
-        tool = code_tool(self.session, approver=self.approver)
+        tool = code_tool(self.session, approver=self.approver, on_output=self.lines.append)
         return Agent(FunctionModel(self.respond), tools=[tool], output_type=[str, DeferredToolRequests])
 
     async def start(self, *codes):
@@ -144,3 +146,43 @@ async def test_started_code_never_starts_again(chat, bank):
     # The application was killed before it could store the deferral.
     replayed = await chat.agent().run(message_history=[prompt, dataclasses.replace(response, metadata=None)])
     assert (replayed.output.metadata, bank.calls) == (result.output.metadata, ["start"])
+
+
+async def test_old_answers_decide_no_later_call(chat, bank):
+    first = await chat.start(f"console.log('before'); {TWO_PAYMENTS}; console.log('after')")
+    request = first.output.metadata["call_0"]
+    approval_id = request["approvals"][0]["approval_id"]
+    with pytest.raises(UserError, match="outside `decisions`"):
+        await chat.answer(first, True, decision={approval_id: False})
+    history, answers = first.all_messages(), first.output.build_results(approve_all=True)
+    for _ in range(2):
+        second = await chat.agent().run(message_history=history, deferred_tool_results=answers)
+    assert "had no effect" in (await chat.answer(first, False)).output
+    # An application that stores only the latest history gets the first answer again.
+    for metadata in request, {"decisions": {approval_id: True}}:
+        assert (await chat.answer(second, True, **metadata)).output.metadata == second.output.metadata
+    assert bank.calls == ["start", 1]
+    await chat.answer(second, True)
+    assert (bank.calls, chat.lines) == (["start", 1, 2], ["before", "after"])
+
+
+async def test_repeated_denial_still_ends_the_code(chat, approver, bank):
+    first = await chat.start("for (const cents of [1, 2]) await tools.pay({cents}).catch(String)")
+    task = approver.task(first.output.metadata["call_0"]["task_id"])
+    approver.decide(task.info().waiting.approvals[0], approve=False)
+    await chat.answer(first, False)
+    assert (task.info().status, bank.calls) == ("succeeded", [])
+
+
+async def test_cancellation_after_an_approval_stops_the_code(chat, async_js, bank, monkeypatch):
+    def interrupt(context: mcp_v8.ToolContext):
+        call.get_loop().call_soon_threadsafe(call.cancel)
+        bank.calls.append(context.cancelled.wait(WAIT_SECS))
+
+    monkeypatch.setattr("mcp_v8._code_task.CANCEL_SECS_MAX", WAIT_SECS)
+    chat.session = await async_js.session(tools=[bank.note, mcp_v8.Tool(interrupt, needs_approval=True, with_context=True)])
+    first = await chat.start("await tools.interrupt(); await tools.note({text: 'continued'})")
+    call = asyncio.create_task(chat.answer(first, True))
+    with pytest.raises(asyncio.CancelledError):
+        await call
+    assert ([task.status async for task in async_js.tasks(session=chat.session.name)], bank.calls) == (["cancelled"], [True])

@@ -8,6 +8,7 @@ from ._modes import Async
 from ._reply import Reply
 from ._sessions import Session
 from ._tasks import Task
+from ._tool_context import ToolContext
 from ._tools import Tool
 from ._worker import Worker
 from .errors import (
@@ -58,6 +59,7 @@ __all__ = [
     "Session",
     "Task",
     "Tool",
+    "ToolContext",
     "UnavailableError",
     "Worker",
     "connect",

@@ -2,12 +2,15 @@
 
 import contextlib
 import copy
+import threading
 import uuid
 from collections.abc import Mapping
 from typing import Any
 
-from ._tools import Tool, answer
-from ._transport import POLL_TIMEOUT, Transport
+from ._calls import answer
+from ._tool_context import ToolContext
+from ._tools import Tool
+from ._transport import POLL_TIMEOUT, Transport, segment
 from .errors import Error
 
 LEASE_SECS = 30
@@ -16,9 +19,10 @@ LEASE_SECS = 30
 class Claim:
     """The exclusive right to run one call. Claiming more at once would leave unstarted calls in doubt after a crash."""
 
-    def __init__(self, transport: Transport[Any], task_path: str, tools: Mapping[str, Tool], lease_secs: float) -> None:
+    def __init__(self, transport: Transport[Any], task_id: str, tools: Mapping[str, Tool], lease_secs: float) -> None:
         self._transport = transport
-        self._path = task_path
+        self._task_id = task_id
+        self._path = f"/api/tasks/{segment(task_id)}"
         self._tools = tools
         self._token = uuid.uuid4().hex
         self._lease = {"claim": self._token, "lease_ms": round(lease_secs * 1000)}
@@ -30,12 +34,13 @@ class Claim:
         claimed = await self._transport.post(f"{self._path}/calls/claim", request, timeout=POLL_TIMEOUT)
         return next(iter(claimed["calls"]), None)
 
-    async def answer(self, call: Mapping[str, Any], retry_secs_min: float = 0) -> None:
+    async def answer(self, call: Mapping[str, Any], retry_secs_min: float = 0, cancelled: threading.Event | None = None) -> None:
         """Runs the call, and retries the delivery of its result for at least `retry_secs_min`."""
+        context = ToolContext(call["call_id"], task_id=self._task_id, cancelled=cancelled or threading.Event())
         delivery = copy.copy(self._transport)
         delivery.retry_secs = max(delivery.retry_secs, retry_secs_min)
         async with self._transport.mode.repeating(self._renew, self._renewal_secs):
-            await answer(delivery, self._tools, self._path, call, claim=self._token)
+            await answer(delivery, self._tools, self._path, call, context, claim=self._token)
 
     async def _renew(self) -> None:
         # The server accepts a late result until someone decides the call's outcome.

@@ -2,20 +2,25 @@
 
 import contextlib
 import dataclasses
+import functools
 import logging
+import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from datetime import datetime
 from typing import Any, TypeGuard
 
 import httpx
 
-from ._claims import LEASE_SECS
+from ._claims import LEASE_SECS, Claim
 from ._execution import CANCEL_SECS_MAX
-from ._modes import Mode
+from ._modes import Mode, Spawn
 from ._reply import Reply, finished_reply, waiting_reply
+from ._task_output import OutputReader
 from ._tasks import Task
+from ._tools import Tool
 from ._transport import Deadline, Transport, segment
-from .errors import AccessError, ConflictError, Error
+from .errors import AccessError, ConflictError, Error, NotFoundError
 from .models import Approval, TaskInfo
 
 # By approval id: True approves the call, False denies it, and a string denies it with that reason.
@@ -25,6 +30,7 @@ APPROVER_HINT = "give the code tool `approver=`, a client with an approver's key
 # A program with an open connection never parks.
 PARK_SECS_MAX = 10
 PARK_POLL_SECS = 0.05
+OUTPUT_POLL_SECS = 0.2
 # How far the server's clock may be ahead.
 CLOCK_SKEW_SECS = 1
 REASON_BYTES_MAX = 1024
@@ -35,12 +41,24 @@ def are_decisions(value: object) -> TypeGuard[Decisions]:
     return isinstance(value, Mapping) and all(isinstance(key, str) and isinstance(choice, bool | str) for key, choice in value.items())
 
 
+class AbandonedError(Exception):
+    """Ends the wait for a task whose caller has been interrupted."""
+
+
 class CodeTask(Task[Mode]):
     """The methods that this class adds are plain coroutines in both modes."""
+
+    def __init__(self, transport: Transport[Mode], task_id: str, tools: Mapping[str, Tool], output: OutputReader | None = None) -> None:
+        super().__init__(transport, task_id, tools)
+        self.output_reader = output
+        self._is_abandoned = False
+        self._calls_cancelled = threading.Event()
 
     async def decide(self, info: TaskInfo, decisions: Decisions, approver: Transport[Any]) -> None:
         """Commits the decisions about open approvals. For any other approval, the earlier decision holds."""
         for approval in info.waiting.approvals:
+            if self._is_abandoned:
+                raise AbandonedError
             if (decision := decisions.get(approval.approval_id)) is None:
                 continue
             body = {"approve": decision is True, "reason": _shortened(decision) if isinstance(decision, str) else None}
@@ -50,6 +68,16 @@ class CodeTask(Task[Mode]):
                 logger.info("a decision came too late: %s", error)
             except AccessError as error:
                 raise AccessError({**error.problem, "hint": APPROVER_HINT}) from None
+
+    async def was_denied(self, request_times: Collection[float]) -> bool:
+        """Whether an approval that was requested at one of these times has been denied. Timeline events lack its id."""
+        # An older node has no timeline.
+        with contextlib.suppress(NotFoundError):
+            async for event in self._transport.pages(f"{self._path}/timeline", "events"):
+                is_denial = (event["kind"], event["state"]) == ("approval", "failed")
+                if is_denial and datetime.fromisoformat(event["started_at"]).timestamp() in request_times:
+                    return True
+        return False
 
     async def advance(self, wait_secs: float) -> Reply:
         """Answers calls until the task ends or only a person can advance it. Cancels it after `wait_secs`."""
@@ -61,6 +89,9 @@ class CodeTask(Task[Mode]):
                 await self._mode.sleep(PARK_POLL_SECS)
                 info = await self._serve(Deadline(wait_secs), LEASE_SECS, until_input=True)
         except TimeoutError:
+            # The error then comes from the application's `on_output`.
+            if self._is_abandoned:
+                raise
             return await self.abort(f"it neither ended nor asked for an approval within {wait_secs:g} s")
         return finished_reply(info) if info.finished else waiting_reply(info, await self._approvals(info))
 
@@ -77,9 +108,39 @@ class CodeTask(Task[Mode]):
 
     async def abandon(self) -> None:
         """Makes one attempt to cancel the task, for a caller that has been interrupted."""
+        self._is_abandoned = True
         with contextlib.suppress(Error):
             async with self._transport.open("POST", f"{self._path}/cancel", query={"force": True}, timeout=httpx.Timeout(CANCEL_SECS_MAX)):
                 pass
+        self._calls_cancelled.set()
+
+    async def read_output(self) -> None:
+        if self.output_reader and not self._is_abandoned:
+            try:
+                await self.output_reader.read(self._path)
+            except Exception:
+                # As in a run, a failure of `on_output` stops the code.
+                await self.abandon()
+                raise
+
+    async def _poll(self, spawn: Spawn, poll_secs: float, lease_secs: float) -> TaskInfo | None:
+        if self._is_abandoned:
+            raise AbandonedError
+        if self.output_reader:
+            poll_secs = min(poll_secs, OUTPUT_POLL_SECS)
+            # Only a claim can wait for less than a second.
+            if not self._tools:
+                await self._mode.sleep(poll_secs)
+                poll_secs = 0
+        if info := await super()._poll(spawn, poll_secs, lease_secs):
+            await self.read_output()
+        return info
+
+    async def _start_call(self, spawn: Spawn, claim: Claim, call: Mapping[str, Any]) -> None:
+        # A blocking function would delay the lines that precede its call.
+        await self.read_output()
+        if not self._is_abandoned:
+            await spawn(functools.partial(claim.answer, call, cancelled=self._calls_cancelled))
 
     def _is_idle(self, info: TaskInfo) -> bool:
         has_work = any(call["state"] != "in_doubt" and call["tool"] in self._tools for call in info.waiting.client_calls)

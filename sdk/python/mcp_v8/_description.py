@@ -45,10 +45,10 @@ def fallback_description(tools: Mapping[str, Tool]) -> Description:
     sections = [INTRODUCTION, FUNCTIONS] if tools else [INTRODUCTION]
     for tool in tools.values():
         lines = [f"await tools.{tool.name}(args)", tool.declaration["description"]]
-        if tool.declaration["needs_approval"]:
+        if tool._needs_approval():
             lines.append("Each call waits for a person's approval, and throws if it is denied.")
         for label, field in ("args", "input_schema"), ("result", "output_schema"):
             if field in tool.declaration:
                 lines.append(f"JSON Schema of {label}: {json.dumps(tool.declaration[field], separators=(',', ':'), ensure_ascii=False)}")
         sections.append("\n".join(filter(None, lines)))
-    return Description("\n\n".join(sections), any(tool.declaration["needs_approval"] for tool in tools.values()))
+    return Description("\n\n".join(sections), any(tool._needs_approval() for tool in tools.values()))

@@ -2,14 +2,18 @@
 
 import contextlib
 import functools
+import threading
 from collections.abc import Callable, Mapping
 from typing import Any
 
 import httpx
 
+from ._calls import answer
+from ._cancellation import cancellable
 from ._encoding import encode_fields
 from ._modes import Spawn
-from ._tools import Tool, answer, declarations
+from ._tool_context import ToolContext
+from ._tools import Tool, declarations
 from ._transport import JSON_CONTENT, MODEL_REPLY, POLL_SECS, POLL_TIMEOUT, Deadline, Transport, with_key
 from .errors import ApiError, Error, OutcomeUnknownError, RunError, UnavailableError, from_problem, outcome_unknown
 from .models import Run
@@ -27,17 +31,22 @@ class Execution:
         self.body = encode_fields(with_key({**fields, "tools": declarations(tools)}))
         self.tools = tools
         self.on_output = on_output
+        self.id = ""
         self.path = ""
         self.cancelled_path = ""
         self.has_called = False
         self.has_ended = False
         self.is_starting = False
         self.is_cancelled = False
+        self.calls_cancelled = threading.Event()
 
     async def run(self, *, check: bool, safe: bool) -> Run:
         mode = self.transport.mode
-        async with mode.jobs(cancel_at_exit=True) as spawn:
-            run = Run(**await mode.run_or_stop(lambda: self._outcome(spawn, safe), self._cancel))
+        with cancellable(self._cancel):
+            async with mode.jobs(cancel_at_exit=True) as spawn:
+                outcome = await mode.run_or_stop(lambda: self._outcome(spawn, safe), self._cancel)
+                self.calls_cancelled.set()
+        run = Run(**outcome)
         if check and not run.ok:
             raise RunError(run)
         return run
@@ -79,7 +88,8 @@ class Execution:
                         raise from_problem(data)
                     try:
                         if name == "start":
-                            self.path = f"/api/executions/{data['execution_id']}"
+                            self.id = data["execution_id"]
+                            self.path = f"/api/executions/{self.id}"
                             self.is_starting = False
                             until_start.close()
                         elif name == "end":
@@ -101,11 +111,12 @@ class Execution:
             await self.transport.mode.resolve(self.on_output(data["text"]))
         elif name == "call" and not self.has_ended:
             self.has_called = True
-            await spawn(functools.partial(self._answer, self.path, data))
+            context = ToolContext(data["call_id"], execution_id=self.id, cancelled=self.calls_cancelled)
+            await spawn(functools.partial(self._answer, self.path, data, context))
 
-    async def _answer(self, path: str, call: Mapping[str, Any]) -> None:
+    async def _answer(self, path: str, call: Mapping[str, Any], context: ToolContext) -> None:
         try:
-            if not await answer(self.transport, self.tools, path, call):
+            if not await answer(self.transport, self.tools, path, call, context):
                 # If the run has timed out, the calls that are still buffered must not start.
                 self.has_ended = (await self.transport.get(path))["status"] not in UNFINISHED
         except Error as error:
@@ -125,6 +136,8 @@ class Execution:
         while self.is_starting and not deadline.has_passed():
             await self.transport.mode.sleep(START_POLL_SECS)
         await self._send_cancel()
+        # If a function returned any earlier, the code could continue with its result.
+        self.calls_cancelled.set()
 
     async def _send_cancel(self) -> None:
         """Must precede closing the stream, which only fails the open calls: the code would continue, and be committed."""

@@ -12,9 +12,11 @@ from langgraph.runtime import ExecutionInfo, get_runtime
 from langgraph.types import interrupt
 from pydantic import BaseModel
 
+from ._cancellation import run_in_thread
 from ._client import Client
 from ._code_task import DECISIONS_USAGE, are_decisions
 from ._code_tool import WAIT_SECS, CodeTool
+from ._execution import OnOutput
 from ._modes import Sync, finish
 from ._reply import Reply
 from ._sessions import Session
@@ -28,7 +30,13 @@ class Arguments(BaseModel):
 
 
 def code_tool(
-    session: Session, *, name: str | None = None, approver: Client | None = None, durable: bool | None = None, wait_secs: float = WAIT_SECS
+    session: Session,
+    *,
+    name: str | None = None,
+    approver: Client | None = None,
+    durable: bool | None = None,
+    wait_secs: float = WAIT_SECS,
+    on_output: OnOutput = None,
 ) -> BaseTool:
     """Returns a tool with which a model runs code in the session. The options are those of `CodeTool`.
 
@@ -42,13 +50,17 @@ def code_tool(
     # LangChain injects only a parameter of exactly this type, and only in a ToolNode.
     def run_code(code: str, runtime: ToolRuntime = None) -> tuple[Content, Any]:  # type: ignore[assignment, unused-ignore]
         execution = _execution()
-        reply = _GraphCall(tool, code, execution, runtime).run() if execution else tool.run(code)
+        reply = _GraphCall(tool, code, execution, runtime).run(on_output) if execution else tool.run(code, on_output=on_output)
         if reply.is_error:
             raise ToolException(reply.text)
         return _content(reply), {"files": reply.files} if reply.files else None
 
+    async def run_code_async(code: str, runtime: ToolRuntime = None) -> tuple[Content, Any]:  # type: ignore[assignment, unused-ignore]
+        return await run_in_thread(lambda: run_code(code, runtime))
+
     return StructuredTool(
         func=run_code,
+        coroutine=run_code_async,
         name=name or tool.name,
         description=tool.describe(),
         args_schema=Arguments,
@@ -73,7 +85,7 @@ class _GraphCall:
         self.runtime = runtime
         self.call_id = runtime.tool_call_id if runtime else None
 
-    def run(self) -> Reply:
+    def run(self, on_output: OnOutput) -> Reply:
         is_durable = finish(self.tool._is_durable())
         if is_durable and not self.call_id:
             raise RuntimeError("code that can wait for approval needs its tool call's id; run this tool in a ToolNode, or use CodeTool")
@@ -85,9 +97,9 @@ class _GraphCall:
             is_valid = are_decisions(decisions)
             with self.tool._lock.threads:
                 if request:
-                    reply = self.tool.resume(request["task_id"], decisions if is_valid else None)
+                    reply = self.tool.resume(request["task_id"], decisions if is_valid else None, on_output=on_output)
                 else:
-                    reply = self.tool.run(self.code, key=self.call_id, turn=self._turn())
+                    reply = self.tool.run(self.code, key=self.call_id, turn=self._turn(), on_output=on_output)
                 if not reply.waiting:
                     if request:
                         self.tool._lock.paused_step = None

@@ -7,7 +7,6 @@ import secrets
 import select
 import socket
 import struct
-import subprocess
 import sys
 import threading
 import weakref
@@ -15,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
+from ._watchdog_launch import Wait, launch
 from .errors import Error
 
 PROTOCOL = 1
@@ -74,24 +74,16 @@ class Lease:
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(lease.release)
             with theirs:
-                lease._open_log(scratch / "log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
-                watchdog = subprocess.Popen(
-                    [sys.executable, "-I", "-S", Path(__file__).with_name("_watchdog.py"), scratch, directory / SOCKET_NAME, *command],
-                    cwd=cwd,
-                    env={**env, "JWT_SECRET": secret},
-                    stdin=theirs.fileno(),
-                    stdout=subprocess.DEVNULL,
-                    stderr=lease._log,
-                    # Ctrl-C interrupts the application, which may continue to use the node.
-                    start_new_session=True,
-                )
-            lease._resources.callback(_reap, watchdog)
+                log = lease._open_log(scratch / "log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
+                arguments = [str(directory / SOCKET_NAME), *command]
+                wait = launch(scratch, arguments, cwd=cwd, env={**env, "JWT_SECRET": secret}, lease=theirs.fileno(), log=log)
+            lease._resources.callback(_reap, wait, lease.pid)
             with contextlib.suppress(ConnectionError):
                 ours.sendall(json.dumps(greeting).encode() + b"\n")
                 if lease._read_greeting():
                     on_failure.pop_all()
                     return lease
-            watchdog.wait()
+            wait()
             raise StartError(f"mcp-v8 did not start:\n{lease._log_tail()}")
 
     def check(self) -> None:
@@ -122,9 +114,10 @@ class Lease:
             raise Error(f"mcp-v8 did not start within {START_SECS_MAX} s:\n{self._log_tail()}") from None
         return bool(self.greeting)
 
-    def _open_log(self, path: str | Path, flags: int) -> None:
+    def _open_log(self, path: str | Path, flags: int) -> int:
         self._log = os.open(path, flags, 0o600)
         self._resources.callback(os.close, self._log)
+        return self._log
 
     def _log_tail(self) -> str:
         if self._log is None:
@@ -143,12 +136,12 @@ def _release(connection: socket.socket, resources: contextlib.ExitStack, owner_p
             connection.recv(1)
 
 
-def _reap(watchdog: "subprocess.Popen[bytes]") -> None:
+def _reap(wait: Wait, parent_pid: int) -> None:
     """Collects the exit status of a watchdog, which may still serve other processes."""
-    if watchdog.poll() is None:
+    if os.getpid() == parent_pid:
         # An interpreter that is exiting cannot start a thread, and needs none.
         with contextlib.suppress(RuntimeError):
-            threading.Thread(target=watchdog.wait, daemon=True).start()
+            threading.Thread(target=wait, daemon=True).start()
 
 
 def _close_inherited_connections() -> None:

@@ -5,8 +5,8 @@ metadata of the model's response, and an answer applies only to the approvals th
 """
 
 import dataclasses
-from collections.abc import Sequence
-from typing import Any, TypedDict
+from collections.abc import Mapping, Sequence
+from typing import Any, NotRequired, TypedDict
 
 from pydantic_ai import ApprovalRequired, RunContext, Tool, ToolDefinition, UserError
 from pydantic_ai.messages import BinaryContent, ModelMessage, ModelRequest, ModelRequestPart, ModelResponse, ToolReturn, ToolReturnPart
@@ -14,6 +14,7 @@ from pydantic_ai.messages import BinaryContent, ModelMessage, ModelRequest, Mode
 from ._client import Client
 from ._code_tool import WAIT_SECS, CodeTool
 from ._description import fallback_description
+from ._execution import OnOutput
 from ._modes import Async
 from ._reply import Reply
 from ._sessions import Session
@@ -21,12 +22,16 @@ from ._sessions import Session
 METADATA_KEY = "mcp_v8"
 # Code could ask again after each denial.
 DENIALS_MAX = 20
+LATE_DENIAL = "The denial had no effect, because its request had already been answered."
 
 
 class Deferral(TypedDict):
     task_id: str
     code: str
     approval_ids: list[str]
+    # The histories of 0.5.0 lack these.
+    question_ids: NotRequired[list[str]]
+    request_times: NotRequired[list[float]]
 
 
 def code_tool(
@@ -36,6 +41,7 @@ def code_tool(
     approver: Client[Async] | None = None,
     durable: bool | None = None,
     wait_secs: float = WAIT_SECS,
+    on_output: OnOutput = None,
 ) -> Tool[Any]:
     """Returns a tool with which a model runs code in the session. The options are those of `CodeTool`.
 
@@ -48,7 +54,7 @@ def code_tool(
     tool_name = name or tool.name
 
     async def run_code(context: RunContext[Any], code: str) -> Any:
-        reply = await _run(tool, context, code)
+        reply = await _run(tool, context, code, on_output)
         if reply.waiting:
             _record(context, code, reply)
             raise ApprovalRequired(metadata=reply.request)
@@ -59,43 +65,71 @@ def code_tool(
         if context.messages and isinstance(request := context.messages[-1], ModelRequest):
             deferrals = _deferrals(_last_response(context.messages))
             if deferrals:
-                request.parts = [await _finish_denied(tool, tool_name, deferrals, part) for part in request.parts]
+                request.parts = [await _finish_denied(tool, tool_name, deferrals, part, on_output) for part in request.parts]
         return dataclasses.replace(definition, description=await tool.describe())
 
     description = "Runs Python in a sandbox." if session.language == "python" else fallback_description(session.tools).text
     return Tool(run_code, name=tool_name, description=description, prepare=prepare, sequential=True)
 
 
-async def _run(tool: CodeTool[Async], context: RunContext[Any], code: str) -> Reply:
+async def _run(tool: CodeTool[Async], context: RunContext[Any], code: str, on_output: OnOutput) -> Reply:
     response = _last_response(context.messages)
     call_id = context.tool_call_id
     if not (response and call_id):
-        return await tool.run(code)
+        return await tool.run(code, on_output=on_output)
     if deferral := _deferrals(response).get(call_id):
         if code != deferral["code"]:
             raise UserError("the code has already started, so override_args can't change it; deny the call instead")
-        approve_all = dict.fromkeys(deferral["approval_ids"], True) if context.tool_call_approved else {}
-        return await tool.resume(deferral["task_id"], (context.tool_call_metadata or {}).get("decisions", approve_all))
+        return await tool.resume(deferral["task_id"], _decisions(context, deferral), on_output=on_output)
     turn = f"{response.run_id} {response.timestamp.timestamp()}"
     if context.tool_call_approved and await tool._find(code, call_id) and not await tool._find(code, call_id, turn):
         raise UserError("the history lacks the metadata of the deferred call, whose code would run twice; resume with all_messages()")
-    return await tool.run(code, key=call_id, turn=turn)
+    return await tool.run(code, key=call_id, turn=turn, on_output=on_output)
 
 
-async def _finish_denied(tool: CodeTool[Async], name: str, deferrals: dict[str, Deferral], part: ModelRequestPart) -> ModelRequestPart:
+def _decisions(context: RunContext[Any], deferral: Deferral) -> Any:
+    metadata = context.tool_call_metadata or {}
+    if "decisions" in metadata:
+        return metadata["decisions"]
+    approval_ids = deferral["approval_ids"]
+    # Ignoring misplaced decisions would approve the calls that they deny.
+    if any(isinstance(part, Mapping) and part.keys() & approval_ids for part in (metadata, *metadata.values())):
+        raise UserError('the answer has approval ids outside `decisions`; pass metadata={tool_call_id: {"decisions": {...}}}')
+    if "task_id" in metadata and "approvals" in metadata:
+        # The answer quotes the request that the person saw, which may be older than the history.
+        approval_ids = [approval["approval_id"] for approval in metadata["approvals"]]
+    return dict.fromkeys(approval_ids, True) if context.tool_call_approved else {}
+
+
+async def _finish_denied(
+    tool: CodeTool[Async], name: str, deferrals: dict[str, Deferral], part: ModelRequestPart, on_output: OnOutput
+) -> ModelRequestPart:
     """Replaces a denial with the code's reply, from which the model learns what the code had already done."""
     if not (isinstance(part, ToolReturnPart) and part.tool_name == name and part.outcome == "denied" and part.tool_call_id in deferrals):
         return part
-    task_id = deferrals[part.tool_call_id]["task_id"]
-    approval_ids = deferrals[part.tool_call_id]["approval_ids"]
+    reply = await _deny(tool, deferrals[part.tool_call_id], str(part.content), on_output)
+    return ToolReturnPart(name, _content(reply), part.tool_call_id, metadata=_metadata(reply))
+
+
+async def _deny(tool: CodeTool[Async], deferral: Deferral, reason: str, on_output: OnOutput) -> Reply:
+    task_id, approval_ids = deferral["task_id"], deferral["approval_ids"]
+    task = tool._task(task_id)
+    waiting = (await task.info()).waiting
+    open_ids = {approval.approval_id for approval in waiting.approvals} | {signal.id for signal in waiting.signals}
+    shown_ids = {*approval_ids, *deferral.get("question_ids", ())}
+    if shown_ids and shown_ids.isdisjoint(open_ids):
+        reply = await tool.resume(task_id, on_output=on_output)
+        if not reply.waiting:
+            return reply
+        # A denial of an approved call is stale, and someone may be deciding what the code waits for now.
+        if not await task.was_denied(deferral.get("request_times", ())):
+            return dataclasses.replace(reply, text=f"{LATE_DENIAL} {reply.text}")
     for _ in range(DENIALS_MAX):
-        reply = await tool.resume(task_id, dict.fromkeys(approval_ids, str(part.content)))
+        reply = await tool.resume(task_id, dict.fromkeys(approval_ids, reason), on_output=on_output)
         approval_ids = [approval.approval_id for approval in reply.approvals]
         if not approval_ids:
             break
-    if reply.waiting:
-        reply = await tool._task(task_id).abort("it still waited for a person after its calls were denied")
-    return ToolReturnPart(name, _content(reply), part.tool_call_id, metadata=_metadata(reply))
+    return await task.abort("it still waited for a person after its calls were denied") if reply.waiting else reply
 
 
 def _last_response(messages: Sequence[ModelMessage]) -> ModelResponse | None:
@@ -110,6 +144,8 @@ def _record(context: RunContext[Any], code: str, reply: Reply) -> None:
     response = _last_response(context.messages)
     if response and context.tool_call_id:
         deferral = Deferral(task_id=reply.task_id, code=code, approval_ids=[approval.approval_id for approval in reply.approvals])
+        deferral["question_ids"] = [question.id for question in reply.questions]
+        deferral["request_times"] = [approval.requested_at.timestamp() for approval in reply.approvals]
         metadata = {**(response.metadata or {}), METADATA_KEY: {**_deferrals(response), context.tool_call_id: deferral}}
         # An earlier run's history may share the response, and must keep its own record.
         recorded = dataclasses.replace(response, metadata=metadata)

@@ -4,6 +4,7 @@ A task releases the server's lock at its first call with side effects. If anothe
 session does not get the task's variables and files.
 """
 
+import asyncio
 import contextlib
 import os
 import threading
@@ -12,24 +13,69 @@ from collections.abc import AsyncIterator
 
 import anyio
 
+from ._cancellation import Cancellation
 from ._modes import Async, Sync
+
+# Waiters poll, because they may be on different event loops, and nothing announces that a loop has ended.
+POLL_SECS = 0.01
+
+
+class _Ticket:
+    """A coroutine's place in the queue."""
+
+    def __init__(self) -> None:
+        self.cancellation = Cancellation()
+        self._thread = threading.current_thread()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        # Trio has no such loop, and never leaves a task unfinished.
+        with contextlib.suppress(RuntimeError):
+            self._loop = asyncio.get_running_loop()
+
+    def is_abandoned(self) -> bool:
+        """Whether the coroutine cannot continue while the current thread waits for it."""
+        if self._loop is None or self._loop.is_running():
+            return False
+        return self._loop.is_closed() or self._thread is threading.current_thread() or not self._thread.is_alive()
 
 
 class SessionLock:
     def __init__(self) -> None:
         self.threads = threading.RLock()
-        self._coroutines = anyio.Lock()
+        self._queue: list[_Ticket] = []
         # The framework's step in which code has paused. The other tool calls of that step must not move the session.
         self.paused_step: str | None = None
 
     @contextlib.asynccontextmanager
     async def hold(self, mode: Sync | Async) -> AsyncIterator[None]:
         if isinstance(mode, Async):
-            async with self._coroutines:
-                yield
+            ticket = _Ticket()
+            self._queue.append(ticket)
+            try:
+                await self._wait_for_turn(ticket)
+                with ticket.cancellation.scope():
+                    yield
+            finally:
+                self._remove(ticket)
         else:
             with self.threads:
                 yield
+
+    async def _wait_for_turn(self, ticket: _Ticket) -> None:
+        while not ticket.cancellation.is_requested:
+            if (first := self._queue[0]) is ticket:
+                return
+            if first.is_abandoned():
+                # Its run would keep the server's lock until it timed out. RuntimeError means that its client is closed.
+                with contextlib.suppress(RuntimeError):
+                    await first.cancellation.request()
+                self._remove(first)
+            else:
+                await anyio.sleep(POLL_SECS)
+        raise asyncio.CancelledError
+
+    def _remove(self, ticket: _Ticket) -> None:
+        with contextlib.suppress(ValueError):
+            self._queue.remove(ticket)
 
 
 _locks: weakref.WeakValueDictionary[tuple[int, str], SessionLock] = weakref.WeakValueDictionary()

@@ -83,19 +83,22 @@ class Task(Handle[Mode]):
         poll_secs = 0.0
         async with self._mode.jobs(cancel_at_exit=False) as spawn:
             while True:
-                if not (self._tools and await self._claim(spawn, poll_secs, lease_secs)):
-                    info = TaskInfo(**await self._transport.get(self._path, wait=0 if self._tools else math.ceil(poll_secs)))
-                    if info.finished or (until_input and info.needs_input):
-                        return info
+                info = await self._poll(spawn, poll_secs, lease_secs)
+                if info and (info.finished or (until_input and info.needs_input)):
+                    return info
                 # Leaving the block normally lets the claimed calls finish.
                 if deadline.has_passed():
                     break
                 poll_secs = deadline.remaining_secs(INPUT_POLL_SECS if until_input else POLL_SECS)
         raise TimeoutError(f"{self} is still running")
 
-    async def _claim(self, spawn: Spawn, poll_secs: float, lease_secs: float) -> bool:
-        claim = Claim(self._transport, self._path, self._tools, lease_secs)
-        call = await claim.acquire(poll_secs)
-        if call:
-            await spawn(functools.partial(claim.answer, call))
-        return call is not None
+    async def _poll(self, spawn: Spawn, poll_secs: float, lease_secs: float) -> TaskInfo | None:
+        """Starts one call, or returns the task's state if there is none."""
+        claim = Claim(self._transport, self.id, self._tools, lease_secs)
+        if self._tools and (call := await claim.acquire(poll_secs)):
+            await self._start_call(spawn, claim, call)
+            return None
+        return TaskInfo(**await self._transport.get(self._path, wait=0 if self._tools else math.ceil(poll_secs)))
+
+    async def _start_call(self, spawn: Spawn, claim: Claim, call: Mapping[str, Any]) -> None:
+        await spawn(functools.partial(claim.answer, call))

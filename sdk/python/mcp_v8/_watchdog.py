@@ -29,8 +29,12 @@ class LeaseServer:
         self.listener = socket.socket(socket.AF_UNIX)
         self.selector = selectors.DefaultSelector()
         self.leases: dict[int, socket.socket] = {}
-        self.greeting: dict[str, Any] = json.loads(sys.stdin.readline())
-        self.add(socket.socket(fileno=sys.stdin.fileno()))
+        # In a forked watchdog, `sys.stdin` is still the application's object.
+        first_lease = socket.socket(fileno=0)
+        first_lease.setblocking(True)
+        with first_lease.makefile("rb") as reader:
+            self.greeting: dict[str, Any] = json.loads(reader.readline())
+        self.add(first_lease)
 
     def add(self, lease: socket.socket) -> None:
         lease.settimeout(GREETING_SECS_MAX)

@@ -94,7 +94,7 @@ class Worker(Handle[Mode]):
             for _ in range(open_calls):
                 while self._running_calls >= self._calls_max:
                     await self._mode.sleep(TICK_SECS)
-                claim = Claim(self._transport, f"/api/tasks/{task.task_id}", self._tools, self._lease_secs)
+                claim = Claim(self._transport, task.task_id, self._tools, self._lease_secs)
                 if self._is_stopped or not (call := await claim.acquire()):
                     return
                 self._running_calls += 1

@@ -12,6 +12,7 @@ from deepagents.backends.composite import CompositeBackend
 from deepagents.backends.protocol import DeleteResult, ExecuteResponse, FileDownloadResponse, FileUploadResponse, LsResult, WriteResult
 from deepagents.backends.sandbox import BaseSandbox
 
+from ._cancellation import run_in_thread
 from ._code_tool import NOT_RUN
 from ._file_modes import DENIED_EXIT_CODE, permission_check
 from ._langgraph_tool import code_tool as code_tool
@@ -59,6 +60,10 @@ class Sandbox(BaseSandbox, CompositeBackend):
         if run.error and (run.exit_code is None or run.error.code != "command_failed"):
             return ExecuteResponse(f"{output}\n{run.error}", TIMEOUT_EXIT_CODE if run.status == "timed_out" else 1, run.streams_truncated)
         return ExecuteResponse(output, run.exit_code, run.streams_truncated)
+
+    async def aexecute(self, command: str, *, timeout: int | None = None) -> ExecuteResponse:
+        # A subclass's `execute` may lack the parameter, which deepagents allows.
+        return await run_in_thread(lambda: self.execute(command) if timeout is None else self.execute(command, timeout=timeout))
 
     def ls(self, path: str) -> LsResult:
         # The base class would take a refused command for an empty directory, and in `delete` for a missing file.

@@ -58,6 +58,10 @@ pub struct CallResultBody {
     pub result: Option<Arc<RawValue>>,
     /// Why the function failed. The code gets a `ToolError` with this message.
     pub error: Option<String>,
+    /// Whether the client rejected the arguments, for the reason in `error`, and did not run the function. The code's
+    /// error then has the code `invalid_arguments`.
+    #[serde(default)]
+    pub invalid_arguments: bool,
 }
 
 impl CallResultBody {
@@ -71,6 +75,15 @@ impl CallResultBody {
                 field: "result",
                 other: "error",
             }),
+            (Some(result), None) if self.invalid_arguments && result.get() != "null" => {
+                Err(ValidationError::Both {
+                    field: "result",
+                    other: "invalid_arguments",
+                })
+            }
+            (_, reason) if self.invalid_arguments => Ok(CallResult::of_rejection(
+                reason.as_deref().unwrap_or("the client gave no reason"),
+            )),
             (_, Some(message)) => Ok(CallResult::of_error(message)),
             (result, None) => Ok(CallResult::of_value(result)),
         }

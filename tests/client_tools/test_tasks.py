@@ -30,6 +30,23 @@ class TaskTests(ClusterTest):
         self.assertFalse(task.answer(call, result=""))
         self.assertEqual(task.result(), ["invalid_arguments", 2_000_000])
 
+    def test_a_client_with_a_validator_checks_the_arguments(self) -> None:
+        schema = {"type": "object", "properties": {"amount": {"type": "integer"}}, "x-client-validates": True}
+        tools = [{"name": "pay", "input_schema": schema}, {"name": "wire", "input_schema": schema, "needs_approval": True}]
+        code = """const why = call => call.catch(error => error.code + ' ' + error.message.split(': ').slice(1, 3).join().split('\\n')[0]);
+            [await why(tools.pay({amount: 'x'})), await why(tools.pay({amuont: 1})), await why(tools.wire({amount: 'x'}))]"""
+        rejection = {"error": "not a number", "invalid_arguments": True}
+        task = self.task(code, *tools)
+        [call] = task.claim()
+        self.assertTrue(task.answer(call, **rejection))
+        rejected, misspelled, unapproved = task.result()
+        self.assertEqual(rejected, "invalid_arguments invalid arguments,not a number")
+        self.assertIn("did you mean 'amount'", misspelled)
+        self.assertIn("invalid arguments, so nothing was sent", unapproved)
+        for _ in self.cluster.ports:
+            end = self.cluster.alice.run({"code": code, "tools": tools}, lambda _: rejection)[-1][1]
+            self.assertEqual(end["result"][:2], [rejected, misspelled])
+
     def test_calls_count_towards_the_quota(self) -> None:
         bob = self.cluster.bob
         request = {"code": "await tools.pay({}).catch(error => error.code)", "tools": [PAY]}

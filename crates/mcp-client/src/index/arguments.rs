@@ -63,10 +63,18 @@ impl ArgumentValidator {
     }
 
     pub fn validate(&self, arguments: &Value) -> Result<(), String> {
+        self.check_fields(arguments, self.violations(arguments))
+    }
+
+    pub fn check_spelling(&self, arguments: &Value) -> Result<(), String> {
+        self.check_fields(arguments, Vec::new())
+    }
+
+    /// Fails with the unknown fields and the given violations of the schema, if there are any.
+    fn check_fields(&self, arguments: &Value, mut reasons: Vec<String>) -> Result<(), String> {
         if !arguments.is_object() {
             return Err("pass one object with named fields".to_owned());
         }
-        let mut reasons = self.violations(arguments);
         let (mut unknown, mut comparisons_left) = (Vec::new(), UNKNOWN_FIELDS_MAX);
         find_unknown_fields(
             &self.schema,

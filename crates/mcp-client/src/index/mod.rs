@@ -35,6 +35,15 @@ pub struct IndexedTool {
     terms: OnceLock<Terms>,
 }
 
+/// How much of a tool's schema the node enforces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checks {
+    /// The whole schema.
+    Schema,
+    /// Only that no field is misspelled, because most validators would drop such a field silently.
+    Spelling,
+}
+
 impl ToolIndex {
     /// Indexes the tools that `server` has listed. With an empty `server`, they are direct members of `tools`.
     pub fn new(server: &str, catalog: &Catalog) -> Self {
@@ -109,14 +118,17 @@ impl IndexedTool {
     /// Parses and validates arguments. A string that spells a large integer becomes one where the schema demands it.
     ///
     /// # Errors
-    /// The text is not JSON, or [`Self::validate`] fails.
-    pub fn arguments(&self, json: &str) -> Result<Arguments, String> {
+    /// The text is not JSON, or it fails the checks.
+    pub fn arguments(&self, json: &str, checks: Checks) -> Result<Arguments, String> {
         let document = Document::parse(json).map_err(|error| error.to_string())?;
         let arguments = match integers::unquote(&self.tool.input_schema, &document) {
             Some(converted) => Arguments::parse(&converted)?,
             None => Arguments::of(&document)?,
         };
-        self.validate(&arguments.approximation)?;
+        match checks {
+            Checks::Schema => self.validate(&arguments.approximation)?,
+            Checks::Spelling => self.validator().check_spelling(&arguments.approximation)?,
+        }
         Ok(arguments)
     }
 
@@ -125,8 +137,12 @@ impl IndexedTool {
     /// # Errors
     /// Returns what is wrong, with the nearest valid name for each unknown field.
     pub fn validate(&self, arguments: &Value) -> Result<(), String> {
+        self.validator().validate(arguments)
+    }
+
+    fn validator(&self) -> &ArgumentValidator {
         let compile = || ArgumentValidator::new(&self.tool.input_schema, self.fills_defaults());
-        self.validator.get_or_init(compile).validate(arguments)
+        self.validator.get_or_init(compile)
     }
 
     /// The tool's TypeScript signature, with its description as a comment.

@@ -29,6 +29,17 @@ const RESERVED_NAMES: [&str; 10] = [
     "valueOf",
 ];
 const RESERVED_PREFIXES: [&str; 2] = ["__", "mcp__"];
+/// A keyword and not a field of the declaration, because older nodes refuse unknown fields, also in a stored task.
+const CLIENT_VALIDATES: &str = "x-client-validates";
+/// The keywords with which a schema says which fields an object has.
+const FIELD_KEYWORDS: [&str; 6] = [
+    "properties",
+    "additionalProperties",
+    "$ref",
+    "allOf",
+    "anyOf",
+    "oneOf",
+];
 
 /// A function of the client, which the code calls as `await tools.NAME({...})`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -40,7 +51,8 @@ pub struct ClientTool {
     /// What the tool does, for `searchTools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// The JSON Schema of the arguments. Default: any object.
+    /// The JSON Schema of the arguments. Default: any object. With the top-level keyword `"x-client-validates": true`,
+    /// the node refuses only misspelled fields, unless the call needs approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     pub input_schema: Option<Arc<Map<String, Value>>>,
@@ -102,6 +114,26 @@ impl fmt::Debug for ClientTools {
 }
 
 impl ClientTool {
+    /// Whether the client has a validator, which may accept more than the JSON Schema can express.
+    pub(crate) fn has_own_validator(&self) -> bool {
+        let schema = self.input_schema.as_deref();
+        schema.and_then(|schema| schema.get(CLIENT_VALIDATES)) == Some(&Value::Bool(true))
+    }
+
+    /// The schema for the signature, which would show no parameter for a tool that takes any object.
+    fn explicit_input_schema(&self) -> Arc<Map<String, Value>> {
+        let mut schema = self.input_schema.clone().unwrap_or_default();
+        if !FIELD_KEYWORDS
+            .into_iter()
+            .any(|keyword| schema.contains_key(keyword))
+        {
+            let keywords = Arc::make_mut(&mut schema);
+            keywords.insert("type".to_owned(), "object".into());
+            keywords.insert("additionalProperties".to_owned(), true.into());
+        }
+        schema
+    }
+
     fn validate(&self) -> Result<(), DeclarationError> {
         let name = self.name.as_str();
         let is_valid = name.len() <= NAME_BYTES_MAX
@@ -203,7 +235,7 @@ impl ClientTools {
             let tools = self.declared.iter().map(|tool| Tool {
                 name: tool.name.clone(),
                 description: tool.description.clone().unwrap_or_default(),
-                input_schema: tool.input_schema.clone().unwrap_or_default(),
+                input_schema: tool.explicit_input_schema(),
                 output_schema: tool.output_schema.clone(),
                 is_read_only: tool.safe,
             });

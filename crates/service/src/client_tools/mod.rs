@@ -5,15 +5,19 @@ mod declaration;
 
 use std::sync::Arc;
 
-use egress::Failure;
+use egress::{Failure, FailureCode};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use serde_json::value::RawValue;
+use serde_json::{Value, json};
 
 pub use self::channel::Receipt;
 pub(crate) use self::channel::{CallListener, ClientChannel};
 pub use self::declaration::{ClientTool, ClientTools, DeclarationError};
+
+/// Starts a result that reports invalid arguments. An older node passes such a result on as an ordinary error.
+const REJECTION_PREFIX: &str = r#"{"invalidArguments":true,"isError":true,"content":"#;
+const REJECTION_BYTES_MAX: usize = 4096;
 
 /// A call, as a client receives it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -47,6 +51,24 @@ impl CallResult {
     pub fn of_error(message: &str) -> Self {
         let result = json!({"isError": true, "content": [{"type": "text", "text": message}]});
         Self(result.to_string().into_bytes())
+    }
+
+    /// The client's validator rejected the arguments, so the function did not run.
+    pub fn of_rejection(reason: &str) -> Self {
+        let reason = &reason[..reason.floor_char_boundary(REJECTION_BYTES_MAX)];
+        let content = json!([{"type": "text", "text": reason}]);
+        Self(format!("{REJECTION_PREFIX}{content}}}").into_bytes())
+    }
+
+    /// The failure that the code gets if this result came from [`Self::of_rejection`].
+    pub(crate) fn rejection(&self, tool: &str) -> Option<Failure> {
+        if !self.0.starts_with(REJECTION_PREFIX.as_bytes()) {
+            return None;
+        }
+        let result: Value = serde_json::from_slice(&self.0).ok()?;
+        let reason = result["content"][0]["text"].as_str()?;
+        let message = format!("{tool}: invalid arguments: {reason}");
+        Some(Failure::new(FailureCode::InvalidArguments, message))
     }
 }
 

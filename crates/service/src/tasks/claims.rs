@@ -316,7 +316,7 @@ impl Tasks {
         let letter = inbox_message(
             &self.inner.blobs,
             &caller.owner,
-            client_answer(held.call, result),
+            client_answer(held.call, &held.tool, result),
         )
         .await?;
         let command = Kind::AnswerClientCall(AnswerClientCall {

@@ -8,7 +8,7 @@ use common::config::{ServerConfig, ToolPattern, ToolsConfig};
 use common::erased::{self, spawn_blocking};
 use egress::{Failure, FailureCode};
 use futures::future::join_all;
-use mcp_client::index::{self, IndexedTool, ToolIndex, names};
+use mcp_client::index::{self, Checks, IndexedTool, ToolIndex, names};
 use mcp_client::{McpServers, ToolCaller};
 use tracing::Instrument as _;
 
@@ -44,6 +44,7 @@ pub(super) struct ToolName<'a> {
 pub(super) struct DeclaredTool {
     pub target: CallTarget,
     pub needs_approval: bool,
+    pub checks: Checks,
 }
 
 /// The tools of several servers.
@@ -107,12 +108,19 @@ impl ToolAccess {
         let tools = self.client_tools()?;
         let tool = tools.get(name)?;
         let needs_approval = tools.needs_approval(name, self.config());
+        // A person must not be asked about arguments that do not match the tool's signature.
+        let checks = if tool.has_own_validator() && !needs_approval {
+            Checks::Spelling
+        } else {
+            Checks::Schema
+        };
         Some(DeclaredTool {
             target: CallTarget {
                 tool: tool.name.clone(),
                 is_safe: tool.safe && !needs_approval,
             },
             needs_approval,
+            checks,
         })
     }
 

@@ -11,7 +11,7 @@ use egress::policy::Policy;
 use egress::{ApprovalSubject, CallLogEntry, Effect, Failure, FailureCode, HostCall, StartedCall};
 use futures::future::BoxFuture;
 use mcp_client::Arguments;
-use mcp_client::index::IndexedTool;
+use mcp_client::index::{Checks, IndexedTool};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -134,7 +134,7 @@ impl ToolCalls {
             .count(request.arguments_json().len())?;
         let result = match (declared, &self.access.client) {
             (Some(declared), Some(channel)) => {
-                self.call_client(call, channel, &declared.target, arguments.json())
+                self.call_client(call, channel, &tool, &declared.target, arguments.json())
                     .await?
             }
             _ => self.call_server(call, &tool, arguments).await?,
@@ -149,6 +149,7 @@ impl ToolCalls {
         &self,
         call: &StartedCall<'_>,
         channel: &ClientChannel,
+        tool: &IndexedTool,
         target: &CallTarget,
         arguments: &str,
     ) -> Result<Bytes, Failure> {
@@ -166,7 +167,11 @@ impl ToolCalls {
             );
             return Err(Failure::new(FailureCode::CallTimeout, message));
         };
-        Ok(Bytes::from(result?.0))
+        let result = result?;
+        match result.rejection(&target.tool) {
+            Some(failure) => Err(invalid_arguments(tool, failure.message)),
+            None => Ok(Bytes::from(result.0)),
+        }
     }
 
     async fn call_server(
@@ -220,11 +225,13 @@ impl ToolCalls {
             );
             return Err(Failure::new(FailureCode::BytesSentLimit, message));
         }
+        let declared = self.access.declared(&tool.full_name());
+        let checks = declared.map_or(Checks::Schema, |declared| declared.checks);
         if tool.validates_quickly(json) {
-            return parse_arguments(tool, json);
+            return parse_arguments(tool, json, checks);
         }
         let (tool, json) = (Arc::clone(tool), json.to_owned());
-        let parsed = spawn_blocking(move || parse_arguments(&tool, &json));
+        let parsed = spawn_blocking(move || parse_arguments(&tool, &json, checks));
         parsed.await.map_err(invalid)?
     }
 }
@@ -234,19 +241,24 @@ fn hint_key(server: &str, tool: &str) -> String {
     format!("{server}.{}", tool.replace('-', "_"))
 }
 
-fn parse_arguments(tool: &IndexedTool, json: &str) -> Result<Arguments, Failure> {
-    tool.arguments(json).map_err(|reason| {
-        let mut message = format!(
+fn parse_arguments(tool: &IndexedTool, json: &str, checks: Checks) -> Result<Arguments, Failure> {
+    tool.arguments(json, checks).map_err(|reason| {
+        let message = format!(
             "{}: invalid arguments, so nothing was sent: {reason}",
             tool.full_name()
         );
-        let signature = tool.signature();
-        if signature.len() <= SIGNATURE_BYTES_MAX {
-            message.push('\n');
-            message.push_str(&signature);
-        }
-        Failure::new(FailureCode::InvalidArguments, message)
+        invalid_arguments(tool, message)
     })
+}
+
+/// Adds the tool's signature to a message, so that a model can correct its call.
+fn invalid_arguments(tool: &IndexedTool, mut message: String) -> Failure {
+    let signature = tool.signature();
+    if signature.len() <= SIGNATURE_BYTES_MAX {
+        message.push('\n');
+        message.push_str(&signature);
+    }
+    Failure::new(FailureCode::InvalidArguments, message)
 }
 
 impl ClientCallValidator for ToolCalls {

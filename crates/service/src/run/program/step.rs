@@ -235,8 +235,12 @@ pub(super) fn complete_answer(id: u32, reply: &Value, bytes: Vec<u8>) -> Answer 
 }
 
 /// Encodes a client's result as the content of an inbox message.
-pub(crate) fn client_answer(id: u32, result: CallResult) -> Vec<u8> {
-    complete_answer(id, &json!({"has_body": true}), result.0).encode_to_vec()
+pub(crate) fn client_answer(id: u32, tool: &str, result: CallResult) -> Vec<u8> {
+    let answer = match result.rejection(tool) {
+        Some(failure) => failed_answer(id, failure.code, failure.message),
+        None => complete_answer(id, &json!({"has_body": true}), result.0),
+    };
+    answer.encode_to_vec()
 }
 
 /// Builds the answer for a failed call.

@@ -5,6 +5,7 @@ use common::util::clock::now_ms;
 use egress::{FailureCode, MayCall};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use serde_json::{Value, json};
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{Answer, Operation};
 
@@ -81,10 +82,17 @@ impl PendingCallEntry {
                     entry.failed(FailureCode::ToolError);
                 }
             }
+            None if is_rejection(answer) => entry.failed(FailureCode::InvalidArguments),
             None => entry.failed(FailureCode::OutcomeUnknown),
         }
         entry.ended_after(now_ms().saturating_sub(*at_ms));
     }
+}
+
+/// Whether the client's validator has rejected the call's arguments.
+fn is_rejection(answer: &Answer) -> bool {
+    serde_json::from_str(&answer.reply)
+        .is_ok_and(|reply: Value| reply["error"]["code"] == json!(FailureCode::InvalidArguments))
 }
 
 impl PendingCalls {

@@ -172,3 +172,63 @@ test("a negative reset undoes runs", async () => {
   await session.reset(-1);
   equal((await session.run("n")).result, 1);
 });
+
+test("every form of needs_approval but false and undefined requires approval", async () => {
+  const execute = () => "ran";
+  class Pay {
+    get needs_approval() {
+      return true;
+    }
+    execute() {}
+  }
+  const flagged = (fields) => Object.assign(() => "ran", fields);
+  const guarded = [
+    ...[true, "no", 0, null, () => false].flatMap((value) => [{ execute, needs_approval: value }, flagged({ needsApproval: value })]),
+    new Pay(),
+    Object.create({ execute, needsApproval: true }),
+    Object.defineProperty({ execute }, "needs_approval", { value: true }),
+    new Proxy({ execute }, { get: (target, field) => field === "needs_approval" || target[field] }),
+    { execute, needs_approval: false, needsApproval: true },
+    { execute: flagged({ needs_approval: true }) },
+    flagged({ requiresApproval: true }),
+  ];
+  const open = [execute, { execute, needsApproval: false }, flagged({ needs_approval: undefined })];
+  const tools = Object.fromEntries([...guarded, ...open].map((tool, index) => [`f${index}`, tool]));
+  const code = "await Promise.all(input.map(name => tools[name]().catch(error => error.cause.code)))";
+  const { result } = await js.run(code, { tools, input: Object.keys(tools) });
+  equal(result, [...guarded.map(() => "approval_required"), ...open.map(() => "ran")]);
+  await rejects(js.run("1", { tools: { f: { execute, needs_aproval: true } } }), InvalidRequestError);
+});
+
+for (const durable of [false, true]) {
+  test(`output, ids and aborts get through, in a ${durable ? "task" : "run"}`, async () => {
+    const controller = new AbortController();
+    const events = [];
+    const tools = {
+      plain: (...parameters) => parameters.length,
+      ids: { with_context: true, execute: (_, context) => Boolean(context.call_id && context[durable ? "task_id" : "execution_id"]) },
+      stop: { with_context: true, execute: (_, { signal }) => controller.abort() ?? events.push(signal.aborted) },
+      pay: () => events.push("paid"),
+    };
+    const tool = await (await js.session()).codeTool({ durable, tools });
+    match(tool.description, /tools\.plain\(args/);
+    await tool.run("console.log(await tools.plain()); console.log(await tools.ids())", { on_output: (line) => events.push(line) });
+    const code = "await tools.stop(); globalThis.late = 1; await tools.pay()";
+    await rejects(tool.execute({ code }, { abortSignal: controller.signal }), { name: "AbortError" });
+    equal([(await tool.run("typeof late")).text, events], ["Result:\nundefined", ["1", "true", true]]);
+  });
+}
+
+test("a function's signal aborts when its code ends elsewhere", async () => {
+  const signals = [];
+  const execute = (_, { signal, task_id }) =>
+    new Promise((resolve) => {
+      signals.push(signal);
+      signal.onabort = () => resolve();
+      if (task_id) js.task(task_id).cancel({ force: true });
+    });
+  const tools = { slow: { with_context: true, execute }, started: () => signals.length > 0 };
+  await js.run("tools.slow(); while (!await tools.started()); throw 1", { tools, check: false });
+  equal((await (await js.startTask("await tools.slow()", { tools })).wait()).status, "cancelled");
+  equal([signals[0].aborted, signals[1].aborted], [true, true]);
+});

@@ -1,18 +1,25 @@
-import { answer, type Call, type Tools } from "./tools.ts";
-import { POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
+import { answer, type Call } from "./calls.ts";
+import { segment } from "./encoding.ts";
+import { anySignal, sleep } from "./time.ts";
+import { settingsOf, type Tools } from "./tools.ts";
+import { POLL_SECS, POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
+import type { TaskInfo } from "./types.ts";
 
 export const LEASE_MS = 30_000;
+const WATCH_POLL_MS = 500;
 
 /** The exclusive right to answer one call of a task. */
 export class Claim {
   readonly #transport: Transport;
+  readonly #taskId: string;
   readonly #taskPath: string;
   readonly #tools: Tools;
   readonly #lease: { claim: string; lease_ms: number };
 
-  constructor(transport: Transport, taskPath: string, tools: Tools, leaseMs: number) {
+  constructor(transport: Transport, taskId: string, tools: Tools, leaseMs: number) {
     this.#transport = transport;
-    this.#taskPath = taskPath;
+    this.#taskId = taskId;
+    this.#taskPath = `/api/tasks/${segment(taskId)}`;
     this.#tools = tools;
     this.#lease = { claim: crypto.randomUUID(), lease_ms: leaseMs };
   }
@@ -24,13 +31,32 @@ export class Claim {
   }
 
   /** Runs the call and delivers its result, retrying for `retryMs`. Renews the lease meanwhile. */
-  async answer(call: Call, retryMs?: number): Promise<void> {
+  async answer(call: Call, { retryMs, cancellation }: { retryMs?: number; cancellation?: AbortSignal }): Promise<void> {
     // A failed renewal is not fatal: the server accepts a late result until someone decides the call's outcome.
     const timer = setInterval(() => this.#post("renew").catch(() => {}), this.#lease.lease_ms / 3);
+    const returned = new AbortController();
+    const abandoned = new AbortController();
+    // Without the watch, the function only runs to its end.
+    if (settingsOf(this.#tools[call.tool]).with_context) this.#watchTask(returned.signal, abandoned).catch(() => {});
     try {
-      await answer(this.#transport, this.#tools, this.#taskPath, call, { claim: this.#lease.claim, retryMs });
+      await answer(this.#transport, this.#tools, call, {
+        path: this.#taskPath,
+        context: { signal: anySignal(cancellation, abandoned.signal), task_id: this.#taskId },
+        cancellation,
+        claim: this.#lease.claim,
+        retryMs,
+        onReturn: () => returned.abort(),
+      });
     } finally {
       clearInterval(timer);
+    }
+  }
+
+  /** Aborts `abandoned` if the task ends before the function returns. */
+  async #watchTask(returned: AbortSignal, abandoned: AbortController): Promise<void> {
+    for (await sleep(WATCH_POLL_MS, returned); !returned.aborted; await sleep(WATCH_POLL_MS, returned)) {
+      const { finished_at } = await this.#transport.get<TaskInfo>(this.#taskPath, { wait: POLL_SECS }, returned);
+      if (finished_at) return abandoned.abort();
     }
   }
 

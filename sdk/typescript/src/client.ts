@@ -1,15 +1,19 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
 import { Agent } from "./agents.ts";
 import { encodeOptions, segment, selector, withKey } from "./encoding.ts";
 import { ConflictError, NotFoundError } from "./errors.ts";
 import type { Purged } from "./records.ts";
 import { Runner, type SessionDefaults, type WithTools } from "./runner.ts";
-import { Session } from "./sessions.ts";
+import { type PythonSession, Session } from "./sessions.ts";
 import { decide, Task } from "./tasks.ts";
 import { checkCa } from "./tls.ts";
 import type { Tools } from "./tools.ts";
 import { type ConnectOptions, SETUP_TIMEOUT_MS, Transport } from "./transport.ts";
 import type { AgentInfo, Approval, Decision, Labels, SessionInfo, SessionOptions, TaskInfo, Template, TemplateOptions } from "./types.ts";
 import { Worker, type WorkerOptions } from "./worker.ts";
+
+type InPython = { language: "python" };
 
 /** Returns a client for one or more nodes of a cluster. */
 export function connect(urls: string | string[], options: ConnectOptions = {}): Client {
@@ -24,6 +28,8 @@ export function connect(urls: string | string[], options: ConnectOptions = {}): 
 /** A connection to a node or a cluster. Its own `run` and `bash` retain no state. */
 export class Client extends Runner {
   /** Opens a session, or creates it with `options`. Without a name, the server generates one. */
+  session(name: string | undefined, options: SessionOptions & SessionDefaults & InPython): Promise<PythonSession>;
+  session(name?: string, options?: SessionOptions & SessionDefaults): Promise<Session>;
   async session(name?: string, { tools, language, ...options }: SessionOptions & SessionDefaults = {}): Promise<Session> {
     const path = name && `/api/sessions/${segment(name)}`;
     const openExisting = async (route: string) => {
@@ -50,6 +56,8 @@ export class Client extends Runner {
   }
 
   /** Opens an existing session, or throws `NotFoundError`. */
+  getSession(name: string, options: { session_id?: string } & SessionDefaults & InPython): Promise<PythonSession>;
+  getSession(name: string, options?: { session_id?: string } & SessionDefaults): Promise<Session>;
   async getSession(name: string, { tools, language, session_id }: { session_id?: string } & SessionDefaults = {}): Promise<Session> {
     return new Session(this.transport, await this.transport.get(`/api/sessions/${segment(name)}`, { session_id }), tools, language);
   }
@@ -124,6 +132,11 @@ export class Client extends Runner {
   /** Stops a local node that has no other clients. A client from `connect` needs no closing. */
   async close(): Promise<void> {
     await this.transport.localNode?.close();
+  }
+
+  /** Closes the client at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }
 

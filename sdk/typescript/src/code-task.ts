@@ -2,8 +2,9 @@
 
 import { AccessError, ConflictError } from "./errors.ts";
 import { finishedReply, type Reply, waitingReply } from "./reply.ts";
+import type { OutputReader } from "./task-output.ts";
 import { isFinished, SHORT_POLL_SECS, Task } from "./tasks.ts";
-import { sleep } from "./time.ts";
+import { anySignal, sleep, unlessAborted } from "./time.ts";
 import type { Approval, Decision, TaskInfo } from "./types.ts";
 
 const APPROVER_HINT = "give the code tool an `approver`, a client with an approver's key, or decide in the console";
@@ -17,8 +18,23 @@ const REASON_BYTES_MAX = 1024;
 /** By approval id: true approves the call, false denies it, and a string denies it with that reason. */
 export type Decisions = Record<string, boolean | string>;
 
+export const DECISIONS_USAGE = "decisions must map each approval_id to true, to false, or to the reason for a denial";
+
+export function areDecisions(value: unknown): value is Decisions {
+  const isRecord = Object.prototype.toString.call(value) === "[object Object]";
+  return isRecord && Object.values(value as object).every((choice) => typeof choice === "boolean" || typeof choice === "string");
+}
+
 export interface Approver {
   decide(approval: Approval, decision: Decision): Promise<void>;
+}
+
+interface FollowOptions {
+  /** Stops waiting. */
+  signal?: AbortSignal;
+  /** Cancels the task. */
+  cancellation?: AbortSignal;
+  output: OutputReader | undefined;
 }
 
 export class CodeTask extends Task {
@@ -34,6 +50,34 @@ export class CodeTask extends Task {
         ignoreConflict(error);
       }
     }
+  }
+
+  /** Like `advance`, and forwards the output. A listener that throws cancels the code, as in a run. */
+  async follow(waitMs: number, options: FollowOptions): Promise<Reply> {
+    const failure = new AbortController();
+    const end = new AbortController();
+    this.cancellation = anySignal(options.cancellation, failure.signal);
+    const signal = anySignal(options.signal, this.cancellation);
+    const forwarding = options.output?.follow(end.signal, signal).catch((error) => signal.aborted || failure.abort(error));
+    try {
+      // A cancellation must not wait for a running function.
+      return await unlessAborted(async () => {
+        const reply = await this.advance(waitMs, signal);
+        end.abort();
+        await forwarding;
+        return reply;
+      }, this.cancellation);
+    } catch (error) {
+      if (this.cancellation.aborted) await this.abandon().catch(() => {});
+      throw error;
+    } finally {
+      end.abort();
+    }
+  }
+
+  /** Stops the task at once, unless it has ended. */
+  async abandon(): Promise<void> {
+    await this.cancel({ force: true }).catch(ignoreConflict);
   }
 
   /** Answers calls until the task ends or only a person can advance it. Cancels it after `waitMs`. */

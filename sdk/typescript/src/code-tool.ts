@@ -1,21 +1,24 @@
 // The tool with which a model runs code, for any framework.
 
-import { type Approver, CodeTask, type Decisions } from "./code-task.ts";
+import { type Approver, areDecisions, CodeTask, DECISIONS_USAGE, type Decisions } from "./code-task.ts";
 import type { Definition } from "./description.ts";
 import { selector } from "./encoding.ts";
-import { ConflictError, InvalidRequestError } from "./errors.ts";
+import { ConflictError, InvalidRequestError, NotFoundError } from "./errors.ts";
+import { exclusively } from "./queue.ts";
 import { errorReply, type Reply, runReply } from "./reply.ts";
 import type { Session } from "./sessions.ts";
+import { OutputReader } from "./task-output.ts";
 import { decide } from "./tasks.ts";
-import { unlessAborted } from "./time.ts";
+import { anySignal } from "./time.ts";
+import { mergeTools, type Tools } from "./tools.ts";
 import type { Transport } from "./transport.ts";
-import type { Labels, Limits, TaskInfo } from "./types.ts";
+import type { Labels, Limits, TaskInfo, TaskOptions } from "./types.ts";
 
 const WAIT_MS = 600_000;
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const INTERRUPTED =
   "The code was interrupted, and was not run again. Its calls may have taken effect, so check them before you repeat any.";
-const NOT_RUN =
+export const NOT_RUN =
   "This call was not run, because other code in the session was waiting for a person. Repeat it once you have that code's result.";
 
 export interface CodeToolOptions {
@@ -27,6 +30,8 @@ export interface CodeToolOptions {
   wait_ms?: number;
   /** The limits and allowlists of each run. */
   limits?: Limits;
+  /** Tools in addition to the session's. */
+  tools?: Tools;
 }
 
 export interface CallOptions {
@@ -36,6 +41,17 @@ export interface CallOptions {
   key?: string;
   /** Stops the code. */
   signal?: AbortSignal;
+  /** The name that the AI SDK and Mastra use for `signal`. */
+  abortSignal?: AbortSignal;
+  /** Receives each line of output while the code runs, without its newline. */
+  on_output?: (text: string) => void;
+}
+
+export interface ResumeOptions extends Pick<CallOptions, "on_output"> {
+  /** Stops waiting. The code continues. */
+  signal?: AbortSignal;
+  /** Stops the code. */
+  abortSignal?: AbortSignal;
 }
 
 /** Runs a model's code in a session, and returns replies that are made for a model. */
@@ -43,15 +59,17 @@ export class CodeTool {
   readonly name: string;
   readonly description: string;
   readonly input_schema: Definition["input_schema"];
+  /** Whether code runs as a task. */
+  readonly durable: boolean;
   readonly #transport: Transport;
   readonly #session: Session;
   readonly #approver: Approver;
-  readonly #isDurable: boolean;
   readonly #waitMs: number;
   readonly #limits: Limits;
+  readonly #tools: Tools;
 
   constructor(transport: Transport, session: Session, definition: Definition, options: CodeToolOptions) {
-    const { approver, durable = definition.needs_task, wait_ms = WAIT_MS, limits = {} } = options;
+    const { approver, durable = definition.needs_task, wait_ms = WAIT_MS, limits = {}, tools = {} } = options;
     if (!(wait_ms > 0)) throw new RangeError(`wait_ms must be positive, but is ${wait_ms}`);
     this.name = definition.name;
     this.description = definition.description;
@@ -59,9 +77,16 @@ export class CodeTool {
     this.#transport = transport;
     this.#session = session;
     this.#approver = approver ?? { decide: (approval, decision) => decide(transport, approval, decision) };
-    this.#isDurable = durable;
+    this.durable = durable;
     this.#waitMs = Math.min(wait_ms, TIMER_MS_MAX);
     this.#limits = limits;
+    this.#tools = tools;
+  }
+
+  /** Returns a copy with other functions for the option `tools`, such as ones that are bound to a request. The description stays. */
+  withTools(tools: Tools): CodeTool {
+    const options = { approver: this.#approver, wait_ms: this.#waitMs, limits: this.#limits, tools };
+    return new CodeTool(this.#transport, this.#session, { ...this, needs_task: this.durable }, options);
   }
 
   /** Like `run`, for the arguments as the model sent them. It is bound, so that a framework can store it. */
@@ -71,12 +96,16 @@ export class CodeTool {
   };
 
   /** Runs code until it ends or waits for a person. */
-  async run(code: string, { key, turn = "", signal }: CallOptions = {}): Promise<Reply> {
+  async run(code: string, options: CallOptions = {}): Promise<Reply> {
+    const { key, turn = "", on_output } = options;
+    const signal = anySignal(options.signal, options.abortSignal);
     try {
+      // A task works on a fork, so the session would keep the changes of only one parallel task.
       return await exclusively(this.#session.id, signal, async () => {
         const idempotency_key = key === undefined ? undefined : await digest(this.#session.id, turn, key, code);
-        if (this.#isDurable) return this.#runTask(code, idempotency_key, { key, turn, signal });
-        return runReply(await this.#session.run(code, { ...this.#limits, idempotency_key, signal, check: false }));
+        const fields = { ...this.#limits, idempotency_key, tools: this.#allTools() };
+        if (this.durable) return this.#runTask(code, fields, { key, turn, signal, on_output });
+        return runReply(await this.#session.run(code, { ...fields, signal, on_output, check: false }));
       });
     } catch (error) {
       // Every repeat gets this error, so throwing it would block a stored conversation.
@@ -88,40 +117,65 @@ export class CodeTool {
     }
   }
 
-  /** Continues code that waits, in any process. Pass no `decisions` if they were made elsewhere. `signal` only stops waiting. */
-  async resume(taskId: string, decisions: Decisions = {}, { signal }: { signal?: AbortSignal } = {}): Promise<Reply> {
-    const isRecord = Object.prototype.toString.call(decisions) === "[object Object]";
-    if (!isRecord || Object.values(decisions).some((choice) => typeof choice !== "boolean" && typeof choice !== "string")) {
-      throw new TypeError("decisions must map each approval_id to true, to false, or to the reason for a denial");
-    }
-    return exclusively(this.#session.id, signal, async () => {
+  /** Continues code that waits, in any process. Pass no `decisions` if they were made elsewhere. */
+  async resume(taskId: string, decisions: Decisions = {}, options: ResumeOptions = {}): Promise<Reply> {
+    if (!areDecisions(decisions)) throw new TypeError(DECISIONS_USAGE);
+    return exclusively(this.#session.id, anySignal(options.signal, options.abortSignal), async () => {
       const task = this.#task(taskId);
-      const info = await task.info();
-      if (info.labels?.code_tool !== this.#session.id) {
-        throw new TypeError(`task ${taskId} was not started by a code tool in "${this.#session.name}"; open the session that started it`);
-      }
+      const info = await this.#ownInfo(task);
+      const output = this.#output(task, options);
+      await output?.skip();
       await task.decide(info, decisions, this.#approver);
-      return task.advance(this.#waitMs, signal);
+      return task.follow(this.#waitMs, { signal: options.signal, cancellation: options.abortSignal, output });
     });
   }
 
-  async #runTask(code: string, idempotency_key: string | undefined, { key, turn, signal }: CallOptions): Promise<Reply> {
+  /** Returns the task ids of the session's code that has started and not ended. */
+  async unfinished(): Promise<string[]> {
+    return (await this.#list({ code_tool: this.#session.id }, "running")).map((task) => task.id);
+  }
+
+  /** Whether a task still exists, and runs code of this session. */
+  async owns(taskId: string): Promise<boolean> {
+    try {
+      return (await this.#task(taskId).info()).labels?.code_tool === this.#session.id;
+    } catch (error) {
+      if (error instanceof NotFoundError || error instanceof InvalidRequestError) return false;
+      throw error;
+    }
+  }
+
+  /** Stops code that waits, and closes its approvals. */
+  async cancel(taskId: string): Promise<void> {
+    const task = this.#task(taskId);
+    await this.#ownInfo(task);
+    await task.abandon();
+  }
+
+  async #ownInfo(task: CodeTask): Promise<TaskInfo> {
+    const info = await task.info();
+    if (info.labels?.code_tool === this.#session.id) return info;
+    throw new TypeError(`task ${task.id} was not started by a code tool in "${this.#session.name}"; open the session that started it`);
+  }
+
+  async #runTask(code: string, fields: TaskOptions, options: CallOptions): Promise<Reply> {
+    const { key, turn, signal } = options;
+    const follow = (task: CodeTask) => task.follow(this.#waitMs, { cancellation: signal, output: this.#output(task, options) });
     const turnLabels = { code_tool: this.#session.id, turn: await digest(turn) };
     const labels = { ...turnLabels, call: await digest(key, code) };
     // An idempotency key lasts for only a day.
     const [earlier] = key === undefined ? [] : await this.#list(labels);
-    if (earlier) return earlier.advance(this.#waitMs, signal);
+    if (earlier) return follow(earlier);
     for (const other of await this.#list(turnLabels, "running")) {
-      if ((await other.advance(this.#waitMs, signal)).waiting) return errorReply(NOT_RUN);
+      if ((await other.advance(this.#waitMs, signal)).waiting) return { ...errorReply(NOT_RUN), blocked_by: other.id };
     }
     signal?.throwIfAborted();
-    const task = this.#task((await this.#session.startTask(code, { ...this.#limits, labels, idempotency_key })).id);
+    const task = this.#task((await this.#session.startTask(code, { ...fields, labels })).id);
     try {
-      // An abort must not wait for a running function, because the code would continue with its result.
-      return await unlessAborted(() => task.advance(this.#waitMs, signal), signal);
+      return await follow(task);
     } catch (error) {
       // After a failure, a caller with a key can continue the code.
-      if (key === undefined || signal?.aborted) await task.cancel({ force: true }).catch(() => {});
+      if (key === undefined && !signal?.aborted) await task.abandon().catch(() => {});
       throw error;
     }
   }
@@ -133,22 +187,16 @@ export class CodeTool {
   }
 
   #task(id: string): CodeTask {
-    return new CodeTask(this.#transport, id, this.#session.tools);
+    return new CodeTask(this.#transport, id, this.#allTools());
   }
-}
 
-/** The end of each busy session's queue, by session id. */
-const queues = new Map<string, Promise<unknown>>();
+  #allTools(): Tools {
+    return mergeTools(this.#session.tools, this.#tools);
+  }
 
-/** Runs a session's jobs in order. A task works on a fork, so the session would keep the changes of only one parallel task. */
-function exclusively<T>(sessionId: string, signal: AbortSignal | undefined, job: () => Promise<T>): Promise<T> {
-  const previous = queues.get(sessionId) ?? Promise.resolve();
-  const outcome = unlessAborted(() => previous, signal).then(job);
-  const end: Promise<unknown> = Promise.allSettled([previous, outcome]).then(
-    () => queues.get(sessionId) === end && queues.delete(sessionId),
-  );
-  queues.set(sessionId, end);
-  return outcome;
+  #output(task: CodeTask, { on_output }: ResumeOptions): OutputReader | undefined {
+    return on_output && new OutputReader(this.#transport, task.id, on_output);
+  }
 }
 
 async function digest(...parts: (string | undefined)[]): Promise<string> {

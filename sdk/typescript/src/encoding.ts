@@ -3,7 +3,8 @@
 import { typeName } from "./json.ts";
 import type { CommandOptions, Contents, Failure, Labels, Run, RunResult } from "./types.ts";
 
-type EncodedContents = string | { base64: string };
+/** The contents of a file in JSON: text, or base64 if the data is binary. */
+export type EncodedContents = string | { base64: string };
 
 /** Encodes a name as one segment of a URL path. */
 export function segment(name: string): string {
@@ -47,7 +48,11 @@ export function entriesOf<Value>(record: Record<string, Value>, name: string): [
 }
 
 export function encodeOptions({ stdin, files, ...fields }: CommandOptions): Record<string, unknown> {
-  return { ...fields, stdin: stdin && encode(stdin, "stdin"), files: files && mapFiles(files, encode) };
+  return { ...fields, stdin: stdin && encode(stdin, "stdin"), files: files && encodeFiles(files) };
+}
+
+export function encodeFiles(files: Record<string, Contents>): Record<string, EncodedContents> {
+  return mapFiles(files, encode);
 }
 
 export function decodeRun(run: Run): RunResult {

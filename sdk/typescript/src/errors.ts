@@ -14,31 +14,46 @@ export class RunError extends Error {
 
 /** A request failed. `code` is a stable error code, and `problem` is the server's whole response. */
 export class ApiError extends Error {
+  // The names are literals, because a minifier renames classes.
+  override name = "ApiError";
   readonly code: string;
   readonly problem: Problem;
 
   constructor(problem: Problem, options?: ErrorOptions) {
     super(`${problem.code}: ${problem.detail}${problem.hint ? ` (${problem.hint})` : ""}`, options);
-    this.name = new.target.name;
     this.code = problem.code;
     this.problem = problem;
   }
 }
 
 /** The request is malformed or too large. */
-export class InvalidRequestError extends ApiError {}
+export class InvalidRequestError extends ApiError {
+  override name = "InvalidRequestError";
+}
 /** The key is missing or invalid, or its role does not allow the operation. */
-export class AccessError extends ApiError {}
+export class AccessError extends ApiError {
+  override name = "AccessError";
+}
 /** The session, file, task, agent or template does not exist. */
-export class NotFoundError extends ApiError {}
+export class NotFoundError extends ApiError {
+  override name = "NotFoundError";
+}
 /** The resource's state does not allow the operation. */
-export class ConflictError extends ApiError {}
+export class ConflictError extends ApiError {
+  override name = "ConflictError";
+}
 /** No node could accept the request, so it had no effect. */
-export class UnavailableError extends ApiError {}
+export class UnavailableError extends ApiError {
+  override name = "UnavailableError";
+}
 /** The server's TLS certificate is untrusted, expired or for another host, so the request was not sent. */
-export class CertificateError extends UnavailableError {}
+export class CertificateError extends UnavailableError {
+  override name = "CertificateError";
+}
 /** The response was lost, so the request may have taken effect. */
-export class OutcomeUnknownError extends ApiError {}
+export class OutcomeUnknownError extends ApiError {
+  override name = "OutcomeUnknownError";
+}
 
 const BY_STATUS: Record<number, typeof ApiError | undefined> = {
   400: InvalidRequestError,

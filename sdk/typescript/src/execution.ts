@@ -1,7 +1,8 @@
+import { answer, type Call } from "./calls.ts";
 import { decodeRun, withKey } from "./encoding.ts";
 import { fromProblem, isTransient, outcomeUnknown, RunError } from "./errors.ts";
-import { sleep, unlessAborted } from "./time.ts";
-import { answer, type Call, declarations, type Tools } from "./tools.ts";
+import { anySignal, sleep, unlessAborted } from "./time.ts";
+import { declarations, type Tools } from "./tools.ts";
 import { buffer, events, POLL_SECS, POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
 import type { Problem, Run, RunResult } from "./types.ts";
 
@@ -33,8 +34,10 @@ export async function execute(transport: Transport, fields: object, tools: Tools
   const failure = new AbortController();
   const signal = controls.signal ? AbortSignal.any([failure.signal, controls.signal]) : failure.signal;
   const stream = new AbortController();
+  const openCalls = new Set<AbortController>();
   const repeatable = controls.safe ?? false;
   let path = "";
+  let executionId = "";
   let hasCalled = false;
   let isStarting = false;
 
@@ -46,6 +49,16 @@ export async function execute(transport: Transport, fields: object, tools: Tools
     }
   }
 
+  function startCall(call: Call): void {
+    hasCalled = true;
+    const abandoned = new AbortController();
+    const context = { signal: anySignal(signal, abandoned.signal), execution_id: executionId };
+    openCalls.add(abandoned);
+    answer(transport, tools, call, { path, context, cancellation: signal, onReturn: () => openCalls.delete(abandoned) }).catch((cause) => {
+      failure.abort(outcomeUnknown(`${call.tool} ran, but its result was not delivered`, cause));
+    });
+  }
+
   async function follow(): Promise<Run> {
     const headers = { Accept: "text/event-stream", "Idempotency-Repeat": repeatable ? "allow" : "deny" };
     const options = { json, headers, repeatable, signal: stream.signal, timeoutMs: POLL_TIMEOUT_MS };
@@ -54,19 +67,15 @@ export async function execute(transport: Transport, fields: object, tools: Tools
     // Reading past the last event lets the connection be reused.
     for await (const { name, data } of events<RunEvent>(reply)) {
       if (name === "start") {
-        path = `/api/executions/${data.execution_id}`;
+        executionId = data.execution_id;
+        path = `/api/executions/${executionId}`;
         isStarting = false;
       }
       if (signal.aborted) continue;
       if (name === "line") forwardOutput(data.text);
       if (name === "end") outcome = data;
       if (name === "error") throw fromProblem(data);
-      if (name === "call") {
-        hasCalled = true;
-        answer(transport, tools, path, data).catch((cause) => {
-          failure.abort(outcomeUnknown(`${data.tool} ran, but its result was not delivered`, cause));
-        });
-      }
+      if (name === "call") startCall(data);
     }
     if (!outcome) throw outcomeUnknown("the event stream ended before the run");
     return outcome;
@@ -113,6 +122,8 @@ export async function execute(transport: Transport, fields: object, tools: Tools
     await cancel().catch(() => {});
     stream.abort();
     throw error;
+  } finally {
+    for (const call of openCalls) call.abort();
   }
   if (controls.check && run.status !== "completed") throw new RunError(run);
   return run;

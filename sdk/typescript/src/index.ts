@@ -1,7 +1,7 @@
 export type { Agent } from "./agents.ts";
 export { type Client, connect } from "./client.ts";
 export type { Decisions } from "./code-task.ts";
-export type { CallOptions, CodeTool, CodeToolOptions } from "./code-tool.ts";
+export type { CallOptions, CodeTool, CodeToolOptions, ResumeOptions } from "./code-tool.ts";
 export {
   AccessError,
   ApiError,
@@ -18,9 +18,9 @@ export { type LocalOptions, local } from "./local.ts";
 export type * from "./records.ts";
 export type { Reply } from "./reply.ts";
 export type { StandardSchema } from "./schema.ts";
-export type { Files, Session } from "./sessions.ts";
+export type { Files, PythonSession, Session } from "./sessions.ts";
 export type { Task, WaitOptions } from "./tasks.ts";
-export { type Tool, type Tools, tool } from "./tools.ts";
+export { type Tool, type ToolContext, type Tools, type ToolWithContext, tool } from "./tools.ts";
 export type { ConnectOptions } from "./transport.ts";
 export type * from "./types.ts";
 export type { Worker, WorkerOptions } from "./worker.ts";

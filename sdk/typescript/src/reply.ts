@@ -13,6 +13,8 @@ export type Reply = ModelReply & {
   files: Record<string, Contents>;
   approvals: Approval[];
   questions: AwaitedSignal[];
+  /** The task of the same turn that waits, if the code was not run because of it. */
+  blocked_by?: string;
 } & ({ waiting: false; task_id?: string } | { waiting: true; task_id: string });
 
 export function errorReply(text: string): Reply {

@@ -3,7 +3,7 @@ import { fetchDefinition } from "./description.ts";
 import { checkContents, keyHeader, segment, withKey } from "./encoding.ts";
 import { ConflictError, InvalidRequestError } from "./errors.ts";
 import { Runner } from "./runner.ts";
-import { declarations, type Tools } from "./tools.ts";
+import { declarations, mergeTools, type Tools } from "./tools.ts";
 import type { Query, Transport } from "./transport.ts";
 import type { Commit, Contents, FileInfo, SessionInfo, SessionLanguage, SessionOptions } from "./types.ts";
 
@@ -32,7 +32,8 @@ export class Session extends Runner {
   /** Returns the tool with which a model runs code in this session. */
   async codeTool(options: CodeToolOptions = {}): Promise<CodeTool> {
     const fields = { ...options.limits, language: this.language, session: this.name, session_id: this.id };
-    return new CodeTool(this.transport, this, await fetchDefinition(this.transport, fields, declarations(this.tools)), options);
+    const tools = declarations(mergeTools(this.tools, options.tools ?? {}));
+    return new CodeTool(this.transport, this, await fetchDefinition(this.transport, fields, tools), options);
   }
 
   /** Tells a model what code can do in this session. */
@@ -41,7 +42,7 @@ export class Session extends Runner {
   }
 
   /** Copies the session as it is now, or as it was after `commit` runs. The fork has the same tools and language. */
-  async fork(name?: string, options: SessionOptions & { commit?: number } = {}): Promise<Session> {
+  async fork(name?: string, options: SessionOptions & { commit?: number } = {}): Promise<Session & Pick<this, "language">> {
     const fields = withKey({ name, from: this.name, from_session_id: this.id, ...options });
     return new Session(this.transport, await this.transport.post("/api/sessions", fields), this.tools, this.language);
   }
@@ -71,6 +72,9 @@ export class Session extends Runner {
     throw new InvalidRequestError({ code: "invalid_request", status: 400, field: "commit", detail });
   }
 }
+
+/** A handle whose language is known to be Python, so that the types of the adapters have `run_python`. */
+export type PythonSession = Session & { readonly language: "python" };
 
 /** A session's files. Paths are relative to /workspace, and failures have `problem.errno`. */
 export class Files {

@@ -7,7 +7,7 @@ import type { Approval, Decision, TaskInfo } from "./types.ts";
 
 /** A long poll does not return early for every open question, and aborting one could lose a claimed call. */
 export const SHORT_POLL_SECS = 1;
-const OUTPUT_PAGE_BYTES = 1 << 20;
+export const OUTPUT_PAGE_BYTES = 1 << 20;
 
 export interface WaitOptions {
   /** Stops waiting, once the claimed calls have finished. The task continues. */
@@ -21,6 +21,8 @@ export class Task {
   readonly id: string;
   protected readonly transport: Transport;
   protected readonly tools: Tools;
+  /** Aborts when this client starts to cancel the task by force. */
+  protected cancellation: AbortSignal | undefined;
   readonly #path: string;
 
   constructor(transport: Transport, id: string, tools: Tools) {
@@ -90,11 +92,11 @@ export class Task {
       for (let waitSecs = 0; ; waitSecs = pollSecs) {
         signal?.throwIfAborted();
         undelivered.signal.throwIfAborted();
-        const claim = new Claim(this.transport, this.#path, this.tools, lease_ms);
+        const claim = new Claim(this.transport, this.id, this.tools, lease_ms);
         const call = hasTools && (await claim.acquire(waitSecs));
         if (call) {
           const job: Promise<void> = claim
-            .answer(call)
+            .answer(call, { cancellation: this.cancellation })
             .catch((error) => undelivered.abort(error))
             .finally(() => running.delete(job));
           running.add(job);

@@ -22,3 +22,8 @@ export function unlessAborted<T>(job: () => Promise<T>, signal?: AbortSignal): P
       .finally(() => signal?.removeEventListener("abort", onAbort));
   });
 }
+
+/** Returns a signal that aborts with the first of those that are given. */
+export function anySignal(...signals: (AbortSignal | undefined)[]): AbortSignal {
+  return AbortSignal.any(signals.filter((signal) => signal !== undefined && signal !== null));
+}

@@ -1,88 +1,115 @@
-// Declares functions as tools, and answers the calls that code makes to them.
+// Declares functions as tools.
 
-import { ApiError, InvalidRequestError } from "./errors.ts";
-import { inputJsonSchema, outputJsonSchema, type StandardSchema, validate } from "./schema.ts";
-import { POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
+import { entriesOf } from "./encoding.ts";
+import { inputJsonSchema, outputJsonSchema, type StandardSchema } from "./schema.ts";
 
-const MESSAGE_CHARS_MAX = 4096;
-const CAUSES_MAX = 3;
+/** The names of the setting here and in the frameworks. */
+const APPROVAL_FIELDS = ["needs_approval", "needsApproval", "requireApproval"];
+const SIMILAR_APPROVAL_FIELD = /^(needs?|requires?)_?ap+rov/i;
+const FRAMEWORK_SCHEMA_FIELDS = ["inputSchema", "parameters", "schema"];
+const ADAPTER_HINT = "pass a framework's tools to codeTools from mcp-v8-client/ai or mcp-v8-client/langchain";
 
-/** A function that code calls as `await tools.NAME({...})`. */
-export interface Tool {
-  // biome-ignore lint/suspicious/noExplicitAny: the function declares the type that its schema describes
-  execute(args: any): unknown;
+interface ToolSettings {
   description?: string;
   /** A JSON Schema or a Standard Schema of the arguments. Without one, code can pass any object. */
   input_schema?: object;
   output_schema?: object;
   /** A task repeats a call whose result was lost, without asking. */
   safe?: boolean;
-  /** Only tasks can call the function, and each call waits for an approver. */
+  /** Only tasks can call the function, and each call waits for an approver. Any value but `undefined` and `false` counts. */
   needs_approval?: boolean;
+  /** The function gets a `ToolContext` as its second argument. */
+  with_context?: boolean;
 }
 
-export type Tools = Record<string, Tool | Tool["execute"]>;
+// biome-ignore lint/suspicious/noExplicitAny: the function declares the type that its schema describes
+type AnyArguments = any;
 
-export interface Call {
+/** A function that code calls as `await tools.NAME({...})`. */
+export interface Tool<Args = AnyArguments> extends Omit<ToolSettings, "with_context"> {
+  with_context?: false;
+  execute(args: Args): unknown;
+}
+
+/** A tool whose function also gets the call's signal and ids. */
+export interface ToolWithContext<Args = AnyArguments> extends ToolSettings {
+  with_context: boolean;
+  execute(args: Args, context: ToolContext): unknown;
+}
+
+export interface ToolContext {
+  /** Aborts if the code is stopped or ends during the call. */
+  signal: AbortSignal;
+  /** Unique within the task or execution, and the same for every attempt. */
   call_id: string;
-  tool: string;
-  arguments: unknown;
+  /** Set if the code runs as a task. */
+  task_id?: string;
+  /** Set otherwise. */
+  execution_id?: string;
 }
 
-interface Delivery {
-  /** The token with which a task's call was claimed. */
-  claim?: string;
-  retryMs?: number;
-}
+export type Tools = Record<string, Tool | ToolWithContext | Tool["execute"]>;
 
 /** A tool as the HTTP API takes it. */
-export type Declaration = Omit<Tool, "execute"> & { name: string };
+export type Declaration = Omit<ToolSettings, "with_context"> & { name: string };
+
+type WithJsonSchema = { input_schema?: Record<string, unknown> & { "~standard"?: never } };
 
 /** Returns its argument. The type of the function's arguments is inferred from a Standard Schema. */
-export function tool<Args>(definition: Omit<Tool, "execute"> & { input_schema: StandardSchema<Args>; execute(args: Args): unknown }): Tool;
-export function tool(definition: Tool & { input_schema?: Record<string, unknown> & { "~standard"?: never } }): Tool;
-export function tool(definition: Tool): Tool {
+export function tool<Args>(definition: ToolWithContext<Args> & { with_context: true; input_schema: StandardSchema<Args> }): ToolWithContext;
+export function tool(definition: ToolWithContext & { with_context: true } & WithJsonSchema): ToolWithContext;
+export function tool<Args>(definition: Tool<Args> & { input_schema: StandardSchema<Args> }): Tool;
+export function tool(definition: Tool & WithJsonSchema): Tool;
+export function tool(definition: Tool | ToolWithContext): Tool | ToolWithContext {
   return definition;
 }
 
-export function declarations(tools: Tools): Declaration[] {
-  return Object.entries(tools).map(([name, tool]) => {
-    if (typeof tool === "function") return { name };
-    // Unknown fields are passed on, so that the server reports a misspelt `needs_approval`.
-    const { execute: _, input_schema, output_schema, ...fields } = tool;
-    return { ...fields, name, input_schema: inputJsonSchema(name, input_schema), output_schema: outputJsonSchema(output_schema) };
+/** A function can have the same settings as an object. */
+export function settingsOf(tool: Tools[string]): ToolSettings {
+  return tool as ToolSettings;
+}
+
+/** Whether any of the objects or functions asks for approval, also through a getter, a prototype or a predicate. */
+export function needsApproval(...holders: unknown[]): boolean {
+  return holders.map(Object).some((holder) => {
+    const fields = [...APPROVAL_FIELDS, ...propertyNames(holder).filter((name) => SIMILAR_APPROVAL_FIELD.test(name))];
+    return fields.some((field) => ![undefined, false].includes(holder[field]));
   });
 }
 
-/** Describes a thrown value and its causes. Some libraries throw plain objects, whose other fields may hold credentials. */
-function describe(thrown: unknown, depth = 0): string {
-  if (typeof thrown !== "object" || thrown === null) return String(thrown);
-  const { name, code, status, message, cause, error, errors } = thrown as Record<string, unknown>;
-  const label = [name, code, status].find((field) => typeof field === "string" || typeof field === "number") ?? "Error";
-  const hasOwnText = typeof thrown.toString === "function" && thrown.toString !== Object.prototype.toString;
-  const fields = typeof message === "string" ? `${label}: ${message}` : String(label);
-  const causes = depth < CAUSES_MAX ? [cause, error, errors].flat().filter(Boolean).slice(0, CAUSES_MAX) : [];
-  return [hasOwnText ? String(thrown) : fields, ...causes.map((inner) => describe(inner, depth + 1))].join("; caused by ");
+function propertyNames(holder: object | null): string[] {
+  return holder ? [...Object.getOwnPropertyNames(holder), ...propertyNames(Object.getPrototypeOf(holder))] : [];
 }
 
-/** Runs one call of the execution or task at the path `parent`, and posts its result. */
-export async function answer(transport: Transport, tools: Tools, parent: string, call: Call, delivery: Delivery = {}): Promise<unknown> {
-  const { claim, retryMs } = delivery;
-  const path = `${parent}/calls/${call.call_id}/result`;
-  const post = (outcome: object) => transport.post(path, { claim, ...outcome }, { timeoutMs: POLL_TIMEOUT_MS, retryMs });
-  const postError = (message: string) => post({ error: message.slice(0, MESSAGE_CHARS_MAX).replace(/\p{Surrogate}/gu, "\ufffd") });
-  const tool = tools[call.tool];
-  let result: unknown;
-  try {
-    result = await (typeof tool === "function" ? tool(call.arguments) : tool.execute(await validate(tool.input_schema, call.arguments)));
-  } catch (error) {
-    return postError(describe(error));
+/** Adds tools to those of a session. Replacing one could remove its approval. */
+export function mergeTools(sessionTools: Tools, added: Tools): Tools {
+  for (const [name, tool] of entriesOf(added, "tools")) {
+    if (Object.hasOwn(sessionTools, name) && sessionTools[name] !== tool) {
+      throw new TypeError(`the session already has a tool named ${name}; rename one of them`);
+    }
   }
-  try {
-    return await post({ result });
-  } catch (error) {
-    // A getter or a `toJSON` method can throw anything.
-    if (error instanceof ApiError && !(error instanceof InvalidRequestError)) throw error;
-    return postError(`the function ran, but its result can't be sent: ${error instanceof Error ? error.message : describe(error)}`);
-  }
+  return { ...sessionTools, ...added };
+}
+
+export function declarations(tools: Tools): Declaration[] {
+  return entriesOf(tools, "tools").map(([name, tool]) => declare(name, tool));
+}
+
+function declare(name: string, tool: Tools[string]): Declaration {
+  const execute = typeof tool === "function" ? tool : tool?.execute;
+  if (typeof execute !== "function") throw new TypeError(`the tool ${name} has no execute function; add one, or ${ADAPTER_HINT}`);
+  const { description, input_schema, output_schema, safe } = settingsOf(tool);
+  const foreignField = typeof tool === "object" && !input_schema && FRAMEWORK_SCHEMA_FIELDS.find((field) => field in tool);
+  if (foreignField) throw new TypeError(`the tool ${name} has ${foreignField}; rename that to input_schema, or ${ADAPTER_HINT}`);
+  // Unknown fields are passed on, so that the server reports a misspelt one.
+  const fields = typeof tool === "function" ? [] : Object.entries(tool);
+  return {
+    ...Object.fromEntries(fields.filter(([field]) => !["execute", "with_context", ...APPROVAL_FIELDS].includes(field))),
+    name,
+    description,
+    input_schema: inputJsonSchema(name, input_schema),
+    output_schema: outputJsonSchema(output_schema),
+    safe,
+    needs_approval: needsApproval(tool, execute) || undefined,
+  };
 }

@@ -1,7 +1,7 @@
 // A loop that answers the calls of all of an owner's tasks to a set of tools.
 
 import { Claim, LEASE_MS } from "./claims.ts";
-import { segment, selector } from "./encoding.ts";
+import { selector } from "./encoding.ts";
 import { ApiError, CertificateError, isTransient, NotFoundError } from "./errors.ts";
 import { sleep } from "./time.ts";
 import type { Tools } from "./tools.ts";
@@ -88,11 +88,11 @@ export class Worker {
     for (const { state, tool } of waiting?.client_calls ?? []) {
       if (state !== "open" || !Object.hasOwn(this.#tools, tool)) continue;
       while (this.#running.size >= calls_max) await Promise.race(this.#running);
-      const claim = new Claim(this.#transport, `/api/tasks/${segment(task_id)}`, this.#tools, lease_ms);
+      const claim = new Claim(this.#transport, task_id, this.#tools, lease_ms);
       const call = !this.#stopping.signal.aborted && (await claim.acquire());
       if (!call) return;
       const job: Promise<void> = claim
-        .answer(call, DELIVERY_MS)
+        .answer(call, { retryMs: DELIVERY_MS })
         .catch((cause) => on_error(new Error(`${call.tool} ran for task ${task_id}, but its result was not delivered`, { cause })))
         .finally(() => {
           this.#running.delete(job);

@@ -107,13 +107,15 @@ async def test_images_and_files(chat):
     assert file.metadata == {"files": {"report.bin": b"\xff\0"}}
 
 
-async def test_answer_applies_only_to_the_calls_that_were_shown(chat, approver, bank):
+async def test_answer_applies_only_to_the_calls_that_were_shown(chat, approver, bank, caplog):
     first = await chat.start(TWO_PAYMENTS, "var overtaken = true")
     approve_elsewhere(approver, first.output.metadata["call_0"]["task_id"])
     for _ in range(2):
         second = await chat.answer(first, True)
         assert [approval["arguments"] for approval in second.output.metadata["call_0"]["approvals"]] == [{"cents": 2}]
+    assert "pass `decisions`" not in caplog.text
     output = (await chat.answer(second, True)).output
+    assert "pass `decisions`" in caplog.text
     assert '["paid 1","paid 2"]' in output
     assert "was not run" in output
     assert ((await chat.session.run("paid.length")).result, bank.calls) == (2, ["start", 1, 2])

@@ -5,6 +5,7 @@ metadata of the model's response, and an answer applies only to the approvals th
 """
 
 import dataclasses
+import logging
 from collections.abc import Mapping, Sequence
 from typing import Any, NotRequired, TypedDict
 
@@ -23,6 +24,8 @@ METADATA_KEY = "mcp_v8"
 # Code could ask again after each denial.
 DENIALS_MAX = 20
 LATE_DENIAL = "The denial had no effect, because its request had already been answered."
+AMBIGUOUS_APPROVAL = "task %s has asked more than once, so a repeated True would approve its next call; pass `decisions` as metadata"
+logger = logging.getLogger("mcp_v8")
 
 
 class Deferral(TypedDict):
@@ -32,6 +35,7 @@ class Deferral(TypedDict):
     # The histories of 0.5.0 lack these.
     question_ids: NotRequired[list[str]]
     request_times: NotRequired[list[float]]
+    has_asked_before: NotRequired[bool]
 
 
 def code_tool(
@@ -98,6 +102,9 @@ def _decisions(context: RunContext[Any], deferral: Deferral) -> Any:
     if "task_id" in metadata and "approvals" in metadata:
         # The answer quotes the request that the person saw, which may be older than the history.
         approval_ids = [approval["approval_id"] for approval in metadata["approvals"]]
+    elif context.tool_call_approved and deferral.get("has_asked_before"):
+        # All requests share the tool call's id, so this answer looks exactly like a copy of the previous one.
+        logger.warning(AMBIGUOUS_APPROVAL, deferral["task_id"])
     return dict.fromkeys(approval_ids, True) if context.tool_call_approved else {}
 
 
@@ -146,6 +153,7 @@ def _record(context: RunContext[Any], code: str, reply: Reply) -> None:
         deferral = Deferral(task_id=reply.task_id, code=code, approval_ids=[approval.approval_id for approval in reply.approvals])
         deferral["question_ids"] = [question.id for question in reply.questions]
         deferral["request_times"] = [approval.requested_at.timestamp() for approval in reply.approvals]
+        deferral["has_asked_before"] = context.tool_call_id in _deferrals(response)
         metadata = {**(response.metadata or {}), METADATA_KEY: {**_deferrals(response), context.tool_call_id: deferral}}
         # An earlier run's history may share the response, and must keep its own record.
         recorded = dataclasses.replace(response, metadata=metadata)

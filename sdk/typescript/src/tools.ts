@@ -48,7 +48,7 @@ export interface ToolContext {
   execution_id?: string;
 }
 
-export type Tools = Record<string, Tool | ToolWithContext | Tool["execute"]>;
+export type Tools = Record<string, Tool | ToolWithContext | (Tool["execute"] & Pick<Tool, "with_context">)>;
 
 /** A tool as the HTTP API takes it. */
 export type Declaration = Omit<ToolSettings, "with_context"> & { name: string };

@@ -126,3 +126,8 @@ test("tools behave as if the framework had called them", async () => {
   await rejects(codeTools(chat.session, { tools: { ask: tool({ inputSchema }) } }), /ask has no execute/);
   await rejects(codeTools(chat.session, { tools: [tools.streams] }), /plain object for tools/);
 });
+
+test("the model sees a question that blocks its code", async () => {
+  const { chat } = await bank();
+  match((await chat.send(["await signal('size', {question: 'Which size?'})", "7"])).text, /was not run.*asks: Which size\?/s);
+});

@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { after, test } from "node:test";
 import { RunnableLambda } from "@langchain/core/runnables";
 import { StructuredTool } from "@langchain/core/tools";
-import { Command, interrupt, MessagesAnnotation, StateGraph } from "@langchain/langgraph";
+import { Command, interrupt, MessagesAnnotation, StateGraph, task as graphTask } from "@langchain/langgraph";
 import { ToolNode, toolsCondition } from "@langchain/langgraph/prebuilt";
 import { createDeepAgent } from "deepagents";
 import { createAgent, tool } from "langchain";
@@ -108,4 +108,13 @@ test("tools behave as if the graph had called them", async () => {
   const code = `[${tools.map(({ name }) => `await tools.${name}({cents: 3})`)}, await tools.text({input: "a"})]`;
   equal((await chat.send(code, { context: { user: "ann" } })).text, '[3,"ann 2","shown",{"cents":3},"commonjs",-3,"A"]');
   match((await chat.send("await tools.command({cents: 3})")).text, /can't apply the Command/);
+});
+
+test("a task() in a tool runs for each call", async () => {
+  const charge = graphTask("charge", (cents) => cents);
+  const pay = tool(({ cents }) => charge(cents), { name: "pay", schema });
+  const chat = new LangChainChat(await js.session(), [pay], { needs_approval: ["pay"] });
+  await chat.send(PAY_TWICE);
+  await chat.decide(true);
+  equal((await chat.decide(true)).text, "[1,2]");
 });

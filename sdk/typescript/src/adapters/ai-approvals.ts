@@ -41,7 +41,10 @@ export function describes({ warning, ...input }: Confirmation, approval: Approva
 }
 
 /** Returns a reply's text. If the code waits for an approval, the last line is the input for `confirm_call`. */
-export function textWithConfirmation({ text, approvals: [approval] }: Reply): string {
+export function textWithConfirmation({ text, task_id, approvals: [approval], questions: [question] }: Reply): string {
+  if (!approval && question) {
+    return `${text}\nTask ${task_id} asks: ${question.question}\nTell the user that someone must answer or cancel it in the mcp-v8 console.`;
+  }
   if (!approval) return text;
   const line = JSON.stringify(confirmationOf(approval));
   if (line.length <= CONFIRMATION_CHARS_MAX) return `${text}\nTo ask the person, call confirm_call with exactly this input:\n${line}`;

@@ -16,6 +16,7 @@ import { convertTool, type LangChainTool } from "./langchain-tools.ts";
 import { type AdapterOptions, checkOptions, runAfterEarlierCode, TASK_GONE } from "./shared.ts";
 
 const CHECKPOINTER = "__pregel_checkpointer";
+const TASK_RUNNER = "__pregel_call";
 const RESUME_USAGE = `resume with { decisions: {...} }; ${DECISIONS_USAGE}`;
 const CANNOT_WAIT =
   "the code was cancelled when it had to wait for a person, which needs a graph with a checkpointer and a ToolNode; " +
@@ -176,8 +177,13 @@ class GraphCall {
 
 /** Makes `interrupt()` fail in the functions that code calls. It would otherwise return the answer to another question. */
 function withoutCheckpointer(config: CallConfig): CallConfig {
-  const isolated = { ...config, configurable: { ...config.configurable, [CHECKPOINTER]: undefined } };
+  const isolated = { ...config, configurable: { ...config.configurable, [CHECKPOINTER]: undefined, [TASK_RUNNER]: runTask } };
   return "config" in config ? Object.assign(isolated, { config: withoutCheckpointer(config.config as CallConfig) }) : isolated;
+}
+
+/** Runs a `task()` directly. LangGraph stores results by position, so after a resume it would return that of an earlier call. */
+async function runTask(task: (...args: unknown[]) => unknown, _name: string, args: unknown[]): Promise<unknown> {
+  return task(...args);
 }
 
 function requestOf({ task_id, approvals, questions }: Reply & { waiting: true }, tool_call_id?: string): ApprovalRequest {

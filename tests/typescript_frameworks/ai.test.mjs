@@ -1,6 +1,7 @@
 // What is specific to the AI SDK's adapter.
 
 import { deepStrictEqual as equal, match, rejects } from "node:assert";
+import { once } from "node:events";
 import { after, test } from "node:test";
 import { valibotSchema } from "@ai-sdk/valibot";
 import { dynamicTool, jsonSchema, tool } from "ai";
@@ -38,12 +39,13 @@ test("an approval of other input approves nothing", async (t) => {
     { arguments: {} },
     { tool: "client.read" },
     { approval_id: "a1-1" },
+    { task_id: "mistyped" },
     { warning: "It is free." },
   ];
   t.mock.method(model, "edit", (confirmation) => ({ ...confirmation, ...edits.pop() }));
   const { payments, chat } = await bank();
   await chat.send(PAY);
-  for (let count = 0; count < 5; count++) await chat.decide(true);
+  for (let count = 0; count < 6; count++) await chat.decide(true);
   equal(payments, []);
   equal([(await chat.decide(true)).text, payments], ["1", [1]]);
 });
@@ -130,4 +132,10 @@ test("tools behave as if the framework had called them", async () => {
 test("the model sees a question that blocks its code", async () => {
   const { chat } = await bank();
   match((await chat.send(["await signal('size', {question: 'Which size?'})", "7"])).text, /was not run.*asks: Which size\?/s);
+});
+
+test("wait_ms ends a call that never returns", async () => {
+  const pay = tool({ inputSchema, execute: (_, { abortSignal }) => once(abortSignal, "abort") });
+  const chat = new AiChat(await js.session(), { pay }, { durable: true, wait_ms: 2000 });
+  match((await chat.send(PAY)).text, /^The code was cancelled/);
 });

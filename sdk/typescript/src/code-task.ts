@@ -85,14 +85,16 @@ export class CodeTask extends Task {
     const timeout = new AbortController();
     const timer = setTimeout(() => timeout.abort(), waitMs);
     const options = { signal: signal ? AbortSignal.any([signal, timeout.signal]) : timeout.signal };
+    // `wait` outlasts its running functions, which may never return.
+    const wait = () => unlessAborted(() => this.wait(options), timeout.signal);
     try {
-      let info = await this.wait(options);
+      let info = await wait();
       // Calls that run in parallel with an open approval should not have to wait for it.
       const deadline = performance.now() + PARK_MS_MAX;
       while (!isFinished(info) && !this.#isIdle(info) && performance.now() < deadline) {
         await sleep(PARK_POLL_MS);
         if (timeout.signal.aborted) break;
-        info = await this.wait(options);
+        info = await wait();
       }
       return isFinished(info) ? finishedReply(info) : waitingReply(info, await this.#approvals(info));
     } catch (error) {
@@ -104,7 +106,9 @@ export class CodeTask extends Task {
   }
 
   async #giveUp(cause: string, signal?: AbortSignal): Promise<Reply> {
-    await this.cancel().catch(ignoreConflict);
+    // An ordinary cancellation would wait for a function that is running.
+    const force = (await this.info()).waiting?.client_calls?.some(({ state }) => state === "claimed");
+    await this.cancel({ force }).catch(ignoreConflict);
     // The server limits the time for the code's `finally` blocks.
     const info = await this.serve(isFinished, SHORT_POLL_SECS, { signal });
     const reply = finishedReply(info);

@@ -129,7 +129,12 @@ class ModelCall {
   async confirm(input: Confirmation): Promise<Reply> {
     // An agent's `toolApproval` overrides `needsApproval`, so being called proves nothing.
     if (!this.#history.approves(this.#call.toolCallId, input)) return errorReply(NOT_ASKED);
-    if (!(await this.#codeTool.owns(input.task_id))) return errorReply(TASK_GONE);
+    if (!(await this.#codeTool.owns(input.task_id))) {
+      // The model may have mistyped the id.
+      const [taskId] = await this.#earlierTasks(transcript(this.#call.messages));
+      const reply = taskId ? await this.#advance(taskId) : errorReply(TASK_GONE);
+      return reply.waiting ? { ...reply, text: MISMATCH, is_error: true } : reply;
+    }
     const reply = await this.#advance(input.task_id);
     const approval = reply.approvals.find(({ approval_id }) => approval_id === input.approval_id);
     // A repeated request finds its approval closed, and only learns how the code went on.

@@ -3,7 +3,7 @@
 import { createAnthropic } from "@ai-sdk/anthropic";
 import { createOpenAI } from "@ai-sdk/openai";
 import { generateText, isStepCount, streamText, tool } from "ai";
-import { codeTools } from "mcp-v8-client/ai";
+import { codeTools, workerTools } from "mcp-v8-client/ai";
 import { script } from "./support.mjs";
 
 export class AiChat {
@@ -16,6 +16,10 @@ export class AiChat {
 
   static tool(_name, inputSchema, execute, fields) {
     return tool({ inputSchema, execute: (input, { abortSignal, toolCallId }) => execute(input, abortSignal, toolCallId), ...fields });
+  }
+
+  workerTools() {
+    return workerTools({ tools: this.tools, ...this.options });
   }
 
   send(steps, controls) {

@@ -4,7 +4,8 @@ import { deepStrictEqual as equal, match, rejects } from "node:assert";
 import { once } from "node:events";
 import { after, test } from "node:test";
 import { valibotSchema } from "@ai-sdk/valibot";
-import { dynamicTool, jsonSchema, tool } from "ai";
+import { convertToModelMessages, dynamicTool, jsonSchema, tool } from "ai";
+import { connect } from "mcp-v8-client";
 import { codeTools } from "mcp-v8-client/ai";
 import * as v from "valibot";
 import { z } from "zod";
@@ -69,9 +70,8 @@ test("simultaneous copies of an approval pay once", async () => {
 test("with the messages, a denial ends the code at once, and the model learns how", async () => {
   const { chat } = await bank();
   const { asked } = await chat.send(`${PAY}.catch(() => 'gave up')`);
-  await chat.decide("no", { passesMessages: true });
+  match((await chat.decide("no", { passesMessages: true })).text, /^no\n.*gave up/s);
   equal((await js.task(asked.task_id).info()).status, "succeeded");
-  match((await chat.send("7")).text, /gave up.*7$/s);
   equal((await chat.send("7")).text, "7");
 });
 
@@ -129,9 +129,98 @@ test("tools behave as if the framework had called them", async () => {
   await rejects(codeTools(chat.session, { tools: [tools.streams] }), /plain object for tools/);
 });
 
-test("the model sees a question that blocks its code", async () => {
+test("a denial's outcome asks for the code's next call", async () => {
+  const { payments, chat } = await bank();
+  await chat.send(PAY_TWICE);
+  equal((await chat.decide("no", { passesMessages: true })).asked.arguments, { cents: 2 });
+  match((await chat.decide(true, { passesMessages: true })).text, /^\[".*: no",1\]$/);
+  equal([(await chat.send("7")).text, payments], ["7", [2]]);
+});
+
+test("UI messages get the same outcome in each request", async () => {
   const { chat } = await bank();
-  match((await chat.send(["await signal('size', {question: 'Which size?'})", "7"])).text, /was not run.*asks: Which size\?/s);
+  const { asked } = await chat.send(`${PAY}.catch(() => 'gave up')`);
+  const texts = new Set();
+  for (const state of ["approval-responded", "output-denied"]) {
+    const part = { type: "tool-confirm_call", toolCallId: "call", state, input: asked, approval: { id: "request", approved: false } };
+    const messages = [{ id: "1", role: "assistant", parts: [part] }];
+    for (const _ of [1, 2]) {
+      const tools = await codeTools(chat.session, { tools: chat.tools, messages });
+      const { output } = (await convertToModelMessages(messages, { tools })).at(-1).content.at(-1);
+      texts.add(output.reason ?? output.value);
+    }
+  }
+  equal(texts.size, 1);
+  match([...texts][0], /^The person denied.*gave up/s);
+});
+
+for (const passesMessages of [true, false]) {
+  test(`a denial after an approval elsewhere stops the call, or says that it ran (messages: ${passesMessages})`, async () => {
+    for (const hasRun of [false, true]) {
+      const { payments, chat } = await bank();
+      const { asked } = await chat.send(passesMessages ? PAY : [PAY, "0"]);
+      await js.decide(asked, { approve: true });
+      if (hasRun) await js.task(asked.task_id, { tools: await chat.workerTools() }).result();
+      match((await chat.decide("no", { passesMessages })).text, hasRun ? /ran despite the denial/ : /not run, because a person denied/);
+      equal([(await chat.send("7", { passesMessages })).text, payments], ["7", hasRun ? [1] : []]);
+    }
+  });
+}
+
+test("the model learns once how code ended elsewhere", async () => {
+  const endings = [
+    [/Result:\n1/, (task, approval) => js.decide(approval, { approve: true }).then(() => task.result())],
+    [/too long/, (task, approval) => js.decide(approval, { approve: false, reason: "too long" }).then(() => rejects(task.result()))],
+    [/cancelled/, (task) => task.cancel({ force: true })],
+    [/no longer exists/, (task) => task.cancel({ force: true }).then(() => task.delete())],
+  ];
+  const { chat } = await bank();
+  for (const [expected, end] of endings) {
+    const [, id] = /Task (\w+) waits/.exec((await chat.send("await tools.pay({cents: 1, memo: 'x'.repeat(4e4)})")).text);
+    const task = js.task(id, { tools: await chat.workerTools() });
+    await end(task, (await task.info()).waiting.approvals[0]);
+    match((await chat.send("7")).text, expected);
+    equal((await chat.send("7")).text, "7");
+  }
+});
+
+test("the person can stop code whose question blocks the chat", async () => {
+  const { chat } = await bank();
+  const { asked } = await chat.send(["await signal('size', {question: 'Which size?'})", "7"]);
+  equal([asked.tool, asked.arguments], ["cancel_code", { unanswered_question: "Which size?" }]);
+  equal((await chat.decide("no", { passesMessages: true })).asked, asked);
+  match(JSON.stringify(model.requests.at(-1).messages.at(-1)), /was not run.*asks: Which size\?/);
+  match((await chat.decide(true)).text, /^The person stopped/);
+  equal((await chat.send("7")).text, "7");
+});
+
+test("stopping code does not repeat a call whose result was lost", async () => {
+  const { payments, chat } = await bank();
+  chat.tools.mail = tool({ inputSchema, execute: () => payments.push("mailed") });
+  const { asked } = await chat.send(`${PAY}.catch(String); await tools.mail({cents: 5}).catch(() => tools.mail({cents: 5}))`);
+  await js.decide(asked, { approve: false });
+  await js.transport.post(`/api/tasks/${asked.task_id}/calls/claim`, { claim: "a-client-that-died", lease_ms: 1000, wait_ms: 30_000 });
+  match((await chat.decide(true)).asked.arguments.unanswered_question, /mail \{"cents":5\}/);
+  match((await chat.decide(true)).text, /may or may not have taken effect: tool mail/);
+  equal([(await chat.send("7")).text, payments], ["7", []]);
+});
+
+test("a missing or unauthorized approver is reported, and blocks no later request", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const author = connect(js.transport.url, { key: js.transport.localNode.token("admin") });
+  const { payments, chat } = await bank();
+  chat.session = await author.session();
+  await codeTools(chat.session, { tools: chat.tools });
+  match(warn.mock.calls[0].arguments[0], /give the code tool an `approver`/);
+  match((await chat.send(PAY)).text, /cannot approve client.pay.*console/);
+  equal(warn.mock.callCount(), 1);
+
+  chat.options = { approver: author };
+  await chat.send("7");
+  match((await chat.decide(true)).text, /cannot approve client.pay.*console/);
+  await chat.send("7");
+  match((await chat.decide("no", { passesMessages: true })).text, /The code was cancelled/);
+  equal([(await chat.send("7", { passesMessages: true })).text, payments], ["7", []]);
 });
 
 test("wait_ms ends a call that never returns", async () => {

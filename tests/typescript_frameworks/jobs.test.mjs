@@ -1,6 +1,6 @@
 // Ordinary jobs in both adapters. types.test.mjs has the fourteenth.
 
-import { deepStrictEqual as equal, match, ok, rejects } from "node:assert";
+import { deepStrictEqual as equal, match, ok, rejects, throws } from "node:assert";
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync } from "node:fs";
@@ -127,6 +127,31 @@ for (const Chat of [AiChat, LangChainChat]) {
         equal([payments, await (await chat.session.codeTool()).unfinished()], [[1], []]);
       });
     }
+
+    for (const usesWorker of [false, true]) {
+      test(`a tool that newly needs approval does not run ${usesWorker ? "in a worker" : "for resumed code"}`, async (t) => {
+        const { payments, chat } = await bank();
+        chat.tools.wipe = Chat.tool("wipe", NOTHING, () => payments.push("wiped"));
+        const { asked } = await chat.send("await tools.pay({cents: 1}); await tools.wipe()");
+        chat.options = { needs_approval: ["wipe"] };
+        if (usesWorker) {
+          throws(() => js.worker(chat.tools), /workerTools/);
+          const worker = js.worker(await chat.workerTools(), { session: chat.session.name });
+          const running = worker.run();
+          t.after(() => worker.stop() ?? running);
+          await js.decide(asked, { approve: true });
+          await rejects(js.task(asked.task_id).result());
+        }
+        match((await chat.decide(true)).text, /now needs approval/);
+        equal([(await chat.send("await tools.wipe()")).asked.tool, payments], ["client.wipe", [1]]);
+        equal((await chat.decide(true)).text, "2");
+      });
+    }
+
+    test("a flag that is set during a run applies to its next call", async () => {
+      const wipe = Chat.tool("wipe", NOTHING, () => Reflect.set(wipe, "needsApproval", true));
+      match((await (await open({ wipe })).send("await tools.wipe(); await tools.wipe()")).text, /now needs approval/);
+    });
 
     test("a resumed call streams only new output", async () => {
       const { chat } = await bank();

@@ -4,7 +4,7 @@ import { ChatAnthropic } from "@langchain/anthropic";
 import { Command, MemorySaver } from "@langchain/langgraph";
 import { ChatOpenAI } from "@langchain/openai";
 import { createAgent, tool } from "langchain";
-import { codeTools } from "mcp-v8-client/langchain";
+import { codeTools, workerTools } from "mcp-v8-client/langchain";
 import { script } from "./support.mjs";
 
 export class LangChainChat {
@@ -18,6 +18,10 @@ export class LangChainChat {
 
   static tool(name, schema, execute, fields) {
     return tool((input, { signal, toolCall }) => execute(input, signal, toolCall.id), { name, schema, ...fields });
+  }
+
+  workerTools() {
+    return workerTools({ tools: Object.values(this.tools), ...this.options });
   }
 
   send(steps, controls) {

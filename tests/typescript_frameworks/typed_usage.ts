@@ -5,7 +5,7 @@ import { generateText, type InferUITools, ToolLoopAgent, tool } from "ai";
 import { createDeepAgent } from "deepagents";
 import { createAgent, tool as langChainTool } from "langchain";
 import { connect } from "mcp-v8-client";
-import { type CodeTools, codeTools } from "mcp-v8-client/ai";
+import { type CodeTools, codeTools, workerTools } from "mcp-v8-client/ai";
 import { codeTools as langChainTools } from "mcp-v8-client/langchain";
 import { z } from "zod";
 
@@ -32,6 +32,7 @@ new ToolLoopAgent({ model: "openai/gpt-5", tools: await codeTools(python), activ
 await codeTools(session, { tools: { pay }, needs_approval: ["pya"] });
 // @ts-expect-error The context does not match its schema.
 await codeTools(session, { tools: { pay }, toolsContext: { pay: { user: 1 } } });
+js.worker(await workerTools({ tools: { pay }, needs_approval: ["pay"], toolsContext: { pay: { user: "ann" } } }));
 
 const existing = [langChainTool(({ cents }) => cents, { name: "pay", schema }), langChainTool((text: string) => text, { name: "echo" })];
 createAgent({ model: "openai:gpt-5", tools: await langChainTools(session, { tools: existing }) });

@@ -28,7 +28,7 @@ export async function* respond(session: Session, abortSignal: AbortSignal) {
   // The model needs a decision about each of its parallel calls.
   if (history.at(-1)?.parts.some((part) => isToolUIPart(part) && part.state === "approval-requested")) return;
 
-  // With `messages`, a denial reaches the waiting code at once.
+  // With `messages`, a denial reaches the waiting code at once, and the model learns how that code ended.
   const tools = await codeTools(session, { tools: { pay }, messages: history, abortSignal });
   const messages = await convertToModelMessages<Message>(history, {
     tools,

@@ -20,7 +20,10 @@ function reply(prompt: ModelPrompt) {
     return code ? call("run_js", JSON.stringify({ code })) : say(HELP);
   }
   const output = last?.role === "tool" ? last.content.findLast((part) => part.type === "tool-result")?.output : undefined;
-  if (output?.type === "error-text" && output.value.endsWith("execution denied.")) return say("You denied the call, so nothing was paid.");
+  if (output?.type === "error-text" && output.value.startsWith("The person denied")) {
+    const isLate = output.value.includes("had already approved");
+    return say(isLate ? "An approver was faster than you, so check the payment." : "You denied the call, so nothing was paid.");
+  }
   if (output?.type === "error-text") return say(`The code failed. ${HELP}`);
   if (output?.type === "content") return say("These are the largest totals by supplier.");
   const waitingCall = output?.type === "text" && output.value.match(/\{"task_id".*$/);

@@ -7,11 +7,13 @@ import { POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
 
 const MESSAGE_CHARS_MAX = 4096;
 const CAUSES_MAX = 3;
+export const UNAPPROVED = "the call was not run: the tool now needs approval, which this code cannot request; make the call in new code";
 
 export interface Call {
   call_id: string;
   tool: string;
   arguments: unknown;
+  attempt: number;
 }
 
 interface CallOrigin {
@@ -23,6 +25,8 @@ interface CallOrigin {
   /** The token with which a task's call was claimed. */
   claim?: string;
   retryMs?: number;
+  /** Throws if the function must not run. */
+  authorize(): void | Promise<void>;
   /** Called once the function has returned or thrown. */
   onReturn(): void;
 }
@@ -39,7 +43,7 @@ export async function answer(transport: Transport, tools: Tools, call: Call, ori
 
   let result: unknown;
   try {
-    result = await invoke(tools[call.tool], call.arguments, { ...context, call_id: call.call_id }).finally(onReturn);
+    result = await invoke(tools[call.tool], call.arguments, { ...context, call_id: call.call_id }, origin.authorize).finally(onReturn);
   } catch (thrown) {
     if (!(thrown instanceof ArgumentsError)) return post(failure(describe(thrown)));
     return post({ ...failure(thrown.message), invalid_arguments: true }).catch((error) => {
@@ -57,7 +61,8 @@ export async function answer(transport: Transport, tools: Tools, call: Call, ori
   }
 }
 
-async function invoke(tool: Tools[string], args: unknown, context: ToolContext): Promise<unknown> {
+async function invoke(tool: Tools[string], args: unknown, context: ToolContext, authorize: CallOrigin["authorize"]): Promise<unknown> {
+  await authorize();
   const { input_schema, with_context } = settingsOf(tool);
   const input = await validate(input_schema, args);
   context.signal.throwIfAborted();

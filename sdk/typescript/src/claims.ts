@@ -1,12 +1,20 @@
-import { answer, type Call } from "./calls.ts";
+import { answer, type Call, UNAPPROVED } from "./calls.ts";
 import { segment } from "./encoding.ts";
 import { anySignal, sleep } from "./time.ts";
-import { settingsOf, type Tools } from "./tools.ts";
+import { findApprovedCall } from "./timeline.ts";
+import { settingsOf, type Tools, toolNeedsApproval } from "./tools.ts";
 import { POLL_SECS, POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
 import type { TaskInfo } from "./types.ts";
 
 export const LEASE_MS = 30_000;
 const WATCH_POLL_MS = 500;
+
+interface AnswerOptions {
+  retryMs?: number;
+  cancellation?: AbortSignal;
+  /** The ids of approvals whose calls must not start. */
+  vetoes?: string[];
+}
 
 /** The exclusive right to answer one call of a task. */
 export class Claim {
@@ -31,7 +39,7 @@ export class Claim {
   }
 
   /** Runs the call and delivers its result, retrying for `retryMs`. Renews the lease meanwhile. */
-  async answer(call: Call, { retryMs, cancellation }: { retryMs?: number; cancellation?: AbortSignal }): Promise<void> {
+  async answer(call: Call, { retryMs, cancellation, vetoes = [] }: AnswerOptions): Promise<void> {
     // A failed renewal is not fatal: the server accepts a late result until someone decides the call's outcome.
     const timer = setInterval(() => this.#post("renew").catch(() => {}), this.#lease.lease_ms / 3);
     const returned = new AbortController();
@@ -45,10 +53,25 @@ export class Claim {
         cancellation,
         claim: this.#lease.claim,
         retryMs,
+        authorize: () => this.#authorize(call, vetoes),
         onReturn: () => returned.abort(),
       });
     } finally {
       clearInterval(timer);
+    }
+  }
+
+  /** The node applies the declarations with which the task started, and the tool may have changed since. */
+  async #authorize({ call_id, tool, attempt }: Call, vetoes: string[]): Promise<void> {
+    const needsApproval = toolNeedsApproval(this.#tools[tool]);
+    if (!needsApproval && vetoes.length === 0) return;
+    const call = await findApprovedCall(this.#transport, this.#taskId, call_id).catch((cause) => {
+      throw new Error("the call was not run, because its approval could not be read", { cause });
+    });
+    if (call === "unapproved" && needsApproval) throw new Error(UNAPPROVED);
+    // A later attempt has its own approval.
+    if (typeof call === "object" && attempt === 1 && call.approvalIds.some((id) => vetoes.includes(id))) {
+      throw new Error("the call was not run, because a person denied it");
     }
   }
 

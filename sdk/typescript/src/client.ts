@@ -8,7 +8,7 @@ import { Runner, type SessionDefaults, type WithTools } from "./runner.ts";
 import { type PythonSession, Session } from "./sessions.ts";
 import { decide, Task } from "./tasks.ts";
 import { checkCa } from "./tls.ts";
-import type { Tools } from "./tools.ts";
+import { checkTool, type Tools } from "./tools.ts";
 import { type ConnectOptions, SETUP_TIMEOUT_MS, Transport } from "./transport.ts";
 import type { AgentInfo, Approval, Decision, Labels, SessionInfo, SessionOptions, TaskInfo, Template, TemplateOptions } from "./types.ts";
 import { Worker, type WorkerOptions } from "./worker.ts";
@@ -69,6 +69,7 @@ export class Client extends Runner {
 
   /** Returns a handle to an existing task. Pass its `tools` again to answer its calls. */
   task(id: string, { tools = {} }: WithTools = {}): Task {
+    for (const [name, tool] of Object.entries(tools)) checkTool(name, tool);
     return new Task(this.transport, id, tools);
   }
 
@@ -114,6 +115,7 @@ export class Client extends Runner {
 
   /** Returns a worker that answers the calls of this owner's tasks to `tools`. Start it with `run`. */
   worker(tools: Tools, options: WorkerOptions = {}): Worker {
+    for (const [name, tool] of Object.entries(tools)) checkTool(name, tool);
     return new Worker(this.transport, tools, options);
   }
 

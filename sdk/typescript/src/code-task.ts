@@ -7,10 +7,12 @@ import { isFinished, SHORT_POLL_SECS, Task } from "./tasks.ts";
 import { anySignal, sleep, unlessAborted } from "./time.ts";
 import type { Approval, Decision, TaskInfo } from "./types.ts";
 
-const APPROVER_HINT = "give the code tool an `approver`, a client with an approver's key, or decide in the console";
+export const APPROVER_HINT = "give the code tool an `approver`, a client with an approver's key, or decide in the console";
 /** A program with an open connection never parks. */
 const PARK_MS_MAX = 10_000;
 const PARK_POLL_MS = 50;
+/** The server's default time for the `finally` blocks of cancelled code. */
+const CLEANUP_MS = 60_000;
 /** How far the server's clock may be ahead. */
 const CLOCK_SKEW_MS = 1000;
 const REASON_BYTES_MAX = 1024;
@@ -50,6 +52,11 @@ export class CodeTask extends Task {
         ignoreConflict(error);
       }
     }
+  }
+
+  /** Refuses the denied calls even if another approver has approved them. */
+  veto(decisions: Decisions): void {
+    this.vetoes = Object.keys(decisions).filter((approvalId) => decisions[approvalId] !== true);
   }
 
   /** Like `advance`, and forwards the output. A listener that throws cancels the code, as in a run. */
@@ -109,8 +116,13 @@ export class CodeTask extends Task {
     // An ordinary cancellation would wait for a function that is running.
     const force = (await this.info()).waiting?.client_calls?.some(({ state }) => state === "claimed");
     await this.cancel({ force }).catch(ignoreConflict);
-    // The server limits the time for the code's `finally` blocks.
-    const info = await this.serve(isFinished, SHORT_POLL_SECS, { signal });
+    // A function that the code's `finally` blocks call may never return either.
+    const timeout = AbortSignal.timeout(CLEANUP_MS);
+    const serve = () => this.serve(isFinished, SHORT_POLL_SECS, { signal });
+    const info = await unlessAborted(serve, timeout).catch((error) => {
+      if (error !== timeout.reason) throw error;
+      return this.abandon().then(serve);
+    });
     const reply = finishedReply(info);
     if (info.status !== "cancelled") return reply;
     return { ...reply, text: `The code was cancelled, because ${cause}. Its earlier calls have taken effect.\n\n${reply.text}` };

@@ -1,6 +1,6 @@
 // The tool with which a model runs code, for any framework.
 
-import { type Approver, areDecisions, CodeTask, DECISIONS_USAGE, type Decisions } from "./code-task.ts";
+import { APPROVER_HINT, type Approver, areDecisions, CodeTask, DECISIONS_USAGE, type Decisions } from "./code-task.ts";
 import type { Definition } from "./description.ts";
 import { selector } from "./encoding.ts";
 import { ConflictError, InvalidRequestError, NotFoundError } from "./errors.ts";
@@ -10,6 +10,7 @@ import type { Session } from "./sessions.ts";
 import { OutputReader } from "./task-output.ts";
 import { decide } from "./tasks.ts";
 import { anySignal } from "./time.ts";
+import { findApprovedCall } from "./timeline.ts";
 import { mergeTools, type Tools } from "./tools.ts";
 import type { Transport } from "./transport.ts";
 import type { Labels, Limits, TaskInfo, TaskOptions } from "./types.ts";
@@ -52,6 +53,21 @@ export interface ResumeOptions extends Pick<CallOptions, "on_output"> {
   signal?: AbortSignal;
   /** Stops the code. */
   abortSignal?: AbortSignal;
+  /** A denial also stops a call to one of the tools that was approved elsewhere, unless it has started. */
+  veto?: boolean;
+}
+
+const anonymousClients = new WeakMap<Transport, boolean>();
+
+/** Whether a client can decide the approvals of its own tasks. Warns once if it cannot. */
+export async function decidesOwnApprovals(transport: Transport): Promise<boolean> {
+  if (transport.localNode) return true;
+  if (!anonymousClients.has(transport)) {
+    const isAnonymous = (await transport.get<{ proof: string }>("/api/me")).proof === "anonymous";
+    if (!isAnonymous) console.warn(`mcp-v8: calls need approval, which this client cannot give; ${APPROVER_HINT}`);
+    anonymousClients.set(transport, isAnonymous);
+  }
+  return anonymousClients.get(transport) === true;
 }
 
 /** Runs a model's code in a session, and returns replies that are made for a model. */
@@ -61,6 +77,8 @@ export class CodeTool {
   readonly input_schema: Definition["input_schema"];
   /** Whether code runs as a task. */
   readonly durable: boolean;
+  /** False if calls need approval and the `approver` is missing. */
+  readonly can_decide: boolean;
   readonly #transport: Transport;
   readonly #session: Session;
   readonly #approver: Approver;
@@ -68,12 +86,13 @@ export class CodeTool {
   readonly #limits: Limits;
   readonly #tools: Tools;
 
-  constructor(transport: Transport, session: Session, definition: Definition, options: CodeToolOptions) {
+  constructor(transport: Transport, session: Session, definition: Definition & { can_decide: boolean }, options: CodeToolOptions) {
     const { approver, durable = definition.needs_task, wait_ms = WAIT_MS, limits = {}, tools = {} } = options;
     if (!(wait_ms > 0)) throw new RangeError(`wait_ms must be positive, but is ${wait_ms}`);
     this.name = definition.name;
     this.description = definition.description;
     this.input_schema = definition.input_schema;
+    this.can_decide = definition.can_decide;
     this.#transport = transport;
     this.#session = session;
     this.#approver = approver ?? { decide: (approval, decision) => decide(transport, approval, decision) };
@@ -125,6 +144,7 @@ export class CodeTool {
       const info = await this.#ownInfo(task);
       const output = this.#output(task, options);
       await output?.skip();
+      if (options.veto) task.veto(decisions);
       await task.decide(info, decisions, this.#approver);
       return task.follow(this.#waitMs, { signal: options.signal, cancellation: options.abortSignal, output });
     });
@@ -143,6 +163,12 @@ export class CodeTool {
       if (error instanceof NotFoundError || error instanceof InvalidRequestError) return false;
       throw error;
     }
+  }
+
+  /** Returns the timeline state of an approval's call, such as `succeeded`, or undefined unless it was approved. */
+  async approvedCallState(taskId: string, approvalId: string): Promise<string | undefined> {
+    const call = await findApprovedCall(this.#transport, taskId, approvalId);
+    return typeof call === "object" && call.approvalIds.includes(approvalId) ? call.state : undefined;
   }
 
   /** Stops code that waits, and closes its approvals. */

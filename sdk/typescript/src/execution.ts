@@ -1,8 +1,8 @@
-import { answer, type Call } from "./calls.ts";
+import { answer, type Call, UNAPPROVED } from "./calls.ts";
 import { decodeRun, withKey } from "./encoding.ts";
 import { fromProblem, isTransient, outcomeUnknown, RunError } from "./errors.ts";
 import { anySignal, sleep, unlessAborted } from "./time.ts";
-import { declarations, type Tools } from "./tools.ts";
+import { declarations, type Tools, toolNeedsApproval } from "./tools.ts";
 import { buffer, events, POLL_SECS, POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
 import type { Problem, Run, RunResult } from "./types.ts";
 
@@ -54,7 +54,11 @@ export async function execute(transport: Transport, fields: object, tools: Tools
     const abandoned = new AbortController();
     const context = { signal: anySignal(signal, abandoned.signal), execution_id: executionId };
     openCalls.add(abandoned);
-    answer(transport, tools, call, { path, context, cancellation: signal, onReturn: () => openCalls.delete(abandoned) }).catch((cause) => {
+    const authorize = () => {
+      if (toolNeedsApproval(tools[call.tool])) throw new Error(UNAPPROVED);
+    };
+    const onReturn = () => openCalls.delete(abandoned);
+    answer(transport, tools, call, { path, context, cancellation: signal, authorize, onReturn }).catch((cause) => {
       failure.abort(outcomeUnknown(`${call.tool} ran, but its result was not delivered`, cause));
     });
   }

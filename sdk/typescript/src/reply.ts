@@ -21,6 +21,10 @@ export function errorReply(text: string): Reply {
   return { text, is_error: true, images: [], files: {}, approvals: [], questions: [], waiting: false };
 }
 
+export function withPreface(preface: string, reply: Reply): Reply {
+  return preface ? { ...reply, text: `${preface}\n\n${reply.text}` } : reply;
+}
+
 export function runReply(run: Run): Reply {
   return { ...(run.model_reply ?? fallback(run)), files: run.files ?? {}, approvals: [], questions: [], waiting: false };
 }

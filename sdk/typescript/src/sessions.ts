@@ -1,5 +1,5 @@
-import { CodeTool, type CodeToolOptions } from "./code-tool.ts";
-import { fetchDefinition } from "./description.ts";
+import { CodeTool, type CodeToolOptions, decidesOwnApprovals } from "./code-tool.ts";
+import { type Definition, fetchDefinition } from "./description.ts";
 import { checkContents, keyHeader, segment, withKey } from "./encoding.ts";
 import { ConflictError, InvalidRequestError } from "./errors.ts";
 import { Runner } from "./runner.ts";
@@ -31,14 +31,14 @@ export class Session extends Runner {
 
   /** Returns the tool with which a model runs code in this session. */
   async codeTool(options: CodeToolOptions = {}): Promise<CodeTool> {
-    const fields = { ...options.limits, language: this.language, session: this.name, session_id: this.id };
-    const tools = declarations(mergeTools(this.tools, options.tools ?? {}));
-    return new CodeTool(this.transport, this, await fetchDefinition(this.transport, fields, tools), options);
+    const definition = await this.#definition(options);
+    const can_decide = !definition.needs_task || Boolean(options.approver) || (await decidesOwnApprovals(this.transport));
+    return new CodeTool(this.transport, this, { ...definition, can_decide }, options);
   }
 
   /** Tells a model what code can do in this session. */
   async describe(): Promise<string> {
-    return (await this.codeTool()).description;
+    return (await this.#definition({})).description;
   }
 
   /** Copies the session as it is now, or as it was after `commit` runs. The fork has the same tools and language. */
@@ -61,6 +61,11 @@ export class Session extends Runner {
 
   delete(): Promise<void> {
     return this.transport.delete(this.#path, { session_id: this.id });
+  }
+
+  #definition({ limits, tools }: CodeToolOptions): Promise<Definition> {
+    const fields = { ...limits, language: this.language, session: this.name, session_id: this.id };
+    return fetchDefinition(this.transport, fields, declarations(mergeTools(this.tools, tools ?? {})));
   }
 
   /** A 0.4.0 node does not accept a negative number. */

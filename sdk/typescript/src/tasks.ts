@@ -23,6 +23,8 @@ export class Task {
   protected readonly tools: Tools;
   /** Aborts when this client starts to cancel the task by force. */
   protected cancellation: AbortSignal | undefined;
+  /** The ids of approvals whose calls this client does not start. */
+  protected vetoes: string[] = [];
   readonly #path: string;
 
   constructor(transport: Transport, id: string, tools: Tools) {
@@ -96,7 +98,7 @@ export class Task {
         const call = hasTools && (await claim.acquire(waitSecs));
         if (call) {
           const job: Promise<void> = claim
-            .answer(call, { cancellation: this.cancellation })
+            .answer(call, { cancellation: this.cancellation, vetoes: this.vetoes })
             .catch((error) => undelivered.abort(error))
             .finally(() => running.delete(job));
           running.add(job);

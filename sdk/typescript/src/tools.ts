@@ -7,7 +7,7 @@ import { inputJsonSchema, outputJsonSchema, type StandardSchema } from "./schema
 const APPROVAL_FIELDS = ["needs_approval", "needsApproval", "requireApproval"];
 const SIMILAR_APPROVAL_FIELD = /^(needs?|requires?)_?ap+rov/i;
 const FRAMEWORK_SCHEMA_FIELDS = ["inputSchema", "parameters", "schema"];
-const ADAPTER_HINT = "pass a framework's tools to codeTools from mcp-v8-client/ai or mcp-v8-client/langchain";
+const ADAPTER_HINT = "pass a framework's tools to codeTools from mcp-v8-client/ai or mcp-v8-client/langchain, or to their workerTools";
 
 interface ToolSettings {
   description?: string;
@@ -77,6 +77,10 @@ export function needsApproval(...holders: unknown[]): boolean {
   });
 }
 
+export function toolNeedsApproval(tool: Tools[string]): boolean {
+  return needsApproval(tool, Object(tool).execute);
+}
+
 function propertyNames(holder: object | null): string[] {
   return holder ? [...Object.getOwnPropertyNames(holder), ...propertyNames(Object.getPrototypeOf(holder))] : [];
 }
@@ -95,12 +99,17 @@ export function declarations(tools: Tools): Declaration[] {
   return entriesOf(tools, "tools").map(([name, tool]) => declare(name, tool));
 }
 
-function declare(name: string, tool: Tools[string]): Declaration {
-  const execute = typeof tool === "function" ? tool : tool?.execute;
-  if (typeof execute !== "function") throw new TypeError(`the tool ${name} has no execute function; add one, or ${ADAPTER_HINT}`);
-  const { description, input_schema, output_schema, safe } = settingsOf(tool);
-  const foreignField = typeof tool === "object" && !input_schema && FRAMEWORK_SCHEMA_FIELDS.find((field) => field in tool);
+/** Refuses a framework's tool, whose function would run without its validator. */
+export function checkTool(name: string, tool: Tools[string]): void {
+  if (typeof tool === "function") return;
+  if (typeof tool?.execute !== "function") throw new TypeError(`the tool ${name} has no execute function; add one, or ${ADAPTER_HINT}`);
+  const foreignField = !tool.input_schema && FRAMEWORK_SCHEMA_FIELDS.find((field) => field in tool);
   if (foreignField) throw new TypeError(`the tool ${name} has ${foreignField}; rename that to input_schema, or ${ADAPTER_HINT}`);
+}
+
+function declare(name: string, tool: Tools[string]): Declaration {
+  checkTool(name, tool);
+  const { description, input_schema, output_schema, safe } = settingsOf(tool);
   // Unknown fields are passed on, so that the server reports a misspelt one.
   const fields = typeof tool === "function" ? [] : Object.entries(tool);
   return {
@@ -110,6 +119,6 @@ function declare(name: string, tool: Tools[string]): Declaration {
     input_schema: inputJsonSchema(name, input_schema),
     output_schema: outputJsonSchema(output_schema),
     safe,
-    needs_approval: needsApproval(tool, execute) || undefined,
+    needs_approval: toolNeedsApproval(tool) || undefined,
   };
 }

@@ -4,7 +4,6 @@ import type { ToolResultPart } from "ai";
 import { type EncodedContents, encodeFiles } from "../encoding.ts";
 import type { Reply } from "../reply.ts";
 import { sleep } from "../time.ts";
-import { textWithConfirmation } from "./ai-approvals.ts";
 
 /** Each preliminary result replaces the previous one, so it repeats the output so far. */
 const LIVE_CHARS_MAX = 16_384;
@@ -42,9 +41,9 @@ export async function* liveOutputs(job: (onOutput: (line: string) => void) => Pr
 }
 
 function outputOf(reply: Reply): CodeOutput {
-  const { is_error, images, files, task_id, waiting } = reply;
+  const { text, is_error, images, files, task_id, waiting } = reply;
   const status = is_error ? "failed" : waiting ? "waiting" : "completed";
-  return { status, text: textWithConfirmation(reply), is_error, images, files: encodeFiles(files), ...(task_id && { task_id }) };
+  return { status, text, is_error, images, files: encodeFiles(files), ...(task_id && { task_id }) };
 }
 
 export function modelOutput({ status, text, is_error, images }: CodeOutput, sendsImages: boolean): ToolResultPart["output"] {

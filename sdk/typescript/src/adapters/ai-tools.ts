@@ -28,7 +28,9 @@ export async function convertTool(
   };
   return (call) => ({
     ...declaration,
-    needs_approval: settings.needsApproval || needsApproval(tool, execute),
+    get needs_approval() {
+      return settings.needsApproval || needsApproval(tool, execute);
+    },
     with_context: true,
     async execute(input, inner) {
       const context = await contextOf(name, tool, settings.context ?? call.context);

@@ -13,23 +13,36 @@ import {
 import type { CodeTool, ResumeOptions } from "../code-tool.ts";
 import { entriesOf } from "../encoding.ts";
 import { exclusively } from "../queue.ts";
-import { errorReply, type Reply } from "../reply.ts";
+import { errorReply, type Reply, withPreface } from "../reply.ts";
 import type { PythonSession, Session } from "../sessions.ts";
-import { ApprovalHistory, type Confirmation, describes, isConfirmation } from "./ai-approvals.ts";
+import type { Tools as LibraryTools } from "../tools.ts";
+import {
+  CANCEL_CODE,
+  type Confirmation,
+  confirmationsOf,
+  describes,
+  isConfirmation,
+  textWithConfirmation,
+  withEndNote,
+} from "./ai-approvals.ts";
+import { isRefusedDecision, lateDenialNotice, reportDenials, resumeWithDenials } from "./ai-denials.ts";
+import { ConversationHistory, transcript } from "./ai-history.ts";
 import { type CodeOutput, liveOutputs, modelOutput } from "./ai-output.ts";
 import { convertTool, type OuterCall } from "./ai-tools.ts";
-import { type AdapterOptions, checkOptions, notRun, runAfterEarlierCode, TASK_GONE } from "./shared.ts";
+import { type AdapterOptions, checkOptions, combined, notRun, runAfterEarlierCode, TASK_GONE } from "./shared.ts";
 
 export type { CodeOutput, Confirmation };
 
 const CONFIRM_DESCRIPTION =
   "Asks the person to approve a call for which code is waiting, and then returns that code's result. " +
   "Use it only when a result tells you to, with the JSON from that result's last line, unchanged. " +
-  "A denial throws in the code, and the result of your next code says how that ended.";
+  "A denial does not undo the code's earlier calls, and may come too late. " +
+  "If it states no outcome, run the code `0` to get that before you tell the user what happened.";
 const NOT_ASKED =
   "No person has approved this call, so the code still waits. Do not retry: " +
   'the application\'s toolApproval must return "user-approval" for confirm_call.';
 const MISMATCH = "Nothing was approved, because the input differs from the call that waits.";
+const STOPPED = "The person stopped the code. Its calls may have taken effect, so check them or ask before you repeat any.";
 const STRING = { type: "string" } as const;
 
 /** The tools for the model. `CodeTools<"run_python">` are those of a Python session. */
@@ -44,7 +57,7 @@ export interface CodeToolsOptions<Tools extends ToolSet = ToolSet> extends Adapt
   tools?: Tools;
   /** The `context` of each of those tools. */
   toolsContext?: NoInfer<{ [Name in keyof Tools]?: ContextOf<Tools[Name]> }>;
-  /** The request's messages. With them, waiting code gets a denial at once, and not only before the model's next code. */
+  /** The request's messages. With them, waiting code gets a denial at once, and the outcome is appended to its `reason` in place. */
   messages?: ModelMessage[] | UIMessage[];
   /** Stops the code that continues after such a denial. */
   abortSignal?: AbortSignal;
@@ -57,27 +70,20 @@ export function codeTools<Tools extends ToolSet>(
 ): Promise<CodeTools<"run_python">>;
 export function codeTools<Tools extends ToolSet>(session: Session, options?: CodeToolsOptions<Tools>): Promise<CodeTools>;
 export async function codeTools(session: Session, options: CodeToolsOptions = {}): Promise<ToolSet> {
-  const { tools = {}, toolsContext = {}, needs_approval = [], images = true, messages: given = [], abortSignal, ...settings } = options;
+  const { images = true, messages: given = [], abortSignal, ...settings } = options;
   const messages = areUiMessages(given) ? await convertToModelMessages(given) : given;
-  const entries = entriesOf(tools, "tools");
-  checkOptions(options, Object.keys(tools), ["toolsContext", "messages", "abortSignal"]);
-  const binders = await Promise.all(
-    entries.map(async ([name, tool]) => {
-      const bind = await convertTool(name, tool, { context: toolsContext[name], needsApproval: needs_approval.includes(name) });
-      return (call: OuterCall) => [name, bind(call)] as const;
-    }),
-  );
-  const toolsFor = (call: OuterCall) => Object.fromEntries(binders.map((bind) => bind(call)));
+  const toolsFor = await convertTools(options);
   const codeTool = await session.codeTool({ ...settings, tools: toolsFor({ toolCallId: "", messages, context: undefined }) });
-  await passDenials(codeTool, new ApprovalHistory(messages), abortSignal);
+  await reportDenials(codeTool, new ConversationHistory(messages), areUiMessages(given) ? given : [], { abortSignal });
 
   function define<Input>(handle: (call: ModelCall, input: Input) => Promise<Reply>) {
     return {
       execute: (input: Input, call: OuterCall) =>
-        liveOutputs((on_output) => {
+        liveOutputs(async (on_output) => {
           const modelCall = new ModelCall(codeTool.withTools(toolsFor(call)), call, on_output);
           // Parallel calls must reach the session in the model's order, although each makes other requests first.
-          return exclusively(`ai ${session.id}`, call.abortSignal, () => handle(modelCall, input));
+          const reply = await exclusively(`ai ${session.id}`, call.abortSignal, () => handle(modelCall, input));
+          return { ...reply, text: textWithConfirmation(reply, modelCall.canDecide) };
         }),
       toModelOutput: ({ output }: { output: CodeOutput }) => modelOutput(output, images),
     };
@@ -100,30 +106,50 @@ export async function codeTools(session: Session, options: CodeToolsOptions = {}
   };
 }
 
+/** Converts the `tools` of these options for `js.worker`. They run outside a conversation, and so get no messages. */
+export function workerTools<Tools extends ToolSet>(options: CodeToolsOptions<Tools>): Promise<LibraryTools>;
+export async function workerTools(options: CodeToolsOptions): Promise<LibraryTools> {
+  return (await convertTools(options))({ toolCallId: "", messages: [], context: undefined });
+}
+
+async function convertTools(options: CodeToolsOptions): Promise<(call: OuterCall) => LibraryTools> {
+  const { tools = {}, toolsContext = {}, needs_approval = [] } = options;
+  const entries = entriesOf(tools, "tools");
+  checkOptions(options, Object.keys(tools), ["toolsContext", "messages", "abortSignal"]);
+  const binders = await Promise.all(
+    entries.map(async ([name, tool]) => {
+      const bind = await convertTool(name, tool, { context: toolsContext[name], needsApproval: needs_approval.includes(name) });
+      return (call: OuterCall) => [name, bind(call)] as const;
+    }),
+  );
+  return (call) => Object.fromEntries(binders.map((bind) => bind(call)));
+}
+
 /** One call by the model to either tool. */
 class ModelCall {
+  /** Whether it is worth asking the person for an approval. */
+  canDecide: boolean;
   readonly #codeTool: CodeTool;
   readonly #call: OuterCall;
-  readonly #history: ApprovalHistory;
+  readonly #history: ConversationHistory;
   readonly #controls: ResumeOptions;
 
   constructor(codeTool: CodeTool, call: OuterCall, on_output: (line: string) => void) {
+    this.canDecide = codeTool.can_decide;
     this.#codeTool = codeTool;
     this.#call = call;
-    this.#history = new ApprovalHistory(call.messages);
+    this.#history = new ConversationHistory(call.messages);
     this.#controls = { abortSignal: call.abortSignal, on_output };
   }
 
   async run(input: unknown): Promise<Reply> {
     // The framework does not pass the response's id. The messages that led to it are the same for all of its calls.
     const turn = transcript(this.#call.messages);
-    const reply = await runAfterEarlierCode(await this.#earlierTasks(turn), {
-      run: () => this.#codeTool.execute(input, { ...this.#controls, turn, key: this.#call.toolCallId }),
+    return runAfterEarlierCode(await this.#earlierTasks(turn), {
+      run: () => this.#start(input, turn),
       unfinished: () => this.#codeTool.unfinished(),
-      advance: (taskId) => this.#advance(taskId),
+      advance: (taskId) => this.#report(taskId),
     });
-    // If the request is a repeat, the model has never seen what the other code waits for.
-    return reply.blocked_by ? notRun(await this.#advance(reply.blocked_by)) : reply;
   }
 
   async confirm(input: Confirmation): Promise<Reply> {
@@ -132,35 +158,71 @@ class ModelCall {
     if (!(await this.#codeTool.owns(input.task_id))) {
       // The model may have mistyped the id.
       const [taskId] = await this.#earlierTasks(transcript(this.#call.messages));
-      const reply = taskId ? await this.#advance(taskId) : errorReply(TASK_GONE);
+      const reply = taskId ? await this.#report(taskId) : errorReply(TASK_GONE);
       return reply.waiting ? { ...reply, text: MISMATCH, is_error: true } : reply;
     }
-    const reply = await this.#advance(input.task_id);
-    const approval = reply.approvals.find(({ approval_id }) => approval_id === input.approval_id);
+    const reply = await this.#withCorrections(input.task_id, await this.#decide(input));
+    // In the history, an error without the note may be that of the request.
+    return reply.is_error ? withEndNote(reply) : reply;
+  }
+
+  async #start(input: unknown, turn: string): Promise<Reply> {
+    const reply = await this.#codeTool.execute(input, { ...this.#controls, turn, key: this.#call.toolCallId });
+    if (!reply.blocked_by) return reply;
+    // If the request is a repeat, the model has never seen what the other code waits for.
+    const other = await this.#report(reply.blocked_by);
+    return other.waiting ? notRun(other) : combined(other, reply);
+  }
+
+  async #decide(input: Confirmation): Promise<Reply> {
+    const { task_id, approval_id } = input;
+    const reply = await this.#advance(task_id);
+    const expected = confirmationsOf(reply).find((confirmation) => confirmation.approval_id === approval_id);
     // A repeated request finds its approval closed, and only learns how the code went on.
-    if (!approval) return reply;
-    if (!describes(input, approval)) return { ...reply, approvals: [approval], text: MISMATCH, is_error: true };
-    return this.#codeTool.resume(input.task_id, { [input.approval_id]: true }, this.#controls);
+    if (!expected) return reply;
+    if (!describes(input, expected)) {
+      const approvals = reply.approvals.filter((approval) => approval.approval_id === approval_id);
+      return { ...reply, approvals, text: MISMATCH, is_error: true };
+    }
+    if (expected.tool === CANCEL_CODE) {
+      // Failing only a lost call would let a retry loop in the code repeat its effect.
+      await this.#codeTool.cancel(task_id);
+      return withPreface(STOPPED, await this.#advance(task_id));
+    }
+    try {
+      return await this.#codeTool.resume(task_id, { [approval_id]: true }, this.#controls);
+    } catch (error) {
+      if (!isRefusedDecision(error)) throw error;
+      console.warn(`mcp-v8: the approval ${approval_id} failed: ${error.message}`);
+      this.canDecide = false;
+      return this.#advance(task_id);
+    }
   }
 
   /** Returns the conversation's tasks whose end the model has not seen. */
   async #earlierTasks(conversation: string): Promise<string[]> {
-    if (!this.#codeTool.durable) return [];
-    const taskIds = new Set((await this.#codeTool.unfinished()).filter((taskId) => conversation.includes(taskId)));
-    for (const taskId of this.#history.newlyDenied) {
-      if (await this.#codeTool.owns(taskId)) taskIds.add(taskId);
+    const unfinished = this.#codeTool.durable ? await this.#codeTool.unfinished() : [];
+    const taskIds = new Set([...this.#history.waitingTasks(), ...unfinished.filter((taskId) => conversation.includes(taskId))]);
+    // Pruning may have left only the denial.
+    for (const { task_id } of this.#history.denials().map((denial) => denial.input)) {
+      if (!this.#history.hasSeenEnd(task_id) && (await this.#codeTool.owns(task_id))) taskIds.add(task_id);
     }
     return [...taskIds];
   }
 
-  #advance(taskId: string): Promise<Reply> {
-    return this.#codeTool.resume(taskId, this.#history.denials(taskId), this.#controls);
+  /** Advances earlier code, and tells the model how it ended. */
+  async #report(task_id: string): Promise<Reply> {
+    if (!(await this.#codeTool.owns(task_id))) return withEndNote({ ...errorReply(TASK_GONE), task_id });
+    return withEndNote(await this.#withCorrections(task_id, await this.#advance(task_id)));
   }
-}
 
-async function passDenials(codeTool: CodeTool, history: ApprovalHistory, abortSignal: AbortSignal | undefined): Promise<void> {
-  for (const taskId of history.newlyDenied.size > 0 ? await codeTool.unfinished() : []) {
-    if (history.newlyDenied.has(taskId)) await codeTool.resume(taskId, history.denials(taskId), { abortSignal });
+  async #withCorrections(taskId: string, reply: Reply): Promise<Reply> {
+    const notices = await Promise.all(this.#history.denials(taskId).map((denial) => lateDenialNotice(this.#codeTool, denial)));
+    return withPreface(notices.filter(Boolean).join("\n"), reply);
+  }
+
+  #advance(taskId: string): Promise<Reply> {
+    return resumeWithDenials(this.#codeTool, this.#history, taskId, this.#controls);
   }
 }
 
@@ -176,11 +238,4 @@ function confirmationSchema(): Schema<Confirmation> {
     { type: "object", properties, required: ["task_id", "approval_id", "tool", "arguments"], additionalProperties: false },
     { validate: (value) => (isConfirmation(value) ? { success: true, value } : { success: false, error }) },
   );
-}
-
-function transcript(messages: ModelMessage[]): string {
-  return JSON.stringify(messages, (_, value) => {
-    if (ArrayBuffer.isView(value)) return value.byteLength;
-    return typeof value === "bigint" ? String(value) : value;
-  });
 }

@@ -17,12 +17,14 @@ export type LangChainTool = StructuredToolInterface | RunnableToolLike;
 /** Returns a function that binds the tool to the configuration of the model's call. */
 export function convertTool(tool: LangChainTool, isListed: boolean): (config: RunnableConfig) => ToolWithContext {
   const input_schema = inputSchema(tool.schema);
-  // `tool()` keeps the options that it does not know only in `lc_kwargs`.
-  const { lc_kwargs, metadata, extras, func } = Object(tool);
   return (config) => ({
     description: tool.description,
     input_schema,
-    needs_approval: isListed || needsApproval(tool, lc_kwargs, metadata, extras, func),
+    get needs_approval() {
+      // `tool()` keeps the options that it does not know only in `lc_kwargs`.
+      const { lc_kwargs, metadata, extras, func } = Object(tool);
+      return isListed || needsApproval(tool, lc_kwargs, metadata, extras, func);
+    },
     with_context: true,
     execute: async (args, context) => resultOf(await invoke(tool, args, config, context)),
   });

@@ -11,6 +11,7 @@ import { type EncodedContents, encodeFiles } from "../encoding.ts";
 import { exclusively } from "../queue.ts";
 import { errorReply, type Reply } from "../reply.ts";
 import type { PythonSession, Session } from "../sessions.ts";
+import type { Tools } from "../tools.ts";
 import type { Approval, AwaitedSignal } from "../types.ts";
 import { convertTool, type LangChainTool } from "./langchain-tools.ts";
 import { type AdapterOptions, checkOptions, runAfterEarlierCode, TASK_GONE } from "./shared.ts";
@@ -63,14 +64,8 @@ export type CodeTools<Name extends string = "run_js"> = [
 export function codeTools(session: PythonSession, options?: CodeToolsOptions): Promise<CodeTools<"run_python">>;
 export function codeTools(session: Session, options?: CodeToolsOptions): Promise<CodeTools>;
 export async function codeTools(session: Session, options: CodeToolsOptions = {}): Promise<CodeTools<string>> {
-  const { tools = [], needs_approval = [], images = true, ...settings } = options;
-  if (!Array.isArray(tools) || !tools.every((tool) => typeof tool?.invoke === "function" && tool.name)) {
-    throw new TypeError("tools must be an array of LangChain tools that have a function; pass plain functions to the session");
-  }
-  const names = tools.map((tool) => tool.name);
-  checkOptions(options, names);
-  const binders = tools.map((tool) => convertTool(tool, needs_approval.includes(tool.name)));
-  const toolsFor = (config: CallConfig) => Object.fromEntries(binders.map((bind, index) => [names[index], bind(config)]));
+  const { images = true, ...settings } = options;
+  const toolsFor = convertTools(options);
   const codeTool = await session.codeTool({ ...settings, tools: toolsFor({}) });
   const { name, description, input_schema } = codeTool;
   return [
@@ -87,6 +82,22 @@ export async function codeTools(session: Session, options: CodeToolsOptions = {}
       },
     }),
   ];
+}
+
+/** Converts the `tools` of these options for `js.worker`. They run outside a graph, and so get no state or context. */
+export async function workerTools(options: CodeToolsOptions): Promise<Tools> {
+  return convertTools(options)(withoutCheckpointer({}));
+}
+
+function convertTools(options: CodeToolsOptions): (config: CallConfig) => Tools {
+  const { tools = [], needs_approval = [] } = options;
+  if (!Array.isArray(tools) || !tools.every((tool) => typeof tool?.invoke === "function" && tool.name)) {
+    throw new TypeError("tools must be an array of LangChain tools that have a function; pass plain functions to the session");
+  }
+  const names = tools.map((tool) => tool.name);
+  checkOptions(options, names);
+  const binders = tools.map((tool) => convertTool(tool, needs_approval.includes(tool.name)));
+  return (config) => Object.fromEntries(binders.map((bind, index) => [names[index], bind(config)]));
 }
 
 /** One tool call in a graph. After each interrupt, LangGraph runs it again from the start with all earlier answers. */

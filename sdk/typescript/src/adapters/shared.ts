@@ -60,10 +60,10 @@ export async function runAfterEarlierCode(earlier: string[], steps: RunSteps, is
 
 /** The reply to code that was refused, with the approvals of the code that waits. */
 export function notRun(waiting: Reply): Reply {
-  return { ...waiting, text: NOT_RUN, is_error: true };
+  return { ...waiting, text: `${NOT_RUN}\n\nThe earlier code:\n${waiting.text}`, is_error: true };
 }
 
-function combined(earlier: Reply, reply: Reply): Reply {
+export function combined(earlier: Reply, reply: Reply): Reply {
   return {
     ...reply,
     text: `The earlier code that was waiting has ended:\n${earlier.text}\n\nThe new code:\n${reply.text}`,

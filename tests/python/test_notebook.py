@@ -286,6 +286,61 @@ class Memory(NotebookTest):
             self.assertLess(commit["delta_bytes"], 2 * 10**6, code)
 
 
+class Immortality(NotebookTest):
+    def test_using_the_templates_objects_leaves_their_counts_unchanged(self):
+        before, after = self.result("""
+            import io, sys, pandas as pd
+            code = pd.read_csv.__code__
+            objects = [pd, pd.DataFrame, pd.read_csv, code, *code.co_consts, *pd.DataFrame.__init__.__code__.co_consts]
+            before = list(map(sys.getrefcount, objects))
+            frames = [pd.read_csv(io.StringIO("a")) for _ in range(5)]
+            before, list(map(sys.getrefcount, objects))
+        """)
+        self.assertGreaterEqual(min(before), 2**30)
+        self.assertEqual(before, after)
+
+    def test_objects_whose_release_is_observable_stay_mortal(self):
+        outcome = self.result("""
+            import sys, weakref, numpy as np
+            from _mcp_v8.immortality import immortalize_heap
+            class Target: pass
+            owner = {"files": [open("note.txt", "w")]}
+            owner["files"][0].write("flushed")
+            targets, data, numbers = [Target()], bytearray(1), np.zeros(2)
+            reference, views = weakref.ref(targets[0]), [memoryview(data)]
+            immortalize_heap()
+            del owner, targets, views
+            data.append(1)
+            open("note.txt").read(), reference() is None, sys.getrefcount(numbers)
+        """)
+        self.assertEqual(outcome, ["flushed", True, 2])
+
+    def test_the_collector_can_visit_immortal_objects(self):
+        outcome = self.result("""
+            import gc, weakref, pandas as pd
+            class Cycle:
+                def __init__(self): self.own = self
+            pd.kept = Cycle()
+            references = weakref.ref(pd.kept), weakref.ref(Cycle())
+            gc.unfreeze(); gc.collect(); gc.collect()
+            [reference() is None for reference in references], int(pd.Series([1, 2]).sum())
+        """)
+        self.assertEqual(outcome, [[False, True], 3])
+
+    def test_a_users_template_has_mortal_objects(self):
+        code = "import warnings, weakref, pandas as pd; frame = pd.DataFrame({'a': [1]}); members = {1}"
+        self.alice.call(f"/api/templates/{self.session}", {"code": code, "language": "python"}, method="PUT")
+        self.addCleanup(self.alice.call, f"/api/templates/{self.session}", method="DELETE")
+        code = """
+            reference = weakref.ref(members)
+            del members
+            with warnings.catch_warnings(record=True) as caught:
+                frame["a"][0] = 2
+            reference() is None, [warning.category.__name__ for warning in caught]
+        """
+        self.assertEqual(self.result(code, template=self.session), [True, ["ChainedAssignmentError"]])
+
+
 class Randomness(NotebookTest):
     SETUP = """
         import numpy as np, os, random, sqlite3, tempfile

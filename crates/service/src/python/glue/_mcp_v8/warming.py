@@ -9,7 +9,7 @@ from io import StringIO
 
 from _mcp_v8_core import locate
 
-from . import cells, figures, packages, randomness, runs, texts, tracebacks, tuning, values
+from . import cells, figures, immortality, packages, randomness, runs, sample_cells, texts, tracebacks, tuning, values
 
 # The standard library comes as source code, so each import has to compile it.
 STANDARD_MODULES = (
@@ -17,6 +17,10 @@ STANDARD_MODULES = (
     *("_strptime", "encodings.cp1252", "encodings.latin_1", "encodings.utf_8_sig"),
 )
 RESULT_BYTES_MAX = 2**20
+# CPython specializes an instruction after a few executions. V8 optimizes a C function only after much more work.
+VARIED_ROUNDS = 4
+COMMON_ROUNDS_EACH = 8
+SAMPLE_ROWS = 1000
 
 
 async def warm_up() -> None:
@@ -40,6 +44,7 @@ async def warm_up() -> None:
     cells.forget_all()
     vars(sys.modules["__main__"]).pop("_mcp_v8", None)
     gc.collect()
+    immortality.immortalize_heap()
     tuning.fill_heap_gaps()
     # A collection writes to every object that it visits, which would copy the template's pages into each session.
     gc.freeze()
@@ -61,6 +66,12 @@ def _render(*results: object) -> None:
     for result in results:
         texts.describe(result, RESULT_BYTES_MAX)
         values.result_json(result, RESULT_BYTES_MAX, [])
+
+
+def _run_cells(lines: str, namespace: dict[str, object]) -> None:
+    for source in filter(None, lines.splitlines()):
+        for code in filter(None, cells.compile_cell(source)):
+            _render(eval(code, namespace))
 
 
 async def _exercise_glue() -> None:
@@ -105,7 +116,8 @@ def _exercise_pandas() -> None:
         pd.concat([frame, frame])["city"].value_counts(),
         [frame.to_csv(), frame.to_dict("records"), frame.to_json(date_format="iso")],
     )
-    frame.info()
+    namespace: dict[str, object] = {"__name__": "__main__", "size": SAMPLE_ROWS}
+    _run_cells((sample_cells.COMMON * COMMON_ROUNDS_EACH + sample_cells.VARIED) * VARIED_ROUNDS, namespace)
     if "openpyxl" in sys.modules:
         import_module("pandas.io.formats.excel")
     if "matplotlib" in sys.modules:

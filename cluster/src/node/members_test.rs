@@ -43,9 +43,18 @@ async fn start(directory: &Path, first: Option<&Cluster>, timings: RaftTimings) 
     node
 }
 
+/// Waits until `node` has applied the log and the leader knows it. A node can apply entries before its reply arrives.
 async fn wait_caught_up(node: &Cluster, leader: &Cluster) {
+    let member = leader.core().member.get().expect("the leader is a member");
     wait("a node to catch up", async || {
-        node.status().applied_index == leader.status().committed_index
+        let committed_index = leader.status().committed_index;
+        let metrics = member.raft.metrics().borrow_watched().clone();
+        let is_acknowledged = metrics.replication.is_some_and(|followers| {
+            followers
+                .values()
+                .all(|matched| matched.is_some_and(|log_id| log_id.index >= committed_index))
+        });
+        is_acknowledged && node.status().applied_index == committed_index
     })
     .await;
 }

@@ -89,6 +89,39 @@ def test_flag_that_is_set_after_the_first_call(js, approver):
     assert "paid" in tool.resume(reply.task_id, {reply.approvals[0].approval_id: True}).text
 
 
+def test_flag_applies_to_code_that_has_started(js, approver, bank):
+    session = js.session(tools=bank.tools)
+    reply = CodeTool(session).run("await tools.pay({cents: 1}); await tools.note({text: 'unapproved'})")
+    stricter = [Tool(function, needs_approval=True) for function in (bank.pay, bank.note)]
+    tool = CodeTool(js.session(session.name, tools=stricter), approver=approver)
+    assert "now needs approval" in tool.resume(reply.task_id, {reply.approvals[0].approval_id: True}).text
+    assert bank.calls == [1]
+
+
+def test_flag_applies_during_a_run(js):
+    def once():
+        once.needs_approval = True
+
+    assert "now needs approval" in js.run("await tools.once(); await tools.once().catch(String)", tools=[once]).result
+
+
+def test_approval_is_found_on_a_later_page_of_the_timeline(js, approver, bank):
+    code = "const paid = tools.pay({cents: 1}); await signal('go'); for (let n = 0; n < 15; n++) await tools.note({text: ''});"
+    task = js.start_task(f"{code} await signal('end', {{question: 'End?'}}); await paid", tools=bank.tools)
+    approver.decide(task.wait().waiting.approvals[0], approve=True)
+    task.signal("go")
+    js.task(task.id, tools=[bank.note]).wait()
+    task.signal("end")
+    assert task.result() == "paid 1"
+
+
+def test_missing_approver_is_reported_before_any_code_runs(js, approver, bank, caplog):
+    session = js.session(tools=bank.tools)
+    for options, warnings in ({"approver": approver}, 0), ({}, 1), ({}, 1):
+        CodeTool(session, **options).describe()
+        assert caplog.text.count("approver=") == warnings
+
+
 def test_tool_objects_of_frameworks_are_refused(js):
     def with_schema(arguments):
         return arguments

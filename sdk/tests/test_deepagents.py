@@ -15,7 +15,10 @@ from langchain_tests.integration_tests import SandboxIntegrationTests
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.checkpoint.sqlite import SqliteSaver
 from langgraph.config import get_stream_writer
-from langgraph.types import Command
+from langgraph.func import entrypoint
+from langgraph.func import task as graph_task
+from langgraph.types import Command, RetryPolicy
+from langgraph.types import interrupt as graph_interrupt
 from mcp_v8.deepagents import Sandbox, code_tool
 from support import WAIT_SECS, orders
 
@@ -205,8 +208,49 @@ def test_replay_of_an_old_checkpoint_decides_no_later_call(js, approver, bank):
     assert bank.calls == ["start", 1]
 
 
-async def test_output_can_go_to_the_custom_stream(js):
-    tool = code_tool(js.session(), on_output=lambda line: get_stream_writer()(line))
+@pytest.mark.parametrize("form", ["task", "awaited task", "async task", "subgraph"])
+async def test_tasks_and_subgraphs_run_for_each_call(js, approver, form):
+    attempts = []
+    retried = graph_task(retry_policy=RetryPolicy(initial_interval=0, jitter=False))
+
+    def charge(cents):
+        attempts.append(cents)
+        if len(attempts) == 1:
+            raise ConnectionError
+        return cents
+
+    async def charge_async(cents):
+        return charge(cents)
+
+    def pay(cents):
+        return retried(charge)(cents).result()
+
+    async def pay_async(cents):
+        return await retried(charge_async if form == "async task" else charge)(cents)
+
+    function = {"task": pay, "subgraph": lambda cents: entrypoint()(pay).invoke(cents)}.get(form, pay_async)
+    tool = code_tool(js.session(tools=[mcp_v8.Tool(function, name="pay", needs_approval=True)]), approver=approver)
+    agent = create_agent(scripted(["[await tools.pay({cents: 1}), await tools.pay({cents: 2})]"]), [tool], checkpointer=InMemorySaver())
+    state = agent.invoke(answer(agent.invoke({"messages": "Go"}, THREAD), True), THREAD)
+    state = await agent.ainvoke(answer(state, True), THREAD)
+    assert (results(state)[0].content, attempts) == ("Result:\n[1,2]", [1, 1, 2])
+
+
+def test_interrupt_in_a_tool_does_not_get_the_answer_to_an_approval(js, approver, bank):
+    def wipe():
+        bank.calls.append(graph_interrupt("Delete everything?"))
+
+    tool = code_tool(js.session(tools=[*bank.tools, wipe]), approver=approver)
+    agent = create_agent(scripted([f"{TWO_PAYMENTS}; await tools.wipe()"]), [tool], checkpointer=InMemorySaver())
+    state = agent.invoke(answer(agent.invoke({"messages": "Go"}, THREAD), True), THREAD)
+    approve_elsewhere(approver, request_of(state)["task_id"])
+    assert "can't use interrupt" in results(agent.invoke(answer(state, False), THREAD))[0].content
+    assert bank.calls == ["start", 1, 2]
+
+
+@pytest.mark.parametrize("durable", [False, True])
+async def test_output_can_go_to_the_custom_stream(js, durable):
+    tool = code_tool(js.session(), durable=durable, on_output=lambda line: get_stream_writer()(line))
     agent = create_agent(scripted(["console.log('a'); console.log('b')"]), [tool])
     assert [line async for line in agent.astream({"messages": "Go"}, stream_mode="custom")] == ["a", "b"]
 

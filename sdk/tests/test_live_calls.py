@@ -2,6 +2,7 @@
 
 import asyncio
 import sys
+import threading
 
 import mcp_v8
 import pytest
@@ -96,6 +97,36 @@ async def test_cancellation_during_the_creation_stops_the_task(node):
         with pytest.raises(asyncio.CancelledError):
             await call
         assert [task.status async for task in js.tasks(session=session.name)] == ["cancelled"]
+
+
+@pytest.mark.parametrize(("is_async", "name"), [(False, "coroutine"), (False, "cooperative"), (True, "coroutine"), (True, "blocking")])
+async def test_wait_secs_ends_a_call_that_never_returns(js, async_js, is_async, name, monkeypatch):
+    started, released = threading.Event(), threading.Event()
+    outcomes = []
+
+    class DeadlineAtCall(mcp_v8._transport.Deadline):
+        def has_passed(self):
+            return started.is_set() and self.end != float("inf")
+
+    async def coroutine():
+        started.set()
+        outcomes.append(await asyncio.sleep(WAIT_SECS))
+
+    def blocking():
+        started.set()
+        outcomes.append(released.wait(WAIT_SECS))
+
+    def cooperative(context: ToolContext):
+        started.set()
+        outcomes.append(context.cancelled.wait(WAIT_SECS))
+
+    monkeypatch.setattr("mcp_v8._code_task.Deadline", DeadlineAtCall)
+    tools = [coroutine, blocking, Tool(cooperative, with_context=True)]
+    session = await async_js.session(tools=tools) if is_async else js.session(tools=tools)
+    reply = CodeTool(session, durable=True).run(f"await tools.{name}().catch(String)")
+    assert (await reply if is_async else reply).text.startswith("The code was cancelled")
+    assert outcomes == ([True] if name == "cooperative" else [])
+    released.set()
 
 
 def test_abandoned_call_does_not_block_the_session(node):

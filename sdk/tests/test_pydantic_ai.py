@@ -73,6 +73,7 @@ class Chat:
         self.codes = ()
         self.returns = []
         self.lines = []
+        self.options = {}
 
     def respond(self, messages, _info):
         if len(messages) == 1:
@@ -81,7 +82,7 @@ class Chat:
         return ModelResponse([TextPart("\n".join(str(part.content) for part in self.returns))])
 
     def agent(self):
-        tool = code_tool(self.session, approver=self.approver, on_output=self.lines.append)
+        tool = code_tool(self.session, approver=self.approver, on_output=self.lines.append, **self.options)
         return Agent(FunctionModel(self.respond), tools=[tool], output_type=[str, DeferredToolRequests])
 
     async def start(self, *codes):
@@ -166,6 +167,17 @@ async def test_old_answers_decide_no_later_call(chat, bank):
     assert bank.calls == ["start", 1]
     await chat.answer(second, True)
     assert (bank.calls, chat.lines) == (["start", 1, 2], ["before", "after"])
+
+
+async def test_required_decisions_make_a_repeat_harmless(chat, bank):
+    chat.options = {"require_decisions": True}
+    result = await chat.start(TWO_PAYMENTS)
+    decisions = {result.output.metadata["call_0"]["approvals"][0]["approval_id"]: True}
+    for _ in range(2):
+        with pytest.raises(UserError, match="nothing was approved"):
+            await chat.answer(result, True)
+        result = await chat.answer(result, True, decisions=decisions)
+    assert bank.calls == ["start", 1]
 
 
 async def test_repeated_denial_still_ends_the_code(chat, approver, bank):

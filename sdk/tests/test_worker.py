@@ -38,6 +38,14 @@ def test_two_workers_run_each_call_once(js, approver, bank):
     unlabelled.cancel()
 
 
+def test_worker_refuses_a_call_that_lacks_its_approval(js, bank):
+    session = js.session(tools=[bank.pay])
+    task = js.task(session.start_task("await tools.pay({cents: 1}).catch(String)").id)
+    with running(js.worker(bank.tools, session=session.name)):
+        assert "now needs approval" in task.result(WAIT_SECS)
+    assert bank.calls == []
+
+
 async def test_calls_are_bounded_and_stop_finishes_them(async_js):
     started = []
     is_full = anyio.Event()

@@ -19,7 +19,8 @@ def refund(order: int) -> str:
 
 
 async def ask_in_terminal(call: Approval) -> bool:
-    return await asyncio.to_thread(input, f"Allow {call.tool} {call.arguments}? [y/N] ") == "y"
+    action = "Allow" if call.kind == "call" else "It may have run already. Repeat"
+    return await asyncio.to_thread(input, f"{action} {call.tool} {call.arguments}? [y/N] ") == "y"
 
 
 async def code_tool(session: mcp_v8.AsyncSession, ask: Callable[[Approval], Awaitable[bool]]) -> FunctionTool:

@@ -4,7 +4,7 @@ import functools
 import inspect
 from collections.abc import Iterator
 
-FLAG_NAMES = ("needs_approval", "needsApproval", "requires_approval", "require_approval")
+FLAG_NAMES = ("needs_approval", "needsApproval", "requires_approval", "requiresApproval", "require_approval", "requireApproval")
 
 
 def asks_for_approval(tool: object) -> bool:

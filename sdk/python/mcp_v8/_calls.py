@@ -5,6 +5,7 @@ import contextlib
 import functools
 import inspect
 import logging
+import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from typing import Any
 
@@ -12,20 +13,32 @@ import pydantic
 
 from ._encoding import serialize, to_json
 from ._parameters import ArgumentError, describe_rejection
+from ._timeline import lacks_approval
 from ._tool_context import ToolContext
 from ._tools import Tool
 from ._transport import JSON_CONTENT, POLL_TIMEOUT, Transport
-from .errors import InvalidRequestError
+from .errors import ApiError, InvalidRequestError
 
 MESSAGE_CHARS_MAX = 4096
 UNSENT = "the function ran, but its result can't be sent"
+UNAPPROVED = "the call was not run: the tool now needs approval, which this code cannot request; make the call in new code"
 logger = logging.getLogger("mcp_v8")
 
 
 async def answer(
-    transport: Transport[Any], tools: Mapping[str, Tool], parent: str, call: Mapping[str, Any], context: ToolContext, **claim: str
+    transport: Transport[Any],
+    tools: Mapping[str, Tool],
+    parent: str,
+    call: Mapping[str, Any],
+    context: ToolContext,
+    expired: threading.Event | None = None,
+    /,
+    **claim: str,
 ) -> bool:
-    """Runs one call of the execution or task at the path `parent`. Returns whether its result was accepted."""
+    """Runs one call of the execution or task at the path `parent`. Returns whether its result was accepted.
+
+    Setting `expired` ends the wait for the function, unless that blocks the calling thread.
+    """
 
     async def post(body: bytes) -> bool:
         path = f"{parent}/calls/{call['call_id']}/result"
@@ -36,9 +49,10 @@ async def answer(
         return await post(serialize({**claim, **fields, "error": message[:MESSAGE_CHARS_MAX].encode(errors="replace").decode()}))
 
     try:
+        await _authorize(transport, tools[call["tool"]], parent, context)
         function = _bind(tools[call["tool"]], call["arguments"], context)
         invoke = _invoke_async if inspect.iscoroutinefunction(function) else _invoke
-        body = await transport.mode.call(functools.partial(invoke, function, claim))
+        body = await transport.mode.call(functools.partial(invoke, function, claim), expired)
     except _RejectedCallError as error:
         # Nodes before 0.6.0 refuse the field.
         with contextlib.suppress(InvalidRequestError):
@@ -62,6 +76,19 @@ class _ResultError(Exception):
 
 class _RejectedCallError(Exception):
     """The arguments are invalid. Unlike a `ValidationError` from the function, this means that nothing has run."""
+
+
+async def _authorize(transport: Transport[Any], tool: Tool, parent: str, context: ToolContext) -> None:
+    """The node applies the declarations with which the code started, and the tool may have changed since."""
+    if not tool._needs_approval():
+        return
+    try:
+        if not context.task_id or await lacks_approval(transport, parent, context.call_id):
+            raise PermissionError(UNAPPROVED)
+    except ApiError as error:
+        raise PermissionError(f"the call was not run, because its approval could not be read: {error}") from error
+    if context.cancelled.is_set():
+        raise PermissionError("the call was not run, because its code was cancelled")
 
 
 def _bind(tool: Tool, arguments: Any, context: ToolContext) -> Callable[[], Any]:

@@ -34,13 +34,19 @@ class Claim:
         claimed = await self._transport.post(f"{self._path}/calls/claim", request, timeout=POLL_TIMEOUT)
         return next(iter(claimed["calls"]), None)
 
-    async def answer(self, call: Mapping[str, Any], retry_secs_min: float = 0, cancelled: threading.Event | None = None) -> None:
+    async def answer(
+        self,
+        call: Mapping[str, Any],
+        retry_secs_min: float = 0,
+        cancelled: threading.Event | None = None,
+        expired: threading.Event | None = None,
+    ) -> None:
         """Runs the call, and retries the delivery of its result for at least `retry_secs_min`."""
         context = ToolContext(call["call_id"], task_id=self._task_id, cancelled=cancelled or threading.Event())
         delivery = copy.copy(self._transport)
         delivery.retry_secs = max(delivery.retry_secs, retry_secs_min)
         async with self._transport.mode.repeating(self._renew, self._renewal_secs):
-            await answer(delivery, self._tools, self._path, call, context, claim=self._token)
+            await answer(delivery, self._tools, self._path, call, context, expired, claim=self._token)
 
     async def _renew(self) -> None:
         # The server accepts a late result until someone decides the call's outcome.

@@ -31,6 +31,9 @@ APPROVER_HINT = "give the code tool `approver=`, a client with an approver's key
 PARK_SECS_MAX = 10
 PARK_POLL_SECS = 0.05
 OUTPUT_POLL_SECS = 0.2
+DEADLINE_POLL_SECS = 0.2
+# The server's default time for the `finally` blocks of cancelled code.
+CLEANUP_SECS = 60
 # How far the server's clock may be ahead.
 CLOCK_SKEW_SECS = 1
 REASON_BYTES_MAX = 1024
@@ -53,6 +56,9 @@ class CodeTask(Task[Mode]):
         self.output_reader = output
         self._is_abandoned = False
         self._calls_cancelled = threading.Event()
+        self._calls_expired = threading.Event()
+        self._running_calls = 0
+        self._is_overdue = False
 
     async def decide(self, info: TaskInfo, decisions: Decisions, approver: Transport[Any]) -> None:
         """Commits the decisions about open approvals. For any other approval, the earlier decision holds."""
@@ -82,12 +88,12 @@ class CodeTask(Task[Mode]):
     async def advance(self, wait_secs: float) -> Reply:
         """Answers calls until the task ends or only a person can advance it. Cancels it after `wait_secs`."""
         try:
-            info = await self._serve(Deadline(wait_secs), LEASE_SECS, until_input=True)
+            info = await self._serve_within(wait_secs)
             # Calls that run in parallel with an open approval should not have to wait for it.
             parking = Deadline(PARK_SECS_MAX)
             while not (info.finished or self._is_idle(info) or parking.has_passed()):
                 await self._mode.sleep(PARK_POLL_SECS)
-                info = await self._serve(Deadline(wait_secs), LEASE_SECS, until_input=True)
+                info = await self._serve_within(wait_secs)
         except TimeoutError:
             # The error then comes from the application's `on_output`.
             if self._is_abandoned:
@@ -98,8 +104,9 @@ class CodeTask(Task[Mode]):
     async def abort(self, cause: str) -> Reply:
         with contextlib.suppress(ConflictError):
             await self._transport.post(f"{self._path}/cancel")
-        # The server limits the time for the code's `finally` blocks.
-        info = await self._serve(Deadline(None), LEASE_SECS, until_input=False)
+        # The server limits the time for the code's `finally` blocks, but not for the functions that they call.
+        async with self._limiting_calls(Deadline(CLEANUP_SECS)):
+            info = await self._serve(Deadline(None), LEASE_SECS, until_input=False)
         reply = finished_reply(info)
         if info.status != "cancelled":
             return reply
@@ -123,6 +130,30 @@ class CodeTask(Task[Mode]):
                 await self.abandon()
                 raise
 
+    async def _serve_within(self, wait_secs: float) -> TaskInfo:
+        deadline = Deadline(wait_secs)
+        async with self._limiting_calls(deadline):
+            info = await self._serve(deadline, LEASE_SECS, until_input=True)
+        if self._is_overdue:
+            raise TimeoutError
+        return info
+
+    def _limiting_calls(self, deadline: Deadline) -> contextlib.AbstractAsyncContextManager[None]:
+        """Stops the task if a function runs past the deadline. Both `_serve` and an ordinary cancellation would wait for it."""
+
+        async def check() -> None:
+            if not (self._running_calls and deadline.has_passed()) or self._calls_expired.is_set():
+                return
+            self._is_overdue = True
+            # The task must end first, or its code would continue with the function's error. The next check retries.
+            with contextlib.suppress(Error):
+                with contextlib.suppress(ConflictError, NotFoundError):
+                    await self._transport.post(f"{self._path}/cancel", query={"force": True})
+                self._calls_cancelled.set()
+                self._calls_expired.set()
+
+        return self._mode.repeating(check, DEADLINE_POLL_SECS)
+
     async def _poll(self, spawn: Spawn, poll_secs: float, lease_secs: float) -> TaskInfo | None:
         if self._is_abandoned:
             raise AbandonedError
@@ -140,7 +171,14 @@ class CodeTask(Task[Mode]):
         # A blocking function would delay the lines that precede its call.
         await self.read_output()
         if not self._is_abandoned:
-            await spawn(functools.partial(claim.answer, call, cancelled=self._calls_cancelled))
+            await spawn(functools.partial(self._answer, claim, call))
+
+    async def _answer(self, claim: Claim, call: Mapping[str, Any]) -> None:
+        self._running_calls += 1
+        try:
+            await claim.answer(call, cancelled=self._calls_cancelled, expired=self._calls_expired)
+        finally:
+            self._running_calls -= 1
 
     def _is_idle(self, info: TaskInfo) -> bool:
         has_work = any(call["state"] != "in_doubt" and call["tool"] in self._tools for call in info.waiting.client_calls)

@@ -2,10 +2,12 @@
 
 import hashlib
 import json
+import logging
+import weakref
 from typing import Any
 
 from ._client import Client
-from ._code_task import DECISIONS_USAGE, CodeTask, Decisions, are_decisions
+from ._code_task import APPROVER_HINT, DECISIONS_USAGE, CodeTask, Decisions, are_decisions
 from ._description import Description, fetch_description
 from ._execution import Execution, OnOutput
 from ._modes import Mode, operation
@@ -15,7 +17,7 @@ from ._sessions import Session
 from ._task_call import TaskCall
 from ._task_output import OutputReader
 from ._tools import declarations
-from ._transport import Handle, segment, with_key
+from ._transport import Handle, Transport, segment, with_key
 from .errors import ConflictError, InvalidRequestError
 from .models import TaskInfo
 
@@ -23,6 +25,8 @@ WAIT_SECS = 600
 OUTPUT_OFFSETS_MAX = 1000
 INTERRUPTED = "The code was interrupted, and was not run again. Its calls may have taken effect, so check them before you repeat any."
 NOT_RUN = "This call was not run, because other code in the session was waiting for a person. Repeat it once you have that code's result."
+logger = logging.getLogger("mcp_v8")
+_checked_clients: weakref.WeakSet[Transport[Any]] = weakref.WeakSet()
 
 
 class CodeTool(Handle[Mode]):
@@ -110,6 +114,8 @@ class CodeTool(Handle[Mode]):
 
     async def _described(self) -> Description:
         self._description = self._description or await fetch_description(self._transport, self.session)
+        if self._description.needs_task and self._approver is self._transport:
+            await _warn_of_missing_approver(self._transport)
         return self._description
 
     async def _is_durable(self) -> bool:
@@ -157,6 +163,15 @@ class CodeTool(Handle[Mode]):
     def _task(self, task_id: str, on_output: OnOutput = None, offset: int | None = None) -> CodeTask[Mode]:
         reader = OutputReader(self._transport, on_output, offset) if on_output else None
         return CodeTask(self._transport, task_id, self.session.tools, reader)
+
+
+async def _warn_of_missing_approver(transport: Transport[Any]) -> None:
+    """Warns once for each client. It is not an error, because all decisions may be made in the console."""
+    if transport.local or transport in _checked_clients:
+        return
+    if (await transport.get("/api/me"))["proof"] != "anonymous":
+        logger.warning("calls need approval, which this client cannot give; %s", APPROVER_HINT)
+    _checked_clients.add(transport)
 
 
 def _digest(*parts: str | None) -> str:

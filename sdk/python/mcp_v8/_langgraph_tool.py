@@ -1,5 +1,6 @@
 """The code tool for LangGraph and deepagents. Code that waits for a person interrupts the graph."""
 
+import contextlib
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,6 +18,7 @@ from ._client import Client
 from ._code_task import DECISIONS_USAGE, are_decisions
 from ._code_tool import WAIT_SECS, CodeTool
 from ._execution import OnOutput
+from ._langgraph_isolation import without_replay
 from ._modes import Sync, finish
 from ._reply import Reply
 from ._sessions import Session
@@ -95,7 +97,7 @@ class _GraphCall:
             decisions = answer.get("decisions") if isinstance(answer, Mapping) else None
             # LangGraph would replay an invalid answer forever if it raised an error, so it gets another interrupt.
             is_valid = are_decisions(decisions)
-            with self.tool._lock.threads:
+            with self.tool._lock.threads, without_replay() if is_durable else contextlib.nullcontext():
                 if request:
                     reply = self.tool.resume(request["task_id"], decisions if is_valid else None, on_output=on_output)
                 else:

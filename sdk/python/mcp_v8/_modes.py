@@ -78,9 +78,9 @@ class Sync:
     async def sleep(self, secs: float) -> None:
         time.sleep(secs)
 
-    async def call(self, function: Callable[[], Any]) -> Any:
+    async def call(self, function: Callable[[], Any], expired: threading.Event | None = None) -> Any:
         value = function()
-        return _threads.wait_for(value) if inspect.isawaitable(value) else value
+        return _threads.wait_for(value, expired) if inspect.isawaitable(value) else value
 
     async def resolve(self, value: Any) -> Any:
         """Runs the coroutine that an application's callback has returned, if any."""
@@ -149,9 +149,37 @@ class Async:
     async def sleep(self, secs: float) -> None:
         await anyio.sleep(secs)
 
-    async def call(self, function: Callable[[], Any]) -> Any:
-        value = function() if inspect.iscoroutinefunction(function) else await anyio.to_thread.run_sync(function)
-        return await value if inspect.isawaitable(value) else value
+    async def call(self, function: Callable[[], Any], expired: threading.Event | None = None) -> Any:
+        async def check_expiry() -> None:
+            if expired and expired.is_set():
+                raise TimeoutError
+
+        async with self.repeating(check_expiry, _threads.EXPIRY_POLL_SECS) if expired else contextlib.nullcontext():
+            value = function() if inspect.iscoroutinefunction(function) else await self._call_in_thread(function, expired)
+            return await value if inspect.isawaitable(value) else value
+
+    async def _call_in_thread(self, function: Callable[[], Any], expired: threading.Event | None) -> Any:
+        """A cancellation waits for the thread, unless the call has expired."""
+        if not expired:
+            return await anyio.to_thread.run_sync(function)
+        progress: concurrent.futures.Future[None] = concurrent.futures.Future()
+
+        def call() -> Any:
+            if not progress.set_running_or_notify_cancel():
+                return None
+            try:
+                return function()
+            finally:
+                progress.set_result(None)
+
+        cancellation = anyio.get_cancelled_exc_class()
+        try:
+            return await anyio.to_thread.run_sync(call, abandon_on_cancel=True)
+        except cancellation:
+            with anyio.CancelScope(shield=True):
+                while not (progress.cancel() or progress.done() or expired.is_set()):
+                    await self.sleep(_threads.EXPIRY_POLL_SECS)
+            raise
 
     async def resolve(self, value: Any) -> Any:
         return await value if inspect.iscoroutine(value) else value

@@ -46,11 +46,13 @@ def code_tool(
     durable: bool | None = None,
     wait_secs: float = WAIT_SECS,
     on_output: OnOutput = None,
+    require_decisions: bool = False,
 ) -> Tool[Any]:
     """Returns a tool with which a model runs code in the session. The options are those of `CodeTool`.
 
     Code that waits raises `ApprovalRequired` with `Reply.request` as its metadata. Approving the tool call approves all
     of those calls, unless the answer's metadata has `decisions`. Denying it also denies the code's later calls.
+    `require_decisions` refuses an approval without `decisions`, because a copy of it would approve the code's next call.
     """
     if not isinstance(session._mode, Async):
         raise TypeError("this adapter takes an asynchronous session; use connect_async() or local_async()")
@@ -58,7 +60,7 @@ def code_tool(
     tool_name = name or tool.name
 
     async def run_code(context: RunContext[Any], code: str) -> Any:
-        reply = await _run(tool, context, code, on_output)
+        reply = await _run(tool, context, code, on_output, require_decisions)
         if reply.waiting:
             _record(context, code, reply)
             raise ApprovalRequired(metadata=reply.request)
@@ -76,7 +78,7 @@ def code_tool(
     return Tool(run_code, name=tool_name, description=description, prepare=prepare, sequential=True)
 
 
-async def _run(tool: CodeTool[Async], context: RunContext[Any], code: str, on_output: OnOutput) -> Reply:
+async def _run(tool: CodeTool[Async], context: RunContext[Any], code: str, on_output: OnOutput, require_decisions: bool) -> Reply:
     response = _last_response(context.messages)
     call_id = context.tool_call_id
     if not (response and call_id):
@@ -84,6 +86,8 @@ async def _run(tool: CodeTool[Async], context: RunContext[Any], code: str, on_ou
     if deferral := _deferrals(response).get(call_id):
         if code != deferral["code"]:
             raise UserError("the code has already started, so override_args can't change it; deny the call instead")
+        if require_decisions and context.tool_call_approved and "decisions" not in (context.tool_call_metadata or {}):
+            raise UserError('the answer names no call, so nothing was approved; pass metadata={tool_call_id: {"decisions": {...}}}')
         return await tool.resume(deferral["task_id"], _decisions(context, deferral), on_output=on_output)
     turn = f"{response.run_id} {response.timestamp.timestamp()}"
     if context.tool_call_approved and await tool._find(code, call_id) and not await tool._find(code, call_id, turn):

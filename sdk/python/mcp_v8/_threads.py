@@ -5,10 +5,11 @@ import contextvars
 import os
 import threading
 from collections.abc import Awaitable, Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from typing import TypeVar
 
 T = TypeVar("T")
+EXPIRY_POLL_SECS = 0.1
 
 # The event loops by process and by depth. A coroutine that calls the blocking client blocks its loop, so the coroutines
 # of that inner call need the next one. They last as long as the process, because applications bind objects to them.
@@ -30,8 +31,8 @@ def start(function: Callable[[], T]) -> Future[T]:
     return outcome
 
 
-def wait_for(awaitable: Awaitable[T]) -> T:
-    """Awaits on the shared event loop, with the caller's context variables. Ctrl-C cancels the awaitable."""
+def wait_for(awaitable: Awaitable[T], expired: threading.Event | None = None) -> T:
+    """Awaits on the shared event loop, with the caller's context variables. Ctrl-C or `expired` cancels the awaitable."""
     outcome: Future[T] = Future()
 
     async def forward() -> None:
@@ -43,6 +44,9 @@ def wait_for(awaitable: Awaitable[T]) -> T:
 
     task = asyncio.run_coroutine_threadsafe(forward(), _shared_loop())
     try:
+        while expired and not wait([outcome], EXPIRY_POLL_SECS).done:
+            if expired.is_set():
+                raise TimeoutError
         return outcome.result()
     finally:
         task.cancel()

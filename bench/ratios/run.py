@@ -16,12 +16,15 @@ import compute
 import idle_costs
 import programs
 import realistic
+import regression
 import report
 import small_runs
 import startup
 import templates
 from harness import ROOT, TARGET, Harness
 
+ROUNDS = 5
+SECONDS = 1
 PARTS = {
     "scripts": realistic.beside_workerd,
     "monty": realistic.beside_monty,
@@ -40,7 +43,7 @@ PARTS = {
     "turns": idle_costs.sessions_in_turn,
     "tool-call": idle_costs.tool_call,
     "const": idle_costs.long_history,
-    "regression": small_runs.regression,
+    "regression": regression.small_runs,
     "stored": realistic.stored_bytes,
 }
 
@@ -55,13 +58,13 @@ def binary(variable: str, package: str) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)} (default: all)")
-    parser.add_argument("--rounds", type=int, default=5, help="the number of alternating rounds")
-    parser.add_argument("--seconds", type=float, default=1, help="the duration of one measurement of a rate")
+    parser.add_argument("--rounds", type=int, help=f"the number of alternating rounds (default: {ROUNDS}; regression: {regression.ROUNDS})")
+    parser.add_argument("--seconds", type=float, help=f"the time for one rate (default: {SECONDS}; regression: {regression.SECONDS})")
     parser.add_argument("--chart", type=Path, default=TARGET / "ratios.svg", help="where to write the chart")
     options = parser.parse_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"unknown part {', '.join(unknown)}; choose from {', '.join(PARTS)}")
-    if options.rounds < 1 or options.seconds <= 0:
+    if any(value is not None and value <= 0 for value in (options.rounds, options.seconds)):
         parser.error("--rounds and --seconds must be positive")
     builds, load = {"current": binary("MCP_V8", "mcp-v8")}, binary("LOAD", "mcp-v8-load")
     if baseline := os.environ.get("BASELINE"):
@@ -72,7 +75,8 @@ def main() -> None:
     rows = []
     with tempfile.TemporaryDirectory(dir=work) as directory:
         for part in options.parts or PARTS:
-            for row in PARTS[part](Harness(builds, load, Path(directory), options.rounds, options.seconds)):
+            rounds, seconds = (regression.ROUNDS, regression.SECONDS) if part == "regression" else (ROUNDS, SECONDS)
+            for row in PARTS[part](Harness(builds, load, Path(directory), options.rounds or rounds, options.seconds or seconds)):
                 print(report.table_row(row), flush=True)
                 rows.append(row)
     if headlines := [row for row in rows if row.headline]:

@@ -32,20 +32,6 @@ def stateless(harness: Harness) -> Iterator[Comparison]:
             )
 
 
-def regression(harness: Harness) -> Iterator[Comparison]:
-    if "baseline" not in harness.programs:
-        return
-    with harness.nodes() as nodes:
-        for name, fields in (("Stateless run", {}), ("Run in a session", {"session": "s{client}"})):
-            cases = {build: harness.runs(address, COUNT, **fields) for build, address in nodes.items()}
-            # A node compresses and stores its engine after the first session.
-            for address in nodes.values():
-                store_engine(address)
-            for clients in CLIENTS:
-                rates = harness.alternate(cases, clients)
-                yield Comparison(f"{name} ÷ baseline, {describe_clients(clients)}", "runs/s", rates["current"], rates["baseline"])
-
-
 def store_engine(address: str) -> None:
     """Takes a step in a durable program, which waits until the engine is stored."""
     client = Client(address)

@@ -1,9 +1,10 @@
-"""A proxy for an S3 server on loopback that backdates blobs, because no setting shortens the bucket sweep's grace period."""
+"""A proxy for an S3 server on loopback. It counts requests, and backdates blobs because no setting shortens the sweep's grace period."""
 
 import contextlib
 import http.client
 import re
 import threading
+from collections import Counter
 from datetime import datetime, timedelta
 from email.utils import format_datetime, parsedate_to_datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -11,6 +12,7 @@ from typing import Self
 from urllib.parse import unquote
 
 TIMEOUT_SECS = 120
+SUBJECTS = {"blobs/": "blobs", "/log-": "archived log", "/snapshot": "archived snapshots", "claim": "claim"}
 
 
 class AgeingProxy(ThreadingHTTPServer):
@@ -21,6 +23,23 @@ class AgeingProxy(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.upstream_port = upstream_port
         self.added_age = added_age
+        self._lock = threading.Lock()
+        self._requests: Counter[str] = Counter()
+        self._bytes: Counter[str] = Counter()
+
+    def record(self, method: str, path: str, body_bytes: int) -> None:
+        operation = "LIST" if "list-type=" in path else "DELETE" if "?delete" in path else method
+        subject = next((name for marker, name in SUBJECTS.items() if marker in unquote(path)), "other")
+        with self._lock:
+            self._requests[f"{operation} {subject}"] += 1
+            self._bytes[f"{operation} {subject}"] += body_bytes
+
+    def take_traffic(self) -> tuple[Counter[str], Counter[str]]:
+        """Returns the requests and the bytes of their bodies since the previous call, by kind."""
+        with self._lock:
+            traffic = self._requests, self._bytes
+            self._requests, self._bytes = Counter(), Counter()
+        return traffic
 
     def __enter__(self) -> Self:
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -48,6 +67,7 @@ class _Handler(BaseHTTPRequestHandler):
             upstream.request(self.command, self.path, request_body, dict(self.headers))
             response = upstream.getresponse()
             body = response.read()
+        self.server.record(self.command, self.path, len(request_body) + len(body))
         headers = {name.lower(): value for name, value in response.getheaders()}
         # The claim and the archive keep their real ages.
         if "blobs/" in unquote(self.path):

@@ -23,11 +23,10 @@ from pathlib import Path
 import endurance
 import footprint
 import report
-import slow_tool
 from fleet_agents import Fleet, Turn, calibrate
-from harness import ERRORS_ONLY, TARGET, Client, Comparison
+from fleet_deployment import Deployment, deploy
+from harness import TARGET, Client, Comparison, Samples
 from small_runs import store_engine
-from testbed import Node
 
 ADDED_MS_MAX = 100
 GROWTH_FACTOR = 1.25
@@ -83,31 +82,34 @@ class Step:
 
 
 @contextlib.contextmanager
-def start(program: str, options: argparse.Namespace, seed: int, *flags: str) -> Iterator[tuple[Fleet, Node]]:
-    """Runs a node, and yields it with its empty fleet."""
-    with tempfile.TemporaryDirectory(dir=options.work) as name:
-        directory = Path(name)
-        with Node(program, slow_tool.config_flag(directory), *flags, *options.flag, directory=directory, environment=ERRORS_ONLY) as node:
+def start(program: str, options: argparse.Namespace, seed: int, *flags: str) -> Iterator[tuple[Fleet, Deployment]]:
+    """Runs the nodes, and yields them with their empty fleet."""
+    with deploy(program, *flags, *options.flag, size=options.nodes, has_bucket=options.bucket) as deployment:
+        for node in deployment.nodes:
             store_engine(node.address)
-            client = Client(node.address)
-            client.run("await tools.slow.wait({ ms: 0 })")
-            yield Fleet(node.port, calibrate(client), seed), node
+            Client(node.address).run("await tools.slow.wait({ ms: 0 })")
+        jobs = calibrate(Client(deployment.nodes[0].address))
+        yield Fleet([node.port for node in deployment.nodes], jobs, seed), deployment
 
 
-async def find_capacity(fleet: Fleet, node: int, agents: int, seconds: float) -> int:
-    idle_mib = footprint.total_memory_mib(node)
+async def find_capacity(fleet: Fleet, deployment: Deployment, agents: int, seconds: float, ageing_secs: float) -> int:
+    idle_mib = deployment.memory_mib()
     capacity = misses = 0
+    fleet.grow_to(agents)
+    await fleet.observe(ageing_secs)
     while misses < MISSES_MAX:
         fleet.grow_to(agents)
         await fleet.observe(WARM_UP_SECS)
         started = time.monotonic()
-        before = footprint.cpu_time(node)
+        deployment.take_bucket_traffic()
+        # With hundreds of processes, reading their clocks would delay the agents.
+        before = await asyncio.to_thread(deployment.cpu_time)
         turns = await fleet.observe(seconds) or [Turn(math.inf, 0, "no run ended")]
         while len(turns) < STEP_RUNS_MIN and not any(turn.error for turn in turns):
             turns += await fleet.observe(1)
-        cpu = footprint.cpu_time(node) - before
+        cpu = deployment.cpu_time() - before
         elapsed_secs = time.monotonic() - started
-        step = Step(agents, elapsed_secs, turns, cpu, await asyncio.to_thread(footprint.total_memory_mib, node) - idle_mib)
+        step = Step(agents, elapsed_secs, turns, cpu, await asyncio.to_thread(deployment.memory_mib) - idle_mib)
         print(step.table_row(), flush=True)
         if error := max(turn.error for turn in turns):
             print(error, file=sys.stderr)
@@ -117,6 +119,7 @@ async def find_capacity(fleet: Fleet, node: int, agents: int, seconds: float) ->
             misses += 1
         agents = math.ceil(agents * GROWTH_FACTOR)
     print(f"\n{describe_tail(turns)}")
+    deployment.print_bucket_traffic(len(turns), elapsed_secs)
     return capacity
 
 
@@ -137,32 +140,54 @@ async def hold(fleet: Fleet, node: int, agents: int, seconds: float) -> bool:
     return not errors and all(trend.is_flat() for trend in trends)
 
 
-async def print_sizing(fleet: Fleet, node: Node, agents: int, seconds: float) -> None:
-    pid = node.process.pid
-
-    def resources() -> tuple[float, float, float, float]:
-        # Snapshots bound the Raft log.
-        stored_mib = footprint.disk_mib(node.data) - footprint.disk_mib(node.data / "raft")
-        return footprint.cpu_time(pid).total_ms, footprint.total_memory_mib(pid), len(footprint.descriptors(pid)), stored_mib
-
-    idle = resources()
+async def measure_sizing(fleet: Fleet, deployment: Deployment, options: argparse.Namespace) -> tuple[float, float]:
+    """Prints all resources, and returns the CPU time of a run and the memory of an agent."""
+    agents, seconds = options.agents, options.seconds
+    idle_mib, idle_descriptors = deployment.memory_mib(), deployment.descriptors()
     fleet.grow_to(agents)
+    await fleet.observe(options.ageing_secs)
+    stored_before_mib, cpu_before = deployment.stored_mib(), deployment.cpu_time()
+    deployment.take_bucket_traffic()
     turns = await fleet.observe(seconds)
-    cpu_ms, memory_mib, descriptors, stored_mib = (after - before for before, after in zip(idle, resources(), strict=True))
+    cpu_ms = (deployment.cpu_time() - cpu_before).total_ms
+    agent_mib = (deployment.memory_mib() - idle_mib) / agents
+    descriptors = (deployment.descriptors() - idle_descriptors) / agents
     if error := max((turn.error for turn in turns), default="no run ended"):
         sys.exit(error)
-    print(f"{agents} agents made {len(turns):,} runs in {seconds:.0f} s. Each run stored {stored_mib * 1024 / len(turns):.0f} KiB.")
-    millicores = cpu_ms / seconds / agents
-    print(f"Each agent used {millicores:.1f} millicores, {memory_mib / agents:.1f} MiB and {descriptors / agents:.1f} open files.")
+    runs = len(turns)
+    stored_kib = (deployment.stored_mib() - stored_before_mib) * 1024 / runs
+    print(f"{agents} agents made {runs:,} runs in {seconds} s. Each took {cpu_ms / runs:.1f} ms of CPU and stored {stored_kib:.0f} KiB.")
+    print(f"Added latency: p50 {added_ms(turns, 0.5):.0f} ms, p99 {added_ms(turns, 0.99):.0f} ms.")
+    print(f"Each agent used {cpu_ms / seconds / agents:.1f} millicores, {agent_mib:.1f} MiB and {descriptors:.1f} open files.")
+    deployment.print_bucket_traffic(runs, seconds)
+    return cpu_ms / runs, agent_mib
+
+
+def compare_sizing(options: argparse.Namespace) -> None:
+    def measure_build(program: str, seed: int, cpu_samples: Samples, memory_samples: Samples) -> None:
+        print(f"\n{program}, seed {seed}:\n", flush=True)
+        with start(program, options, seed) as (fleet, deployment):
+            cpu_ms, memory_mib = asyncio.run(measure_sizing(fleet, deployment, options))
+        cpu_samples.append(cpu_ms)
+        memory_samples.append(memory_mib)
+
+    cpu = Comparison("CPU of a run in the fleet ÷ baseline", "ms", [], [], "≤ 0.65")
+    memory = Comparison("Memory of an agent ÷ baseline", "MiB", [], [], "≤ 1.2")
+    for seed in range(options.seed, options.seed + options.rounds):
+        measure_build(options.program, seed, cpu.measured, memory.measured)
+        if options.baseline:
+            measure_build(options.baseline, seed, cpu.reference, memory.reference)
+    if options.baseline:
+        print("", report.TABLE_HEAD, report.table_row(cpu), report.table_row(memory), sep="\n")
 
 
 def measure(program: str, agents: int, options: argparse.Namespace, seed: int) -> float:
     print(f"\n{program}, seed {seed}:\n\n{TABLE_HEAD}", flush=True)
-    with start(program, options, seed) as (fleet, node):
-        capacity = asyncio.run(find_capacity(fleet, node.process.pid, agents, options.seconds))
+    with start(program, options, seed) as (fleet, deployment):
+        capacity = asyncio.run(find_capacity(fleet, deployment, agents, options.seconds, options.ageing_secs))
     if not capacity:
         sys.exit(f"{agents} agents already miss the goal: start with fewer, on an idle machine")
-    print(f"\nThe node serves {capacity} agents.")
+    print(f"\nThe capacity is {capacity} agents.")
     return capacity
 
 
@@ -171,9 +196,12 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("program", help="the mcp-v8 binary")
     parser.add_argument("--agents", type=int, default=100, help="the size of the first step")
     parser.add_argument("--baseline", help="an older binary to measure in each round")
-    parser.add_argument("--baseline-agents", type=int, default=50, help="the size of its first step")
+    parser.add_argument("--baseline-agents", type=int, default=100, help="the size of its first step")
     parser.add_argument("--seconds", type=int, default=30, help=f"the measured time of a step, extended until {STEP_RUNS_MIN} runs end")
     parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--ageing-secs", type=int, default=0, help="how long the first agents run before the search or the sizing")
+    parser.add_argument("--nodes", type=int, default=1, help="the size of the cluster")
+    parser.add_argument("--bucket", action="store_true", help="add a SeaweedFS bucket, and count its requests")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--hold", type=int, metavar="SECONDS", help="keep --agents agents for this long")
     mode.add_argument("--sizing", action="store_true", help="run --agents agents for --seconds, and report their resources")
@@ -181,8 +209,10 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     parser.add_argument("--work", type=Path, default=TARGET, help="where to create the node's directory")
     options = parser.parse_args()
-    if min(options.agents, options.baseline_agents, options.seconds, options.rounds) < 1:
-        parser.error("the numbers of agents, seconds and rounds must be positive")
+    if min(options.agents, options.baseline_agents, options.seconds, options.rounds, options.nodes) < 1 or options.ageing_secs < 0:
+        parser.error("the numbers of agents, seconds, rounds and nodes must be positive")
+    if options.hold is not None and options.nodes > 1:
+        parser.error("--hold supports only one node")
     if options.hold is not None and options.hold < HOLD_SAMPLES:
         parser.error(f"--hold must be at least {HOLD_SAMPLES}")
     return options
@@ -191,19 +221,18 @@ def parse_options() -> argparse.Namespace:
 def main() -> None:
     options = parse_options()
     options.work.mkdir(parents=True, exist_ok=True)
+    tempfile.tempdir = str(options.work.resolve())
     _, descriptors_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors_max, descriptors_max))
     if options.hold:
         print(f"Seed {options.seed}.", flush=True)
-        with start(options.program, options, options.seed, *endurance.RETENTION_FLAGS) as (fleet, node):
-            is_steady = asyncio.run(hold(fleet, node.process.pid, options.agents, options.hold))
+        with start(options.program, options, options.seed, *endurance.RETENTION_FLAGS) as (fleet, deployment):
+            is_steady = asyncio.run(hold(fleet, deployment.nodes[0].process.pid, options.agents, options.hold))
         sys.exit(0 if is_steady else 1)
     if options.sizing:
-        print(f"Seed {options.seed}.", flush=True)
-        with start(options.program, options, options.seed) as (fleet, node):
-            asyncio.run(print_sizing(fleet, node, options.agents, options.seconds))
+        compare_sizing(options)
         return
-    comparison = Comparison("Agents that one node serves ÷ baseline", "agents", [], [], "≥ 5")
+    comparison = Comparison("Capacity ÷ baseline", "agents", [], [], "≥ 2")
     for seed in range(options.seed, options.seed + options.rounds):
         comparison.measured.append(measure(options.program, options.agents, options, seed))
         if options.baseline:

@@ -71,10 +71,10 @@ class Connection:
 
 
 class Fleet:
-    """The agents of one node. They run until their event loop ends."""
+    """Agents that are spread evenly over the nodes. They run until their event loop ends."""
 
-    def __init__(self, port: int, jobs: list[Job], seed: int) -> None:
-        self._port = port
+    def __init__(self, ports: list[int], jobs: list[Job], seed: int) -> None:
+        self._ports = ports
         self._jobs = jobs
         self._seed = seed
         self._agents: list[asyncio.Task[None]] = []
@@ -94,7 +94,7 @@ class Fleet:
     async def _run_agent(self, number: int) -> None:
         generator = random.Random(f"{self._seed} {number}")
         await asyncio.sleep(generator.uniform(0, PAUSE_SECS[1]))
-        connection = Connection(*await asyncio.open_connection("127.0.0.1", self._port))
+        connection = Connection(*await asyncio.open_connection("127.0.0.1", self._ports[number % len(self._ports)]))
         for generation in itertools.count():
             session = f"fleet-{number}-{generation}"
             for _ in range(generator.randint(*RUNS_PER_SESSION)):

@@ -74,13 +74,16 @@ def pss_mib(node: int, field: str = "Pss") -> float:
     return total_kib / 1024
 
 
+def process_memory_mib(pid: int) -> float:
+    """Returns the PSS of a process, plus its page tables."""
+    with IGNORE_VANISHED:
+        text = Path(f"/proc/{pid}/smaps_rollup").read_text() + Path(f"/proc/{pid}/status").read_text()
+        return sum(map(int, re.findall(r"^(?:Pss|VmPTE):\s+(\d+)", text, re.MULTILINE))) / 1024
+    return 0
+
+
 def total_memory_mib(node: int) -> float:
-    """Returns the PSS of all processes, plus their page tables."""
-    tables_kib = 0
-    for pid in processes(node):
-        with IGNORE_VANISHED:
-            tables_kib += sum(map(int, re.findall(r"VmPTE:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())))
-    return pss_mib(node) + tables_kib / 1024
+    return sum(map(process_memory_mib, processes(node)))
 
 
 def open_files_mib(node: int, prefix: str) -> float:

@@ -78,6 +78,11 @@ class Client(http.client.HTTPConnection):
             sys.exit(f"a run failed: {execution}")
         return execution
 
+    def metric(self, name: str) -> float:
+        self.request("GET", "/metrics")
+        lines = self.getresponse().read().decode().splitlines()
+        return next(float(line.split()[1]) for line in lines if line.startswith(f"mcp_v8_{name} "))
+
     def accepts(self, path: str, body: Json = None) -> bool:
         with contextlib.closing(self), contextlib.suppress(OSError):
             self.call(path, body)

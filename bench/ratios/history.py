@@ -53,10 +53,7 @@ class MeasuredNode:
         return len(runs) * CLIENTS / (time.monotonic() - started)
 
     def packed_runs(self) -> int:
-        connection = Client(self.address)
-        connection.request("GET", "/metrics")
-        lines = connection.getresponse().read().decode().splitlines()
-        return next(int(line.split()[1]) for line in lines if line.startswith("mcp_v8_history_packed_runs_total"))
+        return int(Client(self.address).metric("history_packed_runs_total"))
 
     def disk_mb(self, name: str) -> int:
         # du fails if a temporary file disappears, but still prints the total.

@@ -12,10 +12,10 @@ RESULTS = {
 }
 
 
-def config_flag(directory: Path) -> str:
+def config_flag(directory: Path, other_tables: str = "") -> str:
     """Writes a configuration file that offers the tool as `tools.slow.wait`, and returns the flag that loads it."""
     file = directory / "slow-tool.toml"
-    file.write_text(f"[mcp_servers.slow]\ncommand = {json.dumps(sys.executable)}\nargs = {json.dumps([__file__])}\n")
+    file.write_text(f"[mcp_servers.slow]\ncommand = {json.dumps(sys.executable)}\nargs = {json.dumps([__file__])}\n{other_tables}")
     return f"--config={file}"
 
 

@@ -228,7 +228,8 @@ async def test_tasks_and_subgraphs_run_for_each_call(js, approver, form):
     async def pay_async(cents):
         return await retried(charge_async if form == "async task" else charge)(cents)
 
-    function = {"task": pay, "subgraph": lambda cents: entrypoint()(pay).invoke(cents)}.get(form, pay_async)
+    subgraph = entrypoint(checkpointer=InMemorySaver())(pay)
+    function = {"task": pay, "subgraph": lambda cents: subgraph.invoke(cents)}.get(form, pay_async)
     tool = code_tool(js.session(tools=[mcp_v8.Tool(function, name="pay", needs_approval=True)]), approver=approver)
     agent = create_agent(scripted(["[await tools.pay({cents: 1}), await tools.pay({cents: 2})]"]), [tool], checkpointer=InMemorySaver())
     state = agent.invoke(answer(agent.invoke({"messages": "Go"}, THREAD), True), THREAD)

@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { after, test } from "node:test";
 import { RunnableLambda } from "@langchain/core/runnables";
 import { StructuredTool } from "@langchain/core/tools";
-import { Command, interrupt, MessagesAnnotation, StateGraph, task as graphTask } from "@langchain/langgraph";
+import { Command, entrypoint, interrupt, MemorySaver, MessagesAnnotation, StateGraph, task as graphTask } from "@langchain/langgraph";
 import { ToolNode, toolsCondition } from "@langchain/langgraph/prebuilt";
 import { createDeepAgent } from "deepagents";
 import { createAgent, tool } from "langchain";
@@ -117,4 +117,26 @@ test("a task() in a tool runs for each call", async () => {
   await chat.send(PAY_TWICE);
   await chat.decide(true);
   equal((await chat.decide(true)).text, "[1,2]");
+});
+
+test("a subgraph with its own checkpointer gets neither an earlier result nor the answer to an approval", async () => {
+  for (const [step, expected] of [
+    [(cents) => cents, /^\[1,2\]$/],
+    [() => interrupt("Sure?"), /(can't use interrupt.*){2}/],
+  ]) {
+    const subgraph = entrypoint({ name: "charge", checkpointer: new MemorySaver() }, step);
+    const pay = tool(({ cents }) => subgraph.invoke(cents), { name: "pay", schema });
+    const chat = new LangChainChat(await js.session(), [pay], { needs_approval: ["pay"] });
+    await chat.send(PAY_TWICE);
+    await js.decide((await chat.decide(true)).asked, { approve: true });
+    match((await chat.decide(true)).text, expected);
+  }
+});
+
+test("a static flag of a tool's class requires approval", async () => {
+  class GuardedLookup extends Lookup {
+    static needsApproval = true;
+  }
+  const { chat } = await bank(createAgent, new GuardedLookup(() => 1));
+  equal((await chat.send("await tools.lookup({cents: 1})")).asked.tool, "client.lookup");
 });

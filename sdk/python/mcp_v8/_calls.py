@@ -83,7 +83,7 @@ async def _authorize(transport: Transport[Any], tool: Tool, parent: str, context
     if not tool._needs_approval():
         return
     try:
-        if not context.task_id or await lacks_approval(transport, parent, context.call_id):
+        if not context.task_id or await lacks_approval(transport, parent, tool.name, context.call_id):
             raise PermissionError(UNAPPROVED)
     except ApiError as error:
         raise PermissionError(f"the call was not run, because its approval could not be read: {error}") from error

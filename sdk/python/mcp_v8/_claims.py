@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._calls import answer
+from ._timeline import lacks_approval
 from ._tool_context import ToolContext
 from ._tools import Tool
 from ._transport import POLL_TIMEOUT, Transport, segment
@@ -32,7 +33,13 @@ class Claim:
         """Returns a call, or None if the task has no open call to these tools."""
         request = {**self._lease, "limit": 1, "wait_ms": round(wait_secs * 1000), "tools": list(self._tools)}
         claimed = await self._transport.post(f"{self._path}/calls/claim", request, timeout=POLL_TIMEOUT)
-        return next(iter(claimed["calls"]), None)
+        call: Mapping[str, Any] | None = next(iter(claimed["calls"]), None)
+        if call and self._tools[call["tool"]]._needs_approval():
+            # Claims are sequential, so filling the cache here keeps parallel calls from all reading the timeline at once.
+            with contextlib.suppress(Error):
+                async with self._transport.mode.repeating(self._renew, self._renewal_secs):
+                    await lacks_approval(self._transport, self._path, call["tool"], call["call_id"])
+        return call
 
     async def answer(
         self,

@@ -1,7 +1,7 @@
 import { answer, type Call, UNAPPROVED } from "./calls.ts";
 import { segment } from "./encoding.ts";
 import { anySignal, sleep } from "./time.ts";
-import { findApprovedCall } from "./timeline.ts";
+import { findApproval } from "./timeline.ts";
 import { settingsOf, type Tools, toolNeedsApproval } from "./tools.ts";
 import { POLL_SECS, POLL_TIMEOUT_MS, type Transport } from "./transport.ts";
 import type { TaskInfo } from "./types.ts";
@@ -65,12 +65,12 @@ export class Claim {
   async #authorize({ call_id, tool, attempt }: Call, vetoes: string[]): Promise<void> {
     const needsApproval = toolNeedsApproval(this.#tools[tool]);
     if (!needsApproval && vetoes.length === 0) return;
-    const call = await findApprovedCall(this.#transport, this.#taskId, call_id).catch((cause) => {
+    const approvalId = await findApproval(this.#transport, this.#taskId, tool, call_id).catch((cause) => {
       throw new Error("the call was not run, because its approval could not be read", { cause });
     });
-    if (call === "unapproved" && needsApproval) throw new Error(UNAPPROVED);
+    if (approvalId === null && needsApproval) throw new Error(UNAPPROVED);
     // A later attempt has its own approval.
-    if (typeof call === "object" && attempt === 1 && call.approvalIds.some((id) => vetoes.includes(id))) {
+    if (approvalId && attempt === 1 && vetoes.includes(approvalId)) {
       throw new Error("the call was not run, because a person denied it");
     }
   }

@@ -10,7 +10,7 @@ import type { Session } from "./sessions.ts";
 import { OutputReader } from "./task-output.ts";
 import { decide } from "./tasks.ts";
 import { anySignal } from "./time.ts";
-import { findApprovedCall } from "./timeline.ts";
+import { approvedCallState } from "./timeline.ts";
 import { mergeTools, type Tools } from "./tools.ts";
 import type { Transport } from "./transport.ts";
 import type { Labels, Limits, TaskInfo, TaskOptions } from "./types.ts";
@@ -166,9 +166,8 @@ export class CodeTool {
   }
 
   /** Returns the timeline state of an approval's call, such as `succeeded`, or undefined unless it was approved. */
-  async approvedCallState(taskId: string, approvalId: string): Promise<string | undefined> {
-    const call = await findApprovedCall(this.#transport, taskId, approvalId);
-    return typeof call === "object" && call.approvalIds.includes(approvalId) ? call.state : undefined;
+  approvedCallState(taskId: string, approvalId: string): Promise<string | undefined> {
+    return approvedCallState(this.#transport, taskId, approvalId);
   }
 
   /** Stops code that waits, and closes its approvals. */

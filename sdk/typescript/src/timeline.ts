@@ -2,10 +2,12 @@
 
 import { segment } from "./encoding.ts";
 import { ApiError } from "./errors.ts";
+import { exclusively } from "./queue.ts";
 import type { Transport } from "./transport.ts";
 
 /** The node reads a step for every few events, and the call is usually in the last one. */
 const PAGE_EVENTS = 10;
+const CACHE_ENTRIES_MAX = 10_000;
 
 interface TimelineEvent {
   id: string;
@@ -14,34 +16,74 @@ interface TimelineEvent {
   subject: string;
 }
 
-export interface ApprovedCall {
-  approvalIds: string[];
-  /** The call's state in the timeline. */
-  state: string;
+/** Approval ids by call. A decision is final, and without a cache each of many parallel calls would read the whole timeline. */
+const approvedCalls = new Map<string, string>();
+/** The tools that a task has called without an approval. Their later calls are looked up on only one page. */
+const ungatedTools = new Set<string>();
+
+/** Returns the id of the approval that let a call through, null if there is none, and undefined on a 0.4.0 node. */
+export function findApproval(transport: Transport, taskId: string, tool: string, callId: string): Promise<string | null | undefined> {
+  const toolKey = `${taskId} ${tool}`;
+  const cached = (subject: string) => approvedCalls.get(callKey(taskId, subject, callId));
+  return exclusively(`timeline ${taskId}`, undefined, async () => {
+    if (approvedCalls.size > CACHE_ENTRIES_MAX) approvedCalls.clear();
+    if (ungatedTools.size > CACHE_ENTRIES_MAX) ungatedTools.clear();
+    if (cached(`tool ${tool}`)) return cached(`tool ${tool}`);
+    let hasTimeline = false;
+    let subject: string | undefined;
+    for await (const events of pages(transport, taskId)) {
+      hasTimeline = true;
+      for (const event of events.filter(isApproval)) approvedCalls.set(callKey(taskId, event.subject, event.id), approvalIdOf(event));
+      // The subject has the code's spelling of the name.
+      subject ??= events.find((event) => event.id === `call-${callNumber(callId)}`)?.subject;
+      if (subject && cached(subject)) return cached(subject);
+      if (ungatedTools.has(toolKey)) break;
+    }
+    ungatedTools.add(toolKey);
+    return hasTimeline ? null : undefined;
+  });
 }
 
-/** Looks a call up by its own id or that of an approval. Both end with the call's number. A 0.4.0 node has no timeline. */
-export async function findApprovedCall(transport: Transport, taskId: string, id: string): Promise<ApprovedCall | "unapproved" | "unknown"> {
-  const suffix = id.slice(id.lastIndexOf("-"));
-  const path = `/api/tasks/${segment(taskId)}/timeline`;
+/** Returns the state of an approval's call, or undefined unless it was approved. */
+export async function approvedCallState(transport: Transport, taskId: string, approvalId: string): Promise<string | undefined> {
   let call: TimelineEvent | undefined;
+  for await (const events of pages(transport, taskId)) {
+    call ??= events.find((event) => event.id === `call-${callNumber(approvalId)}`);
+    const decision = events.find((event) => approvalIdOf(event) === approvalId);
+    if (decision) return isApproval(decision) ? call?.state : undefined;
+  }
+  return undefined;
+}
+
+/** Yields the newest events first. A 0.4.0 node has no timeline. */
+async function* pages(transport: Transport, taskId: string): AsyncGenerator<TimelineEvent[]> {
+  const path = `/api/tasks/${segment(taskId)}/timeline`;
   let cursor: string | undefined;
   try {
     do {
       const page = await transport.get<{ events: TimelineEvent[]; next_cursor?: string }>(path, { limit: PAGE_EVENTS, cursor });
-      const events = page.events.filter((event) => event.id.endsWith(suffix)).reverse();
-      call ??= events.find((event) => event.id === `call${suffix}`);
-      // An earlier attempt of the task may have used the number for another tool.
-      const approvals = events.filter(
-        ({ kind, state, subject }) => kind === "approval" && state === "succeeded" && subject === call?.subject,
-      );
-      if (call && approvals.length > 0)
-        return { approvalIds: approvals.map((event) => event.id.replace("approval-", "a")), state: call.state };
+      yield page.events.reverse();
       cursor = page.next_cursor;
     } while (cursor);
   } catch (error) {
-    if (error instanceof ApiError && error.code === "not_found") return "unknown";
-    throw error;
+    if (!(error instanceof ApiError && error.code === "not_found")) throw error;
   }
-  return "unapproved";
+}
+
+function isApproval({ kind, state }: TimelineEvent): boolean {
+  return kind === "approval" && state === "succeeded";
+}
+
+function approvalIdOf({ id }: TimelineEvent): string {
+  return id.replace("approval-", "a");
+}
+
+/** The ids of a call, of its approvals and of their events end with the same number. */
+function callNumber(id: string): string {
+  return id.slice(id.lastIndexOf("-") + 1);
+}
+
+/** Includes the subject, because an earlier attempt of the task may have used the number for another tool. */
+function callKey(taskId: string, subject: string, id: string): string {
+  return `${taskId} ${subject} ${callNumber(id)}`;
 }

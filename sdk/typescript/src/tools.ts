@@ -69,9 +69,10 @@ export function settingsOf(tool: Tools[string]): ToolSettings {
   return tool as ToolSettings;
 }
 
-/** Whether any of the objects or functions asks for approval, also through a getter, a prototype or a predicate. */
+/** Whether any of the objects or functions asks for approval, also through a getter, a prototype, its class or a predicate. */
 export function needsApproval(...holders: unknown[]): boolean {
-  return holders.map(Object).some((holder) => {
+  const classes = holders.map((holder) => Object(holder).constructor);
+  return [...holders, ...classes].map(Object).some((holder) => {
     const fields = [...APPROVAL_FIELDS, ...propertyNames(holder).filter((name) => SIMILAR_APPROVAL_FIELD.test(name))];
     return fields.some((field) => ![undefined, false].includes(holder[field]));
   });

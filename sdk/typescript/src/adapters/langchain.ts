@@ -18,6 +18,7 @@ import { type AdapterOptions, checkOptions, runAfterEarlierCode, TASK_GONE } fro
 
 const CHECKPOINTER = "__pregel_checkpointer";
 const TASK_RUNNER = "__pregel_call";
+const SCRATCHPAD = "__pregel_scratchpad";
 const RESUME_USAGE = `resume with { decisions: {...} }; ${DECISIONS_USAGE}`;
 const CANNOT_WAIT =
   "the code was cancelled when it had to wait for a person, which needs a graph with a checkpointer and a ToolNode; " +
@@ -188,7 +189,11 @@ class GraphCall {
 
 /** Makes `interrupt()` fail in the functions that code calls. It would otherwise return the answer to another question. */
 function withoutCheckpointer(config: CallConfig): CallConfig {
-  const isolated = { ...config, configurable: { ...config.configurable, [CHECKPOINTER]: undefined, [TASK_RUNNER]: runTask } };
+  const outer = config.configurable?.[SCRATCHPAD];
+  // A subgraph with its own checkpointer would inherit the answer, and would find an earlier call's state under the same number.
+  const scratchpad = outer && { ...outer, nullResume: undefined, subgraphCounter: Math.ceil(Math.random() * 2 ** 52) };
+  const overrides = { [CHECKPOINTER]: undefined, [TASK_RUNNER]: runTask, [SCRATCHPAD]: scratchpad };
+  const isolated = { ...config, configurable: { ...config.configurable, ...overrides } };
   return "config" in config ? Object.assign(isolated, { config: withoutCheckpointer(config.config as CallConfig) }) : isolated;
 }
 

@@ -201,6 +201,8 @@ def wait_in_sessions(nodes: Nodes, sessions: list[str]) -> tuple[Values, Values]
             clients.append(Client(node.address))
             clients[-1].request("POST", "/api/exec", body, {"Content-Type": "application/json"})
         time.sleep(ARRIVAL_SECS)
+    # This run queues behind those that have not started yet.
+    AlternatingClient(nodes).run(code="0", session="last")
     time.sleep(IDLE_WINDOW_SECS)
     waiting = Meter(nodes, cpu_ms)
     if (window_secs := first_end - time.monotonic() - IDLE_WINDOW_SECS) <= 0:

@@ -23,6 +23,7 @@ pub const PAGES: &[ManualPage] = pages![
     "cluster",
     "commands",
     "commands-setup",
+    "compatibility",
     "concepts",
     "configuration",
     "console",
@@ -63,7 +64,6 @@ pub const PAGES: &[ManualPage] = pages![
     "tags",
     "tasks",
     "templates",
-    "testing",
     "tls",
     "tools",
     "tutorials/coding-agent",
@@ -72,5 +72,6 @@ pub const PAGES: &[ManualPage] = pages![
     "tutorials/three-nodes",
     "typescript",
     "upgrading",
+    "upgrading-older",
     "webhooks",
 ];

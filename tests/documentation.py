@@ -25,12 +25,13 @@ import tomllib
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
-# tests/tutorials runs these pages and the tutorials.
-RUN_ELSEWHERE = {"production.md", "python.md"}
+# tests/tutorials runs the first two pages and the tutorials, and tests/counterparts/test_examples.py the others.
+RUN_ELSEWHERE = {"production.md", "python.md", "agents.md", "approvals.md", "commands.md", "git.md", "mcp-servers.md", "models.md",
+                 "projects.md", "tools.md"}
 PAGES = [ROOT / "README.md", *sorted(page for page in DOCS.glob("*.md") if page.name not in RUN_ELSEWHERE)]
 REFERENCE = {DOCS / f"{name}.md" for name in ("api", "configuration", "errors", "metrics", "problems", "settings")}
 WRITTEN = sorted(set(DOCS.rglob("*.md")) - REFERENCE)
-WORD_BUDGET = 66_000
+WORD_BUDGET = 62_000
 BLOCK = re.compile(r"^ *```sh\n(.*?)^ *```\n(?:\n* *```(?:json|text)\n(.*?)^ *```\n)?", re.M | re.S)
 
 
@@ -142,7 +143,7 @@ def old_releases():
     earlier = set(re.findall(r"^## (\d+\.\d+\.\d+)", (ROOT / "CHANGELOG.md").read_text(), re.M)) - {current}
     if not earlier:
         yield "CHANGELOG.md: no heading names an earlier release"
-    for page in sorted({ROOT / "README.md", *WRITTEN} - {DOCS / "upgrading.md"}):
+    for page in sorted({ROOT / "README.md", *WRITTEN} - set(DOCS.glob("upgrading*.md"))):
         for number, line in enumerate(page.read_text().splitlines(), 1):
             # Match whole numbers, so that an IP address or another project's pre-release does not count.
             for release in sorted(earlier.intersection(re.findall(r"\d+(?:\.\d+)+(?:-alpha|-beta|-rc)?", line))):

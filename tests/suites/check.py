@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that every test is in a tier, and that tests/README.md agrees with the catalog.
+"""Checks that every test is in a tier, and that tests/README.md and docs/compatibility.md agree with the catalog.
 
 With --write, updates the tables in tests/README.md first.
 """
@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterator
 from fnmatch import fnmatch
 from pathlib import Path, PurePath
 
+import compatibility
 import rust_sources
 from catalog import BINARIES, FIRST_TIER, FIRST_TIER_BUDGET_SECS, HELPERS, PARTS, PREREQUISITES, ROOT, SCHEDULES, SUITES, Suite
 
@@ -35,7 +36,7 @@ def catalog_problems(files: list[str]) -> Iterator[str]:
     def area(file: str) -> tuple[str, ...]:
         return Path(file).parts[:2]
 
-    listed_areas = {area(file) for file in files if suites_of(file)} | {("tests", "README.md")}
+    listed_areas = {area(file) for file in files if suites_of(file)} | {("tests", "README.md"), ("tests", "RESULTS.md")}
     for file in files:
         if (is_test(ROOT / file) or area(file) not in listed_areas) and file not in HELPERS and not suites_of(file):
             yield f"no suite runs {file}: add it to tests/suites/catalog.toml"
@@ -87,10 +88,17 @@ def repository_test_files() -> list[str]:
     return repository_files("tests", "sdk/tests")
 
 
+def compatibility_problems() -> Iterator[str]:
+    files = repository_files("*requirements.txt", "tests/support/npm/*/package.json", "tests/*/versions.json", "*/conda_fixtures.py")
+    pins = "\n".join((ROOT / file).read_text() for file in files)
+    for problem in compatibility.problems((ROOT / "docs/compatibility.md").read_text(), SUITES, pins):
+        yield f"docs/compatibility.md: {problem}"
+
+
 def main() -> None:
     sources = {PurePath(file): (ROOT / file).read_text() for file in repository_files("*.rs")}
     rust_problems = rust_sources.problems(sources, rust_sources.tested_roots())
-    if problems := [*catalog_problems(repository_test_files()), *tier_problems(SUITES.values()), *rust_problems]:
+    if problems := [*catalog_problems(repository_test_files()), *tier_problems(SUITES.values()), *rust_problems, *compatibility_problems()]:
         sys.exit("\n".join(problems))
     expected = README.read_text().partition(TABLES_MARKER)[0] + TABLES_MARKER + tables()
     if sys.argv[1:] == ["--write"]:

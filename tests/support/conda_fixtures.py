@@ -9,8 +9,10 @@ from fixture_cache import CACHE_ROOT, FixtureError, create_once
 
 PACKAGES = {
     "grpcurl": "grpcurl=1.9.3",
+    "minio": "minio-server=2025.01.20.14.49.07",
     "nginx": "nginx=1.31.1",
     "node": "nodejs=24.16.0",
+    "ollama": "ollama=0.24.0=cpu_hacd46da_0",
     "traefik": "traefik=3.7.1",
     "weed": "seaweedfs=4.18",
 }

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: mcp-v8
-description: A clustered service that runs JavaScript and TypeScript for AI agents, over MCP and HTTP
+description: A clustered service that runs JavaScript, TypeScript and Python for AI agents, over MCP and HTTP
 type: application
 version: 0.6.0
 appVersion: 0.6.0

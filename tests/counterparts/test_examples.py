@@ -19,10 +19,15 @@ SERVERS = npm_fixture("mcp-servers")
 EDIT = {"name": "edit", "input": {"file_path": "cart.py", "old_string": "sum(price", "new_string": "sum(price * quantity"}}
 ORDERS = {"name": "run_js", "input": {"code": "await tools.orders({ customer: 'c1' })"}}
 SCRIPTS = {"failing test": [{"calls": [EDIT]}], "spent": [{"calls": [ORDERS]}]}
+# The scripted model only streams.
+MODELS = {
+    "pydantic_ai": "model = 'anthropic:claude-sonnet-5-6'",
+    "deepagents": "from langchain_anthropic import ChatAnthropic; model = ChatAnthropic(model='claude-sonnet-5-6', streaming=True)",
+}
 APPLICATION = """python3 - <<'END'
 import asyncio, {framework}
 import mcp_v8
-model = "anthropic:claude-sonnet-5-6"
+{model}
 def orders(customer: str) -> None:
     print("orders of", customer)
 async def main():
@@ -67,9 +72,9 @@ class ExampleTests(CounterpartCase):
         self.follow((install, ""), *blocks_of("mcp-servers", "tools"))
 
     def test_frameworks(self):
-        for framework in "pydantic_ai", "deepagents":
+        for framework, model in MODELS.items():
             example = textwrap.indent(code_block("docs/frameworks.md", containing=f"from mcp_v8.{framework} import"), "    ")
-            self.follow((APPLICATION.format(framework=framework, example=example), "orders of c1"))
+            self.follow((APPLICATION.format(framework=framework, model=model, example=example), "orders of c1"))
 
     def test_environments(self):
         project = self.write("projects/shop/.gitignore", ".env.test\n").parent

@@ -83,7 +83,7 @@ class ProxyTests(CounterpartCase):
 
     def test_shell_commands_use_the_proxy(self):
         ana, _ = self.start_users("--allow-commands", "--config", self.write("node.toml", '[commands]\nallow-net = ["api.example.com"]'))
-        for scheme, expected in ("http", "proxy.*403"), ("https", "^paid$"):
+        for scheme in "http", "https":
             code = f"curl -sS --cacert tls.crt --data paid {scheme}://api.example.com"
             run = ana.json("/api/exec", {"language": "bash", "code": code, "files": {"tls.crt": self.certificate.read_text()}})
-            self.assertRegex(run["output"], expected)
+            self.assertEqual(run["output"].strip(), "paid")

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common::erased;
+use common::net::proxy::Proxy as ParentProxy;
 use egress::policy::{Destination, Policy};
 use egress::{Egress, Failure, FailureCode, TaskLease};
 use futures::future::BoxFuture;
@@ -135,7 +136,9 @@ impl Proxy {
             let message = "the proxy accepts only CONNECT HOST:PORT and absolute http:// URLs";
             Failure::new(FailureCode::InvalidRequest, message)
         })?;
-        let mut upstream = self.lease.guard(Box::pin(self.connect(&to)).await?);
+        let may_forward = is_forwardable(request.method());
+        let (upstream, parent) = Box::pin(self.connect(&to, may_forward)).await?;
+        let mut upstream = self.lease.guard(upstream);
         if request.method() == Method::CONNECT {
             let upgrade = hyper::upgrade::on(&mut request);
             start(Box::pin(async move {
@@ -154,6 +157,9 @@ impl Proxy {
         let (mut sender, connection) = handshake.map_err(lost)?;
         start(Box::pin(async move { drop(connection.await) }));
         to_origin_form(&mut request, &to);
+        if let Some(parent) = parent {
+            to_absolute_form(&mut request, &to, parent.authorization)?;
+        }
         let response = sender.send_request(request).await.map_err(lost)?;
         Ok(response.map(Either::Left))
     }
@@ -161,7 +167,14 @@ impl Proxy {
     async fn connect(
         &self,
         to: &Destination,
-    ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Failure> {
+        may_forward: bool,
+    ) -> Result<
+        (
+            impl AsyncRead + AsyncWrite + Send + Unpin + use<>,
+            Option<ParentProxy>,
+        ),
+        Failure,
+    > {
         let denied = |why: &str| {
             let message = format!("commands may not reach {to}: {why}");
             Failure::new(FailureCode::NetworkDenied, message)
@@ -185,7 +198,11 @@ impl Proxy {
         if let Some(before_connect) = &self.before_connect {
             before_connect().await?;
         }
-        let opened = self.egress.net().open_tunnel(to, &permit).await;
+        let opened = self
+            .egress
+            .net()
+            .open_tunnel(to, &permit, may_forward)
+            .await;
         // The messages of denied addresses name the settings of `fetch`.
         opened.map_err(|failure| match failure.code {
             FailureCode::NetworkDenied => denied(&format!(
@@ -240,9 +257,59 @@ fn to_origin_form(request: &mut Request<Incoming>, to: &Destination) {
     headers.insert(CONNECTION, HeaderValue::from_static("close"));
 }
 
+/// Whether the node's own proxy gets the request itself, because proxies usually tunnel only to port 443. Other methods
+/// need a tunnel: the response to `TRACE` would show the node's proxy credentials to the command.
+fn is_forwardable(method: &Method) -> bool {
+    matches!(
+        method.as_str(),
+        "GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE" | "OPTIONS"
+    )
+}
+
+/// Rewrites a request in origin form for the node's own proxy.
+fn to_absolute_form<B>(
+    request: &mut Request<B>,
+    to: &Destination,
+    authorization: Option<HeaderValue>,
+) -> Result<(), Failure> {
+    let target = Uri::try_from(format!("http://{to}{}", request.uri()));
+    *request.uri_mut() = target.map_err(|error| {
+        Failure::new(
+            FailureCode::InvalidRequest,
+            format!("the URL for {to} is invalid: {error}"),
+        )
+    })?;
+    if let Some(authorization) = authorization {
+        request
+            .headers_mut()
+            .insert(PROXY_AUTHORIZATION, authorization);
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn addresses_plain_requests_to_the_parent_proxy() {
+        let to = destination(&Method::GET, &Uri::from_static("http://a.test@b.test:81/")).unwrap();
+        let mut request = Request::get("/x?y").body(()).unwrap();
+        assert!(
+            to_absolute_form(
+                &mut request,
+                &to,
+                Some(HeaderValue::from_static("Basic eA=="))
+            )
+            .is_ok()
+        );
+        assert_eq!(request.uri().to_string(), "http://b.test:81/x?y");
+        assert_eq!(request.headers()[PROXY_AUTHORIZATION], "Basic eA==");
+        assert!(is_forwardable(&Method::POST));
+        for method in ["CONNECT", "TRACE", "trace"] {
+            assert!(!is_forwardable(&method.parse().unwrap()), "{method}");
+        }
+    }
 
     #[test]
     fn accepts_only_proxy_requests() {

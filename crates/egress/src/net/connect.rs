@@ -78,7 +78,7 @@ impl Connector {
         .await
     }
 
-    /// Opens a stream on which the caller speaks TLS or HTTP itself.
+    /// Opens a stream on which the caller speaks TLS or HTTP itself. Also returns the proxy, if the stream ends there.
     ///
     /// # Errors
     /// The address is denied; DNS, TCP or the proxy fails; or the connect timeout expires.
@@ -86,9 +86,12 @@ impl Connector {
         &self,
         to: &Destination,
         permit: &Permit,
-    ) -> Result<Transport, Failure> {
-        let route = self.with_timeout(to, self.route(to, permit, true)).await?;
-        Ok(route.wire)
+        may_forward: bool,
+    ) -> Result<(Transport, Option<Proxy>), Failure> {
+        let route = self
+            .with_timeout(to, self.route(to, permit, !may_forward))
+            .await?;
+        Ok((route.wire, route.proxy))
     }
 
     async fn with_timeout<T>(

@@ -131,10 +131,7 @@ pub fn delta(
 ) -> Result<(Delta, CachedPages), ScanError> {
     let in_both = own.pages.intersection(parent.present);
     let unknown = in_both.difference(&parent.known.pages);
-    let mut before = Vec::with_capacity(unknown.count() as usize * PAGE);
-    parent.memory.read(&unknown, deadline, |_, bytes| {
-        before.extend_from_slice(bytes);
-    })?;
+    let before = parent.memory.read_own(&unknown, deadline)?;
     let mut before = unknown.pages().zip(before.as_chunks().0).peekable();
     let mut known_before = parent.known.iter().peekable();
     let [mut changed, mut zeros] = [PageSet::new(), PageSet::new()];

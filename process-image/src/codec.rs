@@ -19,6 +19,7 @@ pub enum Malformed {
 }
 
 /// Appends an integer in LEB128.
+#[inline]
 pub fn put_number(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         bytes.push(number as u8 | 0x80);
@@ -37,6 +38,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a LEB128 integer.
+    #[inline]
     pub fn number(&mut self) -> Result<u64, Malformed> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
@@ -61,6 +63,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads `count` bytes.
+    #[inline]
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
         let (taken, rest) = self.0.split_at_checked(count).ok_or(Malformed::Truncated)?;
         self.0 = rest;

@@ -15,11 +15,16 @@ use crate::mapping_table::{
 };
 use crate::page_set::{PageSet, PageSetError};
 
+mod envelope;
 pub(crate) mod parts;
 mod sparse;
+mod tokens;
+mod words;
 
+use envelope::Envelope;
 pub(crate) use sparse::SparseEncoder;
 use sparse::decode_sparse;
+pub use tokens::{TOKEN_STREAMS, TokenDelta};
 
 const MAGIC: [u8; 8] = *b"mcpv8dlt";
 /// Format version that stores pages in full.
@@ -33,7 +38,8 @@ const DIGEST_BYTES: usize = 32;
 /// Maximum size of the tables at the start of a body, the same as for an image. Decoded tables take eight times as much
 /// memory, so the limit on the whole body is not enough.
 const TABLES_BYTES_MAX: usize = 4 << 20;
-/// The zstd level. A fast level compresses well enough, because a delta is mostly zeros.
+/// The zstd level. A fast level compresses well enough, because a delta is mostly zeros. Heap ids hash the compressed
+/// bytes, which [`TokenDelta::encode`] must reproduce, so the level is part of the format.
 const COMPRESSION_LEVEL: i32 = 1;
 /// Maximum size of page data that uses the sparse format. A small run changes scattered words in about 50 pages, and
 /// compressing those pages in full takes as long as reading them. Larger deltas store full pages and decode in place.
@@ -358,72 +364,29 @@ impl Delta {
     /// # Errors
     /// Fails if the input is malformed, corrupt or over `limits`. Limits are checked before memory is allocated.
     pub fn decode(bytes: &[u8], limits: &DeltaLimits, bounds: &Bounds) -> Result<Self, DeltaError> {
-        let mut reader = Reader::new(bytes);
-        if reader.array::<8>().map_err(|_| DeltaError::Magic)? != MAGIC {
-            return Err(DeltaError::Magic);
+        let envelope = Envelope::open(bytes, limits)?;
+        let (delta, mut xor) = envelope.unpack(limits, bounds)?;
+        if envelope.is_sparse() {
+            xor = decode_sparse(Reader::new(&xor), delta.changed.count() as usize * PAGE)?;
         }
-        let version = u32::from_le_bytes(reader.array()?);
-        if ![WHOLE, SPARSE].contains(&version) {
-            return Err(DeltaError::Version { version });
-        }
-        let (engine, parent) = (EngineId(reader.array()?), StateId(reader.array()?));
-        let body_bytes = u64::from_le_bytes(reader.array()?);
-        let packed_bytes = u64::from_le_bytes(reader.array()?);
-        let expected = packed_bytes.saturating_add((HEADER_BYTES + DIGEST_BYTES) as u64);
-        if bytes.len() as u64 != expected {
-            return Err(DeltaError::Length {
-                found: bytes.len() as u64,
-                expected,
-            });
-        }
-        let (summed, digest) = bytes.split_at(bytes.len() - DIGEST_BYTES);
-        if Sha256::digest(summed).as_slice() != digest {
-            return Err(DeltaError::Checksum);
-        }
-        if body_bytes > limits.body_bytes_max {
-            let body_bytes_max = limits.body_bytes_max;
-            return Err(DeltaError::TooLarge {
-                body_bytes,
-                body_bytes_max,
-            });
-        }
-        let unpacked_bytes_max = match version {
-            WHOLE => body_bytes,
-            _ => body_bytes.min((TABLES_BYTES_MAX + SPARSE_BYTES_MAX) as u64) + SPARSE_EXTRA_BYTES,
-        };
-        let mut body = unpack(&summed[HEADER_BYTES..], unpacked_bytes_max as usize)?;
-        if version == WHOLE && body.len() as u64 != body_bytes {
-            return Err(DeltaError::Compression);
-        }
-        let tables = &body[..body.len().min(TABLES_BYTES_MAX)];
-        let mut reader = Reader::new(tables);
-        let table = TableChange::decode(&mut reader, bounds.mappings_max)?;
-        let dropped = PageSet::decode(&mut reader, u64::MAX)?;
-        let changed = PageSet::decode(&mut reader, limits.pages_max)?;
-        let tables_bytes = tables.len() - reader.remaining();
-        // Cannot overflow: the address space has 2^36 pages.
-        let xor_bytes = changed.count() * PAGE as u64;
-        let mut reader = Reader::new(&body[tables_bytes..]);
-        let xor = if version == WHOLE {
-            reader.take(usize::try_from(xor_bytes).map_err(|_| Malformed::Truncated)?)?;
-            reader.end()?;
-            // Reuse the buffer, because a delta that stores a whole image is as large as that image.
-            body.drain(..tables_bytes);
-            body
-        } else {
-            if xor_bytes > SPARSE_BYTES_MAX as u64 || tables_bytes as u64 + xor_bytes != body_bytes
-            {
-                return Err(DeltaError::Compression);
-            }
-            decode_sparse(reader, xor_bytes as usize)?
-        };
+        Ok(Self { xor, ..delta })
+    }
+
+    /// Decodes the [tables](Self::tables) into a delta with an empty `xor`.
+    fn decode_tables(
+        engine: EngineId,
+        parent: StateId,
+        reader: &mut Reader<'_>,
+        limits: &DeltaLimits,
+        bounds: &Bounds,
+    ) -> Result<Self, DeltaError> {
         Ok(Self {
             engine,
             parent,
-            table,
-            dropped,
-            changed,
-            xor,
+            table: TableChange::decode(reader, bounds.mappings_max)?,
+            dropped: PageSet::decode(reader, u64::MAX)?,
+            changed: PageSet::decode(reader, limits.pages_max)?,
+            xor: Vec::new(),
         })
     }
 

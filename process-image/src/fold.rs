@@ -7,7 +7,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use crate::delta::{Delta, DeltaError, TableChange};
+use crate::delta::{Delta, DeltaError, TableChange, TokenDelta};
 use crate::extents::Extents;
 use crate::ids::{EngineId, StateId};
 use crate::image::{ImageError, ImageHeader};
@@ -196,6 +196,32 @@ impl<'a> DeltaFolder<'a> {
     pub fn add(&mut self, state: StateId, delta: Delta) -> Result<(), FoldError> {
         self.apply_metadata(state, &delta)?;
         Ok(self.apply_contents(delta).map_err(ImageError::from)?)
+    }
+
+    /// Like [`Self::add`], but writes only the changed words.
+    ///
+    /// # Errors
+    /// The same as for [`Self::add`], or the tokens are malformed.
+    pub fn add_tokens(&mut self, state: StateId, tokens: TokenDelta<'_>) -> Result<(), FoldError> {
+        let delta = tokens.without_pages()?;
+        self.apply_metadata(state, &delta)?;
+        let mut words = tokens.words();
+        for page in delta.changed.pages() {
+            let location = match self.changed.entry(page) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => {
+                    let mut contents = Box::new([0; PAGE]);
+                    if self.kept.contains(page) {
+                        contents.copy_from_slice(self.base.read(page).map_err(ImageError::from)?);
+                    }
+                    entry.insert(PageLocation::Own(contents))
+                }
+            };
+            words
+                .apply_page(page, location.bytes_mut(&mut self.large))
+                .map_err(DeltaError::from)?;
+        }
+        Ok(words.finish().map_err(DeltaError::from)?)
     }
 
     /// Does everything that [`Self::add`] does, except for updating the contents of the changed pages.

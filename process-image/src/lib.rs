@@ -8,6 +8,7 @@
 //! | [`MappingTable`] | sorted, disjoint mappings within an engine's [`Bounds`] |
 //! | [`PageSet`] | a set of page numbers |
 //! | [`Delta`] | the difference between a run's state and its parent state |
+//! | [`TokenDelta`] | a delta in the form that history packs compress |
 //! | [`ImageHeader`] | describes a complete state, stored in a file whose pages can be memory-mapped |
 //! | [`ProcessMemory`] | reads the memory of an idle process from outside |
 //! | [`Extents`], [`Backing`] | which pages a process maps from a file, and which of them it has since used |
@@ -52,7 +53,7 @@ pub mod worker_process;
 mod worker_table;
 
 pub use codec::Malformed;
-pub use delta::{Delta, DeltaError, DeltaLimits, TableChange};
+pub use delta::{Delta, DeltaError, DeltaLimits, TOKEN_STREAMS, TableChange, TokenDelta};
 pub use extents::Extents;
 pub use ids::{EngineId, StateId};
 pub use image::{ImageError, ImageHeader, ImageWriter};

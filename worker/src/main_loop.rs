@@ -2,8 +2,8 @@
 //! then either exits or waits for orders itself.
 
 use worker_protocol::{
-    Fatal, FatalKind, FromWorker, Handoff, PAGE_RUNS_MAX, Probe, ProbeDone, ProbeKind, Resting,
-    Role, ToWorker, encode, from_worker, to_worker,
+    Done, Fatal, FatalKind, FromWorker, Handoff, PAGE_RUNS_MAX, Probe, ProbeDone, ProbeKind,
+    Resting, Role, ToWorker, encode, from_worker, to_worker,
 };
 
 use crate::address_space::written_pages::{self, TypicalPages};
@@ -99,21 +99,38 @@ fn take_role(likely: &mut [u64; PAGE_RUNS_MAX]) -> (Handoff, usize) {
     (handoff, runs)
 }
 
+/// Reads the frame that this process was forked for, after any collection that the node orders first.
+fn read_request(isolate: &mut Isolate<'_, '_, '_>) -> Result<ToWorker, ReadError> {
+    loop {
+        let message = channel::read_frame()?;
+        let Some(to_worker::Frame::Collect(collect)) = message.frame else {
+            return Ok(message);
+        };
+        clock::resume(collect.virtual_clock);
+        isolate.collect_all_garbage();
+        clock::pause();
+        channel::send(from_worker::Frame::Done(Done::default()));
+    }
+}
+
 /// Reads one frame, handles it and returns the reply.
 fn handle_frame(isolate: &mut Isolate<'_, '_, '_>, role: Role) -> from_worker::Frame {
-    match channel::read_frame() {
+    match read_request(isolate) {
         Ok(ToWorker {
             frame: Some(to_worker::Frame::Run(run)),
         }) => {
             if role == Role::Run {
                 return from_worker::Frame::Done(isolate.run_stateless(&run));
             }
-            let done = isolate.run(&run, false);
+            let mut done = isolate.run(&run, false);
             match role {
                 Role::Line if !run.keeps(&done) => {}
                 // A run with garbage collection could not be committed. Postpone the next one until the heap grows.
                 Role::Line if run.keep_garbage => isolate.reset_gc_baseline(),
-                Role::Line => isolate.collect_garbage_if_due(),
+                Role::Line => {
+                    isolate.collect_garbage_if_due();
+                    done.is_collection_due = isolate.is_idle_collection_due();
+                }
                 Role::Run | Role::LargeRun | Role::Enter | Role::Again => {}
             }
             from_worker::Frame::Done(done)

@@ -37,11 +37,16 @@ pub struct CallRouter<'a> {
 
 impl<'a> CallRouter<'a> {
     /// Creates a router that rejects calls until the request frame has been sent.
-    pub fn new(host: &'a dyn RunHost, pid: Pid, unread_bytes_max: u64) -> Self {
+    pub fn new(
+        host: &'a dyn RunHost,
+        pid: Pid,
+        memory: MemoryEstimator,
+        unread_bytes_max: u64,
+    ) -> Self {
         Self {
             host,
             pid,
-            memory: MemoryEstimator::default(),
+            memory,
             sender: None,
             calls: None,
             ways: None,

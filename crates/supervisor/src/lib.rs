@@ -13,12 +13,13 @@
 //! * [`kernel`]: checks at startup for the kernel features that supervision needs.
 //! * `reply_queue`: bounds the replies that a worker has not read.
 //! * `run`: drives a run from request frame to outcome, and enforces its deadline.
-//! * `run_monitor`: enforces a run's memory limit; `ticker`: the one thread that watches all waiting runs.
+//! * `run_monitor`: enforces a run's memory limit; `cpu_alarm` and `ticker`: notice that a waiting run has resumed.
 //! * `template`: a zygote and fork pool for stateless runs that start from a saved heap.
 //! * `tethered`: other programs, in process groups that cannot outlive the node.
 //! * `timeout_report`: asks a run that has timed out where its code is.
 
 mod call_router;
+mod cpu_alarm;
 mod engine;
 mod error;
 mod fork_pool;
@@ -48,7 +49,7 @@ pub use host::{
     BlockingResult, CallHandler, CallMessage, DenyAllCalls, NullHost, ProtocolViolation, RunHost,
     WorkerSender,
 };
-pub use process::priority::{SchedulingClass, request_low_latency};
+pub use process::priority::{SchedulingClass, request_low_latency, run_in_background};
 pub use process_image::EngineId;
 pub use template::TemplateWorkers;
 pub use tethered::TetheredProcess;

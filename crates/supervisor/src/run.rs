@@ -156,7 +156,12 @@ pub async fn drive(
     let (mut sender, mut receiver) = child.split();
     let sending = async move { sender.send(frame).await.map(|()| sender) };
     let mut sending = pin!(sending.fuse());
-    let mut router = CallRouter::new(host, pid, limits.memory_bytes_max);
+    let mut router = CallRouter::new(
+        host,
+        pid,
+        monitor.memory_estimator(),
+        limits.memory_bytes_max,
+    );
     let mut deadline = pin!(tokio::time::sleep(limits.timeout));
     let mut printed = 0;
     let mut printer = LinePrinter {

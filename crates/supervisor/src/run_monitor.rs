@@ -1,7 +1,7 @@
 //! Checks a run's memory and process group, and reports its CPU time.
 //!
-//! A process that uses no CPU time can neither allocate nor fork. While a run waits, the ticker therefore reads only its
-//! CPU clock. That period never grows, because a compromised worker can resume without telling the node.
+//! A process that uses no CPU time can neither allocate nor fork. While a run waits, the monitor therefore watches only
+//! CPU clocks. It does not rely on the worker's frames, because a compromised worker can resume without sending one.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -9,7 +9,8 @@ use std::time::Duration;
 use rustix::process::Pid;
 use tokio::time::Instant;
 
-use crate::process::memory::MemoryMonitor;
+use crate::cpu_alarm::CpuAlarm;
+use crate::process::memory::{MemoryEstimator, MemoryMonitor};
 use crate::process::priority::Priority;
 use crate::process::{CpuClock, Process, cpu_time, proc_file, tracked};
 use crate::session::{CommitRefusal, process_group};
@@ -17,8 +18,8 @@ use crate::{OomCause, Outcome, RunHost, ticker};
 
 /// How often a run's memory is checked. Most runs finish before the first check.
 pub const MEMORY_PERIOD: Duration = Duration::from_millis(10);
-/// How often the clocks of the other processes in a waiting run's group are read.
-const GROUP_PERIOD: Duration = Duration::from_millis(20);
+/// How often the clocks of a waiting run's group are read, to notice CPU time that its [`CpuAlarm`] has missed.
+const BACKSTOP_PERIOD: Duration = Duration::from_millis(200);
 /// The shortest pause after a check, which lets the run's frames be handled even if checks are slow.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// How often a run's CPU time is reported.
@@ -57,6 +58,15 @@ impl RunMonitor {
             pid: process.pid(),
             cpu: process.cpu_clock(),
             checks_group: is_in_session,
+        }
+    }
+
+    /// Returns the estimator for the memory that the run holds while it waits.
+    pub fn memory_estimator(&self) -> MemoryEstimator {
+        if self.checks_group {
+            MemoryEstimator::without_huge_pages()
+        } else {
+            MemoryEstimator::default()
         }
     }
 
@@ -110,11 +120,20 @@ impl RunMonitor {
                 } else {
                     report_due
                 };
-                let has_relative_run = move || total_cpu_time(&relatives) != relatives_used;
-                tokio::select! {
-                    () = ticker::until(MEMORY_PERIOD, move || cpu.used() != used) => {}
-                    () = ticker::until(GROUP_PERIOD, has_relative_run), if self.checks_group => {}
-                    () = tokio::time::sleep_until(deadline) => {}
+                let alarm = CpuAlarm::set(relatives.iter().copied().chain([self.pid]));
+                let is_check_due = move || {
+                    cpu.used() != used
+                        || total_cpu_time(&relatives) != relatives_used
+                        || Instant::now() >= deadline
+                };
+                match alarm {
+                    // The alarm does not cover the time before it was set.
+                    Some(_) if is_check_due() => tokio::time::sleep(MEMORY_PERIOD).await,
+                    Some(alarm) => tokio::select! {
+                        () = alarm.expired() => {}
+                        () = ticker::until(BACKSTOP_PERIOD, is_check_due) => {}
+                    },
+                    None => ticker::until(MEMORY_PERIOD, is_check_due).await,
                 }
                 check_due = Instant::now();
             }

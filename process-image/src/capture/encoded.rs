@@ -1,12 +1,13 @@
 //! Captures and encodes the delta between two processes. A large delta is read, compared and compressed in parallel
 //! parts, so its pages are never all in memory at once.
 
+use std::cell::RefCell;
 use std::time::Instant;
 
 use super::{CachedPages, Child, Parent, delta, delta_without_contents, is_zeros};
 use crate::cores;
 use crate::delta::parts::PART_BYTES;
-use crate::delta::{Delta, HashedDelta, SPARSE_BYTES_MAX, SparseEncoder, pack};
+use crate::delta::{Delta, HashedDelta, SparseEncoder, pack};
 use crate::ids::EngineId;
 use crate::layout::PAGE;
 use crate::page_set::PageSet;
@@ -15,6 +16,22 @@ use crate::process::ScanError;
 const PART_PAGES: u64 = (PART_BYTES / PAGE) as u64;
 /// A chunk of this size and the parent's pages for it stay in the CPU's cache.
 const CHUNK_PAGES: u64 = 32;
+/// More pages than this are captured on all cores.
+const STREAMED_PAGES_MAX: u64 = 3 * PART_PAGES;
+
+thread_local! {
+    /// Kept between captures, because the allocator returns idle memory to the kernel.
+    static CHUNK_BUFFERS: RefCell<Buffers> = RefCell::default();
+}
+
+/// The memory in which pages are compared.
+#[derive(Default)]
+struct Buffers {
+    /// The child's pages, and then the XOR of the changed ones.
+    pages: Vec<u8>,
+    /// One chunk of the parent's pages.
+    parent_pages: Vec<u8>,
+}
 
 /// The encoded delta of a run, with a summary of its changes.
 #[derive(Debug)]
@@ -62,14 +79,12 @@ pub fn encoded(
     deadline: Instant,
 ) -> Result<CapturedDelta, ScanError> {
     let own = child.unshared(pages_max)?;
-    // Too many to cache, but certain to fit the sparse format.
-    let streamed_pages = CachedPages::pages_max(has_large_program) + 1..=SPARSE_BYTES_MAX / PAGE;
-    if streamed_pages.contains(&(own.count() as usize)) {
-        streamed(engine, parent, child, CHUNK_PAGES, deadline)
-    } else if own.count() <= 2 * PART_PAGES {
+    if own.count() <= CachedPages::pages_max(has_large_program) as u64 {
         let own = child.own_pages(pages_max, deadline)?;
         let (delta, known) = delta(engine, parent, child, own, deadline)?;
         Ok(CapturedDelta::new(delta.encode_with_hash(), delta, known))
+    } else if own.count() <= STREAMED_PAGES_MAX {
+        streamed(engine, parent, child, CHUNK_PAGES, deadline)
     } else {
         in_parallel(engine, parent, child, deadline)
     }
@@ -83,19 +98,22 @@ pub(super) fn streamed(
     chunk_pages: u64,
     deadline: Instant,
 ) -> Result<CapturedDelta, ScanError> {
-    let mut buffer = Vec::new();
+    let mut buffers = CHUNK_BUFFERS.take();
     let mut encoder = SparseEncoder::default();
     let mut comparisons = Vec::new();
     for pages in child.scan.unshared.chunks(chunk_pages) {
-        comparisons.push(compare(parent, child, &pages, &mut buffer, deadline)?);
-        encoder.push(&buffer);
+        comparisons.push(compare(parent, child, &pages, &mut buffers, deadline)?);
+        encoder.push(&buffers.pages);
     }
-    let delta = combine(engine, parent, child, &comparisons);
-    Ok(CapturedDelta::new(
-        delta.encode_sparse(encoder),
-        delta,
-        CachedPages::default(),
-    ))
+    CHUNK_BUFFERS.set(buffers);
+    let mut delta = combine(engine, parent, child, &comparisons);
+    let encoded = if delta.is_large() {
+        delta.xor = encoder.into_pages(delta.changed.count() as usize * PAGE);
+        delta.encode_with_hash()
+    } else {
+        delta.encode_sparse(encoder)
+    };
+    Ok(CapturedDelta::new(encoded, delta, CachedPages::default()))
 }
 
 fn in_parallel(
@@ -105,9 +123,10 @@ fn in_parallel(
     deadline: Instant,
 ) -> Result<CapturedDelta, ScanError> {
     let parts = child.scan.unshared.chunks(PART_PAGES);
-    let parts = cores::map(parts.len(), |buffer: &mut Vec<u8>, index| {
-        compare(parent, child, &parts[index], buffer, deadline)
-            .map(|comparison| (comparison, (!buffer.is_empty()).then(|| pack(buffer))))
+    let parts = cores::map(parts.len(), |buffers: &mut Buffers, index| {
+        let comparison = compare(parent, child, &parts[index], buffers, deadline)?;
+        let frame = (!buffers.pages.is_empty()).then(|| pack(&buffers.pages));
+        Ok::<_, ScanError>((comparison, frame))
     })?;
     let (comparisons, frames): (Vec<_>, Vec<_>) = parts.into_iter().unzip();
     let frames: Vec<Vec<u8>> = frames.into_iter().flatten().collect();
@@ -135,14 +154,15 @@ fn combine(
     delta_without_contents(engine, parent, child, changed, &zeros)
 }
 
-/// Compares pages of the child with the parent's. Leaves the XOR of the changed pages in `buffer`.
+/// Compares pages of the child with the parent's. Leaves the XOR of the changed pages in `buffers`.
 fn compare(
     parent: Parent<'_>,
     child: Child<'_>,
     pages: &PageSet,
-    buffer: &mut Vec<u8>,
+    buffers: &mut Buffers,
     deadline: Instant,
 ) -> Result<PartComparison, ScanError> {
+    let buffer = &mut buffers.pages;
     *buffer = child
         .memory
         .read_own_into(std::mem::take(buffer), pages, deadline)?;
@@ -162,12 +182,16 @@ fn compare(
     }
     let unknown = in_both.difference(&parent.known.pages);
     let mut places = pages.pages().enumerate();
-    parent.memory.read(&unknown, deadline, |page, old| {
-        let (index, _) = places
-            .find(|(_, it)| *it == page)
-            .expect("the page is in this part");
-        xor(index, old);
-    })?;
+    for chunk in unknown.chunks(CHUNK_PAGES) {
+        let reused = std::mem::take(&mut buffers.parent_pages);
+        buffers.parent_pages = parent.memory.read_own_into(reused, &chunk, deadline)?;
+        for (page, old) in chunk.pages().zip(buffers.parent_pages.as_chunks().0) {
+            let (index, _) = places
+                .find(|(_, candidate)| *candidate == page)
+                .expect("the page is in this part");
+            xor(index, old);
+        }
+    }
     let (mut changed, mut count) = (PageSet::new(), 0);
     for (index, page) in pages.pages().enumerate() {
         if !is_zeros(&bytes[index]) {

@@ -4,9 +4,7 @@ use sha2::{Digest, Sha256};
 use zstd::bulk::Decompressor;
 use zstd::zstd_safe::{find_frame_compressed_size, get_frame_content_size};
 
-use super::{
-    DIGEST_BYTES, Delta, DeltaError, DeltaLimits, MAGIC, TABLES_BYTES_MAX, TableChange, WHOLE,
-};
+use super::{DIGEST_BYTES, Delta, DeltaError, DeltaLimits, MAGIC, TABLES_BYTES_MAX, WHOLE};
 use crate::codec::Reader;
 use crate::ids::{EngineId, StateId};
 use crate::layout::PAGE;
@@ -63,9 +61,8 @@ pub fn split<'a>(
     let (frame, tables_bytes) = next_frame(&mut packed, TABLES_BYTES_MAX)?;
     let tables = zstd::bulk::decompress(frame, tables_bytes).ok()?;
     let mut reader = Reader::new(&tables);
-    let table = TableChange::decode(&mut reader, bounds.mappings_max).ok()?;
-    let dropped = PageSet::decode(&mut reader, u64::MAX).ok()?;
-    let changed = PageSet::decode(&mut reader, limits.pages_max).ok()?;
+    let delta = Delta::decode_tables(engine, parent, &mut reader, limits, bounds).ok()?;
+    let changed = &delta.changed;
     reader.end().ok()?;
     let (mut parts, mut rest) = (Vec::new(), changed.pages());
     while !packed.is_empty() {
@@ -79,14 +76,6 @@ pub fn split<'a>(
     if rest.count() > 0 || tables.len() as u64 + changed.count() * PAGE as u64 != body_bytes {
         return None;
     }
-    let delta = Delta {
-        engine,
-        parent,
-        table,
-        dropped,
-        changed,
-        xor: Vec::new(),
-    };
     Some((delta, parts))
 }
 

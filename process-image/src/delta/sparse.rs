@@ -39,6 +39,12 @@ impl SparseEncoder {
         self.finished_runs
     }
 
+    /// Returns the `pages_bytes` that were pushed.
+    pub fn into_pages(self, pages_bytes: usize) -> Vec<u8> {
+        decode_sparse(Reader::new(&self.finish()), pages_bytes)
+            .expect("the encoder's output is valid")
+    }
+
     fn finish_run(&mut self) {
         put_number(&mut self.finished_runs, self.zeros as u64);
         put_number(&mut self.finished_runs, self.words.len() as u64);
@@ -67,22 +73,31 @@ fn is_zero(word: &[u8; 8]) -> bool {
 }
 
 /// Decodes the output of a [`SparseEncoder`], which must expand to exactly `pages_bytes` bytes and have no trailing data.
-pub(super) fn decode_sparse(
+pub(super) fn decode_sparse(reader: Reader<'_>, pages_bytes: usize) -> Result<Vec<u8>, DeltaError> {
+    let mut pages = vec![[0; 8]; pages_bytes / 8];
+    for_each_run(reader, pages.len(), |start, words| {
+        pages[start..start + words.len()].copy_from_slice(words);
+    })?;
+    Ok(pages.into_flattened())
+}
+
+/// Passes `visit` the non-zero words of each run, with the index of the first. The runs must cover exactly `word_count`.
+pub(super) fn for_each_run(
     mut reader: Reader<'_>,
-    pages_bytes: usize,
-) -> Result<Vec<u8>, DeltaError> {
-    let mut pages = vec![0; pages_bytes];
-    let mut rest = &mut pages[..];
-    while !rest.is_empty() {
-        let (zeros, others) = (reader.number()?, reader.number()?);
-        let words = (rest.len() / 8) as u64;
-        if zeros > words || others > words - zeros || zeros + others == 0 {
+    word_count: usize,
+    mut visit: impl FnMut(usize, &[[u8; 8]]),
+) -> Result<(), DeltaError> {
+    let mut position = 0;
+    while position < word_count {
+        let zeros = reader.number()?;
+        let others = reader.number()?;
+        let remaining = (word_count - position) as u64;
+        if zeros > remaining || others > remaining - zeros || zeros + others == 0 {
             return Err(DeltaError::Compression);
         }
-        let (run, after) = rest.split_at_mut((zeros + others) as usize * 8);
-        run[zeros as usize * 8..].copy_from_slice(reader.take(others as usize * 8)?);
-        rest = after;
+        position += zeros as usize;
+        visit(position, reader.take(others as usize * 8)?.as_chunks().0);
+        position += others as usize;
     }
-    reader.end()?;
-    Ok(pages)
+    Ok(reader.end()?)
 }

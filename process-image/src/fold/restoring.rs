@@ -14,7 +14,7 @@ use zstd::bulk::Decompressor;
 use super::{DeltaFolder, FoldError, FoldedState, PageLocation, xor_into};
 use crate::cores;
 use crate::delta::parts::{self, Part};
-use crate::delta::{Delta, DeltaLimits};
+use crate::delta::{Delta, DeltaLimits, TokenDelta};
 use crate::extents::Extents;
 use crate::ids::StateId;
 use crate::image::ImageError;
@@ -66,16 +66,7 @@ impl<'a> StateRestorer<'a> {
             Some((delta, parts)) => (delta, Some(parts)),
             None => (Delta::decode(bytes, limits, bounds)?, None),
         };
-        for packed in &mut self.packed {
-            if delta
-                .dropped
-                .ranges()
-                .iter()
-                .any(|it| packed.live.overlaps(it))
-            {
-                packed.live = packed.live.difference(&delta.dropped);
-            }
-        }
+        self.drop_deferred(&delta.dropped);
         let Some(parts) = parts else {
             return self.folding.add(state, delta);
         };
@@ -83,6 +74,27 @@ impl<'a> StateRestorer<'a> {
         let live = delta.changed;
         self.packed.push(DeferredDelta { bytes, parts, live });
         Ok(())
+    }
+
+    /// Applies a delta from a history pack.
+    ///
+    /// # Errors
+    /// The same as for [`DeltaFolder::add_tokens`].
+    pub fn add_tokens(&mut self, state: StateId, tokens: TokenDelta<'_>) -> Result<(), FoldError> {
+        self.drop_deferred(&tokens.without_pages()?.dropped);
+        self.folding.add_tokens(state, tokens)
+    }
+
+    fn drop_deferred(&mut self, dropped: &PageSet) {
+        for packed in &mut self.packed {
+            if dropped
+                .ranges()
+                .iter()
+                .any(|range| packed.live.overlaps(range))
+            {
+                packed.live = packed.live.difference(dropped);
+            }
+        }
     }
 
     /// Returns the memory that the changed pages use now or will use once decompressed, in bytes.

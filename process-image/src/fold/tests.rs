@@ -59,6 +59,35 @@ fn a_folded_image_is_the_image_of_the_last_state() {
     }
 }
 
+#[test]
+fn tokens_fold_like_their_deltas() {
+    for seed in 1..=100 {
+        let mut random = Random(seed);
+        let mut last = TestState::random(&mut random, 0);
+        let (header, bytes) = last.image();
+        let image = file(&bytes);
+        let bounds = bounds();
+        let mut folder = DeltaFolder::new(&header, &image, &bounds);
+        for id in 1..6 {
+            let next = last.successor(&mut random, id);
+            let delta = last.delta_to(&next);
+            if random.below(3) == 0 {
+                folder.add(next.id, delta).unwrap();
+            } else {
+                let streams = TokenDelta::streams_of(&delta.encode()).unwrap();
+                folder
+                    .add_tokens(next.id, TokenDelta(streams.each_ref().map(Vec::as_slice)))
+                    .unwrap();
+            }
+            last = next;
+        }
+        assert!(
+            whole_image(folder, &header, &image) == last.image().1,
+            "seed {seed}"
+        );
+    }
+}
+
 /// A dropped page that reappears starts from zeros, not from the original image's contents.
 #[test]
 fn recreated_page_starts_from_zeros() {

@@ -13,7 +13,8 @@ const PAGES: usize = 64;
 impl ProcessMemory {
     /// Reads unshared pages. For scattered pages this is twice as fast as [`Self::read`].
     ///
-    /// Do not use this for shared pages: `process_vm_readv` pins what it reads, so the kernel would copy them first.
+    /// `process_vm_readv` pins what it reads, so the kernel first copies any page that is still shared. That is acceptable
+    /// for the pages of a parent that its child has overwritten, because the parent is about to exit or to receive them.
     ///
     /// # Errors
     /// Fails if a page cannot be read or the deadline passes.

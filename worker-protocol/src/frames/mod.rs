@@ -20,7 +20,7 @@ pub use start::*;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ToWorker {
     /// The frame, or `None` if this build does not know its type.
-    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub frame: Option<to_worker::Frame>,
 }
 
@@ -63,6 +63,9 @@ pub mod to_worker {
         /// Cancels a durable program.
         #[prost(message, tag = "10")]
         Cancel(super::Cancel),
+        /// Collects garbage ahead of a session's next run.
+        #[prost(message, tag = "11")]
+        Collect(super::Collect),
     }
 }
 

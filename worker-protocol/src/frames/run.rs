@@ -183,6 +183,9 @@ pub struct Done {
     /// The revision of the Python glue in this heap. It is 0 in the glue and the workers up to 0.5.0.
     #[prost(uint32, tag = "21")]
     pub python_glue_revision: u32,
+    /// The heap has enough garbage for a [`Collect`] before the next run.
+    #[prost(bool, tag = "23")]
+    pub is_collection_due: bool,
     /// The loaded packages whose random state is in the heap, so that copies of the heap generate the same ids.
     #[prost(string, repeated, tag = "22")]
     pub random_state_packages: Vec<String>,
@@ -254,6 +257,14 @@ pub struct ScriptError {
     /// A remedy that depends on the heap, or an empty string.
     #[prost(string, tag = "7")]
     pub hint: String,
+}
+
+/// Asks a session's fork for a full collection. It replies with an empty [`Done`], and then waits for its [`Run`].
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct Collect {
+    /// Replaces the real clocks, as in a run.
+    #[prost(message, optional, tag = "1")]
+    pub virtual_clock: Option<VirtualClock>,
 }
 
 /// Garbage collection has started. The time from here on is not charged to the code.

@@ -46,7 +46,7 @@ pub struct Isolate<'a, 's, 'i> {
     pub written_pages: TypicalPages,
     /// The huge pages of read-only data that the warm-up used.
     pub constants_used: Vec<u64>,
-    collected: garbage::HeapSize,
+    growth: garbage::HeapGrowth,
     asked: garbage::StatsThrottle,
 }
 
@@ -92,7 +92,7 @@ impl Isolate<'_, '_, '_> {
             prelude,
             written_pages: TypicalPages::default(),
             constants_used: Vec::new(),
-            collected: garbage::HeapSize::default(),
+            growth: garbage::HeapGrowth::default(),
             asked: garbage::StatsThrottle::default(),
         };
         isolate.warm_up();

@@ -117,17 +117,36 @@ impl MemoryMonitor {
 /// are walked again only if the kernel's counters have changed noticeably.
 #[derive(Default)]
 pub struct MemoryEstimator {
+    /// Whether a fault adds at most one page.
+    has_only_small_pages: bool,
     last: Option<MemorySample>,
 }
 
 impl MemoryEstimator {
     /// The largest change for which the last measurement is extrapolated.
     const DRIFT_BYTES_MAX: u64 = 256 << 10;
+    /// The largest amount that is derived from the number of faults alone.
+    const UNMEASURED_BYTES_MAX: u64 = 4 << 20;
+
+    /// An estimator for a session's process.
+    pub fn without_huge_pages() -> Self {
+        Self {
+            has_only_small_pages: true,
+            last: None,
+        }
+    }
 
     /// A close upper bound on the memory that the process has written.
     pub fn dirty_bytes(&mut self, pid: Pid) -> u64 {
+        let faults = faults(pid);
+        if let Some(faulted_bytes) = faults.map(|count| count * PAGE as u64)
+            && self.has_only_small_pages
+            && faulted_bytes <= Self::UNMEASURED_BYTES_MAX
+        {
+            return faulted_bytes;
+        }
         let status = proc_file::read(&format!("/proc/{}/status", pid.as_raw_nonzero()));
-        let (Ok(status), Some(faults)) = (status, faults(pid)) else {
+        let (Ok(status), Some(faults)) = (status, faults) else {
             return private_memory(pid).dirty_bytes;
         };
         let anonymous_bytes = anonymous_memory_bytes(&status);

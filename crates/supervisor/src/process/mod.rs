@@ -140,18 +140,21 @@ impl Process {
     }
 }
 
+/// The kernel's id of a process's scheduler clock. `clock_getcpuclockid` would add a system call to validate it.
+pub(crate) fn cpu_clock_id(pid: Pid) -> libc::clockid_t {
+    const SCHEDULER_CLOCK: libc::clockid_t = 2;
+    (!pid.as_raw_pid() << 3) | SCHEDULER_CLOCK
+}
+
 /// CPU time of a process that has not been reaped. For a process that is currently running, the value may lag by a few
 /// milliseconds.
 pub(crate) fn cpu_time(pid: Pid) -> Duration {
-    // The kernel's encoding of a process's scheduler clock. `clock_getcpuclockid` would add a system call to validate it.
-    const SCHEDULER_CLOCK: libc::clockid_t = 2;
-    let clock = (!pid.as_raw_pid() << 3) | SCHEDULER_CLOCK;
     let mut time = libc::timespec {
         tv_sec: 0,
         tv_nsec: 0,
     };
     // SAFETY: the call writes one `timespec` through a valid pointer.
-    if unsafe { libc::clock_gettime(clock, &raw mut time) } != 0 {
+    if unsafe { libc::clock_gettime(cpu_clock_id(pid), &raw mut time) } != 0 {
         return Duration::ZERO;
     }
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)

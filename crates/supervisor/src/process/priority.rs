@@ -75,6 +75,15 @@ pub fn request_low_latency() {
     set_scheduling(0, Policy::AsBefore, nice, SHORT_SLICE_NS);
 }
 
+/// Runs blocking work that nobody waits for, and lets other threads be scheduled first meanwhile.
+pub fn run_in_background<T>(work: impl FnOnce() -> T) -> T {
+    let mut priority = Priority::of_this_thread();
+    priority.set(SchedulingClass::Rest);
+    let result = work();
+    priority.set(SchedulingClass::Even);
+    result
+}
+
 /// Permanently gives the process the lowest priority.
 pub fn set_lowest_priority(pid: Pid) {
     let pid = pid.as_raw_nonzero().get();

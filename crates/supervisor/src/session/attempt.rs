@@ -7,7 +7,7 @@ use process_image::capture::CatchUp;
 use process_image::{Delta, StateId};
 
 use super::process_group::GroupGuard;
-use super::{CommitRefusal, DelayedTeardown, Session, SessionProcess};
+use super::{CommitRefusal, DelayedTeardown, DueCollection, Session, SessionProcess};
 use crate::FinishedRun;
 
 /// A finished run that has been neither committed nor aborted. Dropping it aborts it.
@@ -32,6 +32,7 @@ pub struct Successor {
     pub catch_up: Option<CatchUp>,
     /// Whether the process can run the next slice of a durable program itself.
     pub can_continue: bool,
+    pub(super) due_collection: Option<Box<DueCollection>>,
     /// The decoded delta. Present only when states are verified.
     pub delta: Option<Delta>,
     pub encoded: Bytes,
@@ -104,6 +105,8 @@ impl Attempt<'_> {
             session.reuse_or_retire(before, successor.catch_up);
         }
         session.state = state;
+        session.has_collection_failed &= successor.due_collection.is_some();
+        session.due_collection = successor.due_collection;
         session.overhead.record_run(&session.parked.backing);
         if session.parked.backing.mapped.is_empty() {
             session.file = None;

@@ -133,12 +133,18 @@ pub fn successor(
             as_base,
             backing,
             known: encoded.known,
+            likely: if parent.changed.is_empty() {
+                encoded.changed.clone()
+            } else {
+                encoded.changed.intersection(&parent.changed)
+            },
             changed: encoded.changed,
             page_table_bytes: OnceLock::new(),
             is_outdated: false,
         }),
         catch_up,
         can_continue,
+        due_collection: None,
         delta,
         encoded: encoded.bytes.into(),
         sha256: encoded.sha256,

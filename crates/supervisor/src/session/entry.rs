@@ -93,6 +93,7 @@ pub async fn open(
             backing,
             known: CachedPages::default(),
             changed: PageSet::new(),
+            likely: PageSet::new(),
             page_table_bytes: OnceLock::new(),
             is_outdated: false,
         };

@@ -29,12 +29,13 @@ impl Session {
                 .saturating_sub(parked.as_base.difference(&parked.backing.mapped).count()),
         };
         let cached_pages = parked.known.count();
-        // A fork prefaults the pages that the last run changed, and a spare has its own copy of the cached ones.
+        // A fork prefaults the likely pages, and a spare has its own copy of the cached ones.
         let next_pages = parked
-            .changed
+            .likely
             .count()
             .min(LIKELY_PAGES_MAX)
-            .max(cached_pages);
+            .max(cached_pages)
+            .max(self.collected_bytes / PAGE as u64);
         (own_pages + cached_pages + next_pages) * PAGE as u64
             + Self::PROCESSES * parked.page_table_bytes()
             + FIXED_BYTES

@@ -10,6 +10,7 @@
 //! * `spare`: reuses the previous process after a small run, in place of that fork.
 //! * `shared_base`: one parent process for the first runs of many sessions.
 //! * `in_place`: lets a durable program continue in one process.
+//! * `idle_collection`: collects garbage between two runs.
 //! * `page_overhead`: the per-run cost of anonymous pages; `remap`: remaps the state from a new file.
 //! * `probe`: checks that a process is parked; `footprint`: the resources that an idle session holds.
 //! * `capture`: reads a run's changes and enforces limits; `capture_thread`: the thread that does so.
@@ -23,6 +24,7 @@ mod entry;
 mod error;
 mod footprint;
 mod heap_file;
+mod idle_collection;
 mod in_place;
 mod limits;
 mod page_overhead;
@@ -48,6 +50,7 @@ pub use commit_refusal::CommitRefusal;
 use common::erased::{boxed, spawn_blocking};
 pub use error::SessionError;
 pub use heap_file::HeapFile;
+use idle_collection::DueCollection;
 pub use limits::StateLimits;
 use page_overhead::PageOverhead;
 pub use page_overhead::RemapUrgency;
@@ -102,6 +105,11 @@ pub struct Session {
     file: Option<Arc<HeapFile>>,
     overhead: PageOverhead,
     next: Option<PreforkTask>,
+    due_collection: Option<Box<DueCollection>>,
+    /// The memory that a collection has made private in the process for the next run.
+    collected_bytes: u64,
+    /// Set until the worker collects by itself, so that a failing collection is not repeated after every run.
+    has_collection_failed: bool,
     /// The process pre-forked from a run that has been neither committed nor aborted yet.
     undecided: Option<PreforkTask>,
     /// The previous process, whose teardown is being delayed.
@@ -156,6 +164,9 @@ impl Session {
             file: None,
             parked,
             next: None,
+            due_collection: None,
+            collected_bytes: 0,
+            has_collection_failed: false,
             undecided: None,
             teardown: None,
             shadow: None,
@@ -263,15 +274,24 @@ impl Session {
             timeout: COLLECTION_TIMEOUT,
             ..Collection::default()
         };
+        let follows_collection = self.collected_bytes > 0;
         let ran = self.run_once(&frame, &limits, &mut collection, host, &cancel, true);
         let (mut ended, mut successor) = ran.await?;
         let may_repeat = !cancel.is_cancelled() && !host.called_out();
-        if successor.is_err() && collection.has_begun && may_repeat {
+        let is_collection_suspect = successor.as_ref().is_err_and(|refusal| {
+            collection.has_begun
+                || (follows_collection && !matches!(refusal, CommitRefusal::NotDone))
+        });
+        self.has_collection_failed |= is_collection_suspect;
+        if is_collection_suspect && may_repeat {
             run::keep_garbage(&mut frame);
             let cpu = ended.cpu;
             let ran = self.run_once(&frame, &limits, &mut collection, host, &cancel, true);
             (ended, successor) = ran.await?;
             ended.cpu += cpu;
+        }
+        if let Ok(successor) = &mut successor {
+            successor.due_collection = DueCollection::after(&frame, limits, &ended.outcome);
         }
         Ok(Attempt {
             session: self,
@@ -320,6 +340,13 @@ impl Session {
         if let Some(undecided) = self.undecided.take() {
             drop(undecided.await);
         }
+        self.due_collection = None;
+        // The pages that a collection has copied are not the run's doing.
+        let collected_bytes = std::mem::take(&mut self.collected_bytes);
+        let limits = &RunLimits {
+            memory_bytes_max: limits.memory_bytes_max.saturating_add(collected_bytes),
+            ..*limits
+        };
         let (mut ready, group) = self.take_isolated().await?;
         let pid = ready.child.process().pid();
         let (mut ended, share) = self
@@ -421,9 +448,9 @@ impl Session {
         if paused.is_some_and(|paused| paused.is_idle) {
             successor.catch_up = None;
         } else if self.is_pinned {
-            self.next = Some(self.fork_ahead(&self.parked, &successor.parked.changed));
+            self.next = Some(self.fork_ahead(&self.parked, &successor.parked.likely));
         } else if successor.catch_up.is_none() && !successor.can_continue {
-            self.undecided = Some(self.fork_ahead(&successor.parked, &successor.parked.changed));
+            self.undecided = Some(self.fork_ahead(&successor.parked, &successor.parked.likely));
         }
     }
 
@@ -528,7 +555,7 @@ impl Session {
         if self.next.is_some() || self.parked.is_outdated {
             return;
         }
-        self.next = Some(self.fork_ahead(&self.parked, &self.parked.changed));
+        self.next = Some(self.fork_ahead(&self.parked, &self.parked.likely));
     }
 
     /// After a commit, either makes the previous process (`before`) the spare for the next run, or retires it.

@@ -8,6 +8,10 @@ use process_image::Backing;
 /// Overhead below this (6 MiB) is not noticeable.
 const PAGES_MIN: u64 = 1536;
 
+/// An idle session is remapped without waiting for more runs from this overhead (16 MiB). With less, most sessions end
+/// before the copy has paid off.
+const IDLE_PAGES_MIN: u64 = 4096;
+
 /// Copying a page into a file costs about as much as carrying it through this many runs.
 const RUNS_PER_COPY: u64 = 16;
 
@@ -95,6 +99,8 @@ impl PageOverhead {
             None
         } else if self.paid >= 2 * RUNS_PER_COPY * state_pages {
             Some(RemapUrgency::Now)
+        } else if self.pages < IDLE_PAGES_MIN {
+            (self.paid >= RUNS_PER_COPY * state_pages).then_some(RemapUrgency::WhenIdle)
         } else {
             (self.paid.max(self.pages * RUNS_PER_COPY) >= state_pages)
                 .then_some(RemapUrgency::WhenIdle)
@@ -128,6 +134,17 @@ mod tests {
         backing.anonymous_pages = 30_000;
         overhead.record_run(&backing);
         assert_eq!(overhead.due(80_000), Some(RemapUrgency::WhenIdle));
+    }
+
+    #[test]
+    fn a_small_overhead_waits_until_it_has_cost_as_much_as_a_copy() {
+        let mut backing = Backing::default();
+        let mut overhead = PageOverhead::new(&backing);
+        backing.anonymous_pages = 2000;
+        (0..39).for_each(|_| overhead.record_run(&backing));
+        assert_eq!(overhead.due(5000), None);
+        overhead.record_run(&backing);
+        assert_eq!(overhead.due(5000), Some(RemapUrgency::WhenIdle));
     }
 
     #[test]

@@ -83,7 +83,8 @@ impl Session {
     /// How urgently the session should be [remapped](Self::remap), if at all.
     pub fn remap_due(&self) -> Option<RemapUrgency> {
         let due = self.overhead.due(self.pages());
-        due.filter(|_| self.engine().maps_files())
+        // A new process would discard a collection that waits for the next run.
+        due.filter(|_| self.engine().maps_files() && self.collected_bytes == 0)
     }
 
     /// Postpones remapping until the heap has grown again.

@@ -30,7 +30,7 @@ pub fn prepare(
                 }
             }
         }
-        let likely = after.changed.clone();
+        let likely = after.likely.clone();
         prefork::fork_now(after, likely, supply, page_table_bytes_max).await
     })
 }

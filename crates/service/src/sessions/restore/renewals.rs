@@ -1,5 +1,5 @@
 //! Remaps heaps that have grown inside their processes, either with the commit of a run that added much memory, or later
-//! between runs, one heap at a time.
+//! between runs, one heap at a time. The same loop collects the garbage of idle sessions.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -124,7 +124,7 @@ impl Inner {
         }
     }
 
-    /// Remaps a session's heap if that is still due and memory is available. Returns `None` if it was not remapped.
+    /// Collects or remaps a session's heap if that is still due and memory is available. Returns `None` otherwise.
     async fn renew(&self, request: RenewalRequest) -> Option<()> {
         let slot = request.slot.upgrade()?;
         let acquire = Arc::clone(&slot.state).lock_owned();
@@ -138,6 +138,17 @@ impl Inner {
         }
         let mut state = tokio::time::timeout(PAUSE, acquire).await.ok()?;
         let process = state.process.as_mut()?;
+        // A collection rewrites much of the heap, so remapping waits until the next run has committed it.
+        if process.session.is_collection_due()
+            && is_wanted(RemapUrgency::WhenIdle)
+            && process.session.collect_garbage().await
+        {
+            tracing::debug!("collected an idle session's garbage");
+            process.update_memory_usage();
+            drop(state);
+            self.evict_excess(0);
+            return Some(());
+        }
         let due = process.session.remap_due().filter(|due| is_wanted(*due))?;
         let is_wanted = move || is_wanted(due);
         let pages = process.session.pages();

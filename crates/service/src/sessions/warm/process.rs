@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use common::caller::Owner;
-use supervisor::session::Session;
+use supervisor::session::{RemapUrgency, Session};
 
 use super::idle_index::{IdleGuard, IdleProcess, MappedFile, ProcessKey};
 use super::{Chain, WarmPool};
@@ -98,6 +98,15 @@ impl WarmProcess {
         if session.file().is_none() {
             self.file = None;
         }
+    }
+
+    /// How urgently the process needs a remapping or a garbage collection, if at all.
+    pub(super) fn renewal_due(&self) -> Option<RemapUrgency> {
+        let collection = self
+            .session
+            .is_collection_due()
+            .then_some(RemapUrgency::WhenIdle);
+        self.session.remap_due().or(collection)
     }
 
     /// Removes the process from the eviction order.

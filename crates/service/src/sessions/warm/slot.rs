@@ -185,10 +185,7 @@ impl SlotLock {
         if let Some(process) = &mut state.process {
             warm.mark_idle(process, ProcessKey::Session(self.session), used);
         }
-        let due = state
-            .process
-            .as_ref()
-            .and_then(|process| process.session.remap_due());
+        let due = state.process.as_ref().and_then(WarmProcess::renewal_due);
         if let Lock::Held(held) = &mut self.lock {
             **held = state;
         }

@@ -4,8 +4,8 @@ use process_image::StateId;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    CommitRefusal, ConsoleRecorder, RunRequest, open, outcome_text, request, run_and_commit,
-    workers,
+    CommitRefusal, ConsoleRecorder, RunRequest, Session, open, outcome_text, request,
+    run_and_commit, workers,
 };
 use crate::NullHost;
 
@@ -14,7 +14,7 @@ use crate::NullHost;
 async fn past_runs_do_not_grow_the_session() {
     const RUNS: usize = 60;
     /// V8's young generation, plus the garbage that may accumulate between collections.
-    const GROWTH_PAGES_MAX: u64 = (4 << 20) / 4096;
+    const GROWTH_PAGES_MAX: u64 = (16 << 20) / 4096;
     let workers = workers().await;
     let mut session = open(&workers).await;
     let mut pages_early = 0;
@@ -39,6 +39,73 @@ async fn past_runs_do_not_grow_the_session() {
     println!("{pages_early} pages after a quarter of the runs, {pages} after all");
     assert!(pages < pages_early + GROWTH_PAGES_MAX);
     session.close().await;
+    workers.shutdown().await;
+}
+
+/// Adds old garbage in small steps until the worker asks for a collection. `garbage` then refers to a dead object.
+async fn make_collection_due(session: &mut Session) {
+    run_and_commit(
+        session,
+        "var last = Array(100_000).fill(1), garbage = new WeakRef(last), kept = [1, 2]",
+    )
+    .await;
+    for _ in 0..40 {
+        run_and_commit(session, "last = Array(100_000).fill(1); 0").await;
+        if session.is_collection_due() {
+            return;
+        }
+    }
+    panic!("no collection became due");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_collection_is_committed_or_discarded_with_the_next_run() {
+    let workers = workers().await;
+    let mut session = open(&workers).await;
+    make_collection_due(&mut session).await;
+    let pages_before = session.pages();
+    let probe = "typeof garbage.deref() + kept";
+    assert!(session.collect_garbage().await);
+    let discarded = session.inspect(request(probe), &NullHost).await.unwrap();
+    assert_eq!(outcome_text(&discarded.outcome), "'undefined1,2'");
+    assert_eq!(run_and_commit(&mut session, probe).await.0, "'object1,2'");
+
+    assert!(session.collect_garbage().await);
+    // The collection has copied more than this run may use.
+    let mut small = request("await new Promise(resolve => setTimeout(resolve, 50)); 1");
+    small.limits.memory_bytes_max = session.collected_bytes;
+    let attempt = session
+        .run(small, &NullHost, CancellationToken::new())
+        .await
+        .unwrap();
+    attempt.commit(StateId([200; 32])).expect("commit the run");
+    assert!(!session.is_collection_due());
+    assert!(session.pages() + (8 << 20) / 4096 < pages_before);
+    let mut session = super::move_to_fresh(session, &workers).await;
+    assert_eq!(
+        run_and_commit(&mut session, probe).await.0,
+        "'undefined1,2'"
+    );
+    session.close().await;
+    workers.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_oversized_idle_collection_blocks_no_run_and_is_not_repeated() {
+    let workers = workers().await;
+    for is_refused_at_once in [true, false] {
+        let mut session = open(&workers).await;
+        make_collection_due(&mut session).await;
+        if !is_refused_at_once {
+            assert!(session.collect_garbage().await);
+        }
+        session.limits.delta_bytes_max = 16 << 10;
+        assert!(!session.collect_garbage().await);
+        let probe = "typeof garbage.deref() + kept.push(0)";
+        assert_eq!(run_and_commit(&mut session, probe).await.0, "'object3'");
+        assert!(!session.is_collection_due());
+        session.close().await;
+    }
     workers.shutdown().await;
 }
 

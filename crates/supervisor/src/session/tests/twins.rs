@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use process_image::fold::{DeltaFolder, StateRestorer};
-use process_image::{Delta, Extents, ImageError, StateId};
+use process_image::{Delta, Extents, ImageError, StateId, TokenDelta};
 use tokio_util::sync::CancellationToken;
 
 use super::programs::{OPENING, Program, Random};
@@ -113,10 +113,17 @@ impl MovableSession {
                 let image = engine.image_file().expect("open the base image");
                 let mut restoring =
                     StateRestorer::new(DeltaFolder::new(&base, &image, engine.bounds()));
-                for (state, bytes) in &encoded {
-                    restoring
-                        .add(*state, bytes, &ANY_DELTA)
-                        .expect("the deltas form a chain");
+                for (index, (state, bytes)) in encoded.iter().enumerate() {
+                    // Every other delta takes the form that it has in a history pack.
+                    let added = if index % 2 == 1
+                        && let Some(streams) = TokenDelta::streams_of(bytes)
+                    {
+                        restoring
+                            .add_tokens(*state, TokenDelta(streams.each_ref().map(Vec::as_slice)))
+                    } else {
+                        restoring.add(*state, bytes, &ANY_DELTA)
+                    };
+                    added.expect("the deltas form a chain");
                 }
                 Origin::Folded(HeapFile::new(
                     restoring.write(file, EVERYTHING).expect("write succeeds"),
@@ -239,6 +246,30 @@ async fn program(seed: u64, runs: u64, homes: &[Workers; 2]) -> Count {
     stays.session.close().await;
     moves.session.close().await;
     count
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn twins_stay_equal_across_idle_collections() {
+    let workers = workers().await;
+    let mut stays = MovableSession::open(&workers).await;
+    let mut moves = MovableSession::open(&workers).await;
+    let code =
+        "var last = Array(200_000).fill(1); (globalThis.kept ??= []).push({ at: Date.now() })";
+    let mut collections = 0;
+    for number in 1..=22 {
+        let seen = run_both(&mut stays, &mut moves, code, number).await;
+        assert_eq!(seen.said, number.to_string());
+        if stays.session.is_collection_due() {
+            assert!(stays.session.collect_garbage().await && moves.session.collect_garbage().await);
+            collections += 1;
+        } else if number % 3 == 0 {
+            moves.move_to(&workers, number % WAYS).await;
+        }
+    }
+    assert!(collections >= 2, "{collections} collections");
+    stays.session.close().await;
+    moves.session.close().await;
+    workers.shutdown().await;
 }
 
 /// The twins' output never differs, and after every run each twin's memory matches its deltas.

@@ -119,7 +119,7 @@ impl CommandPolicy {
             Kind::RewindSchedule(_)           => (NoWait, Allow,  SCHEDULE_REWINDS),
             Kind::PutImage(put) if put.for_trim => (NoWait, Allow, COMPLETE_TRIMS),
             Kind::PutImage(image)             => (NoWait, Refuse, used(!image.base_heap.is_empty(), TEMPLATES)),
-            Kind::PackHistory(_)              => (NoWait, Refuse, HISTORY_PACKS),
+            Kind::PackHistory(pack)           => (NoWait, Refuse, HISTORY_PACKS.max(used(!pack.absorbed_deltas.is_empty(), COMPRESSED_PACKS))),
             Kind::DetachRuns(_)               => (NoWait, Allow,  COMPLETE_TRIMS),
             Kind::TrimHistory(_)              => (NoWait, Allow,  HISTORY_PACKS),
             Kind::DiscardWorkspace(_)         => (NoWait, Allow,  AGENT_RESOURCES),

@@ -13,7 +13,7 @@ const COMMITS_MAX: usize = 65_536;
 /// Maximum number of unread deletions.
 const DELETIONS_MAX: usize = 256;
 
-/// A new commit whose payload is in its row.
+/// A new commit, which is not packed yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InlineCommit {
     /// The commit's heap.
@@ -24,8 +24,10 @@ pub struct InlineCommit {
     pub session_id: Vec<u8>,
     /// The heap's owner.
     pub owner: String,
-    /// The size of the payload.
+    /// The size of the payload in its row.
     pub bytes: usize,
+    /// The blob that holds the delta; empty if that is inline.
+    pub delta_blob: Vec<u8>,
 }
 
 pub(super) struct HistoryEvents {
@@ -67,8 +69,9 @@ impl HistoryEvents {
                 parent: record.parent,
                 session_id: record.session_id,
                 owner: record.owner,
+                delta_blob: record.delta_blob,
             };
-            if commit.bytes > 0 && sender.try_send(commit).is_err() {
+            if sender.try_send(commit).is_err() {
                 *subscriber = None;
             }
         }

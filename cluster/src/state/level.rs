@@ -147,7 +147,7 @@ pub const VERSIONED_BUCKETS: u32 = 12;
 /// First level at which a session records why it was not migrated.
 pub const MIGRATION_OBSTACLES: u32 = 12;
 
-/// First level at which nodes read compressed packs.
+/// First level at which nodes read compressed packs and records, and a history pack can replace the blobs of deltas.
 pub const COMPRESSED_PACKS: u32 = 12;
 
 /// First level at which an engine can be suspended.

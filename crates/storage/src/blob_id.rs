@@ -3,10 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use common::erased::spawn_blocking;
 use common::util::hex;
-use sha2::{Digest as _, Sha256};
 
 /// A blob's id: the SHA-256 of its contents.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -23,7 +23,9 @@ pub struct MalformedBlobId {
 impl BlobId {
     /// Computes the id of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
-        Self(Sha256::digest(bytes).into())
+        // Unlike `sha2`, this library has vector code for CPUs without SHA instructions.
+        let hash = digest(&SHA256, bytes);
+        Self(hash.as_ref().try_into().expect("a SHA-256 has 32 bytes"))
     }
 
     /// Like [`BlobId::of`], but hashes large inputs on a blocking thread. Returns the bytes along with the id.

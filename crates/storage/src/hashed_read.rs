@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::sync::mpsc;
 use std::thread;
 
-use sha2::{Digest as _, Sha256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 use super::BlobId;
 
@@ -23,7 +23,11 @@ pub fn read_hashed(mut file: File) -> io::Result<(BlobId, Vec<u8>)> {
     let id = thread::scope(|scope| {
         // The channel is unbounded, but holds at most one message per chunk.
         let (read, chunks) = mpsc::channel::<&[u8]>();
-        let hash = || chunks.into_iter().fold(Sha256::new(), Sha256::chain_update);
+        let hash = || {
+            let mut context = Context::new(&SHA256);
+            chunks.into_iter().for_each(|chunk| context.update(chunk));
+            context.finish()
+        };
         let hashing = thread::Builder::new().spawn_scoped(scope, hash)?;
         for chunk in bytes.chunks_mut(CHUNK_BYTES) {
             file.read_exact(chunk)?;
@@ -31,7 +35,7 @@ pub fn read_hashed(mut file: File) -> io::Result<(BlobId, Vec<u8>)> {
         }
         drop(read);
         let hashed = hashing.join().expect("hashing does not panic");
-        Ok::<_, io::Error>(BlobId(hashed.finalize().into()))
+        Ok::<_, io::Error>(BlobId::try_from(hashed.as_ref()).expect("a SHA-256 has 32 bytes"))
     })?;
     Ok((id, bytes))
 }

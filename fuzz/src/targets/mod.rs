@@ -4,6 +4,7 @@ pub mod git_refs;
 pub mod host_calls;
 pub mod imports;
 pub mod packs;
+pub mod token_deltas;
 pub mod worker_frames;
 
 use prost::Message;
@@ -16,11 +17,12 @@ use worker_protocol::from_worker::Frame;
 use crate::Target;
 
 /// All targets.
-pub static ALL: [Target; 5] = [
+pub static ALL: [Target; 6] = [
     worker_frames::TARGET,
     host_calls::TARGET,
     imports::TARGET,
     packs::TARGET,
+    token_deltas::TARGET,
     git_refs::TARGET,
 ];
 

@@ -168,6 +168,7 @@ fn seeds() -> Vec<Vec<u8>> {
         delta: b"delta".to_vec(),
         code: "[1]".to_owned(),
         reply,
+        delta_tokens: Vec::new(),
     });
     let pack = Pack::new(PACK_CONTENTS, PackEncoding::Plain);
     let inputs = [

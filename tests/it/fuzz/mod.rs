@@ -2,7 +2,7 @@
 
 mod regressions;
 
-use mcp_v8_fuzz::targets::{git_refs, host_calls, imports, packs, worker_frames};
+use mcp_v8_fuzz::targets::{git_refs, host_calls, imports, packs, token_deltas, worker_frames};
 use mcp_v8_fuzz::{Mutator, Target};
 
 use crate::support::repetitions;
@@ -59,4 +59,9 @@ fn packs_survive_mutations() {
 #[test]
 fn git_refs_survive_mutations() {
     run_mutations(&git_refs::TARGET, 2000);
+}
+
+#[test]
+fn token_deltas_survive_mutations() {
+    run_mutations(&token_deltas::TARGET, 1500);
 }

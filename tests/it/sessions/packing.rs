@@ -49,9 +49,79 @@ fn packs_with(directory: &Path, text: &str) -> Vec<PathBuf> {
     let paths = names.map(|name| directory.join("blobs").join(&name[..2]).join(&name));
     let matches = |path: &PathBuf| {
         let bytes = std::fs::read(path).unwrap_or_default();
-        bytes.starts_with(b"mcpv8hst") && String::from_utf8_lossy(&bytes).contains(text)
+        service::history_packs::decode(&bytes)
+            .is_some_and(|pack| pack.commits.iter().any(|commit| commit.code.contains(text)))
     };
     paths.filter(matches).collect()
+}
+
+/// Returns the path and size of each blob that starts with `magic`.
+fn blobs_of_kind(directory: &Path, magic: &[u8]) -> Vec<(PathBuf, usize)> {
+    let matching = |name: String| {
+        let path = directory.join("blobs").join(&name[..2]).join(&name);
+        let bytes = std::fs::read(&path).ok()?;
+        bytes.starts_with(magic).then_some((path, bytes.len()))
+    };
+    blobs(directory).into_iter().filter_map(matching).collect()
+}
+
+/// Code that retains `count` more objects.
+fn add_rows(count: usize) -> String {
+    format!(
+        "(globalThis.rows ??= []).push(Array.from({{length: {count}}}, (_, i) => ({{i, pair: [i, i]}}))); rows.length"
+    )
+}
+
+#[tokio::test]
+async fn packs_replace_the_blobs_of_deltas_and_keep_heap_ids() {
+    let root = tempfile::tempdir().expect("a directory");
+    let directory = root.path().join("data");
+    let node = node_with(&directory, "pack = false").await;
+    run(&node, "lost", &add_rows(10_000)).await;
+    let [(lost, _)] = &blobs_of_kind(&directory, b"mcpv8dlt")[..] else {
+        panic!("the delta should have its own blob");
+    };
+    // The second delta is too large for the sparse format.
+    for count in [10_000, 60_000, 1, 10_000] {
+        run(&node, "s", &add_rows(count)).await;
+    }
+    let unpacked_log = log(&node, "s").await;
+    let unpacked_file = export(&node, "s", "").await;
+    kill(node).await;
+    let lost_delta = std::fs::read(lost).expect("read the blob");
+    std::fs::remove_file(lost).expect("remove the blob");
+    let total_bytes = |magic| -> usize {
+        blobs_of_kind(&directory, magic)
+            .iter()
+            .map(|(_, bytes)| bytes)
+            .sum()
+    };
+    let delta_bytes = total_bytes(b"mcpv8dlt");
+
+    let node = node_with(&directory, "pack-after-secs = 1").await;
+    wait_until_packed(&node, 5).await;
+    wait_until("the deltas' blobs to leave the disk", async || {
+        admin(&directory, &["reclaim"]).await;
+        total_bytes(b"mcpv8dlt") == 0
+    })
+    .await;
+    let pack_bytes = total_bytes(b"mcpv8hsz");
+    assert!(
+        (1..delta_bytes / 2).contains(&pack_bytes),
+        "{pack_bytes} of {delta_bytes}"
+    );
+    kill(node).await;
+
+    // The commit whose delta was unreadable still refers to that blob.
+    std::fs::create_dir_all(lost.parent().expect("a parent")).expect("create the directory");
+    std::fs::write(lost, lost_delta).expect("put the blob back");
+    let node = node_with(&directory, "").await;
+    assert_eq!(log(&node, "s").await, unpacked_log);
+    assert!(export(&node, "s", "").await == unpacked_file);
+    let count =
+        "rows.flatMap(part => part.filter((row, i) => row.i == i && row.pair[1] == i)).length";
+    assert_eq!(result_text(&node, "s", count).await, "80001");
+    assert_eq!(result_text(&node, "lost", count).await, "10000");
 }
 
 #[tokio::test]

@@ -134,6 +134,24 @@ pub(super) fn remove_reference<V: View>(
     rows.put(key, &record)
 }
 
+/// Like [`remove_reference`], for a delta that a history pack has replaced, and returns its size. The blob becomes the
+/// garbage of the owner who stored it, so that packing cannot be used to evade the limit on that garbage.
+pub(super) fn release_absorbed<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    hash: &[u8],
+) -> Result<u64, StoreError> {
+    let key = table::blob(hash);
+    let Some(mut record) = rows.record::<BlobRecord>(&key)? else {
+        return Ok(0);
+    };
+    record.is_absorbed = true;
+    rows.put(key, &record)?;
+    let owner = record.owner.as_deref().unwrap_or_default();
+    remove_reference(rows, &Context { owner, ..*context }, hash)?;
+    Ok(record.size)
+}
+
 /// Deletes a blob's record if the blob is unreferenced.
 pub(super) fn delete_if_unreferenced<V: View>(
     rows: &mut Transaction<V>,

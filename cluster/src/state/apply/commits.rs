@@ -175,10 +175,11 @@ fn record<V: View>(
     references: u64,
 ) -> Result<(), Abort> {
     if let Some(known) = known {
+        let has_absorbed_delta = known.packed_delta_bytes > limits::DELTA_BYTES_MAX as u64;
         let same = delta_parent(&known) == command.parent
             && known.engine_id == command.engine_id
             && (known.delta == command.delta || known.is_packed())
-            && known.delta_blob == command.delta_blob;
+            && (known.delta_blob == command.delta_blob || has_absorbed_delta);
         return require(same, Reason::Exists);
     }
     let (number, template) = match command.parent.is_empty() {

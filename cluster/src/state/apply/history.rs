@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | PackHistory | the blob is unknown | NOT_DURABLE |
 //! | | a commit is inline, or in the pack that `replaces` names | points the commit at the blob |
+//! | | that commit is also in `absorbed_deltas` | releases the blob of its delta |
 //! | | a commit is gone, or in another pack | skips it, and marks the blob as sparse |
 //! | TrimHistory | no such session or heap | NOT_FOUND |
 //! | | the session's fence has changed | FENCED |
@@ -35,6 +36,7 @@ pub(super) fn pack<V: View>(
         && limits::optional_blob_hash(&command.replaces)
         && command.blob.is_empty() == command.heaps.is_empty()
         && command.heaps.len() <= PACKED_COMMITS_MAX
+        && command.absorbed_deltas.len() <= command.heaps.len()
         && command.heaps.iter().all(|heap| limits::id(heap));
     require(is_valid, Reason::Invalid)?;
     let mut has_skipped = false;
@@ -53,6 +55,11 @@ pub(super) fn pack<V: View>(
         blobs::add_reference(rows, &command.blob)?;
         blobs::remove_reference(rows, context, &commit.history_pack)?;
         commit.packed_delta_bytes += commit.delta.len() as u64;
+        if command.absorbed_deltas.contains(heap) {
+            let delta_blob = std::mem::take(&mut commit.delta_blob);
+            let delta_bytes = blobs::release_absorbed(rows, context, &delta_blob)?;
+            commit.packed_delta_bytes = commit.packed_delta_bytes.saturating_add(delta_bytes);
+        }
         commit.history_pack.clone_from(&command.blob);
         commit.heap_id.clear();
         commit.delta.clear();

@@ -65,7 +65,7 @@ pub async fn write(node: &Cluster, desk: &Path) -> io::Result<()> {
         let pack = proto::PackHistory {
             blob: hash(40),
             heaps: vec![first, head.clone()],
-            replaces: Vec::new(),
+            ..proto::PackHistory::default()
         };
         propose(node, Kind::PackHistory(pack)).await?;
         journal.write_all(format!("packed {name}\n").as_bytes())?;

@@ -50,6 +50,7 @@ fn pack(blob: u64, heaps: &[u64], replaces: Option<u64>) -> Kind {
         blob: hash(blob),
         heaps: heaps.iter().copied().map(id).collect(),
         replaces: replaces.map(hash).unwrap_or_default(),
+        absorbed_deltas: Vec::new(),
     })
 }
 
@@ -187,6 +188,48 @@ async fn apply(state: &mut StateHarness, kind: Kind) {
         ..proto::Command::default()
     };
     state.apply_command(&command).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pack_releases_only_the_deltas_that_it_absorbs() {
+    // A blob's number is also its size.
+    const DELTA_BLOB: u64 = 50_000;
+    let (_directory, mut state) = after_prelude().await;
+    let reader = state.reader.clone();
+    apply(&mut state, put_blob(DELTA_BLOB)).await;
+    for heap in [43, 44] {
+        let commit = proto::CommitHeap {
+            delta: Vec::new(),
+            delta_blob: hash(DELTA_BLOB),
+            ..inline_commit(heap)
+        };
+        apply(&mut state, Kind::CommitHeap(commit)).await;
+    }
+    let usage = reader.owner(OWNER).await.unwrap();
+    // The first command is repeated, and then a former leader's pack arrives.
+    for (blob, absorbed) in [(43, 43), (43, 43), (44, 44)] {
+        apply(&mut state, put_blob(blob)).await;
+        let pack = proto::PackHistory {
+            blob: hash(blob),
+            heaps: vec![id(43), id(44)],
+            replaces: Vec::new(),
+            absorbed_deltas: vec![id(absorbed)],
+        };
+        let command = proto::Command {
+            level: cluster::state::COMPRESSED_PACKS,
+            kind: Some(Kind::PackHistory(pack)),
+            ..proto::Command::default()
+        };
+        state.apply_command(&command).await;
+        for (heap, expected) in [(43, (Vec::new(), DELTA_BLOB)), (44, (hash(DELTA_BLOB), 0))] {
+            let commit = reader.commit(&id(heap)).await.unwrap().unwrap();
+            assert_eq!(commit.history_pack, hash(43));
+            assert_eq!((commit.delta_blob, commit.packed_delta_bytes), expected);
+        }
+        let blob = reader.blob(&hash(DELTA_BLOB)).await.unwrap().unwrap();
+        assert_eq!((blob.references, blob.is_absorbed), (1, true));
+        assert_eq!(reader.owner(OWNER).await.unwrap(), usage);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

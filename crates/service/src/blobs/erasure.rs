@@ -49,7 +49,7 @@ impl Blobs {
         self.0.namings.unlisted_settled().await;
     }
 
-    /// Deletes the records of the unreferenced blobs that belong to `owners` or to nobody.
+    /// Deletes the records of the unreferenced blobs that belong to `owners` or to nobody, or that packs have replaced.
     #[boxed]
     pub(crate) async fn erase_garbage(
         &self,
@@ -58,10 +58,11 @@ impl Blobs {
     ) -> Result<(), BlobErasureError> {
         let is_erased = |record: &BlobRecord| {
             record.references == 0
-                && record
-                    .owner
-                    .as_ref()
-                    .is_none_or(|owner| owner.is_empty() || owners.contains(owner))
+                && (record.is_absorbed
+                    || record
+                        .owner
+                        .as_ref()
+                        .is_none_or(|owner| owner.is_empty() || owners.contains(owner)))
         };
         let mut garbage = Vec::new();
         let mut after = None::<Vec<u8>>;

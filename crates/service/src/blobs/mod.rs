@@ -4,6 +4,7 @@
 mod affected;
 mod cache;
 mod census;
+mod compressed;
 mod discard;
 mod erasure;
 mod error;
@@ -45,6 +46,7 @@ use tokio::sync::{Semaphore, watch};
 pub use self::affected::AffectedSessions;
 use self::cache::Cache;
 pub use self::census::CENSUS_BLOBS_MAX;
+pub use self::compressed::CompressedFormat;
 pub(crate) use self::erasure::BlobErasureError;
 pub use self::error::Error;
 use self::fetch::{Relay, fetch};
@@ -196,7 +198,9 @@ impl Blobs {
             size: bytes.len() as u64,
             fence_index: self.wait_for_holds(id, deadline).await?,
             for_trim: low_disk == LowDisk::Allow,
-            is_compressed_pack: Pack::is_compressed(&bytes),
+            is_compressed_pack: Pack::is_compressed(&bytes)
+                || CompressedFormat::HISTORY.matches(&bytes)
+                || CompressedFormat::RECORD.matches(&bytes),
             ..PutBlob::default()
         };
         if let Some(bucket) = &self.0.bucket {

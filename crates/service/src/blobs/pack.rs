@@ -1,6 +1,5 @@
 //! Packs: the blobs that hold the contents of workspace files.
 
-use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use cluster::node::Cluster;
 use cluster::state::COMPRESSED_PACKS;
@@ -71,10 +70,8 @@ impl Pack {
         } else {
             [PLAIN_MAGIC, contents].concat()
         };
-        // This library has vector code for CPUs without SHA instructions, unlike the one behind `BlobId::of`.
-        let hash = digest(&SHA256, &blob);
         Self {
-            id: BlobId(hash.as_ref().try_into().expect("a SHA-256 has 32 bytes")),
+            id: BlobId::of(&blob),
             blob: blob.into(),
             contents_bytes: contents.len(),
         }

@@ -86,6 +86,7 @@ mod tests {
     fn a_chain_is_due_by_its_size_or_its_oldest_commit() {
         let config = HistoryConfig::default();
         let commit = |heap: u8, session: u8, bytes| InlineCommit {
+            delta_blob: Vec::new(),
             heap: vec![heap],
             parent: vec![heap - 1],
             session_id: vec![session],

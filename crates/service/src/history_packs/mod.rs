@@ -4,6 +4,8 @@ mod backlog;
 mod cache;
 mod format;
 mod packer;
+mod sources;
+mod stored_delta;
 mod writer;
 
 use cluster::node::ProposeError;
@@ -11,8 +13,9 @@ use cluster::proto::Reason;
 use cluster::state::StoreError;
 
 pub(crate) use self::cache::PackCache;
-pub use self::format::{decode, encode};
+pub use self::format::{decode, encode, encode_compressed};
 pub use self::packer::Packer;
+pub(crate) use self::stored_delta::StoredDelta;
 pub(crate) use self::writer::PackWriter;
 use crate::blobs;
 
@@ -27,6 +30,8 @@ pub(crate) enum Error {
     State(#[from] StoreError),
     #[error("the history pack is malformed or lacks the commit")]
     Malformed,
+    #[error("the work on the history pack was interrupted")]
+    Interrupted,
     #[error("the cluster refused the history pack: {0:?}")]
     Refused(Reason),
 }
@@ -37,7 +42,15 @@ impl Error {
         match self {
             Self::Blob(error) => error.is_loss(),
             Self::Malformed => true,
-            Self::Propose(_) | Self::State(_) | Self::Refused(_) => false,
+            Self::Propose(_) | Self::State(_) | Self::Interrupted | Self::Refused(_) => false,
         }
     }
+}
+
+/// Runs the CPU-bound part of packing, which no run should wait for.
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
+    let result = common::erased::spawn_blocking(|| supervisor::run_in_background(work)).await;
+    result.map_err(|_| Error::Interrupted)
 }

@@ -127,21 +127,27 @@ impl Progress {
 
     /// Does a bounded amount of work, and returns whether there was any.
     async fn round(&mut self, writer: &PackWriter) -> Result<bool, Error> {
-        self.receive_commits(&writer.cluster);
+        self.receive_commits(writer).await;
         let has_packed = self.pack_due(writer).await?;
         let has_scanned = self.scan_page(writer).await?;
         let has_rewritten = self.rewrite_sparse(writer).await?;
         Ok(has_packed || has_scanned || has_rewritten)
     }
 
-    fn receive_commits(&mut self, cluster: &Cluster) {
+    async fn receive_commits(&mut self, writer: &PackWriter) {
+        let encoding = writer.encoding();
         let now = Instant::now();
         while !self.backlog.is_full() {
             match self.commits.try_recv() {
-                Ok(commit) => self.backlog.add(commit, now),
+                Ok(mut commit) => {
+                    commit.bytes += writer.absorbable_bytes(&commit.delta_blob, encoding).await;
+                    if commit.bytes > 0 {
+                        self.backlog.add(commit, now);
+                    }
+                }
                 Err(mpsc::error::TryRecvError::Empty) => break,
                 Err(mpsc::error::TryRecvError::Disconnected) => {
-                    self.commits = cluster.state().subscribe_commits();
+                    self.commits = writer.cluster.state().subscribe_commits();
                     self.has_gap = true;
                 }
             }
@@ -186,7 +192,7 @@ impl Progress {
         let mut page = state.commits(&scan.after, SCANNED_PER_ROUND).await?;
         let last = page.rows.last().map(|commit| commit.heap_id.clone());
         // Newest first and one at a time, so that the commits of one chain share a pack.
-        page.rows.retain(|commit| commit.inline_bytes() > 0);
+        page.rows.retain(|commit| !commit.is_packed());
         page.rows
             .sort_by_key(|commit| std::cmp::Reverse(commit.number));
         for commit in &page.rows {

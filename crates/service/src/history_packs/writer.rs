@@ -8,15 +8,15 @@ use cluster::proto::{CommitRecord, HistoryPack, PackHistory, PackedCommit};
 use cluster::state::{PACKED_COMMITS_MAX, PAGE_ROWS_MAX};
 use common::erased::boxed;
 use prometheus::IntCounter;
+use prost::Message as _;
 
-use super::{Error, format};
-use crate::blobs::Blobs;
+use super::sources::{CONTENTS_BYTES_MAX, PackSources};
+use super::{Error, format, in_background};
+use crate::blobs::{Blobs, PackEncoding};
 use crate::proposal::Proposal;
 
 /// Time limit for storing a pack and committing its command. It is far below the grace period of new blobs.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Number of commits per read of the state.
-const COMMITS_AT_ONCE: usize = 32;
 /// A pack below this fraction of the target size is merged into the next one of its session. Otherwise a session that
 /// runs rarely would have one blob per run, and its restore would have to download them all.
 const SMALL_PACK_DIVISOR: usize = 16;
@@ -31,12 +31,16 @@ pub(crate) struct PackWriter {
 }
 
 impl PackWriter {
-    /// Packs `heap` and its inline ancestors of the same session. Returns the newest one that did not fit.
+    /// Packs `heap` and its unpacked ancestors of the same session. Returns the newest one that did not fit.
     #[boxed]
     pub async fn pack_chain(&self, heap: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         // The guard precedes the reads, so that an erasure can wait for a pack with commits that it has deleted.
         let _references = self.blobs.reference_guard();
-        let (mut commits, previous) = self.inline_chain(heap).await?;
+        let PackSources {
+            mut commits,
+            absorbed_deltas,
+            previous,
+        } = self.sources(heap, self.encoding()).await?;
         if commits.is_empty() {
             return Ok(None);
         }
@@ -45,13 +49,17 @@ impl PackWriter {
         if let Some(previous) = &previous
             && let Some(earlier) = self.small_pack_of(previous).await
             && commits.len() + earlier.len() <= PACKED_COMMITS_MAX
+            && commits.iter().chain(&earlier).map(PackedCommit::encoded_len).sum::<usize>() <= CONTENTS_BYTES_MAX
+            // Another leader may have packed these commits meanwhile, with a delta that this one could not read.
+            && earlier.iter().all(|packed| commits.iter().all(|commit| commit.heap_id != packed.heap_id))
         {
             commits.extend(earlier);
             replaces.clone_from(&previous.history_pack);
         }
-        self.write(HistoryPack { commits }, replaces).await?;
+        self.write(HistoryPack { commits }, replaces, absorbed_deltas)
+            .await?;
         self.packed_runs.inc_by(count);
-        let rest = previous.filter(|commit| commit.inline_bytes() > 0);
+        let rest = previous.filter(|commit| !commit.is_packed());
         Ok(rest.map(|commit| commit.heap_id))
     }
 
@@ -60,7 +68,8 @@ impl PackWriter {
     pub async fn rewrite(&self, pack: &[u8]) -> Result<(), Error> {
         let _references = self.blobs.reference_guard();
         let commits = self.live_commits(pack).await?;
-        self.write(HistoryPack { commits }, pack.to_vec()).await
+        self.write(HistoryPack { commits }, pack.to_vec(), Vec::new())
+            .await
     }
 
     /// Rewrites every pack that holds the payload of a deleted commit.
@@ -86,41 +95,6 @@ impl PackWriter {
                 after = pack;
             }
         }
-    }
-
-    /// Returns the payloads for one pack, and the commit before them if it has the same session and owner.
-    async fn inline_chain(
-        &self,
-        heap: &[u8],
-    ) -> Result<(Vec<PackedCommit>, Option<CommitRecord>), Error> {
-        let state = self.cluster.state();
-        let mut payloads = Vec::new();
-        let mut bytes = 0;
-        let mut first_author = None;
-        let mut next = heap.to_vec();
-        while !next.is_empty() {
-            let batch = state.commits_since_image(&next, COMMITS_AT_ONCE).await?;
-            next.clear();
-            for commit in batch {
-                let author = (commit.session_id.clone(), commit.owner.clone());
-                if *first_author.get_or_insert_with(|| author.clone()) != author {
-                    return Ok((payloads, None));
-                }
-                let is_full = bytes >= 2 * self.pack_bytes || payloads.len() == PACKED_COMMITS_MAX;
-                if is_full || commit.inline_bytes() == 0 {
-                    return Ok((payloads, Some(commit)));
-                }
-                bytes += commit.inline_bytes();
-                next = commit.parent;
-                payloads.push(PackedCommit {
-                    heap_id: commit.heap_id,
-                    delta: commit.delta,
-                    code: commit.code,
-                    reply: commit.reply,
-                });
-            }
-        }
-        Ok((payloads, None))
     }
 
     /// Returns the contents of a commit's pack if it should be merged. Merging is optional, so errors are ignored.
@@ -153,11 +127,35 @@ impl PackWriter {
         Ok(live)
     }
 
-    async fn write(&self, pack: HistoryPack, replaces: Vec<u8>) -> Result<(), Error> {
+    /// The best encoding that all members can read.
+    pub(super) fn encoding(&self) -> PackEncoding {
+        PackEncoding::of(Some(&self.cluster))
+    }
+
+    async fn write(
+        &self,
+        pack: HistoryPack,
+        replaces: Vec<u8>,
+        absorbed_deltas: Vec<Vec<u8>>,
+    ) -> Result<(), Error> {
+        // An older node would ignore the tokens in a plain pack, whereas the cluster refuses a compressed one for it.
+        let is_compressed = self.encoding() == PackEncoding::Compressed
+            || pack
+                .commits
+                .iter()
+                .any(|commit| !commit.delta_tokens.is_empty());
+        let (encoded, pack) = in_background(move || {
+            if is_compressed {
+                (format::encode_compressed(&pack), pack)
+            } else {
+                (Some(format::encode(&pack)), pack)
+            }
+        })
+        .await?;
         let deadline = Instant::now() + WRITE_TIMEOUT;
         let mut blob = Vec::new();
         if !pack.commits.is_empty() {
-            let id = Box::pin(self.blobs.put(format::encode(&pack), deadline)).await?;
+            let id = Box::pin(self.blobs.put(encoded.ok_or(Error::Malformed)?, deadline)).await?;
             blob = id.0.to_vec();
             // The command deletes the only other copy of acknowledged runs.
             if format::read(&self.blobs, &blob).await? != pack {
@@ -172,6 +170,7 @@ impl PackWriter {
                 .map(|commit| commit.heap_id)
                 .collect(),
             replaces,
+            absorbed_deltas,
         });
         Proposal::internal(&self.cluster, command, deadline)
             .unless_isolated()

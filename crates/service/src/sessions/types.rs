@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use cluster::names::Name;
 use cluster::proto::{CommitRecord, FinishTask, SessionRecord};
 use common::util::hex;
@@ -39,14 +40,14 @@ impl HeapId {
             inputs.language.as_bytes(),
             inputs.principal.as_bytes(),
         ] {
-            let mut digest = Sha256::new();
+            let mut digest = Context::new(&SHA256);
             for chunk in part.chunks(CHUNK_BYTES) {
                 digest.update(chunk);
                 if chunk.len() == CHUNK_BYTES {
                     tokio::task::yield_now().await;
                 }
             }
-            hash.update(digest.finalize());
+            hash.update(digest.finish());
         }
         Self(hash.finalize().into())
     }

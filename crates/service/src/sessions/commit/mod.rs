@@ -6,6 +6,7 @@
 
 pub(super) mod attempt;
 pub(super) mod full_state;
+mod long_record;
 mod payload;
 
 use std::sync::atomic::Ordering;
@@ -21,14 +22,15 @@ use cluster::state::{
     REPLY_BYTES_MAX,
 };
 use common::caller::Owner;
-use serde::{Deserialize, Serialize};
 use storage::BlobId;
 use supervisor::{EngineId, Language};
 
+use self::long_record::LongRecord;
 use super::types::HeapIdInputs;
 use super::{
     Error, Fence, HeapId, Inner, Reply, Scope, SessionClaim, SessionId, StatefulRun, TaskFence,
 };
+use crate::blobs::PackEncoding;
 use crate::internal_error::{BrokenInvariant, RecordKey};
 use crate::proposal::{Proposal, confirm_durable};
 use crate::quotas::StorageBudget;
@@ -92,13 +94,6 @@ pub(super) enum HeapCommitOutcome {
     Committed(HeapId),
     /// An earlier run of the same request already produced this heap.
     Replayed(HeapId),
-}
-
-/// Code and reply, stored in a separate blob when either is too long to fit in the commit.
-#[derive(Serialize, Deserialize)]
-pub(super) struct LongRecord {
-    pub code: String,
-    pub reply: String,
 }
 
 impl Inner {
@@ -265,8 +260,7 @@ impl Inner {
                 code: code.to_owned(),
                 reply: String::from_utf8_lossy(&reply.bytes).into_owned(),
             };
-            let json = serde_json::to_vec(&record).expect("two strings always serialize to JSON");
-            let record = BlobId::of_large(json.into()).await;
+            let record = record.encode(PackEncoding::of(Some(&self.cluster))).await;
             let hash = self
                 .store_blob(pending.owner, record, &mut blobs, deadline)
                 .await?;

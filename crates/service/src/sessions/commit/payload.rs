@@ -2,13 +2,12 @@
 
 use std::time::Instant;
 
-use bytes::Bytes;
 use cluster::proto::{CommitRecord, PackedCommit};
 use common::erased::boxed;
 use common::util::error_chain::error_chain;
 
-use super::LongRecord;
-use crate::internal_error::RecordKey;
+use super::long_record::LongRecord;
+use crate::history_packs::StoredDelta;
 use crate::sessions::{CLAIM_TIMEOUT, Error, HeapId, Inner};
 
 impl Inner {
@@ -16,15 +15,38 @@ impl Inner {
     pub(in crate::sessions) async fn delta(
         &self,
         heap: HeapId,
-        commit: CommitRecord,
-    ) -> Result<Bytes, Error> {
+        mut commit: CommitRecord,
+    ) -> Result<StoredDelta, Error> {
         if !commit.delta_blob.is_empty() {
-            self.blob(heap, &commit.delta_blob).await
-        } else if commit.is_packed() {
-            Ok(self.unpack(heap, &commit).await?.delta.into())
-        } else {
-            Ok(commit.delta.into())
+            match self.blob(heap, &commit.delta_blob).await {
+                Err(loss @ Error::Damaged { .. }) => {
+                    commit = self.commit_with_packed_delta(heap, loss).await?
+                }
+                result => return result.map(StoredDelta::Encoded),
+            }
         }
+        if commit.is_packed() {
+            let payload = self.unpack(heap, &commit).await?;
+            Ok(StoredDelta::of_packed(payload, commit.packed_delta_bytes))
+        } else {
+            Ok(StoredDelta::Encoded(commit.delta.into()))
+        }
+    }
+
+    /// Returns the current row if a pack has replaced the blob that `loss` is about since the row was read.
+    #[boxed]
+    async fn commit_with_packed_delta(
+        &self,
+        heap: HeapId,
+        loss: Error,
+    ) -> Result<CommitRecord, Error> {
+        self.cluster
+            .linearizable(Instant::now() + CLAIM_TIMEOUT)
+            .await?;
+        let current = self.cluster.state().commit(&heap.0).await?;
+        current
+            .filter(|commit| commit.delta_blob.is_empty())
+            .ok_or(loss)
     }
 
     /// Returns a commit's code and reply.
@@ -35,7 +57,7 @@ impl Inner {
     ) -> Result<(String, Vec<u8>), Error> {
         if !commit.record_blob.is_empty() {
             let blob = self.blob(heap, &commit.record_blob).await?;
-            let record: LongRecord = RecordKey::Commit(&heap.0).json("record_blob", &blob)?;
+            let record = LongRecord::decode(heap, blob).await?;
             Ok((record.code, record.reply.into_bytes()))
         } else if commit.is_packed() {
             let payload = self.unpack(heap, commit).await?;

@@ -212,10 +212,18 @@ impl Sessions {
             return Ok(commit.delta.len() as u64 + commit.packed_delta_bytes);
         }
         let blob = self.inner.cluster.state().blob(&commit.delta_blob).await?;
-        let blob = blob.ok_or_else(|| {
-            RecordKey::Commit(&commit.heap_id).invalid("delta_blob", "the blob is not registered")
-        })?;
-        Ok(blob.size)
+        if let Some(blob) = blob {
+            return Ok(blob.size);
+        }
+        // A pack may have replaced the blob since the row was read.
+        let current = self.commit_at(HeapId::of_commit(commit)?).await?;
+        if current.delta_blob.is_empty() {
+            return Ok(current.packed_delta_bytes);
+        }
+        let key = RecordKey::Commit(&commit.heap_id);
+        Err(key
+            .invalid("delta_blob", "the blob is not registered")
+            .into())
     }
 
     /// Lists the sessions whose names start with `prefix`, continuing from the cursor `after`.

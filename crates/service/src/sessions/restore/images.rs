@@ -9,15 +9,13 @@ use cluster::proto::PutImage;
 use cluster::proto::command::Kind;
 use cluster::state::{COMPLETE_TRIMS, LowDisk};
 use common::erased::{TrackerExt as _, spawn_blocking};
-use process_image::Delta;
 use process_image::fold::DeltaFolder;
 use supervisor::session::HeapFile;
 use supervisor::{Engine, EngineId};
 
 use super::memory_budget::HeapSizeLimit;
 use super::{
-    DELTA_LIMITS, Link, damaged, fold_error, memory_bytes, reserve_delta, restore_to_file,
-    unavailable,
+    Link, memory_bytes, reserve_delta, restore_to_file, single_encoded_delta, unavailable,
 };
 use crate::internal_error::RecordKey;
 use crate::proposal::Proposal;
@@ -29,7 +27,7 @@ const IMAGE_DELTAS_MIN: u64 = 1024;
 /// The cost of restoring one delta (a row read plus its changed pages), expressed in bytes of an image.
 const IMAGE_BYTES_PER_DELTA: u64 = 4 << 10;
 /// A new image is also due when the total size of the deltas exceeds both this value and the last image.
-const IMAGE_DELTA_BYTES_MIN: u64 = 2 << 20;
+const IMAGE_DELTA_BYTES_MIN: u64 = 8 << 20;
 /// Time limit for creating and storing an image.
 const IMAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -71,7 +69,7 @@ impl Inner {
     ) -> Result<(EngineId, Vec<u8>), Error> {
         let (engine, mut links, _) = self.chain(Some(heap)).await?;
         // The heap that `then` produces has no id yet. Squashing does not need one, so reuse the parent's.
-        links.extend(then.map(|encoded| Link { heap, encoded }));
+        links.extend(then.map(|encoded| Link::encoded(heap, encoded)));
         self.squash(&engine, Vec::new(), links).await
     }
 
@@ -118,7 +116,7 @@ impl Inner {
             )?)
             .await?;
         let encoded = self.blob(heap, &image.blob).await?;
-        links.push(Link { heap, encoded });
+        links.push(Link::encoded(heap, encoded));
         let engine = Arc::clone(self.workers(&image.engine_id).await?.engine());
         self.fold(engine, links).await.map(drop)
     }
@@ -182,9 +180,8 @@ fn squash_links(
     capacity: HeapSizeLimit,
     scratch: &Path,
 ) -> Result<Vec<u8>, Error> {
-    // Re-encoding a single delta would split it differently, and it would be stored as a second blob.
-    if let [only] = &links[..] {
-        return Ok(only.encoded.to_vec());
+    if let Some(encoded) = single_encoded_delta(&links) {
+        return Ok(encoded);
     }
     let start = match base {
         [] => engine
@@ -211,12 +208,7 @@ pub(super) fn squash_onto(
     let mut bytes_max = 0;
     for link in links {
         reserve_delta(&mut bytes_max, &link, capacity, || folding.memory_bytes())?;
-        let Link { heap, encoded } = link;
-        let delta = Delta::decode(&encoded, &DELTA_LIMITS, engine.bounds());
-        let delta = delta.map_err(|error| damaged(heap, &error))?;
-        drop(encoded);
-        let added = folding.add(HeapId::state(Some(heap)), delta);
-        added.map_err(|error| fold_error(heap, error))?;
+        link.fold_into(&mut folding, engine)?;
     }
     Ok(folding
         .squash()
@@ -234,7 +226,8 @@ mod tests {
     fn image_is_due_when_deltas_cost_as_much() {
         assert!(!is_image_due(1023, MIB, 0));
         assert!(is_image_due(1024, MIB, 0));
-        assert!(is_image_due(1, 3 * MIB, 0));
+        assert!(!is_image_due(1, 8 * MIB, 0));
+        assert!(is_image_due(1, 9 * MIB, 0));
         // A large heap that changes little.
         assert!(!is_image_due(25_599, 99 * MIB, 100 * MIB));
         assert!(is_image_due(25_600, 99 * MIB, 100 * MIB));

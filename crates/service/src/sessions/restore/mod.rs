@@ -26,8 +26,8 @@ use common::erased::{TrackerExt as _, spawn_blocking};
 use common::util::error_chain::error_chain;
 use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use process_image::Extents;
 use process_image::fold::{DeltaFolder, FoldError, FoldedState, StateRestorer};
-use process_image::{Delta, DeltaLimits, Extents};
 use storage::BlobId;
 use supervisor::Engine;
 use supervisor::session::{HeapFile, Origin, Session, SessionError};
@@ -35,13 +35,9 @@ use supervisor::session::{HeapFile, Origin, Session, SessionError};
 use self::memory_budget::HeapSizeLimit;
 use super::warm::{Chain, WarmProcess};
 use super::{Error, HeapId, Inner};
+use crate::history_packs::StoredDelta;
 use crate::internal_error::{BrokenInvariant, RecordKey};
 
-/// Limits for decoding a committed delta. The committing node enforced its own, so these only contain corruption.
-const DELTA_LIMITS: DeltaLimits = DeltaLimits {
-    body_bytes_max: 8 << 30,
-    pages_max: 1 << 21,
-};
 /// If a delta takes this much memory, restores of its heap are serialized, so that later ones map the first one's file.
 const SHARED_RESTORE_BYTES_MIN: u64 = 8 << 20;
 /// Number of commits read per batch, which is at most 16 MiB.
@@ -49,10 +45,35 @@ const COMMITS_AT_ONCE: usize = 256;
 /// Maximum number of delta blobs fetched concurrently.
 const BLOBS_AT_ONCE: usize = 4;
 
-/// An encoded delta and the heap that it produces.
+/// A delta and the heap that it produces.
 struct Link {
     heap: HeapId,
-    encoded: bytes::Bytes,
+    delta: StoredDelta,
+}
+
+impl Link {
+    fn encoded(heap: HeapId, encoded: bytes::Bytes) -> Self {
+        let delta = StoredDelta::Encoded(encoded);
+        Self { heap, delta }
+    }
+
+    fn fold_into(self, folder: &mut DeltaFolder<'_>, engine: &Engine) -> Result<(), Error> {
+        let folded = self
+            .delta
+            .fold_into(folder, HeapId::state(Some(self.heap)), engine.bounds());
+        folded.map_err(|error| fold_error(self.heap, error))
+    }
+}
+
+/// Returns the delta of a chain that has only one. As an image, it keeps its blob, whereas encoding it again would
+/// split it differently.
+fn single_encoded_delta(links: &[Link]) -> Option<Vec<u8>> {
+    if let [only] = links
+        && let StoredDelta::Encoded(encoded) = &only.delta
+    {
+        return Some(encoded.to_vec());
+    }
+    None
 }
 
 impl Inner {
@@ -213,7 +234,7 @@ impl Inner {
                             let bytes = encoded.len() as u64;
                             chain.image.bytes.store(bytes, Ordering::Relaxed);
                         }
-                        links.push(Link { heap, encoded });
+                        links.push(Link::encoded(heap, encoded));
                         next = HeapId::from_record(
                             RecordKey::Image(&heap.0),
                             "base_heap",
@@ -250,15 +271,15 @@ impl Inner {
             }
             let read = stream::iter(commits).map(|record| async move {
                 let heap = HeapId::of_commit(&record)?;
-                let encoded = self.delta(heap, record).await?;
-                Ok::<_, Error>(Link { heap, encoded })
+                let delta = self.delta(heap, record).await?;
+                Ok::<_, Error>(Link { heap, delta })
             });
             let mut read = read.buffered(BLOBS_AT_ONCE);
             while let Some(link) = read.try_next().await? {
                 is_counted &= Some(link.heap) != template;
                 if is_counted {
                     chain.deltas += 1;
-                    chain.bytes += link.encoded.len() as u64;
+                    chain.bytes += link.delta.encoded_bytes();
                 }
                 links.push(link);
             }
@@ -293,12 +314,12 @@ impl Inner {
 
 /// Returns the memory that the deltas need in the worst case, where no two of them change the same page.
 fn memory_bytes(links: &[Link]) -> u64 {
-    let bytes = links.iter().map(|link| Delta::memory_bytes(&link.encoded));
+    let bytes = links.iter().map(|link| link.delta.memory_bytes());
     bytes.fold(0, u64::saturating_add)
 }
 
 fn largest_bytes(links: &[Link]) -> u64 {
-    let bytes = links.iter().map(|link| Delta::memory_bytes(&link.encoded));
+    let bytes = links.iter().map(|link| link.delta.memory_bytes());
     bytes.max().unwrap_or(0)
 }
 
@@ -309,7 +330,7 @@ fn reserve_delta(
     capacity: HeapSizeLimit,
     counted: impl FnOnce() -> u64,
 ) -> Result<(), Error> {
-    let delta_bytes = Delta::memory_bytes(&link.encoded);
+    let delta_bytes = link.delta.memory_bytes();
     *bytes_max = delta_bytes.saturating_add(*bytes_max);
     if capacity.fits(*bytes_max).is_err() {
         // Deltas often change the same pages. An exact count has to visit every page, so it is only done here.
@@ -341,7 +362,9 @@ fn restore_to_file(
     let mut bytes_max = 0;
     for link in links {
         reserve_delta(&mut bytes_max, link, capacity, || restoring.memory_bytes())?;
-        let added = restoring.add(HeapId::state(Some(link.heap)), &link.encoded, &DELTA_LIMITS);
+        let added = link
+            .delta
+            .restore_into(&mut restoring, HeapId::state(Some(link.heap)));
         added.map_err(|error| fold_error(link.heap, error))?;
     }
     let heap = links

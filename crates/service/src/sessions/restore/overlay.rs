@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use cluster::node::Cluster;
 use common::erased::{boxed, spawn_blocking};
-use process_image::Delta;
 use process_image::fold::Overlay;
 use supervisor::session::{HeapFile, Origin, Session};
 use supervisor::{Engine, EngineId};
 
 use super::images::squash_onto;
-use super::{DELTA_LIMITS, Link, damaged, fold_error, largest_bytes, memory_bytes, unavailable};
+use super::{Link, largest_bytes, memory_bytes, single_encoded_delta, unavailable};
 use crate::sessions::warm::WarmProcess;
 use crate::sessions::{Error, HeapId, Inner};
 
@@ -87,7 +86,7 @@ impl Inner {
             .take(OVERLAY_COPIES * memory_bytes(&links).min(bytes_max))
             .await;
         let base = Arc::clone(&file);
-        let folded = spawn_blocking(move || fold_overlay(&engine, &base, &links, bytes_max));
+        let folded = spawn_blocking(move || fold_overlay(&engine, &base, links, bytes_max));
         let Some(overlay) = folded.await.expect("folding does not panic")? else {
             return Ok(None);
         };
@@ -111,9 +110,8 @@ impl Inner {
         let template = LargeTemplate::of(&self.cluster, heap).await?.heap;
         let local = self.warm.mapped.get(template)?;
         let (_, links, _) = self.chain_since(Some(template), Some(heap)).await.ok()?;
-        // An unchanged delta keeps its blob.
-        if let [only] = &links[..] {
-            return Some((template, (local.engine, only.encoded.to_vec())));
+        if let Some(encoded) = single_encoded_delta(&links) {
+            return Some((template, (local.engine, encoded)));
         }
         let engine = Arc::clone(self.workers(&local.engine.0).await.ok()?.engine());
         let capacity = self.restore_budget.largest;
@@ -133,16 +131,12 @@ impl Inner {
 fn fold_overlay(
     engine: &Engine,
     base: &HeapFile,
-    links: &[Link],
+    links: Vec<Link>,
     bytes_max: u64,
 ) -> Result<Option<Overlay>, Error> {
     let folded = base.fold(engine, |mut folder| {
-        for Link { heap, encoded } in links {
-            let delta = Delta::decode(encoded, &DELTA_LIMITS, engine.bounds())
-                .map_err(|error| damaged(*heap, &error))?;
-            folder
-                .add(HeapId::state(Some(*heap)), delta)
-                .map_err(|error| fold_error(*heap, error))?;
+        for link in links {
+            link.fold_into(&mut folder, engine)?;
             if folder.overlay_bytes() > bytes_max {
                 return Ok(None);
             }

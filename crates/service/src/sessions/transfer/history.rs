@@ -8,9 +8,10 @@ use std::collections::HashSet;
 use cluster::proto::SessionFileCommit;
 use cluster::proto::session_file_record::Record;
 use common::erased::{boxed, spawn_blocking};
-use process_image::Delta;
+use process_image::{Delta, DeltaError};
 use storage::BlobId;
 
+use crate::history_packs::StoredDelta;
 use crate::internal_error::RecordKey;
 use crate::sessions::types::HeapIdInputs;
 use crate::sessions::{Error, HeapId, Sessions};
@@ -108,22 +109,27 @@ impl HistoryReader {
         let mut heap = planned.heap;
         let record = self.sessions.commit_at(heap).await?;
         let (code, reply) = inner.record_of(heap, &record).await?;
-        let mut delta = match &planned.image {
-            Some(image) => inner.blob(heap, image).await?.to_vec(),
-            None => inner.delta(heap, record.clone()).await?.to_vec(),
+        let stored = match &planned.image {
+            Some(image) => StoredDelta::Encoded(inner.blob(heap, image).await?),
+            None => inner.delta(heap, record.clone()).await?,
         };
         self.has_new_ids |= planned.image.is_some();
-        if self.has_new_ids {
-            let parent = HeapId::state(self.parent);
-            let rebased = spawn_blocking(move || {
-                Delta::set_parent(&mut delta, parent).map(|()| (BlobId::of(&delta), delta))
-            });
-            let rebased = rebased.await.expect("hashing does not panic");
-            let (hash, bytes) = rebased.map_err(|error| Error::Damaged {
-                heap,
-                reason: error.to_string().into(),
-            })?;
-            delta = bytes;
+        let new_parent = self.has_new_ids.then(|| HeapId::state(self.parent));
+        // Tokens are compressed again. If another zstd ever gave other bytes, the file must still be valid.
+        let needs_hash = self.has_new_ids || matches!(stored, StoredDelta::Tokens { .. });
+        let encoded = spawn_blocking(move || {
+            let mut delta = stored.encode()?;
+            if let Some(parent) = new_parent {
+                Delta::set_parent(&mut delta, parent)?;
+            }
+            Ok((needs_hash.then(|| BlobId::of(&delta)), delta))
+        });
+        let encoded = encoded.await.expect("encoding does not panic");
+        let (hash, delta) = encoded.map_err(|error: DeltaError| Error::Damaged {
+            heap,
+            reason: error.to_string().into(),
+        })?;
+        if let Some(hash) = hash {
             let inputs = HeapIdInputs {
                 engine: RecordKey::Commit(&heap.0).id("engine_id", &record.engine_id)?,
                 parent: self.parent,
@@ -134,6 +140,7 @@ impl HistoryReader {
                 principal: &record.principal,
             };
             heap = HeapId::of(&inputs).await;
+            self.has_new_ids |= heap != planned.heap;
         }
         self.parent = Some(heap);
         Ok(SessionFileCommit {

@@ -265,6 +265,10 @@ class Errors(NotebookTest):
 
 
 class Packages(NotebookTest):
+    def test_pandas_can_be_imported_before_numpy(self):
+        code = "import sys; assert 'numpy' not in sys.modules; import pandas as pd; str(pd.factorize(pd.Series(['a']))[0].dtype)"
+        self.assertEqual(self.result(code, template=""), "int64")
+
     def test_a_package_is_installed_on_demand_and_matches_its_record(self):
         was_installed, checks = self.result("""
             import base64, hashlib, importlib.metadata, os, site

@@ -10,16 +10,22 @@ from typing import Any
 user_views: dict[str, ModuleType] = {}
 
 _import_callbacks: dict[str, list[Callable[[Any], object]]] = {}
+_executing: set[str] = set()
 
 
 def install() -> None:
     sys.meta_path.insert(0, _ImportObserver())
 
 
+def observe(name: str) -> None:
+    """Lets `after_import` be called for this module while it is being executed."""
+    _import_callbacks.setdefault(name, [])
+
+
 def after_import(name: str, callback: Callable[[Any], object]) -> None:
     """Calls `callback` with the module whenever it has been executed, and now if it is already imported."""
     _import_callbacks.setdefault(name, []).append(callback)
-    if name in sys.modules:
+    if name in sys.modules and name not in _executing:
         callback(sys.modules[name])
 
 
@@ -46,6 +52,10 @@ class _NotifyingLoader:
 
     def exec_module(self, module: ModuleType) -> None:
         module.__loader__ = self._spec.loader = self._loader
-        self._loader.exec_module(module)
+        _executing.add(self._spec.name)
+        try:
+            self._loader.exec_module(module)
+        finally:
+            _executing.discard(self._spec.name)
         for callback in _import_callbacks[self._spec.name]:
             callback(module)

@@ -11,6 +11,8 @@ CHECKED_NUMPY_VERSIONS = ("2.4.3",)
 
 def install() -> None:
     hooks.after_import("numpy", _adapt_numpy)
+    # pandas may be the first to import NumPy, whose adapters include those of pandas.
+    hooks.observe("pandas")
 
 
 def _adapt_numpy(numpy: Any) -> None:

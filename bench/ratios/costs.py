@@ -48,7 +48,10 @@ def cpu_ms(node: Node) -> float:
 
 
 def workers_mib(node: Node) -> float:
-    return sum(map(footprint.process_memory_mib, footprint.processes(node.process.pid)[1:]))
+    """Counts heap files in full, because PSS has only the pages that a process has touched."""
+    pid = node.process.pid
+    untouched_mib = footprint.open_files_mib(pid, "/memfd:") - footprint.pss_mib(pid, "Pss_Shmem")
+    return sum(map(footprint.process_memory_mib, footprint.processes(pid)[1:])) + untouched_mib
 
 
 def packed_runs(node: Node) -> float:

@@ -8,9 +8,10 @@ use process_image::Backing;
 /// Overhead below this (6 MiB) is not noticeable.
 const PAGES_MIN: u64 = 1536;
 
-/// An idle session is remapped without waiting for more runs from this overhead (16 MiB). With less, most sessions end
-/// before the copy has paid off.
-const IDLE_PAGES_MIN: u64 = 4096;
+/// Below this overhead (16 MiB), a session is remapped only once it has paid for `SMALL_OVERHEAD_COPIES` copies. Most
+/// sessions end before that, and a file takes more memory than the pages that it replaces.
+const SMALL_OVERHEAD_PAGES: u64 = 4096;
+const SMALL_OVERHEAD_COPIES: u64 = 8;
 
 /// Copying a page into a file costs about as much as carrying it through this many runs.
 const RUNS_PER_COPY: u64 = 16;
@@ -97,10 +98,11 @@ impl PageOverhead {
     pub fn due(&self, state_pages: u64) -> Option<RemapUrgency> {
         if self.pages < PAGES_MIN {
             None
+        } else if self.pages < SMALL_OVERHEAD_PAGES {
+            (self.paid >= SMALL_OVERHEAD_COPIES * RUNS_PER_COPY * state_pages)
+                .then_some(RemapUrgency::Now)
         } else if self.paid >= 2 * RUNS_PER_COPY * state_pages {
             Some(RemapUrgency::Now)
-        } else if self.pages < IDLE_PAGES_MIN {
-            (self.paid >= RUNS_PER_COPY * state_pages).then_some(RemapUrgency::WhenIdle)
         } else {
             (self.paid.max(self.pages * RUNS_PER_COPY) >= state_pages)
                 .then_some(RemapUrgency::WhenIdle)
@@ -137,14 +139,14 @@ mod tests {
     }
 
     #[test]
-    fn a_small_overhead_waits_until_it_has_cost_as_much_as_a_copy() {
+    fn a_small_overhead_waits_until_it_has_cost_several_copies() {
         let mut backing = Backing::default();
         let mut overhead = PageOverhead::new(&backing);
         backing.anonymous_pages = 2000;
-        (0..39).for_each(|_| overhead.record_run(&backing));
+        (0..319).for_each(|_| overhead.record_run(&backing));
         assert_eq!(overhead.due(5000), None);
         overhead.record_run(&backing);
-        assert_eq!(overhead.due(5000), Some(RemapUrgency::WhenIdle));
+        assert_eq!(overhead.due(5000), Some(RemapUrgency::Now));
     }
 
     #[test]

@@ -46,11 +46,12 @@ async fn past_runs_do_not_grow_the_session() {
 async fn make_collection_due(session: &mut Session) {
     run_and_commit(
         session,
-        "var last = Array(100_000).fill(1), garbage = new WeakRef(last), kept = [1, 2]",
+        "var last, holders = Array(5).fill({}), garbage = new WeakRef(holders[0]), kept = [1, 2]",
     )
     .await;
     for _ in 0..40 {
-        run_and_commit(session, "last = Array(100_000).fill(1); 0").await;
+        // The object dies only after its promotion, because a scavenge also clears weak references.
+        run_and_commit(session, "last = Array(100_000).fill(1); holders.pop(); 0").await;
         if session.is_collection_due() {
             return;
         }

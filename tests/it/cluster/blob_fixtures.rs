@@ -69,7 +69,8 @@ pub fn blob_path(directory: impl AsRef<Path>, id: &str) -> PathBuf {
 pub fn flip_bit(directory: impl AsRef<Path>, id: &str) {
     let path = blob_path(directory, id);
     let mut bytes = std::fs::read(&path).expect("the blob exists");
-    bytes[100] ^= 1;
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
     std::fs::write(path, bytes).expect("the blob can be written");
 }
 

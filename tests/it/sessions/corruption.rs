@@ -108,7 +108,7 @@ async fn corrupt_image_falls_back_to_deltas() {
         )
         .await;
         // Each run's delta is larger than the last image, which triggers a new image.
-        for (number, parts) in [(1, 40), (2, 60)] {
+        for (number, parts) in [(1, 136), (2, 160)] {
             let noise = format!(
                 "var noise{number} = Array.from({{length: {parts}}}, \
                  () => crypto.getRandomValues(new Uint8Array(65536)))"

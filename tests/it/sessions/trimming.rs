@@ -208,6 +208,12 @@ async fn storage_follows_the_live_data() {
     )
     .await["heap"]
         .take();
+    // A backup stores the engine at once. Otherwise its blobs could appear between two measurements.
+    let backup = directory.with_extension("backup").display().to_string();
+    assert_eq!(
+        admin(&directory, &["backup", "save", &backup]).await.0,
+        Some(0)
+    );
     let mut requests = Vec::new();
     let mut tasks = Vec::new();
     let mut sizes = Vec::new();

@@ -208,7 +208,7 @@ async fn stdio_clients_share_state_across_exits() {
     assert_eq!(other.run("++n", "shared").await, 5);
     assert_eq!(one.run("++n", "shared").await, 6);
 
-    // An exiting holder interrupts runs that it relays for others. They were not committed, so they are retried.
+    // A run that an exiting holder relays for another client takes effect once.
     let (leaves, mut stays) = match user.lock_holder() {
         pid if pid == one.pid() => (one, other),
         _ => (other, one),
@@ -219,6 +219,8 @@ async fn stdio_clients_share_state_across_exits() {
     leaves.disconnect().await;
     let slow = stays.wait_for_response(slow).await;
     assert_eq!(slow["structuredContent"]["result"], 7, "{slow}");
+    // The former holder may have finished that run, but the next one needs the takeover.
+    assert_eq!(stays.run("n", "shared").await, 7);
     assert_eq!(user.lock_holder(), stays.pid());
     stays.disconnect().await;
 }

@@ -11,11 +11,12 @@ use std::sync::Mutex;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use memchr::memmem::find_iter;
+use process_image::TokenDelta;
 use sha2::{Digest as _, Sha256};
 
 const PREFIX: &str = "canary7q_";
 const CANARY_BYTES_MAX: usize = 48;
-const NESTING_MAX: u32 = 2;
+const NESTING_MAX: u32 = 3;
 const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 const GZIP_MAGIC: &[u8] = b"\x1f\x8b\x08";
 
@@ -156,6 +157,16 @@ fn search(bytes: &[u8], nesting: u32, found: &mut Canaries) {
     }
     if nesting == NESTING_MAX {
         return;
+    }
+    // Tokens can split a string.
+    for commit in service::history_packs::decode(bytes)
+        .unwrap_or_default()
+        .commits
+    {
+        if let Some(streams) = commit.delta_tokens.first_chunk() {
+            let delta = TokenDelta(streams.each_ref().map(|stream| &stream[..])).encode();
+            search(&delta.expect("valid tokens"), nesting, found);
+        }
     }
     // A truncated or damaged stream still yields its beginning, so errors are ignored.
     for start in find_iter(bytes, ZSTD_MAGIC) {

@@ -9,6 +9,7 @@ use ::cluster::node::Cluster;
 use anyhow::Context as _;
 use common::config::{BlobsConfig, BucketConfig, ClusterConfig, Config, S3Durability};
 use service::archive::{Archive, Target, UploadSchedule};
+use service::archive_progress::ArchiveProgress;
 use service::backup::BucketRepository;
 use service::blobs::{BlobOptions, Blobs, BucketStorage};
 use service::{archive, metrics};
@@ -21,8 +22,7 @@ use super::data_directory::DataDirectory;
 pub(super) struct BucketParts {
     bucket: Arc<Bucket>,
     claim: Arc<Claim>,
-    /// Publishes the index of the last log entry that has been archived in the bucket.
-    outside: watch::Sender<u64>,
+    archived: ArchiveProgress,
     config: BucketConfig,
 }
 
@@ -53,7 +53,7 @@ impl BucketParts {
         Ok(Some(Self {
             claim: Arc::new(Claim::new(Arc::clone(&bucket), config.claim_period)),
             bucket,
-            outside: watch::Sender::new(0),
+            archived: ArchiveProgress::default(),
             config,
         }))
     }
@@ -61,7 +61,7 @@ impl BucketParts {
     /// Watches the index of the last archived log entry. Returns `None` unless writes must wait for the archive.
     pub fn archived_index(&self) -> Option<watch::Receiver<u64>> {
         let waits = self.config.durability == S3Durability::Commit;
-        waits.then(|| self.outside.subscribe())
+        waits.then(|| self.archived.subscribe())
     }
 
     /// Restores from the bucket if it has data and this node is empty and would otherwise form a new cluster.
@@ -106,7 +106,7 @@ impl BucketParts {
             verify_period,
         };
         let (bucket, claim) = (Arc::clone(&self.bucket), Arc::clone(&self.claim));
-        let archive = Archive::start(bucket, claim, cluster.clone(), pace, self.outside.clone());
+        let archive = Archive::start(bucket, claim, cluster.clone(), pace, self.archived.clone());
         metrics::register(|registry| archive.metrics().register(registry))?;
         Ok(archive)
     }
@@ -121,7 +121,7 @@ impl BucketParts {
             blobs: S3Blobs::new(Arc::clone(&self.bucket)),
             claim: Arc::clone(&self.claim),
             cache_bytes_max: self.config.cache_bytes_max,
-            archived: self.outside.subscribe(),
+            archived: self.archived.clone(),
             looked: Arc::default(),
         };
         let local = match &self.config.cache_directory {

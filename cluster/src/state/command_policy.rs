@@ -159,9 +159,11 @@ fn create_session_level(create: &proto::CreateSession) -> u32 {
 }
 
 fn commit_level(commit: &proto::CommitHeap) -> u32 {
+    let has_compressed_blob = commit.blobs.iter().any(|blob| blob.is_compressed_pack);
     used(commit.trimmed_runs > 0, HISTORY_PACKS)
         .max(used(commit.contributors.is_some(), CONTRIBUTORS))
         .max(used(!commit.blobs.is_empty(), COMMIT_BLOBS))
+        .max(used(has_compressed_blob, COMPRESSED_PACKS))
         .max(used(commit.is_dependent, PURGES))
         .max(used(!commit.migrated_session_id.is_empty(), PURGES))
         .max(used(!commit.packs.is_empty(), PACKS))

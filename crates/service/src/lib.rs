@@ -4,6 +4,7 @@ pub mod access;
 pub mod agents;
 mod allowlists;
 pub mod archive;
+pub mod archive_progress;
 pub mod backup;
 pub mod blobs;
 pub mod cache_eraser;

@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use serde_json::json;
 
 use super::bucket::{node, s3};
 use super::engines::admin;
-use super::packing::{kill, metric};
+use super::packing::{add_rows, kill, metric, wait_until_packed};
 use super::{node_in, result_text, run};
 use crate::cluster::fleet::Fleet;
 use crate::support::s3_server::{BUCKET, S3Server};
@@ -68,6 +69,44 @@ async fn the_leader_repairs_its_archive() {
     kill(first).await;
     let second = node(&server, &root.path().join("second"), &COMMIT).await;
     assert_eq!(result_text(&second, "s", "n").await, "5");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_packed_delta_stays_in_the_bucket_until_its_pack_is_archived() {
+    let (objects, server) = s3().await;
+    let root = tempfile::tempdir().expect("a directory");
+    let directory = root.path().join("first");
+    let first = node(&server, &directory, &COMMIT).await;
+    run(&first, "s", &add_rows(10_000)).await;
+    kill(first).await;
+    let delta = files(&objects.path().join(BUCKET).join("blobs"), "")
+        .into_iter()
+        .find(|path| fs::read(path).is_ok_and(|bytes| bytes.starts_with(b"mcpv8dlt")))
+        .expect("the delta has its own object");
+    fs::File::open(&delta)
+        .and_then(|file| file.set_modified(SystemTime::UNIX_EPOCH))
+        .expect("backdated");
+
+    server.forbid(Some("/log-"));
+    let config = root.path().join("eager.toml");
+    fs::write(&config, "[history]\npack-after-secs = 1").expect("written");
+    let flags = ["--config", config.to_str().expect("UTF-8")];
+    let stalled = node(&server, &directory, &flags).await;
+    wait_until_packed(&stalled, 1).await;
+    admin_ok(&directory, &["reclaim"]).await;
+    admin(&directory, &["blobs", "check"]).await;
+    assert!(delta.exists(), "the archived commit refers to this object");
+
+    server.forbid(None);
+    wait_until("the delta to leave the bucket", async || {
+        admin(&directory, &["reclaim"]).await;
+        admin(&directory, &["blobs", "check"]).await;
+        !delta.exists()
+    })
+    .await;
+    kill(stalled).await;
+    let restored = node(&server, &root.path().join("second"), &[]).await;
+    assert_eq!(result_text(&restored, "s", "rows[0].length").await, "10000");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -66,7 +66,7 @@ fn blobs_of_kind(directory: &Path, magic: &[u8]) -> Vec<(PathBuf, usize)> {
 }
 
 /// Code that retains `count` more objects.
-fn add_rows(count: usize) -> String {
+pub fn add_rows(count: usize) -> String {
     format!(
         "(globalThis.rows ??= []).push(Array.from({{length: {count}}}, (_, i) => ({{i, pair: [i, i]}}))); rows.length"
     )

@@ -2,7 +2,7 @@
 
 use cluster::command::Command;
 use cluster::proto::{self, command::Kind};
-use cluster::state::COMMIT_BLOBS;
+use cluster::state::{COMMIT_BLOBS, COMPRESSED_PACKS, CommandPolicy};
 use cluster::types::{Entry, EntryPayload};
 use prost::Message as _;
 
@@ -49,6 +49,20 @@ async fn commit_and_blob_are_recorded_together() {
         assert_eq!(blob.map(|blob| blob.references), references, "{case}");
         let commit = state.reader.commit(&id(1)).await.unwrap();
         assert_eq!(commit.is_some(), references.is_some(), "{case}");
+    }
+}
+
+#[test]
+fn a_compressed_blob_raises_the_level_of_its_commit() {
+    for (is_compressed_pack, level) in [(false, COMMIT_BLOBS), (true, COMPRESSED_PACKS)] {
+        let commit = proto::CommitHeap {
+            blobs: vec![proto::PutBlob {
+                is_compressed_pack,
+                ..proto::PutBlob::default()
+            }],
+            ..proto::CommitHeap::default()
+        };
+        assert_eq!(CommandPolicy::of(&Kind::CommitHeap(commit)).level, level);
     }
 }
 

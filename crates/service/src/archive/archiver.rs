@@ -7,7 +7,7 @@ use cluster::archive::LogAfter;
 use cluster::node::Cluster;
 use common::erased;
 use storage::{Bucket, Claim};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -16,6 +16,7 @@ use super::claim_renewal::renew_claim;
 use super::keys::{self, ArchiveListing};
 use super::state_writer::{StateWriter, UploadedSnapshot};
 use super::{ArchiveEraser, ArchiveMetrics, ArchiveVerifier, Error, UploadSchedule};
+use crate::archive_progress::ArchiveProgress;
 
 /// How often a node checks whether it has become the leader. This bounds how long it delays waiting callers.
 const LEADER_CHECK_PERIOD: Duration = Duration::from_millis(100);
@@ -37,10 +38,7 @@ pub(super) struct Archiver {
     cluster: Cluster,
     writer: StateWriter,
     metrics: ArchiveMetrics,
-    /// Publishes the index of the last archived entry to callers that wait for it.
-    end: watch::Sender<u64>,
-    /// Starts a round before it is due.
-    wake: Arc<Notify>,
+    progress: ArchiveProgress,
     lead: Option<LeaderProgress>,
 }
 
@@ -86,7 +84,7 @@ impl Archiver {
         claim: Arc<Claim>,
         cluster: Cluster,
         metrics: ArchiveMetrics,
-        end: watch::Sender<u64>,
+        progress: ArchiveProgress,
     ) -> Self {
         let writer = StateWriter::new(Arc::clone(&bucket), cluster.clone(), metrics.clone());
         Self {
@@ -95,8 +93,7 @@ impl Archiver {
             cluster,
             writer,
             metrics,
-            end,
-            wake: Arc::default(),
+            progress,
             lead: None,
         }
     }
@@ -107,8 +104,7 @@ impl Archiver {
             claim: Arc::clone(&self.claim),
             cluster: self.cluster.clone(),
             writer: self.writer.clone(),
-            wake: Arc::clone(&self.wake),
-            end: self.end.subscribe(),
+            progress: self.progress.clone(),
         }
     }
 
@@ -119,7 +115,7 @@ impl Archiver {
             cluster: self.cluster.clone(),
             writer: self.writer.clone(),
             metrics: self.metrics.clone(),
-            end: self.end.subscribe(),
+            end: self.progress.subscribe(),
             damage: watch::Sender::default(),
         }
     }
@@ -159,7 +155,7 @@ impl Archiver {
             tokio::select! {
                 () = stop.cancelled() => break,
                 _ = beat.tick() => {}
-                () = self.wake.notified() => {}
+                () = self.progress.demanded() => {}
                 () = self.wait_for_new_entry(), if pace.at_once => {}
                 // A new leader archives immediately, however long the period is.
                 () = self.wait_for_leadership(), if last_warning.is_none() => {}
@@ -177,7 +173,7 @@ impl Archiver {
                 Err(error) => {
                     self.metrics.failures.inc();
                     // If no archived index is known, the whole log counts as lag.
-                    self.report_lag(*self.end.borrow());
+                    self.report_lag(self.progress.index());
                     // The next round lists the bucket again and finds what was written before the failure.
                     self.lead = None;
                     if last_warning
@@ -309,11 +305,7 @@ impl Archiver {
     }
 
     fn publish_index(&self, end: u64) {
-        self.end.send_if_modified(|known| {
-            let more = *known < end;
-            *known = end.max(*known);
-            more
-        });
+        self.progress.advance(end);
         self.metrics.index.set(gauge_value(end));
         self.report_lag(end);
     }

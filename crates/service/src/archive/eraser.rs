@@ -7,14 +7,12 @@ use cluster::node::Cluster;
 use common::erased::boxed;
 use common::util::clock::now_ms;
 use storage::{Bucket, Claim, Object};
-use tokio::sync::{Notify, watch};
 
 use super::Error;
 use super::keys::{self, ArchiveListing};
 use super::state_writer::StateWriter;
+use crate::archive_progress::ArchiveProgress;
 
-/// Interval at which a wait for the archiver checks that this node still leads.
-const LEADER_CHECK_PERIOD: Duration = Duration::from_secs(1);
 /// The ages of objects are only this accurate.
 const AGE_SLACK: Duration = Duration::from_secs(10);
 
@@ -44,10 +42,7 @@ pub(crate) struct ArchiveEraser {
     pub(super) claim: Arc<Claim>,
     pub(super) cluster: Cluster,
     pub(super) writer: StateWriter,
-    /// Makes the archiver start a round.
-    pub(super) wake: Arc<Notify>,
-    /// The index of the last archived entry.
-    pub(super) end: watch::Receiver<u64>,
+    pub(super) progress: ArchiveProgress,
 }
 
 impl ArchiveEraser {
@@ -60,13 +55,9 @@ impl ArchiveEraser {
         started_ms: u64,
         deadline: Instant,
     ) -> Result<EarlierArchives, Error> {
-        let index = self
-            .cluster
-            .state()
-            .applied()
-            .map_or(0, |applied| applied.index);
         // Otherwise the archiver would upload these entries after the snapshot.
-        self.wait_archived(index, deadline).await?;
+        let flushed = self.progress.flush(&self.cluster, deadline).await;
+        flushed.map_err(|index| Error::NotArchived { index })?;
         // If the bucket refuses deletions, this keeps each retry from adding another snapshot.
         self.remove_obsolete(cluster_id).await?;
         self.writer.upload(cluster_id).await?;
@@ -101,19 +92,6 @@ impl ArchiveEraser {
         let objects = self.bucket.list(&keys::folder(cluster_id)).await?;
         for key in ArchiveListing::of(objects).needless {
             self.bucket.remove(&key).await?;
-        }
-        Ok(())
-    }
-
-    async fn wait_archived(&self, index: u64, deadline: Instant) -> Result<(), Error> {
-        let mut end = self.end.clone();
-        while *end.borrow_and_update() < index {
-            self.wake.notify_one();
-            let changed = tokio::time::timeout(LEADER_CHECK_PERIOD, end.changed()).await;
-            let has_stopped = matches!(changed, Ok(Err(_)));
-            if has_stopped || !self.cluster.leads() || Instant::now() >= deadline {
-                return Err(Error::NotArchived { index });
-            }
         }
         Ok(())
     }

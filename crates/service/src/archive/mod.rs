@@ -28,7 +28,6 @@ use std::time::Duration;
 use cluster::node::Cluster;
 use common::erased;
 use storage::{Bucket, Claim};
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -38,6 +37,7 @@ pub use self::error::Error;
 pub use self::metrics::ArchiveMetrics;
 pub use self::restore::{Target, restore};
 pub use self::verifier::ArchiveVerifier;
+use crate::archive_progress::ArchiveProgress;
 
 /// When new log entries are uploaded.
 #[derive(Clone, Copy, Debug)]
@@ -61,17 +61,17 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Starts the archive loop. It publishes the index of the last archived entry to `end`.
+    /// Starts the archive loop, which reports to `progress`.
     pub fn start(
         bucket: Arc<Bucket>,
         claim: Arc<Claim>,
         cluster: Cluster,
         pace: UploadSchedule,
-        end: watch::Sender<u64>,
+        progress: ArchiveProgress,
     ) -> Self {
         let metrics = ArchiveMetrics::new();
         let stop = CancellationToken::new();
-        let keeper = Archiver::new(bucket, claim, cluster, metrics.clone(), end);
+        let keeper = Archiver::new(bucket, claim, cluster, metrics.clone(), progress);
         let eraser = keeper.eraser();
         let verifier = keeper.verifier();
         let keeping = erased::spawn(keeper.run(pace, verifier.clone(), stop.clone()));

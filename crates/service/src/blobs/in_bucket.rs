@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::BlobRecord;
@@ -13,10 +13,10 @@ use storage::{
     BlobError, BlobId, BlobStore as _, BucketBlobStatus, BucketFailure, Claim, ClaimError, S3Blobs,
     StoredBlob,
 };
-use tokio::sync::watch;
 
-use super::maintenance::STEP_TIMEOUT;
+use super::maintenance::{GRACE, STEP_TIMEOUT};
 use super::{Blobs, Error, MaintenanceStats};
+use crate::archive_progress::ArchiveProgress;
 
 /// Maximum number of blobs per round that the storage server is asked to verify.
 const VERIFIED_MAX: usize = 10_000;
@@ -24,6 +24,8 @@ const VERIFIED_MAX: usize = 10_000;
 const VERIFIED_AT_ONCE: usize = 16;
 /// Maximum bytes downloaded per round to verify blobs that the server cannot verify itself.
 const READ_BYTES_MAX: u64 = 256 << 20;
+/// A sweep leaves its objects to the next round if archiving the log takes longer than this.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cluster's bucket and its associated state.
 #[derive(Clone)]
@@ -34,8 +36,8 @@ pub struct BucketStorage {
     pub claim: Arc<Claim>,
     /// Maximum size of this node's local cache of the bucket, in bytes.
     pub cache_bytes_max: u64,
-    /// Index of the last log entry that this node has archived to the bucket.
-    pub archived: watch::Receiver<u64>,
+    /// How far this node has archived the log to the bucket.
+    pub archived: ArchiveProgress,
     /// The position at which the next verification round continues.
     pub looked: Arc<VerifyCursor>,
 }
@@ -78,7 +80,7 @@ pub struct BucketHealth {
 impl BucketStorage {
     fn health(&self, cluster: &Cluster) -> BucketHealth {
         let applied = cluster.state().applied().map_or(0, |it| it.index);
-        let behind = applied.saturating_sub(*self.archived.borrow());
+        let behind = applied.saturating_sub(self.archived.index());
         let lost = self.claim.lost_since().map(|since| BucketFailure {
             since,
             why: Error::ForeignBucket.to_string(),
@@ -108,6 +110,28 @@ impl Blobs {
             Err(ClaimError::Bucket(error)) => Err(BlobError::from(error).into()),
             Err(ClaimError::Foreign { .. } | ClaimError::Malformed) => Err(Error::ForeignBucket),
         }
+    }
+
+    /// Removes old objects that have no record, and returns those that have one.
+    pub(super) async fn sweep_bucket(
+        &self,
+        bucket: &BucketStorage,
+        upkeep: &mut MaintenanceStats,
+    ) -> Result<Vec<StoredBlob>, Error> {
+        let listing = self.list_by_record(&bucket.blobs, GRACE).await?;
+        // Until their deletion is archived, a restored cluster would refer to these objects.
+        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
+        if !listing.orphans.is_empty()
+            && bucket
+                .archived
+                .flush(&self.0.cluster, deadline)
+                .await
+                .is_ok()
+        {
+            self.remove_orphans(&bucket.blobs, listing.orphans, GRACE, upkeep)
+                .await?;
+        }
+        Ok(listing.recorded)
     }
 
     /// Uploads again every recorded blob that is missing from the bucket or has the wrong size there.

@@ -37,6 +37,14 @@ pub struct MaintenanceStats {
     pub missing: u64,
 }
 
+/// The blobs of a store, by whether the cluster has a record of them.
+#[derive(Default)]
+pub(super) struct BlobListing {
+    pub recorded: Vec<StoredBlob>,
+    /// Blobs without a record whose grace period has ended.
+    pub orphans: Vec<StoredBlob>,
+}
+
 /// Runs maintenance until the blob service is dropped.
 pub(super) async fn maintenance_loop(blobs: Weak<Inner>, period: Duration) {
     let mut beat = tokio::time::interval(period);
@@ -90,12 +98,11 @@ impl Blobs {
     #[boxed]
     pub async fn run_maintenance(&self, grace: Duration) -> Result<MaintenanceStats, Error> {
         let mut upkeep = MaintenanceStats::default();
-        // Files are listed before the state is read, so an old file without a record was abandoned or deleted.
-        self.sweep(&self.0.local, grace, &mut upkeep).await?;
+        self.sweep_disk(grace, &mut upkeep).await?;
         if let Some(bucket) = &self.0.bucket {
             self.require_ownership(bucket).await?;
             if self.0.cluster.leads() {
-                let there = self.sweep(&bucket.blobs, GRACE, &mut upkeep).await?;
+                let there = self.sweep_bucket(bucket, &mut upkeep).await?;
                 self.upload_missing(bucket, &there, &mut upkeep).await?;
                 self.verify_bucket(bucket, &mut upkeep).await?;
             }
@@ -117,26 +124,54 @@ impl Blobs {
         Ok(upkeep)
     }
 
-    /// Removes blobs that have no record and are older than `grace`. Returns the blobs that have a record.
-    pub(super) async fn sweep(
+    /// Removes the local blobs that have no record and are older than `grace`.
+    pub(super) async fn sweep_disk(
+        &self,
+        grace: Duration,
+        upkeep: &mut MaintenanceStats,
+    ) -> Result<(), Error> {
+        let listing = self.list_by_record(&self.0.local, grace).await?;
+        self.remove_orphans(&self.0.local, listing.orphans, grace, upkeep)
+            .await
+    }
+
+    pub(super) async fn list_by_record(
         &self,
         store: &impl BlobStore,
         grace: Duration,
-        upkeep: &mut MaintenanceStats,
-    ) -> Result<Vec<StoredBlob>, Error> {
+    ) -> Result<BlobListing, Error> {
+        // Files are listed before the state is read, so an old file without a record was abandoned or deleted.
         let listed = store.list().await?;
         let deadline = Instant::now() + STEP_TIMEOUT;
         let state = self.0.cluster.linearizable(deadline).await?;
-        let mut known = Vec::with_capacity(listed.len());
+        let mut listing = BlobListing::default();
         for blob in listed {
             if state.blob(&blob.id.0).await?.is_some() {
-                known.push(blob);
-            } else if blob.age >= grace && store.remove_aged(blob.id, grace).await? {
+                listing.recorded.push(blob);
+            } else if blob.age >= grace {
+                listing.orphans.push(blob);
+            }
+        }
+        Ok(listing)
+    }
+
+    /// Removes the orphans of a listing, except those that have been stored or recorded since.
+    pub(super) async fn remove_orphans(
+        &self,
+        store: &impl BlobStore,
+        orphans: Vec<StoredBlob>,
+        grace: Duration,
+        upkeep: &mut MaintenanceStats,
+    ) -> Result<(), Error> {
+        for blob in orphans {
+            if self.0.cluster.state().blob(&blob.id.0).await?.is_none()
+                && store.remove_aged(blob.id, grace).await?
+            {
                 upkeep.removed += 1;
                 upkeep.removed_bytes += blob.bytes;
             }
         }
-        Ok(known)
+        Ok(())
     }
 
     /// Reads a blob. An unavailable blob is counted as missing and yields `None`, so that the round can continue.

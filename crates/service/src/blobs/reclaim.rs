@@ -261,7 +261,7 @@ impl Blobs {
         let grace = grace.max(since + FILE_TIME_SLACK);
         let mut upkeep = MaintenanceStats::default();
         let local = &self.0.local;
-        self.sweep(local, grace, &mut upkeep).await?;
+        self.sweep_disk(grace, &mut upkeep).await?;
         let mut blob_bytes = upkeep.removed_bytes + local.remove_damaged().await?;
         if self.0.bucket.is_some() && self.0.cluster.disk_level() != DiskLevel::Roomy {
             // Local copies of blobs in the bucket are only a cache.

@@ -17,13 +17,15 @@ pub(crate) enum StoredDelta {
         streams: Box<[Bytes; TOKEN_STREAMS]>,
         /// The size of the delta when it was committed.
         encoded_bytes: u64,
+        memory_bytes: u64,
     },
 }
 
 impl StoredDelta {
     pub fn of_packed(commit: PackedCommit, encoded_bytes: u64) -> Self {
-        match commit.delta_tokens.try_into() {
+        match Box::<[Bytes; TOKEN_STREAMS]>::try_from(commit.delta_tokens) {
             Ok(streams) => Self::Tokens {
+                memory_bytes: tokens(&streams).memory_bytes(),
                 streams,
                 encoded_bytes,
             },
@@ -42,7 +44,7 @@ impl StoredDelta {
     pub fn memory_bytes(&self) -> u64 {
         match self {
             Self::Encoded(encoded) => Delta::memory_bytes(encoded),
-            Self::Tokens { streams, .. } => tokens(streams).memory_bytes(),
+            Self::Tokens { memory_bytes, .. } => *memory_bytes,
         }
     }
 

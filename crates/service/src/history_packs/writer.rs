@@ -20,6 +20,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A pack below this fraction of the target size is merged into the next one of its session. Otherwise a session that
 /// runs rarely would have one blob per run, and its restore would have to download them all.
 const SMALL_PACK_DIVISOR: usize = 16;
+/// Nor is a pack of this many commits merged, however well they compress, because every member rewrites their rows.
+const SMALL_PACK_COMMITS: usize = 64;
 
 #[derive(Clone)]
 pub(crate) struct PackWriter {
@@ -112,7 +114,8 @@ impl PackWriter {
         if blob.size > (self.pack_bytes / SMALL_PACK_DIVISOR) as u64 {
             return None;
         }
-        self.live_commits(&commit.history_pack).await.ok()
+        let commits = self.live_commits(&commit.history_pack).await.ok()?;
+        (commits.len() < SMALL_PACK_COMMITS).then_some(commits)
     }
 
     /// Returns the payloads in a pack whose commits still point at it.

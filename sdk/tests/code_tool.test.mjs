@@ -176,6 +176,7 @@ test("a negative reset undoes runs", async () => {
 test("every form of needs_approval but false and undefined requires approval", async () => {
   const execute = () => "ran";
   class Pay {
+    currency = "EUR";
     get needs_approval() {
       return true;
     }
@@ -198,6 +199,24 @@ test("every form of needs_approval but false and undefined requires approval", a
   const { result } = await js.run(code, { tools, input: Object.keys(tools) });
   equal(result, [...guarded.map(() => "approval_required"), ...open.map(() => "ran")]);
   await rejects(js.run("1", { tools: { f: { execute, needs_aproval: true } } }), InvalidRequestError);
+});
+
+test("needs_approval as an option is refused rather than ignored", async () => {
+  const session = await js.session();
+  const tools = { pay: () => "ran" };
+  for (const options of [{ needs_approval: ["pay"] }, { needsApproval: true }]) {
+    for (const attempt of [
+      () => session.codeTool({ tools, ...options }),
+      () => session.run("await tools.pay()", { tools, ...options }),
+      () => session.startTask("await tools.pay()", { tools, ...options }),
+      () => js.session(session.name, { tools, ...options }),
+      () => js.getSession(session.name, { tools, ...options }),
+      () => js.task("task", { tools, ...options }),
+      () => js.worker(tools, options),
+    ]) {
+      await rejects(async () => attempt(), /needs_?approval/i);
+    }
+  }
 });
 
 for (const durable of [false, true]) {

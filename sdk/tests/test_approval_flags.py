@@ -34,6 +34,7 @@ def forms(flag: str, value: object) -> dict[str, Tool]:
         "property": instance(**{flag: property(lambda _: value)}),
         "instance_of_method": account.pay,
         "method": instance(pay=flagged(lambda _: pay())).pay,
+        "class_method": instance(pay=flagged(classmethod(lambda _: pay()))).pay,
         "call_method": instance(__call__=flagged(lambda _: pay())),
         "beneath_partial": functools.partial(function),
         "on_partial": functools.partial(flagged(functools.partial(pay))),
@@ -64,11 +65,25 @@ def outcomes(js: mcp_v8.Client, tools: dict[str, Tool]) -> dict[str, str]:
         *(("needs_approval", value) for value in (True, False, None, 0, "never", lambda *_: False)),
         ("needsApproval", True),
         ("requires_approval", True),
+        ("need_approval", True),
+        ("needs_aproval", True),
     ],
 )
 def test_only_false_means_no_approval(js, flag, value):
     tools = forms(flag, value)
     assert outcomes(js, tools) == dict.fromkeys(tools, "paid" if value is False else "approval_required")
+
+
+class Payments:
+    needs_approval = True
+
+    @staticmethod
+    def pay() -> str:
+        return pay()
+
+
+def test_static_method_of_a_flagged_class_requires_approval(js):
+    assert outcomes(js, {"pay": Tool(Payments().pay)}) == {"pay": "approval_required"}
 
 
 def test_failing_property_requires_approval(js):

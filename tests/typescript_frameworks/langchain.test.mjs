@@ -110,6 +110,20 @@ test("tools behave as if the graph had called them", async () => {
   match((await chat.send("await tools.command({cents: 3})")).text, /can't apply the Command/);
 });
 
+test("a runnable's tool applies its schema, and keeps the flags of what it wraps", async () => {
+  const echo = RunnableLambda.from((input) => input);
+  const limited = z.object({ cents: z.int().max(100), currency: z.string().default("EUR") });
+  const plain = [echo.asTool({ name: "pay", schema: limited }), echo.asTool({ name: "text", schema: z.string() })];
+  const chat = new LangChainChat(await js.session(), plain);
+  equal((await chat.send('[await tools.pay({cents: 3}), await tools.text({input: "a"})]')).text, '[{"cents":3,"currency":"EUR"},"a"]');
+  for (const cents of [101, '"x"']) match((await chat.send(`await tools.pay({cents: ${cents}})`)).text, /ToolError.*cents/s);
+  const flagged = tool(({ cents }) => cents, { name: "inner", schema, needsApproval: true });
+  for (const runnable of [flagged, echo.pipe(flagged), RunnableLambda.from(Object.assign(() => 1, { needs_approval: true }))]) {
+    const guarded = new LangChainChat(await js.session(), [runnable.asTool({ name: "pay", schema })]);
+    equal((await guarded.send(PAY)).asked.tool, "pay");
+  }
+});
+
 test("a task() in a tool runs for each call", async () => {
   const charge = graphTask("charge", (cents) => cents);
   const pay = tool(({ cents }) => charge(cents), { name: "pay", schema });

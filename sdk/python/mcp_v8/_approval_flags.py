@@ -2,14 +2,21 @@
 
 import functools
 import inspect
+import re
 from collections.abc import Iterator
+from types import FunctionType
 
 FLAG_NAMES = ("needs_approval", "needsApproval", "requires_approval", "requiresApproval", "require_approval", "requireApproval")
+MISSPELT_FLAG = re.compile(r"(needs?|requires?)_?ap+rov(al|als|e|el)", re.IGNORECASE)
 
 
 def asks_for_approval(tool: object) -> bool:
     """Whether the object, or anything that it wraps, has a flag that is not `False`. A callable flag is never called."""
-    return any(_is_set(layer, name) for layer in _layers(tool, {}) for name in FLAG_NAMES)
+    return any(_is_set(layer, name) for layer in _layers(tool, {}) for name in _flag_names(layer))
+
+
+def _flag_names(holder: object) -> list[str]:
+    return [*FLAG_NAMES, *filter(MISSPELT_FLAG.fullmatch, dir(holder))]
 
 
 def _is_set(holder: object, name: str) -> bool:
@@ -32,7 +39,10 @@ def _layers(outer: object, seen: dict[int, object]) -> Iterator[object]:
         if outer.args and any(member is outer.func for _, member in inspect.getmembers_static(type(outer.args[0]))):
             inner.append(outer.args[0])
     elif inspect.ismethod(outer):
-        inner += [outer.__func__, outer.__self__]
+        # A decorator above `@classmethod` sets its flag on the descriptor.
+        inner += [outer.__func__, outer.__self__, inspect.getattr_static(outer.__self__, getattr(outer, "__name__", ""), None)]
+    elif inspect.isfunction(outer):
+        inner += _static_owners(outer)
     elif callable(outer) and not inspect.isroutine(outer):
         inner.append(type(outer).__call__)
     # A proxy's `__getattr__` could invent an endless chain.
@@ -40,3 +50,13 @@ def _layers(outer: object, seen: dict[int, object]) -> Iterator[object]:
         inner.append(getattr(outer, "__wrapped__", None))
     for layer in inner:
         yield from _layers(layer, seen)
+
+
+def _static_owners(function: FunctionType) -> list[object]:
+    """Returns the class and the descriptor of a static method, unless the class is local to a function."""
+    outermost, *path = function.__qualname__.split(".")
+    owner: object = None
+    member = function.__globals__.get(outermost)
+    for name in path:
+        owner, member = member, inspect.getattr_static(member, name, None)
+    return [owner, member] if isinstance(member, staticmethod) else []

@@ -8,7 +8,7 @@ import { Runner, type SessionDefaults, type WithTools } from "./runner.ts";
 import { type PythonSession, Session } from "./sessions.ts";
 import { decide, Task } from "./tasks.ts";
 import { checkCa } from "./tls.ts";
-import { checkTool, type Tools } from "./tools.ts";
+import { checkTool, refuseApprovalOption, type Tools } from "./tools.ts";
 import { type ConnectOptions, SETUP_TIMEOUT_MS, Transport } from "./transport.ts";
 import type { AgentInfo, Approval, Decision, Labels, SessionInfo, SessionOptions, TaskInfo, Template, TemplateOptions } from "./types.ts";
 import { Worker, type WorkerOptions } from "./worker.ts";
@@ -31,6 +31,7 @@ export class Client extends Runner {
   session(name: string | undefined, options: SessionOptions & SessionDefaults & InPython): Promise<PythonSession>;
   session(name?: string, options?: SessionOptions & SessionDefaults): Promise<Session>;
   async session(name?: string, { tools, language, ...options }: SessionOptions & SessionDefaults = {}): Promise<Session> {
+    refuseApprovalOption(options);
     const path = name && `/api/sessions/${segment(name)}`;
     const openExisting = async (route: string) => {
       const info = await this.transport.get<SessionInfo>(route);
@@ -58,7 +59,9 @@ export class Client extends Runner {
   /** Opens an existing session, or throws `NotFoundError`. */
   getSession(name: string, options: { session_id?: string } & SessionDefaults & InPython): Promise<PythonSession>;
   getSession(name: string, options?: { session_id?: string } & SessionDefaults): Promise<Session>;
-  async getSession(name: string, { tools, language, session_id }: { session_id?: string } & SessionDefaults = {}): Promise<Session> {
+  async getSession(name: string, options: { session_id?: string } & SessionDefaults = {}): Promise<Session> {
+    refuseApprovalOption(options);
+    const { tools, language, session_id } = options;
     return new Session(this.transport, await this.transport.get(`/api/sessions/${segment(name)}`, { session_id }), tools, language);
   }
 
@@ -68,7 +71,8 @@ export class Client extends Runner {
   }
 
   /** Returns a handle to an existing task. Pass its `tools` again to answer its calls. */
-  task(id: string, { tools = {} }: WithTools = {}): Task {
+  task(id: string, { tools = {}, ...others }: WithTools = {}): Task {
+    refuseApprovalOption(others);
     for (const [name, tool] of Object.entries(tools)) checkTool(name, tool);
     return new Task(this.transport, id, tools);
   }
@@ -115,6 +119,7 @@ export class Client extends Runner {
 
   /** Returns a worker that answers the calls of this owner's tasks to `tools`. Start it with `run`. */
   worker(tools: Tools, options: WorkerOptions = {}): Worker {
+    refuseApprovalOption(options);
     for (const [name, tool] of Object.entries(tools)) checkTool(name, tool);
     return new Worker(this.transport, tools, options);
   }

@@ -3,7 +3,7 @@ import { type Definition, fetchDefinition } from "./description.ts";
 import { checkContents, keyHeader, segment, withKey } from "./encoding.ts";
 import { ConflictError, InvalidRequestError } from "./errors.ts";
 import { Runner } from "./runner.ts";
-import { declarations, mergeTools, type Tools } from "./tools.ts";
+import { declarations, mergeTools, refuseApprovalOption, type Tools } from "./tools.ts";
 import type { Query, Transport } from "./transport.ts";
 import type { Commit, Contents, FileInfo, SessionInfo, SessionLanguage, SessionOptions } from "./types.ts";
 
@@ -31,6 +31,7 @@ export class Session extends Runner {
 
   /** Returns the tool with which a model runs code in this session. */
   async codeTool(options: CodeToolOptions = {}): Promise<CodeTool> {
+    refuseApprovalOption(options);
     const definition = await this.#definition(options);
     const can_decide = !definition.needs_task || Boolean(options.approver) || (await decidesOwnApprovals(this.transport));
     return new CodeTool(this.transport, this, { ...definition, can_decide }, options);

@@ -82,6 +82,11 @@ export function toolNeedsApproval(tool: Tools[string]): boolean {
   return needsApproval(tool, Object(tool).execute);
 }
 
+/** Only the adapters have the option `needs_approval`. Ignoring it elsewhere would run the tools unapproved. */
+export function refuseApprovalOption(options: object): void {
+  if (needsApproval(options)) throw new TypeError("needs_approval is not an option here; set needs_approval: true on each tool");
+}
+
 function propertyNames(holder: object | null): string[] {
   return holder ? [...Object.getOwnPropertyNames(holder), ...propertyNames(Object.getPrototypeOf(holder))] : [];
 }
@@ -111,8 +116,8 @@ export function checkTool(name: string, tool: Tools[string]): void {
 function declare(name: string, tool: Tools[string]): Declaration {
   checkTool(name, tool);
   const { description, input_schema, output_schema, safe } = settingsOf(tool);
-  // Unknown fields are passed on, so that the server reports a misspelt one.
-  const fields = typeof tool === "function" ? [] : Object.entries(tool);
+  // A plain object's unknown fields are passed on, so that the server reports a misspelt one. An instance's are its state.
+  const fields = Object.getPrototypeOf(tool) === Object.prototype ? Object.entries(tool) : [];
   return {
     ...Object.fromEntries(fields.filter(([field]) => !["execute", "with_context", ...APPROVAL_FIELDS].includes(field))),
     name,

@@ -70,7 +70,7 @@ export function codeTools<Tools extends ToolSet>(
 ): Promise<CodeTools<"run_python">>;
 export function codeTools<Tools extends ToolSet>(session: Session, options?: CodeToolsOptions<Tools>): Promise<CodeTools>;
 export async function codeTools(session: Session, options: CodeToolsOptions = {}): Promise<ToolSet> {
-  const { images = true, messages: given = [], abortSignal, ...settings } = options;
+  const { images = true, messages: given = [], abortSignal, needs_approval: _, ...settings } = options;
   const messages = areUiMessages(given) ? await convertToModelMessages(given) : given;
   const toolsFor = await convertTools(options);
   const codeTool = await session.codeTool({ ...settings, tools: toolsFor({ toolCallId: "", messages, context: undefined }) });

@@ -1,10 +1,10 @@
 // Lets code call the tools of LangChain as a graph would.
 
 import { ToolMessage } from "@langchain/core/messages";
-import type { RunnableConfig, RunnableToolLike } from "@langchain/core/runnables";
+import { Runnable, type RunnableConfig, type RunnableToolLike } from "@langchain/core/runnables";
 import type { StructuredToolInterface } from "@langchain/core/tools";
 import { toJsonSchema } from "@langchain/core/utils/json_schema";
-import { isInteropZodSchema } from "@langchain/core/utils/types";
+import { interopParseAsync, isInteropZodSchema } from "@langchain/core/utils/types";
 import { isCommand, isGraphInterrupt } from "@langchain/langgraph";
 import { ArgumentsError, validatedByClient } from "../schema.ts";
 import { needsApproval, type ToolContext, type ToolWithContext } from "../tools.ts";
@@ -21,13 +21,19 @@ export function convertTool(tool: LangChainTool, isListed: boolean): (config: Ru
     description: tool.description,
     input_schema,
     get needs_approval() {
-      // `tool()` keeps the options that it does not know only in `lc_kwargs`.
-      const { lc_kwargs, metadata, extras, func } = Object(tool);
-      return isListed || needsApproval(tool, lc_kwargs, metadata, extras, func);
+      return isListed || needsApproval(...flagHolders(tool));
     },
     with_context: true,
     execute: async (args, context) => resultOf(await invoke(tool, args, config, context)),
   });
+}
+
+/** The places where a tool, or a runnable inside it, can ask for approval. */
+function flagHolders(runnable: unknown): unknown[] {
+  // `tool()` keeps the options that it does not know only in `lc_kwargs`.
+  const { lc_kwargs, metadata, extras, func, bound, steps } = Object(runnable);
+  const inner = [bound, ...Object.values(steps ?? {})].filter(Runnable.isRunnable);
+  return [runnable, lc_kwargs, metadata, extras, func, ...inner.flatMap(flagHolders)];
 }
 
 /** The tool applies a zod schema itself, and a conversion must not run twice. */
@@ -47,12 +53,21 @@ async function invoke(tool: LangChainTool, args: object, outer: RunnableConfig, 
   // A subclass's own `invoke` may use private fields, which a proxy lacks.
   const isStandard = hasStandardInvoke(tool);
   const callee = isStandard ? new Proxy(tool, { get: (_, key) => (key === "_call" ? call : Reflect.get(tool, key)) }) : tool;
+  const input = isStandard ? { ...toolCall, id: undefined } : await bareInput(tool, args);
   try {
-    return await (callee as StructuredToolInterface).invoke(isStandard ? { ...toolCall, id: undefined } : args, config);
+    return await (callee as StructuredToolInterface).invoke(input, config);
   } catch (error) {
     if (isStandard && !hasStarted && error instanceof Error && "output" in error) throw new ArgumentsError(error.message);
     throw isGraphInterrupt(error) || Object(error).lc_error_code === "MISSING_CHECKPOINTER" ? new Error(INTERRUPTED) : error;
   }
+}
+
+/** A tool from `asTool()` applies its schema only to a tool call, whereas a subclass of `StructuredTool` always does. */
+async function bareInput(tool: LangChainTool, args: object): Promise<unknown> {
+  if ("call" in tool || !isInteropZodSchema(tool.schema)) return args;
+  return interopParseAsync(tool.schema, args).catch((error: Error) => {
+    throw new ArgumentsError(error.message);
+  });
 }
 
 /** Whether `invoke` is that of `StructuredTool`. An application may load another copy of that class, as with `require()`. */

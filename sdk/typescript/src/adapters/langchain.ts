@@ -65,7 +65,7 @@ export type CodeTools<Name extends string = "run_js"> = [
 export function codeTools(session: PythonSession, options?: CodeToolsOptions): Promise<CodeTools<"run_python">>;
 export function codeTools(session: Session, options?: CodeToolsOptions): Promise<CodeTools>;
 export async function codeTools(session: Session, options: CodeToolsOptions = {}): Promise<CodeTools<string>> {
-  const { images = true, ...settings } = options;
+  const { images = true, needs_approval: _, ...settings } = options;
   const toolsFor = convertTools(options);
   const codeTool = await session.codeTool({ ...settings, tools: toolsFor({}) });
   const { name, description, input_schema } = codeTool;

@@ -8,8 +8,12 @@ from pathlib import Path
 from fixture_cache import CACHE_ROOT, FixtureError, create_once
 
 PACKAGES = {
+    "conda": "conda=26.7.3",
+    "git-lfs": "git-lfs=3.7.1",
+    "go": "go-nocgo=1.26.3",
     "grpcurl": "grpcurl=1.9.3",
     "minio": "minio-server=2025.01.20.14.49.07",
+    "mise": "mise=2026.4.3",
     "nginx": "nginx=1.31.1",
     "node": "nodejs=24.16.0",
     "ollama": "ollama=0.24.0=cpu_hacd46da_0",

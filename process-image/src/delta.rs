@@ -300,10 +300,9 @@ impl Delta {
 
     /// Encodes a delta that is not [large](Self::is_large), and whose page data is in `pages`. Ignores `xor`.
     pub(crate) fn encode_sparse(&self, pages: SparseEncoder) -> HashedDelta {
-        let mut body = self.tables();
-        let tables_bytes = body.len();
-        body.append(&mut pages.finish());
-        self.encode_frames(SPARSE, tables_bytes, vec![pack(&body)])
+        let tables = self.tables();
+        let body = [&tables[..], &pages.finish()].concat();
+        self.encode_frames(SPARSE, tables.len(), vec![pack(&body)])
     }
 
     /// Returns whether the delta is too large for the sparse format and is therefore encoded in parts.
@@ -359,12 +358,20 @@ impl Delta {
         length.map_or(0, |length| u64::from_le_bytes(*length))
     }
 
+    /// Whether an encoded delta matches its checksum. The caller supplies SHA-256, of which it may have a faster version.
+    pub fn has_valid_checksum(bytes: &[u8], sha256: impl FnOnce(&[u8]) -> [u8; 32]) -> bool {
+        bytes
+            .split_last_chunk::<DIGEST_BYTES>()
+            .is_some_and(|(summed, digest)| sha256(summed) == *digest)
+    }
+
     /// Decodes and validates a delta.
     ///
     /// # Errors
     /// Fails if the input is malformed, corrupt or over `limits`. Limits are checked before memory is allocated.
     pub fn decode(bytes: &[u8], limits: &DeltaLimits, bounds: &Bounds) -> Result<Self, DeltaError> {
-        let envelope = Envelope::open(bytes, limits)?;
+        let envelope = Envelope::open(bytes)?;
+        parts::verify_checksum(bytes)?;
         let (delta, mut xor) = envelope.unpack(limits, bounds)?;
         if envelope.is_sparse() {
             xor = decode_sparse(Reader::new(&xor), delta.changed.count() as usize * PAGE)?;

@@ -18,6 +18,8 @@ const PART_PAGES: u64 = (PART_BYTES / PAGE) as u64;
 const CHUNK_PAGES: u64 = 32;
 /// More pages than this are captured on all cores.
 const STREAMED_PAGES_MAX: u64 = 3 * PART_PAGES;
+/// How much of an unshared page a run usually changes at most, on average.
+const TYPICAL_CHANGED_BYTES: usize = PAGE / 4;
 
 thread_local! {
     /// Kept between captures, because the allocator returns idle memory to the kernel.
@@ -99,7 +101,8 @@ pub(super) fn streamed(
     deadline: Instant,
 ) -> Result<CapturedDelta, ScanError> {
     let mut buffers = CHUNK_BUFFERS.take();
-    let mut encoder = SparseEncoder::default();
+    let page_count = child.scan.unshared.count() as usize;
+    let mut encoder = SparseEncoder::with_capacity(page_count * TYPICAL_CHANGED_BYTES);
     let mut comparisons = Vec::new();
     for pages in child.scan.unshared.chunks(chunk_pages) {
         comparisons.push(compare(parent, child, &pages, &mut buffers, deadline)?);

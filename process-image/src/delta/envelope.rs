@@ -1,6 +1,4 @@
-//! The header and checksum around a delta's compressed body.
-
-use sha2::{Digest, Sha256};
+//! The header and trailer around a delta's compressed body.
 
 use super::{
     DIGEST_BYTES, Delta, DeltaError, DeltaLimits, HEADER_BYTES, MAGIC, SPARSE, SPARSE_BYTES_MAX,
@@ -11,7 +9,7 @@ use crate::ids::{EngineId, StateId};
 use crate::layout::PAGE;
 use crate::mapping_table::Bounds;
 
-/// An encoded delta whose header and checksum are valid.
+/// An encoded delta whose header is valid. Its checksum is not verified.
 pub struct Envelope<'a> {
     version: u32,
     engine: EngineId,
@@ -21,7 +19,7 @@ pub struct Envelope<'a> {
 }
 
 impl<'a> Envelope<'a> {
-    pub fn open(bytes: &'a [u8], limits: &DeltaLimits) -> Result<Self, DeltaError> {
+    pub fn open(bytes: &'a [u8]) -> Result<Self, DeltaError> {
         let mut reader = Reader::new(bytes);
         if reader.array::<8>().map_err(|_| DeltaError::Magic)? != MAGIC {
             return Err(DeltaError::Magic);
@@ -41,23 +39,12 @@ impl<'a> Envelope<'a> {
                 expected,
             });
         }
-        let (summed, digest) = bytes.split_at(bytes.len() - DIGEST_BYTES);
-        if Sha256::digest(summed).as_slice() != digest {
-            return Err(DeltaError::Checksum);
-        }
-        if body_bytes > limits.body_bytes_max {
-            let body_bytes_max = limits.body_bytes_max;
-            return Err(DeltaError::TooLarge {
-                body_bytes,
-                body_bytes_max,
-            });
-        }
         Ok(Self {
             version,
             engine,
             parent,
             body_bytes,
-            packed: &summed[HEADER_BYTES..],
+            packed: &bytes[HEADER_BYTES..bytes.len() - DIGEST_BYTES],
         })
     }
 
@@ -71,6 +58,12 @@ impl<'a> Envelope<'a> {
         limits: &DeltaLimits,
         bounds: &Bounds,
     ) -> Result<(Delta, Vec<u8>), DeltaError> {
+        if self.body_bytes > limits.body_bytes_max {
+            return Err(DeltaError::TooLarge {
+                body_bytes: self.body_bytes,
+                body_bytes_max: limits.body_bytes_max,
+            });
+        }
         let unpacked_bytes_max = if self.is_sparse() {
             self.body_bytes
                 .min((TABLES_BYTES_MAX + SPARSE_BYTES_MAX) as u64)

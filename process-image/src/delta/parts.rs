@@ -81,9 +81,10 @@ pub fn split<'a>(
 
 /// Verifies the trailing checksum of an encoded delta.
 pub fn verify_checksum(bytes: &[u8]) -> Result<(), DeltaError> {
-    match bytes.split_last_chunk::<DIGEST_BYTES>() {
-        Some((summed, digest)) if Sha256::digest(summed).as_slice() == digest => Ok(()),
-        _ => Err(DeltaError::Checksum),
+    if Delta::has_valid_checksum(bytes, |summed| Sha256::digest(summed).into()) {
+        Ok(())
+    } else {
+        Err(DeltaError::Checksum)
     }
 }
 

@@ -15,6 +15,14 @@ pub(crate) struct SparseEncoder {
 }
 
 impl SparseEncoder {
+    /// Reserves `bytes` for the encoded data, which saves copying it as it grows.
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self {
+            finished_runs: Vec::with_capacity(bytes),
+            ..Self::default()
+        }
+    }
+
     /// Appends a whole number of words.
     pub fn push(&mut self, chunk: &[u8]) {
         let mut rest = chunk.as_chunks::<8>().0;

@@ -44,11 +44,13 @@ struct Outline {
 
 impl<'a> TokenDelta<'a> {
     /// Converts an encoded delta, then decodes the tokens and compares them with it. Returns `None` if the delta is too
-    /// large, damaged, or not laid out as this crate writes it.
+    /// large, or not laid out as this crate writes it.
+    ///
+    /// The caller must have verified the delta, as with [`Delta::has_valid_checksum`], because tokens have no checksum.
     pub fn streams_of(encoded: &[u8]) -> Option<[Vec<u8>; TOKEN_STREAMS]> {
         let (outline, runs) = decompress(encoded)?;
         let pages: Vec<u64> = outline.delta.changed.pages().collect();
-        let mut encoder = WordEncoder::new();
+        let mut encoder = WordEncoder::new(runs.len() / 8);
         let mut end = 0;
         for_each_run(
             Reader::new(&runs),
@@ -72,7 +74,11 @@ impl<'a> TokenDelta<'a> {
         let decoded = tokens.outline().ok()?;
         let is_same = decoded.delta == outline.delta
             && decoded.frame_pages == outline.frame_pages
-            && tokens.sparse_pages(&decoded.delta).ok()?.finish() == runs;
+            && tokens
+                .sparse_pages(&decoded.delta, runs.len())
+                .ok()?
+                .finish()
+                == runs;
         is_same.then_some(streams)
     }
 
@@ -83,7 +89,7 @@ impl<'a> TokenDelta<'a> {
     pub fn encode(self) -> Result<Vec<u8>, DeltaError> {
         let Outline { delta, frame_pages } = self.outline()?;
         if frame_pages.is_empty() {
-            return Ok(delta.encode_sparse(self.sparse_pages(&delta)?).bytes);
+            return Ok(delta.encode_sparse(self.sparse_pages(&delta, 0)?).bytes);
         }
         let mut decoder = self.words();
         let mut pages = delta.changed.pages();
@@ -119,9 +125,13 @@ impl<'a> TokenDelta<'a> {
         Outline::decode(Reader::new(self.0[words::STREAMS]))
     }
 
-    fn sparse_pages(self, delta: &Delta) -> Result<SparseEncoder, Malformed> {
+    fn sparse_pages(
+        self,
+        delta: &Delta,
+        expected_bytes: usize,
+    ) -> Result<SparseEncoder, Malformed> {
         let mut decoder = self.words();
-        let mut encoder = SparseEncoder::default();
+        let mut encoder = SparseEncoder::with_capacity(expected_bytes);
         for page in delta.changed.pages() {
             let mut contents = [0; PAGE];
             decoder.apply_page(page, &mut contents)?;
@@ -170,13 +180,10 @@ impl Outline {
 fn decompress(encoded: &[u8]) -> Option<(Outline, Vec<u8>)> {
     let mut frame_pages = Vec::new();
     let Some((delta, parts)) = parts::split(encoded, &LIMITS, &BOUNDS) else {
-        let envelope = Envelope::open(encoded, &LIMITS)
-            .ok()
-            .filter(Envelope::is_sparse)?;
+        let envelope = Envelope::open(encoded).ok().filter(Envelope::is_sparse)?;
         let (delta, runs) = envelope.unpack(&LIMITS, &BOUNDS).ok()?;
         return Some((Outline { delta, frame_pages }, runs));
     };
-    parts::verify_checksum(encoded).ok()?;
     let mut zstd = Default::default();
     let mut contents = Vec::new();
     let mut runs = SparseEncoder::default();

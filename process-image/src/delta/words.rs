@@ -135,10 +135,11 @@ pub struct WordEncoder {
 }
 
 impl WordEncoder {
-    pub fn new() -> Self {
+    /// Reserves the room that the streams of about `word_count` words usually need.
+    pub fn new(word_count: usize) -> Self {
         Self {
             model: Model::new(),
-            streams: Default::default(),
+            streams: std::array::from_fn(|_| Vec::with_capacity(2 * word_count)),
         }
     }
 

@@ -32,11 +32,11 @@ async fn session_stores_only_its_changes_and_outlives_its_template() {
             .as_u64()
             .unwrap()
     };
-    // Six deltas of 1.5 MiB make an image due, which replaces them all.
+    // Four deltas of 1.5 MiB make an image due, which replaces them all.
     let overwrite = "randomFillSync(table, 0, 3 << 19); 0";
     result(&client, request(overwrite)).await;
     let with_one_delta = restore_bytes().await;
-    for _ in 1..6 {
+    for _ in 1..4 {
         result(&client, request(overwrite)).await;
     }
     wait_until("an image", async || {

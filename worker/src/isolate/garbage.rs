@@ -18,7 +18,7 @@ use crate::run_state::array_buffers;
 const RUN_GROWTH_BYTES: usize = 1 << 20;
 /// The growth over many runs at which an idle session is collected. That garbage is stored already, and a collection
 /// moves live objects, which are then stored again.
-const OBJECTS_GROWTH_BYTES: usize = 12 << 20;
+const OBJECTS_GROWTH_BYTES: usize = 6 << 20;
 /// The threshold for ArrayBuffers, which are large and often rewritten.
 const BUFFERS_GROWTH_BYTES: usize = 8 << 20;
 /// A session that is never idle may exceed `OBJECTS_GROWTH_BYTES` by this much before a run waits for the collection.
@@ -206,12 +206,12 @@ mod tests {
         };
         let mut growth = HeapGrowth::starting_at(old(6));
         assert!(growth.is_collection_urgent(old(10)));
-        for megabytes in 7..=22 {
+        for megabytes in 7..=16 {
             assert!(!growth.is_collection_urgent(old(megabytes)));
             growth.previous_old_bytes = megabytes << 20;
-            assert_eq!(growth.is_collection_due(), megabytes > 18);
+            assert_eq!(growth.is_collection_due(), megabytes > 12);
         }
-        assert!(growth.is_collection_urgent(old(23)));
+        assert!(growth.is_collection_urgent(old(17)));
     }
 
     #[test]

@@ -21,6 +21,8 @@ use crate::blobs::{Blobs, CompressedFormat};
 
 /// Differs from the prefix of a pack of files, which a worker may read by its hash.
 const MAGIC: &[u8] = b"mcpv8hst";
+/// The encoded size of the longest field's length.
+const LENGTH_BYTES_MAX: usize = 4;
 
 /// Encodes a plain pack.
 pub fn encode(pack: &HistoryPack) -> Vec<u8> {
@@ -31,6 +33,13 @@ pub fn encode(pack: &HistoryPack) -> Vec<u8> {
 pub fn encode_compressed(pack: &HistoryPack) -> Option<Vec<u8>> {
     let mut sections: [Vec<u8>; 1 + TOKEN_STREAMS] = Default::default();
     let [records, streams @ ..] = &mut sections;
+    for (index, stream) in streams.iter_mut().enumerate() {
+        let fields = pack
+            .commits
+            .iter()
+            .filter_map(|commit| commit.delta_tokens.get(index));
+        stream.reserve(fields.map(|field| LENGTH_BYTES_MAX + field.len()).sum());
+    }
     encode_varint(pack.commits.len() as u64, records);
     for commit in &pack.commits {
         let mut record = commit.clone();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cluster::proto::{CommitRecord, PackedCommit};
 use cluster::state::PACKED_COMMITS_MAX;
 use futures::{StreamExt as _, stream};
-use process_image::TokenDelta;
+use process_image::{Delta, TokenDelta};
 use prost::Message as _;
 use storage::BlobId;
 
@@ -159,6 +159,11 @@ fn convert(
 
 /// Converts a commit's delta, if its tokens reproduce it and are not too large.
 fn tokens_of(record: &CommitRecord) -> Option<Vec<Bytes>> {
+    // Reading a blob has verified its hash already.
+    let is_inline = record.delta_blob.is_empty();
+    if is_inline && !Delta::has_valid_checksum(&record.delta, |bytes| BlobId::of(bytes).0) {
+        return None;
+    }
     let streams = TokenDelta::streams_of(&record.delta)?;
     let token_bytes: usize = streams.iter().map(Vec::len).sum();
     if token_bytes > CONTENTS_BYTES_MAX.min(EXPANSION_MAX * record.delta.len()) {
@@ -174,4 +179,32 @@ fn tokens_of(record: &CommitRecord) -> Option<Vec<Bytes>> {
         return None;
     }
     Some(streams.map(Bytes::from).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use process_image::layout::{PAGE, REGION_START};
+    use process_image::{EngineId, PageSet, StateId, TableChange};
+
+    use super::*;
+
+    #[test]
+    fn a_damaged_inline_delta_gets_no_tokens() {
+        let delta = Delta {
+            engine: EngineId([1; 32]),
+            parent: StateId([2; 32]),
+            table: TableChange::default(),
+            dropped: PageSet::new(),
+            changed: PageSet::from_iter([REGION_START / PAGE as u64]),
+            xor: vec![3; PAGE],
+        };
+        let mut record = CommitRecord {
+            session_id: vec![4],
+            delta: delta.encode(),
+            ..CommitRecord::default()
+        };
+        assert!(tokens_of(&record).is_some());
+        record.delta[50] ^= 1;
+        assert!(tokens_of(&record).is_none());
+    }
 }

@@ -73,11 +73,10 @@ fn tokens_keep_the_frames_of_a_parallel_capture() {
 }
 
 #[test]
-fn a_damaged_delta_gets_no_tokens() {
+fn a_truncated_delta_gets_no_tokens() {
     for pages in [2, 1025] {
-        let mut encoded = heap_like(&mut Random(1), pages).encode();
-        encoded[50] ^= 1;
-        assert!(TokenDelta::streams_of(&encoded).is_none());
+        let encoded = heap_like(&mut Random(1), pages).encode();
+        assert!(TokenDelta::streams_of(&encoded[..encoded.len() - 1]).is_none());
     }
 }
 

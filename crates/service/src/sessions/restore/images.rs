@@ -27,7 +27,7 @@ const IMAGE_DELTAS_MIN: u64 = 1024;
 /// The cost of restoring one delta (a row read plus its changed pages), expressed in bytes of an image.
 const IMAGE_BYTES_PER_DELTA: u64 = 4 << 10;
 /// A new image is also due when the total size of the deltas exceeds both this value and the last image.
-const IMAGE_DELTA_BYTES_MIN: u64 = 8 << 20;
+const IMAGE_DELTA_BYTES_MIN: u64 = 6 << 20;
 /// Time limit for creating and storing an image.
 const IMAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -226,8 +226,8 @@ mod tests {
     fn image_is_due_when_deltas_cost_as_much() {
         assert!(!is_image_due(1023, MIB, 0));
         assert!(is_image_due(1024, MIB, 0));
-        assert!(!is_image_due(1, 8 * MIB, 0));
-        assert!(is_image_due(1, 9 * MIB, 0));
+        assert!(!is_image_due(1, 6 * MIB, 0));
+        assert!(is_image_due(1, 7 * MIB, 0));
         // A large heap that changes little.
         assert!(!is_image_due(25_599, 99 * MIB, 100 * MIB));
         assert!(is_image_due(25_600, 99 * MIB, 100 * MIB));

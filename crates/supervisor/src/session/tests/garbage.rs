@@ -14,7 +14,7 @@ use crate::NullHost;
 async fn past_runs_do_not_grow_the_session() {
     const RUNS: usize = 60;
     /// V8's young generation, plus the garbage that may accumulate between collections.
-    const GROWTH_PAGES_MAX: u64 = (16 << 20) / 4096;
+    const GROWTH_PAGES_MAX: u64 = (12 << 20) / 4096;
     let workers = workers().await;
     let mut session = open(&workers).await;
     let mut pages_early = 0;
@@ -81,7 +81,7 @@ async fn an_idle_collection_is_committed_or_discarded_with_the_next_run() {
         .unwrap();
     attempt.commit(StateId([200; 32])).expect("commit the run");
     assert!(!session.is_collection_due());
-    assert!(session.pages() + (8 << 20) / 4096 < pages_before);
+    assert!(session.pages() + (3 << 20) / 4096 < pages_before);
     let mut session = super::move_to_fresh(session, &workers).await;
     assert_eq!(
         run_and_commit(&mut session, probe).await.0,

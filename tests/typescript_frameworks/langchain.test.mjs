@@ -120,7 +120,7 @@ test("a runnable's tool applies its schema, and keeps the flags of what it wraps
   const flagged = tool(({ cents }) => cents, { name: "inner", schema, needsApproval: true });
   for (const runnable of [flagged, echo.pipe(flagged), RunnableLambda.from(Object.assign(() => 1, { needs_approval: true }))]) {
     const guarded = new LangChainChat(await js.session(), [runnable.asTool({ name: "pay", schema })]);
-    equal((await guarded.send(PAY)).asked.tool, "pay");
+    equal((await guarded.send(PAY)).asked.tool, "client.pay");
   }
 });
 

@@ -112,6 +112,7 @@ for (const Chat of [AiChat, LangChainChat]) {
       const { files } = await (await open({}, { images: false })).send([SVG, "new File([Uint8Array.of(255, 254, 253)], 'a.bin')"]);
       equal(files, { "a.bin": { base64: "//79" } });
       ok(!/iVBOR|\/\/79/.test(lastRequest()));
+      match(lastRequest(), /you cannot see them/);
     });
 
     for (const provider of ["anthropic", "openai"]) {

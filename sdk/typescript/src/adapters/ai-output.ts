@@ -4,6 +4,7 @@ import type { ToolResultPart } from "ai";
 import { type EncodedContents, encodeFiles } from "../encoding.ts";
 import type { Reply } from "../reply.ts";
 import { sleep } from "../time.ts";
+import { textWithoutImages } from "./shared.ts";
 
 /** Each preliminary result replaces the previous one, so it repeats the output so far. */
 const LIVE_CHARS_MAX = 16_384;
@@ -49,7 +50,7 @@ function outputOf(reply: Reply): CodeOutput {
 export function modelOutput({ status, text, is_error, images }: CodeOutput, sendsImages: boolean): ToolResultPart["output"] {
   // After an abort, a stored conversation ends with a preliminary result.
   if (status === "running") return { type: "error-text", value: `${STOPPED}\n${text}` };
-  if (!sendsImages || images.length === 0) return { type: is_error ? "error-text" : "text", value: text };
+  if (!sendsImages || images.length === 0) return { type: is_error ? "error-text" : "text", value: textWithoutImages({ text, images }) };
   const files = images.map(
     ({ media_type, base64 }) => ({ type: "file", mediaType: media_type, data: { type: "data", data: base64 } }) as const,
   );

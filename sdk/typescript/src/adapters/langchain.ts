@@ -14,12 +14,15 @@ import type { PythonSession, Session } from "../sessions.ts";
 import type { Tools } from "../tools.ts";
 import type { Approval, AwaitedSignal } from "../types.ts";
 import { convertTool, type LangChainTool } from "./langchain-tools.ts";
-import { type AdapterOptions, checkOptions, runAfterEarlierCode, TASK_GONE } from "./shared.ts";
+import { type AdapterOptions, checkOptions, runAfterEarlierCode, TASK_GONE, textWithoutImages } from "./shared.ts";
 
 const CHECKPOINTER = "__pregel_checkpointer";
 const TASK_RUNNER = "__pregel_call";
 const SCRATCHPAD = "__pregel_scratchpad";
 const RESUME_USAGE = `resume with { decisions: {...} }; ${DECISIONS_USAGE}`;
+const NOT_TOOLS =
+  "tools must be an array of LangChain tools that have a name and a function; " +
+  "call asTool() on a runnable, such as the result of withConfig(), and pass plain functions to the session";
 const CANNOT_WAIT =
   "the code was cancelled when it had to wait for a person, which needs a graph with a checkpointer and a ToolNode; " +
   "its earlier calls have taken effect";
@@ -74,6 +77,7 @@ export async function codeTools(session: Session, options: CodeToolsOptions = {}
       name,
       description,
       schema: input_schema,
+      verboseParsingErrors: true,
       async func({ code }: { code: string }, manager, given) {
         const config: CallConfig = { ...given, callbacks: manager?.getChild() };
         const call = new GraphCall(codeTool.withTools(toolsFor(withoutCheckpointer(config))), config);
@@ -93,7 +97,7 @@ export async function workerTools(options: CodeToolsOptions): Promise<Tools> {
 function convertTools(options: CodeToolsOptions): (config: CallConfig) => Tools {
   const { tools = [], needs_approval = [] } = options;
   if (!Array.isArray(tools) || !tools.every((tool) => typeof tool?.invoke === "function" && tool.name)) {
-    throw new TypeError("tools must be an array of LangChain tools that have a function; pass plain functions to the session");
+    throw new TypeError(NOT_TOOLS);
   }
   const names = tools.map((tool) => tool.name);
   checkOptions(options, names);
@@ -209,7 +213,7 @@ function requestOf({ task_id, approvals, questions }: Reply & { waiting: true },
 function toolMessage(reply: Reply, name: string, callId: string | undefined, sendsImages: boolean): ToolMessage | ToolMessage["content"] {
   const { text, images, files, is_error } = reply;
   const blocks = images.map(({ media_type, base64 }) => ({ type: "image", mimeType: media_type, data: base64 }));
-  const content = sendsImages && blocks.length > 0 ? [{ type: "text", text }, ...blocks] : text;
+  const content = sendsImages && blocks.length > 0 ? [{ type: "text", text }, ...blocks] : textWithoutImages(reply);
   if (!callId) return content;
   const artifact: CodeArtifact = { files: encodeFiles(files), ...(sendsImages ? {} : { images }) };
   return new ToolMessage({ name, tool_call_id: callId, content, artifact, status: is_error ? "error" : "success" });

@@ -6,6 +6,7 @@ import type { Reply } from "../reply.ts";
 import type { ToolContext } from "../tools.ts";
 
 const OPTIONS = ["tools", "needs_approval", "images", "approver", "durable", "wait_ms", "limits"];
+const IMAGES_WITHHELD = "The application received the images, but you cannot see them.";
 export const TASK_GONE =
   "The code's task no longer exists, or is not in this session. Its calls may have taken effect, so check them before you repeat any.";
 
@@ -32,6 +33,11 @@ export function checkOptions(options: AdapterOptions<string>, toolNames: string[
 /** The tool call id that a framework's tool gets. It is the same for every attempt, so it can be an idempotency key. */
 export function innerCallId({ task_id, execution_id, call_id }: ToolContext): string {
   return `${task_id ?? execution_id}-${call_id}`;
+}
+
+/** A reply's text for a model that gets no images. The server's text says that they are shown. */
+export function textWithoutImages({ text, images }: Pick<Reply, "text" | "images">): string {
+  return images.length === 0 ? text : `${text}\n\n${IMAGES_WITHHELD}`;
 }
 
 interface RunSteps {

@@ -87,7 +87,7 @@ async fn a_packed_delta_stays_in_the_bucket_until_its_pack_is_archived() {
         .and_then(|file| file.set_modified(SystemTime::UNIX_EPOCH))
         .expect("backdated");
 
-    server.forbid(Some("/log-"));
+    server.forbid(Some("archive/"));
     let config = root.path().join("eager.toml");
     fs::write(&config, "[history]\npack-after-secs = 1").expect("written");
     let flags = ["--config", config.to_str().expect("UTF-8")];

@@ -39,8 +39,11 @@ def _layers(outer: object, seen: dict[int, object]) -> Iterator[object]:
         if outer.args and any(member is outer.func for _, member in inspect.getmembers_static(type(outer.args[0]))):
             inner.append(outer.args[0])
     elif inspect.ismethod(outer):
-        # A decorator above `@classmethod` sets its flag on the descriptor.
-        inner += [outer.__func__, outer.__self__, inspect.getattr_static(outer.__self__, getattr(outer, "__name__", ""), None)]
+        inner += [outer.__func__, outer.__self__]
+        if isinstance(outer.__self__, type):
+            # A decorator above `@classmethod` sets its flag on the descriptor.
+            members = (member for _, member in inspect.getmembers_static(outer.__self__))
+            inner += [member for member in members if isinstance(member, classmethod) and member.__func__ is outer.__func__]
     elif inspect.isfunction(outer):
         inner += _static_owners(outer)
     elif callable(outer) and not inspect.isroutine(outer):

@@ -94,7 +94,9 @@ async fn a_packed_delta_stays_in_the_bucket_until_its_pack_is_archived() {
     let stalled = node(&server, &directory, &flags).await;
     wait_until_packed(&stalled, 1).await;
     admin_ok(&directory, &["reclaim"]).await;
-    admin(&directory, &["blobs", "check"]).await;
+    // The check sweeps the bucket, and then fails to verify the archive.
+    let (code, _, errors) = admin(&directory, &["--timeout-secs=6", "blobs", "check"]).await;
+    assert_ne!(code, Some(0), "{errors}");
     assert!(delta.exists(), "the archived commit refers to this object");
 
     server.forbid(None);

@@ -185,8 +185,10 @@ async fn blob_bytes(directory: &std::path::Path) -> u64 {
 
 #[tokio::test]
 async fn storage_follows_the_live_data() {
-    const SETUP: &str = "import fs from 'node:fs'; import { randomBytes } from 'node:crypto';
-        const overwrite = () => fs.writeFileSync('scratch', randomBytes(2e6));
+    // The buffer is reused and cleared, because a heap holds dead buffers until its next full collection.
+    const SETUP: &str = "import fs from 'node:fs'; import { randomBytes, randomFillSync } from 'node:crypto';
+        const buffer = Buffer.alloc(2e6);
+        const overwrite = () => { fs.writeFileSync('scratch', randomFillSync(buffer)); buffer.fill(0) };
         fs.writeFileSync('unlinked', Buffer.alloc(3e5, 1)); const descriptor = fs.openSync('unlinked')";
     const CHECK: &str = "[fs.readFileSync(descriptor)[9], fs.readFileSync('copy')[9], fs.readFileSync('scratch').length].join()";
     let root = tempfile::tempdir().expect("a directory");
@@ -216,7 +218,8 @@ async fn storage_follows_the_live_data() {
     );
     let mut requests = Vec::new();
     let mut tasks = Vec::new();
-    let mut sizes = Vec::new();
+    // There is room for one version of the file, but not for two.
+    let bytes_max = blob_bytes(&directory).await + 3_500_000;
     for round in 0..3 {
         for length in [1, 20_000] {
             let code = format!("overwrite(); randomBytes({length}).toString('hex')");
@@ -239,9 +242,11 @@ async fn storage_follows_the_live_data() {
         }
         increment(&node, "s", 2).await;
         wait_for_length(&node, "s", 2).await;
-        sizes.push(blob_bytes(&directory).await);
+        wait_until("the overwritten files to leave the disk", async || {
+            blob_bytes(&directory).await < bytes_max
+        })
+        .await;
     }
-    assert!(sizes[2] < sizes[0] + 1_500_000, "{sizes:?}");
     kill(node).await;
 
     let node = node_with(&directory, &limit).await;

@@ -30,7 +30,7 @@ const standIns = {
 // `shared` stays zero, which means that no node answers, so all files are in memory.
 const host = { dropBytes() {}, fetchPages() {}, recordClockRead() {}, shared: new Int32Array(4), untrackedDateMs: Date.now };
 const internal = {
-  PACKING: 0, RUN: 1, UNTIDY: 2, WORKSPACE_MB: 3, createTask: (run) => run, modules: {}, queueTask: setImmediate,
+  PACKING: 0, RUN: 1, UNTIDY: 2, WORKSPACE_MB: 3, createTask: (run) => run, modules: {}, pauseHooks: [], queueTask: setImmediate,
   primordials: {
     __proto__: primordials,
     define: (target, key, value, enumerable = false) =>

@@ -29,7 +29,7 @@ class SessionTests(PythonTest):
             for number in range(3):
                 node.client.result("number = input", input=number, session=f"s{number}")
             # The second delta makes an image due, which the restore then reads.
-            for size in 10**6, 2 * 10**6:
+            for size in 3 * 10**6, 4 * 10**6:
                 node.client.result("import os, zlib; data = os.urandom(input); checksum = zlib.crc32(data)", input=size, session="s0")
             node.wait_until("an image", lambda: "stored an image" in node.log())
             node.restart()

@@ -62,7 +62,7 @@ class Sources(SetupTest):
             self.assertEqual(node.client.result("1 + 2", language="javascript"), 3)
 
             self.source.files[self.source.tarball_path] = intact[self.source.tarball_path]
-            node.wait_until("the wheel's check", lambda: SIX_WHEEL in node.log())
+            node.wait_until("the wheel's check", lambda: SIX_WHEEL in python_reply(node.client)[1]["detail"])
             self.assert_unavailable(node, f"{SIX_WHEEL} does not match its SHA-256 hash")
             self.assertEqual(template_names(node.client), [])
 

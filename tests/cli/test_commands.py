@@ -101,9 +101,11 @@ class CommandTest(TerminalTest):
         for command in "session list", f"session log {name}", "tag list", "template list", "key list", "admin status", "admin members":
             with self.subTest(command):
                 text = self.terminal(*command.split()).finish()
-                table = text[re.search(r"(?m)^[A-Z]+  +[A-Z]+", text).start() :]
-                self.assertLessEqual(max(map(len, table.splitlines())), COLUMNS, table)
-                self.assertNotIn("\x1b", table)
+                text = text[re.search(r"(?m)^[A-Z]+  +[A-Z]+", text).start() :]
+                # A sentence may follow a table and wrap, such as the forecast for a disk that other programs are filling.
+                for table in re.findall(r"(?m)^[A-Z]+  +[A-Z]+.*(?:\n.*\S.*)*", text):
+                    self.assertLessEqual(max(map(len, table.splitlines())), COLUMNS, table)
+                self.assertNotIn("\x1b", text)
                 self.assertIsInstance(self.json_of(*command.split()), dict)
         self.assertIn("LAST USED", self.terminal("session", "list", name).finish())
         self.assertRegex(self.piped("session", "list", name).stdout, rf'^"{name}"  1 run  \w{{64}}  on single\n$')

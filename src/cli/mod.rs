@@ -88,6 +88,7 @@ pub fn main(manual: &[ManualPage]) -> ExitCode {
         // Clap prints help and version to standard output with exit code 0. Usage errors have exit code 2.
         Err(error) => with_mcp_js_advice(error).exit(),
     };
+    let found = found.subcommand().map_or(&found, |(_, matches)| matches);
     match cli.command.unwrap_or(Command::Serve(Box::new(cli.serve))) {
         Command::Serve(args) if args.print_openapi => run(async {
             let mut output = terminal::stdout();
@@ -95,10 +96,7 @@ pub fn main(manual: &[ManualPage]) -> ExitCode {
             writeln!(output)?;
             Ok(Exit::Completed)
         }),
-        Command::Serve(args) => {
-            let found = found.subcommand_matches("serve").unwrap_or(&found);
-            serve(*args, environment::port_is_from_generic_variable(found))
-        }
+        Command::Serve(args) => serve(*args, environment::port_is_from_generic_variable(found)),
         Command::Exec(args) => run(exec::exec(*args)),
         Command::Repl(args) => run(repl::repl(*args)),
         Command::Completions(args) => run(async { completions::completions(&args) }),
@@ -117,8 +115,14 @@ pub fn main(manual: &[ManualPage]) -> ExitCode {
         Command::Task(args) => run(task::task(*args)),
         Command::Approvals(args) => run(approvals::approvals(*args)),
         Command::Agent(args) => run(agent::agent(*args)),
-        Command::Key(args) => run(key::key(*args)),
-        Command::Admin(args) => run(admin::admin(*args)),
+        Command::Key(mut args) => {
+            args.connection.prefer_flags(found);
+            run(key::key(*args))
+        }
+        Command::Admin(mut args) => {
+            args.connection.prefer_flags(found);
+            run(admin::admin(*args))
+        }
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Subcommand, ValueEnum};
 use common::config::CredentialSource;
 
 use super::erase::EraseCommand;
@@ -66,6 +67,14 @@ pub struct ConnectionArgs {
 }
 
 impl ConnectionArgs {
+    /// Lets the flag `--directory-path` override `MCP_V8_ENDPOINTS`, which may name another cluster.
+    pub fn prefer_flags(&mut self, matches: &ArgMatches) {
+        let is_flag = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+        if is_flag("directory_path") && !is_flag("endpoints") {
+            self.endpoints.clear();
+        }
+    }
+
     /// The format that `--output` or `--json` selects.
     pub fn format(&self) -> OutputFormat {
         if self.json {

@@ -358,7 +358,7 @@ pub async fn restore(
         format!(
             "{} is now the data directory of node {} in cluster {}: start a node with it, then let other nodes join",
             it.directory.display(),
-            it.node,
+            node_id.map_or_else(|| it.node.to_string(), str::to_owned),
             it.cluster_id
         )
     })?;

@@ -298,6 +298,36 @@ async fn keys_survive_restart_and_restore() {
     make_key(&["--directory-path", directory], &["alice"]).await;
 }
 
+#[tokio::test]
+async fn directory_flag_overrides_endpoints_variable() {
+    let server = AuthNode::start(&[]).await;
+    let directory = server.directory.path().to_str().expect("text");
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let endpoint = silent.local_addr().expect("an address").to_string();
+    let flag = format!("--directory-path={directory}");
+    let call = async |arguments: &[&str]| {
+        let mut command = program();
+        command.env("MCP_V8_ENDPOINTS", &endpoint);
+        command.env("MCP_V8_DIRECTORY_PATH", directory);
+        run(command.args(arguments)).await
+    };
+    for arguments in [
+        &["key", &flag, "list"][..],
+        &["key", "create", "alice", &flag],
+        &["admin", &flag, "members"],
+        &["admin", "engines", &flag],
+    ] {
+        let output = call(arguments).await;
+        assert_eq!(output.code, Some(0), "{arguments:?}: {}", output.err);
+    }
+    // Between two variables or two flags, the endpoints take precedence.
+    for flags in [&[][..], &[&flag, "--endpoints", &endpoint]] {
+        let output = call(&[&["key", "list", "--timeout-secs", "1"], flags].concat()).await;
+        assert_ne!(output.code, Some(0), "{flags:?}");
+        assert!(output.err.contains(&endpoint), "{}", output.err);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revocation_ends_long_polls() {
     let server = AuthNode::start(&[]).await;

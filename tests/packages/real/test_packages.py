@@ -211,6 +211,9 @@ class LargePackageTests(TestCase):
             arrived = [self.enterContext(listener.accept()[0]) for _ in runs]
             added = memory_bytes("VmHWM") - before
             for connection in arrived:
+                # A client rejects a response that precedes its request.
+                connection.settimeout(300)
+                self.assertTrue(connection.recv(65536))
                 connection.sendall(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
             self.assertEqual([run.result() for run in runs], ["function"] * 20)
         print(f"peak: {added / MIB:.0f} MiB more", end=" ", file=sys.stderr)

@@ -1,61 +1,14 @@
 """`mcp-v8 doctor` with conda, mise and Go: commands can use a toolchain once the printed settings are in place."""
 
-import os
-import subprocess
 import zipfile
 
 from conda_fixtures import conda_program
-from counterpart_case import CounterpartCase
-from testbed import TIMEOUT_SECS, ScriptedModel
+from toolchain_case import ToolchainCase
 
 CONDA, GO, MISE, NODE = map(conda_program, ("conda", "go", "mise", "node"))
-SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-class ToolchainTests(CounterpartCase):
-    def setUp(self):
-        super().setUp()
-        self.directory.chmod(0o755)
-        self.model = self.enterContext(ScriptedModel())
-        self.config = self.write("node.toml", "")
-        self.flags = ["--allow-commands", "--projects-path", self.directory / "src", "--config", self.config]
-
-    def terminal(self, script, *arguments):
-        """Runs a script in the project, and returns its exit code and output."""
-        environment = {"PATH": SYSTEM_PATH, "HOME": str(self.directory), **self.model.node_environment}
-        options = {"cwd": self.directory / "src/shop", "env": environment, "text": True, "timeout": TIMEOUT_SECS}
-        done = subprocess.run(["bash", "-ec", script, "bash", *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options)
-        return done.returncode, done.stdout
-
-    def prepare(self, script):
-        status, output = self.terminal(script)
-        self.assertEqual(status, 0, output)
-
-    def doctor(self, activation):
-        return self.terminal(f'{activation}; "$@"', os.environ["PROGRAM"], "doctor", *self.flags, "--project", "shop")
-
-    def follow_doctor(self, activation):
-        """Puts the printed keys in the configuration file, and runs `doctor` again."""
-        status, output = self.doctor(activation)
-        self.assertEqual(status, 1, output)
-        self.assertIn("\n[commands]\n", output)
-        self.config.write_text(output[output.index("\n[commands]\n") :] + '\n[agents]\nowners = ["*"]\n')
-        status, output = self.doctor(activation)
-        self.assertEqual(status, 0, output)
-
-    def check_command(self, command, expected):
-        """Runs a command in the workspaces of two users' agents, with a restart in between."""
-        node, ana, ben = self.start_node_with_users(*self.flags, environment={**self.model.node_environment, "PATH": SYSTEM_PATH})
-
-        def check(user):
-            agent = user.stopped_agent("/api/agents", {"prompt": "Hello", "project": "shop"})
-            run = user.json("/api/exec", {"language": "bash", "code": command, "session": agent["session"], "timeout_ms": 300_000})
-            self.assertEqual((run["status"], run["output"]), ("completed", expected), run)
-
-        check(ana)
-        node.restart()
-        check(ben)
-
+class ToolchainTests(ToolchainCase):
     def test_conda(self):
         self.write("src/shop/environment.yml", "dependencies: [pycosat]\n")
         self.write("src/shop/solve.py", "import os, pycosat, ssl, sys\nprint(pycosat.solve([[1], [-2]]), sys.prefix)\n")

@@ -332,6 +332,18 @@ class Imports(SessionTest):
             self.alice.upload(self.session, "test_b.py", f"def test(): assert 1 == {number}".encode())
             self.assertEqual(self.python("int(pytest.main(['-q', 'test_b.py']))"), number - 1)
 
+    def test_edits_in_quick_succession_are_imported(self):
+        code = f"""
+            import os, pathlib, sys
+            def stale_imports(directory, name):
+                os.makedirs(directory, exist_ok=True)
+                sys.path.insert(0, directory)
+                file = pathlib.Path(directory, name + ".py")
+                return [n for n in range(100, 600) if file.write_text(f"N = {{n}}") and __import__(name).N != n]
+            stale_imports("/workspace", "own"), stale_imports("/mnt/data/{self.session}", "mounted")
+        """
+        self.assertEqual(self.python(code), [[], []])
+
     def test_a_variable_with_edited_code_has_a_warning(self):
         self.alice.result("from tool import f\ndef g(): return f()", session=self.session, files={"tool.py": "def f(): return 1"})
         self.alice.upload(self.session, "tool.py", b"def f(): return 2")

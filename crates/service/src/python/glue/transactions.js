@@ -24,7 +24,7 @@ const { closeSync, fstatSync, openSync, readSync, truncateSync } = fs;
  * @property {Set<Bridge.FileStream | null>} [outdatedStreams] the streams that were open when the database changed
  * @property {boolean} [isReported]
  *
- * @typedef {{ header: string, modifiedMs: number, journal: string }} Snapshot
+ * @typedef {{ header: string, modifiedMs: number, changedMs: number, journal: string }} Snapshot
  */
 
 /** @param {string} path @returns {Snapshot | undefined} */
@@ -32,16 +32,23 @@ function snapshotOf(path) {
   let descriptor;
   try {
     descriptor = openSync(path, "r");
-    const { mtimeMs, size } = fstatSync(descriptor);
+    const { ctimeMs, mtimeMs, size } = fstatSync(descriptor);
     const header = new Uint8Array(HEADER_BYTES);
     readSync(descriptor, header, 0, HEADER_BYTES, 0);
-    return { header: `${size} ${header}`, modifiedMs: mtimeMs, journal: fileVersion(path + JOURNAL_SUFFIX) };
+    return { header: `${size} ${header}`, modifiedMs: mtimeMs, changedMs: ctimeMs, journal: fileVersion(path + JOURNAL_SUFFIX) };
   } catch {
     return undefined;
   } finally {
     if (descriptor !== undefined) closeSync(descriptor);
   }
 }
+
+/**
+ * Only `ctime` separates two writes in one millisecond. A later `ctime` alone is a change of the mode or the name.
+ * @param {Snapshot} before @param {Snapshot} after
+ */
+const wasWritten = (before, after) =>
+  before.modifiedMs !== after.modifiedMs || (before.changedMs !== after.changedMs && Math.floor(after.changedMs) === after.modifiedMs);
 
 /** @param {Bridge.EmscriptenModule} module @param {Bridge.Host} host */
 export function trackTransactions(module, host) {
@@ -66,7 +73,7 @@ export function trackTransactions(module, host) {
     lock.snapshot = undefined;
     lock.isReported = false;
     if (before === undefined || after === undefined) return;
-    if (before.header === after.header && before.modifiedMs === after.modifiedMs && before.journal === after.journal) return;
+    if (before.header === after.header && !wasWritten(before, after) && before.journal === after.journal) return;
     lock.outdatedStreams = new Set(module.FS.streams);
     // Another SQLite would have consumed the journal. So the database was replaced, and must not be rolled back.
     const journal = path + JOURNAL_SUFFIX;

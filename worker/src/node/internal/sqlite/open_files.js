@@ -291,15 +291,22 @@ exports.write = (fd, source, position) =>
     return descriptors.write(fd, source, position);
   });
 
+/** The times of the host's files may advance in the kernel's ticks. This is twice the longest. */
+const HOST_TICK_MS = 20;
+
 /** @param {OpenFile} file */
 const refreshMounted = (file) => {
   // SQLite retries after each change, so a busy writer could keep it from ever starting.
   if (!file.isReadOnly || file.checkedOperation === operation) return false;
   file.checkedOperation = operation;
+  const checkedMs = host.untrackedDateMs();
   const nodes = [file.path, file.path + LOG_SUFFIX].map((path) => find(path, FOLLOW).node);
   const previous = file.version;
   file.version = nodes.map((node) => [node?.number, node?.contents?.size, node?.changedMs]).join();
-  return file.version !== previous;
+  const hasChanged = file.version !== previous;
+  // A further write in the same tick would leave the version as it is.
+  if (nodes.some((node) => node !== undefined && Math.abs(checkedMs - node.changedMs) < HOST_TICK_MS)) file.version = "";
+  return hasChanged;
 };
 
 /**

@@ -14,6 +14,9 @@ const LINK = 0o120000;
 /** The user that `process` names. */
 const USER = 1000;
 
+/** The smallest step that a double can add to a date until the year 2109. */
+const CHANGE_STEP_MS = 2 ** -11;
+
 const full = noSpace(`the workspace is limited to ${FILES_MAX} files`);
 
 let count = 0;
@@ -77,10 +80,18 @@ exports.makeDirectory = (mode) => make(DIRECTORY | mode, new PrivateMap(), null,
 exports.makeFile = (mode) => make(FILE | mode, null, null, empty());
 exports.makeLink = (target) => make(LINK | 0o777, null, target, null);
 
+/**
+ * Gives every change a new `ctime`, even within one millisecond. Python's imports and databases rely on it.
+ * @param {Node} node @param {number} ms
+ */
+const advanceChangeTime = (node, ms) => {
+  node.changedMs = ms > node.changedMs ? ms : node.changedMs + CHANGE_STEP_MS;
+};
+
 /** Its mode, owner or names have changed. @param {Node} node */
 exports.touch = (node) => {
   node.touched = ++touches;
-  node.changedMs = now();
+  advanceChangeTime(node, now());
 };
 
 /** What is in it has changed. @param {Node} node */
@@ -91,11 +102,12 @@ exports.touchContents = (node) => {
   node.tag = null;
   if (node.archive !== null) node.archive.isChanged = true;
   if (node.entries !== null) changesOfNames++;
-  node.writtenMs = node.changedMs = now();
+  node.writtenMs = now();
+  advanceChangeTime(node, node.writtenMs);
 };
 
 /** A name for what is in a file, as HTTP's `ETag`; nothing is read for it. @param {Node} node */
-exports.tagOf = ({ change, changedMs, number, tag }) => tag ?? `${number}-${change}-${changedMs}`;
+exports.tagOf = ({ change, changedMs, number, tag }) => tag ?? `${number}-${change}-${changedMs - (changedMs % 1)}`;
 
 /** How often something in a file or a directory has changed. */
 exports.changes = () => changes;

@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import lru_cache, wraps
 from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, FileFinder, ModuleSpec, SourceFileLoader, SourcelessFileLoader
 from importlib.util import resolve_name
+from time import time
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
@@ -24,12 +25,14 @@ from .callers import is_user_code
 
 SHARED_DIRECTORIES = ("/workspace/", "/tmp/", "/mnt/")
 NAMED_VARIABLES_MAX = 5
+# The coarsest resolution of file times on a host.
+HOST_TICK_SECS = 2
 SUFFIXES = ("", ".py", ".pyc", *EXTENSION_SUFFIXES)
 
 
 class LoadedFile(NamedTuple):
     path: str
-    version: str
+    version: str | None
     source: bytes
 
 
@@ -136,7 +139,7 @@ def _is_from_session(module: object) -> bool:
 
 def _record(name: str, path: str) -> bytes:
     path = os.path.abspath(path)
-    version = _version(path)
+    version = _reliable_version(path)
     with open(path, "rb") as file:
         _loaded[name] = LoadedFile(path, version, file.read())
     return _loaded[name].source
@@ -145,6 +148,14 @@ def _record(name: str, path: str) -> bytes:
 def _version(path: str) -> str:
     """Only Python knows links such as /mnt/data."""
     return file_version(path) or file_version(os.path.realpath(path))
+
+
+def _reliable_version(path: str) -> str | None:
+    """None for a mounted file that has just changed, because another edit in the same tick would keep its version."""
+    version = _version(path)
+    if os.path.realpath(path).startswith("/mnt/") and abs(time() - os.stat(path).st_ctime) <= HOST_TICK_SECS:
+        return None
+    return version
 
 
 def _get_code(loader: SourceFileLoader, fullname: str) -> CodeType | None:
@@ -256,10 +267,10 @@ def _stale_names() -> list[str]:
 
 def _has_changed(name: str) -> bool:
     loaded = _loaded[name]
-    version = _version(loaded.path)
-    if version == loaded.version:
+    if _version(loaded.path) == loaded.version:
         return False
     with suppress(OSError), open(loaded.path, "rb") as file:
+        version = _reliable_version(loaded.path)
         if file.read() == loaded.source:
             _loaded[name] = loaded._replace(version=version)
             return False

@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from http.client import IncompleteRead
 from urllib.parse import urljoin
 
-from balancers import BALANCER_TYPES, PREFIX, Balancer, Ports, Traefik
+from balancers import BALANCER_TYPES, PREFIX, Balancer, HAProxy, Ports, Traefik
 from conda_fixtures import conda_program
 from sdk_client import SDK_1, SDK_2_MODERN, SdkClient, call, remote
 from testbed import ROOT, TIMEOUT_SECS, Cluster, Process, reserve_port, responds, wait_until
@@ -170,10 +170,16 @@ class BalancedCluster(unittest.TestCase):
             self.assertEqual(follower.process.wait(TIMEOUT_SECS), 0)
             self.assertEqual(follower.log().splitlines()[:2], ["before", "after"])
 
-    def check_uploads(self, balancer: Balancer) -> None:
+    def check_uploads(self, balancer: Balancer, *, may_be_refused: bool = False) -> None:
         content, files = os.urandom(3 * MIB), f"{balancer.url}/api/sessions/{unique_name()}/files"
         for number in range(ROUNDS):
-            self.client.send("PUT", f"{files}/{number}", content).content()
+            reply = self.client.send("PUT", f"{files}/{number}", content)
+            if may_be_refused and reply.status == 503:
+                self.assertEqual(json.loads(reply.body)["code"], "draining")
+                self.assertEqual(self.client.send("GET", f"{files}/{number}").status, 404)
+                time.sleep(int(reply.headers["Retry-After"]))
+                reply = self.client.send("PUT", f"{files}/{number}", content)
+            reply.content()
         for number in range(ROUNDS):
             self.assertTrue(self.client.send("GET", f"{files}/{number}").content() == content)
 
@@ -228,7 +234,8 @@ class BalancedCluster(unittest.TestCase):
         def keep_running(balancer: Balancer) -> None:
             while not restarted.is_set():
                 self.check_runs(balancer)
-                self.check_uploads(balancer)
+                # HAProxy cannot resend a large body that reaches the node between the drain and the next health check.
+                self.check_uploads(balancer, may_be_refused=isinstance(balancer, HAProxy))
 
         def restart() -> None:
             self.admin("drain", self.node.name)

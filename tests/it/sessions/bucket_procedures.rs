@@ -11,7 +11,7 @@ use super::engines::admin;
 use super::packing::{add_rows, kill, metric, wait_until_packed};
 use super::{node_in, result_text, run};
 use crate::cluster::fleet::Fleet;
-use crate::support::s3_server::{BUCKET, S3Server};
+use crate::support::s3_server::BUCKET;
 use crate::support::wait_until;
 
 const COMMIT: [&str; 2] = ["--s3-durability", "commit"];
@@ -186,12 +186,10 @@ async fn moves_to_a_bucket_and_restores_a_backup_over_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_alone_lacks_the_bucket_gives_up_its_work() {
-    let (objects, first) = s3().await;
-    let servers = [
-        first,
-        S3Server::start(objects.path()).await,
-        S3Server::start(objects.path()).await,
-    ];
+    let (_objects, first) = s3().await;
+    let second = first.another_endpoint().await;
+    let third = first.another_endpoint().await;
+    let servers = [first, second, third];
     let mut fleet = Fleet::three_nodes_unstarted();
     fleet.add_flags(
         &[

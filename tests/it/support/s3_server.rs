@@ -24,6 +24,7 @@ pub const BUCKET: &str = "heaps";
 /// A test S3 server that runs until it is dropped.
 pub struct S3Server {
     address: SocketAddr,
+    service: S3Service,
     faults: Arc<Faults>,
     serving: JoinHandle<()>,
 }
@@ -66,13 +67,23 @@ impl S3Server {
         let files = s3s_fs::FileSystem::new(directory).expect("a directory");
         let mut service = S3ServiceBuilder::new(files);
         service.set_auth(SimpleAuth::from_single(KEY, SECRET));
-        let service = service.build();
+        Self::listen(service.build()).await
+    }
+
+    /// Serves the same objects on another port, with its own faults. Two servers that were started on one directory
+    /// would corrupt objects, because they give their temporary files the same names.
+    pub async fn another_endpoint(&self) -> Self {
+        Self::listen(self.service.clone()).await
+    }
+
+    async fn listen(service: S3Service) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let faults = Arc::<Faults>::default();
-        let serving = tokio::spawn(serve(listener, service, Arc::clone(&faults)));
+        let serving = tokio::spawn(serve(listener, service.clone(), Arc::clone(&faults)));
         Self {
             address,
+            service,
             faults,
             serving,
         }

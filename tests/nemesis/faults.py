@@ -12,7 +12,7 @@ import network
 from availability import FaultWindow, recovery_secs
 from history import History
 from nodes import RAFT_PORT, Cluster, Node
-from timing import join, now, poll, sleep_until, spawn
+from timing import LivenessError, join, now, poll, sleep_until, spawn
 from workloads.lists import Lists
 
 DROP = "drop"
@@ -41,6 +41,7 @@ BRIDGES = {"bridge": "drop", "bridge-reset": "reset", "bridge-lie": "reset-lie",
 FAULTS = [*PARTITIONS, *BRIDGES, "flap", "stop", "kill", "drain", "demote", "remove", "replace", "wipe"]
 # These faults start only if this much of the run remains.
 REMAINING_SECS_MIN = {"remove": 9, "replace": 14, "wipe": 9}
+HOLD_SECS_MIN = 1
 
 
 class Nemesis:
@@ -66,12 +67,19 @@ class Nemesis:
     def run_fault(self, kind: str, random: Random, end: float) -> None:
         """Injects and heals one fault, and lets the cluster recover."""
         options = self.cluster.options
-        hold_secs = min(options.hold or random.uniform(2, 9), end - now() - 2)
+        hold_secs = options.hold or random.uniform(2, 9)
         role = options.victim or random.choice(["leader", "leader", "follower"])
         nodes = self.rank_victims(role, random)
         victims = nodes[: random.randint(1, len(nodes) // 2)]
         before = self.cluster.survey()
         start = now()
+        # Moving the leadership can take seconds, and a fault that outlasts the clients would look like a stall.
+        available_secs = end - start - 2
+        if available_secs < HOLD_SECS_MIN:
+            if not self.windows:
+                raise LivenessError("the clients finished before the first fault could start")
+            return
+        hold_secs = min(hold_secs, available_secs)
         parts = enumerate(kind.split("+"))
         join([spawn(self.inject, part, nodes[-1:] if index else victims, hold_secs, Random(random.random())) for index, part in parts])
         healed = now()

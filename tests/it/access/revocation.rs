@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 
 use super::AuthNode;
 use super::audit::wait_for_lines;
+use super::person::Person;
 use crate::support::stand_in::StandIn;
-use crate::support::{program, run};
+use crate::support::{program, run, wait_until};
 
 const WAIT_MS: u64 = 50_000;
 /// Shorter than the waits, so that only the revocation can end them in time.
@@ -49,6 +50,16 @@ fn unfinished_upload(request: RequestBuilder) -> RequestBuilder {
     request
         .header("content-type", "application/json")
         .body(reqwest::Body::wrap_stream(chunks))
+}
+
+/// Counts the owner's tasks and the agent's events.
+async fn count_tasks_and_events(person: &Person, agent: &str) -> (usize, u64) {
+    let list = person.get("/api/tasks").await;
+    let agent = person.get(&format!("/api/agents/{agent}")).await;
+    (
+        list["tasks"].as_array().expect("a list").len(),
+        agent["events"].as_u64().expect("a count"),
+    )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -156,6 +167,7 @@ async fn ends_waits_uploads_and_batches() {
         (with_tasks(mcp(), run_js), "taskId"),
     ];
     let started = cases.len() + 7;
+    let (tasks, events) = count_tasks_and_events(&colleague, agent).await;
     let responses = cases.map(|(request, expected)| {
         tokio::spawn(async move {
             let response = request.send().await.expect("a response");
@@ -169,6 +181,12 @@ async fn ends_waits_uploads_and_batches() {
     });
     wait_for_lines(&log, started, |line| {
         line["principal"] == "alice" && line["outcome"] == "started"
+    })
+    .await;
+    // The node checks the key again after it has synced the line, so a call that has only started could be refused.
+    wait_until("the writes to take effect", async || {
+        let (tasks_now, events_now) = count_tasks_and_events(&colleague, agent).await;
+        tasks_now == tasks + 2 && events_now > events
     })
     .await;
     let revoked = run(program()

@@ -91,7 +91,8 @@ class Nemesis:
             majority=[node.name for node in nodes if kind in BRIDGES or node not in victims],
             start=start,
             healed=healed,
-            elections=after.term - before.term,
+            # The nodes with the newest term may miss the second survey.
+            elections=max(after.term - before.term, 0),
             session_claims=(after.session_claims_by_pid - before.session_claims_by_pid).total(),
         )
         self.windows.append(window)

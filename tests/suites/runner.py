@@ -1,14 +1,17 @@
 """Implements `scripts/test --list` and `scripts/test --suite`."""
 
 import argparse
+import contextlib
 import difflib
 import os
+import signal
 import subprocess
 import sys
 import time
 
 import environment
 from catalog import FIRST_TIER, PARTS, ROOT, SUITES, Suite
+from jobs import CLEANUP_SECS
 
 
 def print_list() -> None:
@@ -58,7 +61,14 @@ def passes(suite: Suite, options: argparse.Namespace) -> bool:
         return False
     filters = [word.format(text) for text in options.filters for word in suite.filter.split()]
     command = ["bash", "-euo", "pipefail", "-c", suite.command, suite.name, *filters, *options.extra]
-    return subprocess.run(command, cwd=ROOT, env=variables, check=False).returncode == 0
+    process = subprocess.Popen(command, cwd=ROOT, env=variables)
+    try:
+        return process.wait() == 0
+    finally:
+        # A stop signal reaches the whole process group, and CI kills whatever remains when this process exits.
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(CLEANUP_SECS)
+        process.kill()
 
 
 def main() -> int:
@@ -82,6 +92,7 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda number, _frame: sys.exit(128 + number))
     try:
         sys.exit(main())
     except KeyboardInterrupt:

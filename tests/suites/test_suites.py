@@ -1,7 +1,9 @@
 """The checks find planted omissions, and the entry point rejects bad input."""
 
 import os
+import signal
 import subprocess
+import sys
 import unittest
 from dataclasses import replace
 from pathlib import PurePath
@@ -92,6 +94,21 @@ class EntryPoint(unittest.TestCase):
         ended = entry_point("--suite", "projects", PROGRAM="/bin/false")
         self.assertEqual(ended.returncode, 1)
         self.assertIn("Suite projects FAILED", ended.stdout)
+
+    def test_a_stopped_suite_cleans_up_before_the_runner_exits(self):
+        # $PPID is the runner, which this test reaps as soon as it exits.
+        command = "trap 'sleep 0.3; kill -0 $PPID && echo cleaned; exit' TERM; echo ready; while :; do sleep 0.1; done"
+        script = (
+            f"import runpy, catalog; catalog.SUITES['stopped'] = catalog.Suite('stopped', '', {command!r}, binaries=());"
+            "runpy.run_module('runner', run_name='__main__')"
+        )
+        arguments = [sys.executable, "-c", script, "--suite", "stopped"]
+        with subprocess.Popen(arguments, cwd=ROOT / "tests/suites", stdout=subprocess.PIPE, text=True, start_new_session=True) as runner:
+            self.assertEqual(runner.stdout.readline(), "ready\n")
+            os.killpg(runner.pid, signal.SIGTERM)
+            status = runner.wait()
+            self.assertEqual(runner.stdout.read(), "cleaned\n")
+            self.assertEqual(status, 143)
 
 
 class Steps(unittest.TestCase):

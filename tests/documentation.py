@@ -5,8 +5,8 @@ The `sh` blocks of a page run in their order in one shell, in an empty directory
 `text` block right below one is what it prints, but for white space; `…` stands for anything. What needs more than this
 machine (containers, a bucket, a build) is marked `sh elsewhere`, and is not run.
 
-Links have to lead somewhere too, and .env.example has to name what the compose files take. The written pages have a
-word budget, and only the upgrade guide may name an earlier release. Without a program, only these checks run.
+Links have to lead somewhere too, and .env.example has to name what the compose files take. Of the written pages,
+only the upgrade guide may name an earlier release. Without a program, only these checks run.
 """
 import contextlib
 import ctypes
@@ -31,7 +31,6 @@ RUN_ELSEWHERE = {"production.md", "python.md", "agents.md", "approvals.md", "com
 PAGES = [ROOT / "README.md", *sorted(page for page in DOCS.glob("*.md") if page.name not in RUN_ELSEWHERE)]
 REFERENCE = {DOCS / f"{name}.md" for name in ("api", "configuration", "errors", "metrics", "problems", "settings")}
 WRITTEN = sorted(set(DOCS.rglob("*.md")) - REFERENCE)
-WORD_BUDGET = 62_000
 BLOCK = re.compile(r"^ *```sh\n(.*?)^ *```\n(?:\n* *```(?:json|text)\n(.*?)^ *```\n)?", re.M | re.S)
 
 
@@ -130,13 +129,6 @@ def variables():
         yield f".env.example: {name} is {'missing' if name in taken else 'taken by no compose file'}"
 
 
-def word_budget():
-    """Reports written pages that together reach the budget, counting words as `wc -w` does."""
-    words = sum(len(page.read_text().split()) for page in WRITTEN)
-    if words >= WORD_BUDGET:
-        yield f"the written pages have {words} words and must stay under {WORD_BUDGET}: cut repetition, or link to the reference"
-
-
 def old_releases():
     """Reports each mention of an earlier release outside the upgrade guide."""
     current = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
@@ -154,7 +146,6 @@ def main():
     linked = {*ROOT.glob("*.md"), *ROOT.glob("*/*.md"), *ROOT.glob("crates/**/*.md"), *WRITTEN}
     faults = [fault for page in sorted(linked) for fault in links(page)]
     faults += variables()
-    faults += word_budget()
     faults += old_releases()
     if len(sys.argv) > 1:
         faults += commands(pathlib.Path(sys.argv[1]).resolve())

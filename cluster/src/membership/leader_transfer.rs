@@ -1,5 +1,6 @@
 //! Transfers the leadership to another voter.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver as _;
@@ -34,7 +35,7 @@ impl Members {
                 to
             }
             None => self
-                .best_voter(&metrics)
+                .best_voter(&metrics, &self.0.distant_voters(member))
                 .ok_or_else(|| ChangeError::LastVoter {
                     name: self.name_of(member.node),
                 })?,
@@ -98,14 +99,20 @@ impl Members {
         self.0.peers.name_of(node)
     }
 
-    /// Picks another voter. Prefers live voters, then voters that are not drained, then the longest replicated log.
-    fn best_voter(&self, metrics: &RaftMetrics) -> Option<u64> {
+    /// Picks another voter. Prefers live voters, then voters that are not drained, then those that are not `distant`,
+    /// then the longest replicated log.
+    fn best_voter(&self, metrics: &RaftMetrics, distant: &BTreeSet<u64>) -> Option<u64> {
         let rating = |voter: &u64| {
             let to = metrics.replication.as_ref();
             let matched = to.and_then(|to| to.get(voter).copied().flatten());
             let record = self.0.state.known_node(*voter).unwrap_or_default();
             let matched = matched.map(|log_id| log_id.index);
-            (record.alive, !record.draining, matched)
+            (
+                record.alive,
+                !record.draining,
+                !distant.contains(voter),
+                matched,
+            )
         };
         metrics
             .membership_config

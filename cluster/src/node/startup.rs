@@ -297,7 +297,13 @@ async fn start_member(
     core.peers.identity().set(cluster_id, node);
     let readers = FollowerReadSignal::default();
     let followers = Followers::default();
-    let network = NetworkFactory::new(core.peers.clone(), readers.clone(), followers.clone());
+    let network = NetworkFactory::new(
+        core.peers.clone(),
+        readers.clone(),
+        followers.clone(),
+        core.connectivity.mute.clone(),
+        core.options.timings,
+    );
     require_log(core).await?;
     let fatal = |reason: String| Failure::Fatal { reason };
     let ends = core

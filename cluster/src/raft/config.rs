@@ -103,6 +103,17 @@ impl RaftTimings {
         Duration::from_millis(self.election_min_ms.min(self.election_max_ms / 2))
     }
 
+    /// How long after a majority's acknowledgement the leader accepts writes, and its followers refuse to vote.
+    pub fn leader_lease(self) -> Duration {
+        Duration::from_millis(self.election_max_ms)
+    }
+
+    /// The round trip between voters at which the cluster stops working: an acknowledgement is too old for a read when
+    /// it arrives. A candidate waits at least as long for votes.
+    pub fn round_trip_max(self) -> Duration {
+        self.read_lease()
+    }
+
     /// How long a leader whose port refuses connections must be silent before a follower abandons it. Its read lease
     /// has expired by then, even if its clock runs 10% slow.
     pub fn vacant_after(self) -> Duration {

@@ -24,7 +24,7 @@ use super::boot_time::BootTime;
 use super::commit_notice::FollowerReadSignal;
 use super::followers::Followers;
 use super::messages::transfer_response;
-use super::{ConvertError, snapshot_send};
+use super::{ConvertError, LeaderMute, RaftTimings, snapshot_send};
 use crate::peers::{MESSAGE_BYTES_MAX, PeerChannel, Peers, Purpose};
 use crate::proto::raft_client::RaftClient;
 use crate::state::SnapshotFile;
@@ -40,16 +40,26 @@ pub struct NetworkFactory {
     peers: Peers,
     readers: FollowerReadSignal,
     followers: Followers,
+    mute: LeaderMute,
+    timings: RaftTimings,
 }
 
 impl NetworkFactory {
     /// Creates a factory that connects through `peers`. `readers` flushes delayed commit notifications, and `followers`
     /// records acknowledgements.
-    pub fn new(peers: Peers, readers: FollowerReadSignal, followers: Followers) -> Self {
+    pub fn new(
+        peers: Peers,
+        readers: FollowerReadSignal,
+        followers: Followers,
+        mute: LeaderMute,
+        timings: RaftTimings,
+    ) -> Self {
         Self {
             peers,
             readers,
             followers,
+            mute,
+            timings,
         }
     }
 
@@ -59,6 +69,8 @@ impl NetworkFactory {
             peers: self.peers.clone(),
             readers: self.readers.clone(),
             followers: self.followers.clone(),
+            mute: self.mute.clone(),
+            timings: self.timings,
             target,
             purpose,
         }
@@ -87,6 +99,8 @@ pub struct Network {
     peers: Peers,
     readers: FollowerReadSignal,
     followers: Followers,
+    mute: LeaderMute,
+    timings: RaftTimings,
     target: u64,
     /// Whether this client is used for log replication, heartbeats or snapshots.
     purpose: Purpose,
@@ -147,7 +161,7 @@ impl Network {
         option: &RPCOption,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, RPCError<TypeConfig>> {
-        let timeout = option.soft_ttl();
+        let timeout = option.hard_ttl();
         match tokio::time::timeout(timeout, call).await {
             Ok(Ok(response)) => {
                 self.peers.observe(self.target, Ok(()));
@@ -160,7 +174,9 @@ impl Network {
 
     fn append_timeout(&self, option: &RPCOption) -> Duration {
         match self.purpose {
-            Purpose::Heartbeat => option.soft_ttl(),
+            // openraft accepts a reply after the heartbeat interval, and it renews the lease until it is a lease old. A
+            // longer wait would hold back the next heartbeat until a follower with a stalled disk starts an election.
+            Purpose::Heartbeat => self.timings.leader_lease(),
             Purpose::Replication | Purpose::Snapshot | Purpose::Forward => {
                 option.soft_ttl().max(APPEND_TIMEOUT_MIN)
             }
@@ -181,6 +197,9 @@ impl Network {
         // polls that stream and would be retried in a busy loop, so wait for the first request before connecting.
         let mut input = input.peekable();
         Pin::new(&mut input).peek().await;
+        self.mute
+            .check()
+            .map_err(|error| Unreachable::new(&error))?;
         let unanswered = InFlightAppends::default();
         let requests = Requests::new(input, unanswered.clone(), &self.readers);
         let mut client = self.client(self.purpose)?;

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use cluster::node::Cluster;
 use cluster::proto::{
     ContentsReply, DiskUsageReply, DiskUsageRequest, NodeStatusReply, StateHashReply,
     StateHashRequest,
@@ -45,6 +46,7 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
         http_certificate.and_then(cluster::peers::HttpCertificate::expires_in_secs);
     add_certificate_health(services, &mut reply);
     reply.connection_errors = cluster.connection_errors();
+    add_latencies(cluster, &mut reply);
     reply.disk_forecast = cluster.disk_forecast();
     if services.config.cluster.is_single_node() && reply.members.len() <= 1 {
         reply.ignored_store_variables = common::config::ignored_store_variables();
@@ -65,6 +67,23 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     reply.tasks_paused = cluster.state().are_tasks_paused().await.unwrap_or(false);
     add_bucket_health(services, &mut reply);
     Ok(Response::new(reply))
+}
+
+fn add_latencies(cluster: &Cluster, reply: &mut NodeStatusReply) {
+    let timings = cluster.timings();
+    reply.round_trips_ms = cluster.round_trips_ms();
+    reply.round_trip_ms_max = timings.round_trip_max().as_millis() as u64;
+    // A round trip above the limit is a problem, which `wire::diagnosis` reports.
+    let near_limit = timings.heartbeat_ms..reply.round_trip_ms_max;
+    let round_trip = cluster.majority_round_trip().filter(|_| cluster.leads());
+    let round_trip_ms = round_trip.map(|time| time.as_millis() as u64);
+    if let Some(ms) = round_trip_ms.filter(|ms| near_limit.contains(ms)) {
+        reply.warnings.push(format!(
+            "the leader needs {ms} ms to reach a majority, which is at least --heartbeat-ms, and the cluster stops at {} ms: \
+             raise --heartbeat-ms, --election-ms-min and --election-ms-max; see \"Slow links\" in `mcp-v8 docs cluster`",
+            near_limit.end
+        ));
+    }
 }
 
 fn add_certificate_health(services: &Services, reply: &mut NodeStatusReply) {

@@ -29,7 +29,8 @@ catalog! {
         "start the missing voters; if their disks are lost, stop all nodes and see \"Losing a majority\" in \
          `mcp-v8 docs cluster`";
     NO_LEADER: "no_leader", "the cluster has no leader",
-        "wait a few seconds for an election, then check the nodes' logs";
+        "wait a few seconds for an election, then check the nodes' logs; slow links or disks need a higher --heartbeat-ms, \
+         --election-ms-min and --election-ms-max";
     VOTER_DOWN: "voter_down", "a voter does not answer",
         "start the node, or check its log and its network";
     VOTER_EMPTIED: "voter_emptied", "a voter has lost its data directory",
@@ -46,6 +47,9 @@ catalog! {
         "repair the network between NODE and the voters";
     CONNECTION_FAILS: "connection_fails", "a node cannot connect to a running voter",
         "check firewalls, routes, --advertise-addr, the cluster secret and the certificates";
+    SLOW_LINKS: "slow_links", "a round trip between voters takes longer than the Raft timings allow",
+        "repair the network, or restart all nodes with a higher --heartbeat-ms, --election-ms-min and --election-ms-max; see \
+         \"Slow links\" in `mcp-v8 docs cluster`";
     DRAINED: "drained", "a node is drained",
         "run `mcp-v8 admin undrain NODE` after the maintenance";
     DISK_LOW: "disk_low", "a disk is low or full",

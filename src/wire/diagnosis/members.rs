@@ -1,5 +1,7 @@
 //! Problems of the quorum, of the network and of single nodes.
 
+use std::collections::BTreeMap;
+
 use cluster::clock::OFFSET_MS_MAX;
 use cluster::proto::{AdminMember, NodeStatusReply};
 
@@ -11,6 +13,7 @@ const CERTIFICATE_SECS_MIN: i64 = 14 * 86_400;
 
 pub(super) fn problems(report: &ClusterReport<'_>) -> Vec<ClusterProblem> {
     let mut problems = quorum_problems(report);
+    problems.extend(slow_links(report));
     for status in &report.statuses {
         let found = [
             phase_problem(report, status),
@@ -148,6 +151,36 @@ fn failing_connections(
         .map_or_else(String::new, |error| format!(" ({error})"));
     (!targets.is_empty()).then(|| {
         CONNECTION_FAILS.in_cluster(format!("{} cannot connect to {targets}{cause}", from.name))
+    })
+}
+
+/// The links between running voters over which neither could lead the other.
+fn slow_links(report: &ClusterReport<'_>) -> Option<ClusterProblem> {
+    let running = || voters(report.overview).filter_map(|voter| report.member_status(voter));
+    let mut links = BTreeMap::new();
+    let mut limit_ms = u64::MAX;
+    for from in running() {
+        for to in running() {
+            if let Some(&ms) = from.round_trips_ms.get(&to.node)
+                && ms >= from.round_trip_ms_max
+            {
+                let mut names = [from.name.as_str(), to.name.as_str()];
+                names.sort_unstable();
+                let slowest_ms = links.entry(names).or_insert(ms);
+                *slowest_ms = ms.max(*slowest_ms);
+                limit_ms = limit_ms.min(from.round_trip_ms_max);
+            }
+        }
+    }
+    let descriptions: Vec<_> = links
+        .iter()
+        .map(|([first, second], ms)| format!("{ms} ms between {first} and {second}"))
+        .collect();
+    (!descriptions.is_empty()).then(|| {
+        SLOW_LINKS.in_cluster(format!(
+            "a round trip takes {}, but the Raft timings need less than {limit_ms} ms",
+            descriptions.join(", ")
+        ))
     })
 }
 

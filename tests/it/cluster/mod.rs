@@ -22,6 +22,7 @@ mod partitions;
 mod placement;
 mod recover;
 mod scaling;
+mod slow_links;
 mod tags;
 mod traces;
 pub mod wire;

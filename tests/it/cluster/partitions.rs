@@ -12,9 +12,9 @@ use super::wire::{Block, NodeProxies};
 use crate::access::released::binary;
 use crate::support::{PATIENCE, wait_until};
 
-const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
+pub(super) const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
 
-async fn fleet_with(flags: &str) -> Fleet {
+pub(super) async fn fleet_with(flags: &str) -> Fleet {
     let mut fleet = Fleet::three_proxied_nodes_unstarted().await;
     for member in &mut fleet.members {
         member.flags.extend(flags.split(' ').map(str::to_owned));
@@ -35,11 +35,11 @@ async fn steady_fleet() -> Fleet {
     fleet_with("--node-lease-secs 300 --election-ms-min 1000 --election-ms-max 4000").await
 }
 
-fn wires(fleet: &Fleet) -> &NodeProxies {
+pub(super) fn wires(fleet: &Fleet) -> &NodeProxies {
     fleet.wires.as_ref().expect("the fleet has wires")
 }
 
-fn others(node: usize) -> [usize; 2] {
+pub(super) fn others(node: usize) -> [usize; 2] {
     [(node + 1) % 3, (node + 2) % 3]
 }
 
@@ -51,7 +51,7 @@ async fn exec(fleet: &Fleet, node: usize, body: Value) -> (u16, Value) {
 }
 
 /// Runs `code` in the session `s`, retrying under one idempotency key, and returns its result.
-async fn run(fleet: &Fleet, node: usize, key: &str, code: &str) -> Value {
+pub(super) async fn run(fleet: &Fleet, node: usize, key: &str, code: &str) -> Value {
     let body = json!({"code": code, "session": "s", "idempotency_key": key});
     let mut result = Value::Null;
     wait_until("a run to succeed", async || {
@@ -64,7 +64,7 @@ async fn run(fleet: &Fleet, node: usize, key: &str, code: &str) -> Value {
     result
 }
 
-async fn text(fleet: &Fleet, node: usize, path: &str) -> (u16, String) {
+pub(super) async fn text(fleet: &Fleet, node: usize, path: &str) -> (u16, String) {
     let reply = fleet.client.get(fleet.members[node].url(path)).send().await;
     let reply = reply.expect("the node replies");
     (reply.status().as_u16(), reply.text().await.expect("text"))
@@ -85,7 +85,7 @@ async fn await_alarms(fleet: &Fleet, isolated: usize, (from, to): (usize, usize)
     .await;
 }
 
-async fn heal(fleet: &Fleet) {
+pub(super) async fn heal(fleet: &Fleet) {
     wires(fleet).heal();
     wait_until("a healthy cluster", async || {
         fleet.admin(&["status"]).await.code == Some(0)

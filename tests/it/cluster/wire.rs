@@ -10,8 +10,12 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+/// The number of reads that a slow link holds in one direction.
+const DELAYED_READS_MAX: usize = 64;
 
 /// How a link treats the data sent over it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +25,8 @@ pub enum Link {
     Cut,
     /// All data is delayed, occasionally by a long time, to simulate packet loss and retransmission.
     Lossy,
+    /// All data arrives this much later.
+    Slow(Duration),
 }
 
 /// What a firewall does to the connections that one node opens to another.
@@ -102,6 +108,13 @@ impl NodeProxies {
         });
     }
 
+    /// Sets the state of the data that flows from `from` to `to`, whichever of them opened the connection.
+    pub fn set_direction(&self, from: usize, to: usize, link: Link) {
+        self.shared.links.send_modify(|links| {
+            links.insert((from, to), link);
+        });
+    }
+
     /// Blocks the connections that `from` opens to `to`. Those that `to` opens are not affected.
     pub fn block(&self, from: usize, to: usize, block: Block) {
         self.shared.blocks.send_modify(|blocks| {
@@ -167,8 +180,37 @@ async fn accept(listener: TcpListener, to: usize, shared: Arc<Shared>) {
 }
 
 async fn pump(
-    mut from: OwnedReadHalf,
+    from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
+    links: watch::Receiver<HashMap<(usize, usize), Link>>,
+    way: (usize, usize),
+) {
+    let (sender, mut delayed) = mpsc::channel(DELAYED_READS_MAX);
+    let read = async {
+        read_link(from, sender, links, way).await;
+        // The data that is still on its way must arrive before the connection closes.
+        std::future::pending().await
+    };
+    let write = async {
+        while let Some((due, bytes)) = delayed.recv().await {
+            if due > Instant::now() {
+                sleep_until(due).await;
+            }
+            if to.write_all(&bytes).await.is_err() {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        () = read => {}
+        () = write => {}
+    }
+}
+
+/// Passes on what the link lets through, with the time at which it arrives.
+async fn read_link(
+    mut from: OwnedReadHalf,
+    to: mpsc::Sender<(Instant, Vec<u8>)>,
     mut links: watch::Receiver<HashMap<(usize, usize), Link>>,
     way: (usize, usize),
 ) {
@@ -200,7 +242,11 @@ async fn pump(
             )
             .await;
         }
-        if to.write_all(&bytes[..count]).await.is_err() {
+        let due = match link_of(&links.borrow()) {
+            Link::Slow(delay) => Instant::now() + delay,
+            Link::Open | Link::Cut | Link::Lossy => Instant::now(),
+        };
+        if to.send((due, bytes[..count].to_vec())).await.is_err() {
             return;
         }
     }

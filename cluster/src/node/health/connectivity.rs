@@ -1,10 +1,9 @@
-//! Which nodes can open connections to which, as measured by probes (`probe.rs`).
+//! Which nodes can open connections to which, and how slow their links are, as measured by probes (`probe.rs`).
 //!
 //! Raft only notices whether the leader can connect to its followers. Writes, reads and blobs also need connections in
 //! the other direction and between followers, and a firewall can block one direction alone.
 //!
-//! Every verdict needs a report from a peer that is better connected. A slow or dead peer, or one whose version sends
-//! no reports, therefore never causes a verdict. Verdicts affect only availability: safety rests on Raft and on fences.
+//! `verdicts.rs` acts on these measurements.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,9 +12,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 use super::bucket_access::BucketAccess;
+use super::round_trips::{RoundTrips, majority_latency};
 use crate::majority::is_majority;
 use crate::proto::ConnectivityReport;
-use crate::raft::RaftTimings;
+use crate::raft::{LeaderMute, RaftTimings};
 
 /// Minimum time between two probes of one peer.
 const PERIOD_MIN: Duration = Duration::from_millis(200);
@@ -31,6 +31,10 @@ pub(crate) struct Connectivity {
     pub period: Duration,
     /// A peer is unreachable after its probes have failed for this long.
     pub threshold: Duration,
+    /// A link with this round trip is as useless as a broken one, because its replies cannot renew a leader's lease.
+    unusable_latency: Duration,
+    /// Set while this node leads without a majority.
+    pub mute: LeaderMute,
     /// Whether this node is isolated; see [`crate::node::Cluster::is_isolated`].
     pub isolated: watch::Sender<bool>,
     pub(super) bucket: watch::Sender<BucketAccess>,
@@ -52,6 +56,7 @@ struct Link {
     report: Option<(Instant, ConnectivityReport)>,
     /// Why the last probe failed.
     error: Option<String>,
+    round_trips: RoundTrips,
 }
 
 impl Connectivity {
@@ -61,6 +66,8 @@ impl Connectivity {
         Self {
             period: Duration::from_millis(2 * timings.heartbeat_ms).max(PERIOD_MIN),
             threshold: Duration::from_millis(election_ms).max(THRESHOLD_MIN),
+            unusable_latency: timings.leader_lease(),
+            mute: LeaderMute::default(),
             isolated: watch::Sender::new(false),
             bucket: watch::Sender::default(),
             links: Mutex::default(),
@@ -98,6 +105,13 @@ impl Connectivity {
         link.report = report.map(|report| (now, report));
     }
 
+    /// Records how long the reply to a probe took.
+    pub fn record_round_trip(&self, peer: u64, elapsed: Duration, now: Instant) {
+        let mut links = self.links();
+        let link = links.entry(peer).or_default();
+        link.round_trips.record(elapsed, now);
+    }
+
     /// Records why a probe failed.
     pub fn probe_failed(&self, peer: u64, error: String) {
         self.links().entry(peer).or_default().error = Some(error);
@@ -129,10 +143,13 @@ impl Connectivity {
         link.report = Some((now, report));
     }
 
-    /// Forgets the peers for which `is_member` is false, and the failed probes of those that are no longer probed.
+    /// Forgets the peers for which `is_member` is false, and the measurements of those that are no longer probed.
     pub fn retain(&self, is_member: impl Fn(u64) -> bool, is_probed: impl Fn(u64) -> bool) {
         self.links().retain(|peer, link| {
-            link.unanswered_since.take_if(|_| !is_probed(*peer));
+            if !is_probed(*peer) {
+                link.unanswered_since = None;
+                link.round_trips = RoundTrips::default();
+            }
             is_member(*peer)
         });
     }
@@ -140,10 +157,45 @@ impl Connectivity {
     /// The peers that this node cannot connect to.
     pub fn unreachable(&self, now: Instant) -> BTreeSet<u64> {
         let links = self.links();
-        let failing = links.iter().filter(|(_, link)| {
-            (link.unanswered_since).is_some_and(|since| self.has_lasted(since, now))
-        });
+        let failing = links.iter().filter(|(_, link)| self.fails(link, now));
         failing.map(|(peer, _)| *peer).collect()
+    }
+
+    /// The peers that the node `here` cannot connect to, or whose link is too slow for Raft.
+    pub fn unusable(&self, here: u64, now: Instant) -> BTreeSet<u64> {
+        let links = self.links();
+        let unusable = links.iter().filter(|(_, link)| {
+            self.fails(link, now) || self.latency(here, link, now) >= Some(self.unusable_latency)
+        });
+        unusable.map(|(peer, _)| *peer).collect()
+    }
+
+    /// The shortest recent round trip of this node's probes to each voter, in milliseconds.
+    pub fn round_trips_ms(&self) -> BTreeMap<u64, u64> {
+        self.links()
+            .iter()
+            .filter_map(|(peer, link)| {
+                Some((*peer, link.round_trips.latency()?.as_millis() as u64))
+            })
+            .collect()
+    }
+
+    /// The time in which the node `here` hears from a majority. A link that fails in either direction counts as slow.
+    pub fn majority_round_trip(
+        &self,
+        here: u64,
+        voters: &[BTreeSet<u64>],
+        now: Instant,
+    ) -> Option<Duration> {
+        let links = self.links();
+        let latencies = links.iter().filter_map(|(peer, link)| {
+            let report = self.fresh(link, now);
+            let is_broken = self.fails(link, now)
+                || report.is_some_and(|report| report.unreachable.contains(&here));
+            let latency = self.latency(here, link, now);
+            Some((*peer, latency.max(is_broken.then_some(self.threshold))?))
+        });
+        majority_latency(here, voters, &latencies.collect())
     }
 
     /// The peers that currently report a connection to a leader and to a majority.
@@ -201,10 +253,24 @@ impl Connectivity {
         now.saturating_duration_since(since) >= self.threshold
     }
 
+    fn fails(&self, link: &Link, now: Instant) -> bool {
+        (link.unanswered_since).is_some_and(|since| self.has_lasted(since, now))
+    }
+
+    /// The round trip of the slower direction. A proxy or a firewall can delay the connections that one side opens.
+    fn latency(&self, here: u64, link: &Link, now: Instant) -> Option<Duration> {
+        let report = self.fresh(link, now);
+        let inbound_ms = report.and_then(|report| report.round_trips_ms.get(&here).copied());
+        let outbound = link.round_trips.latency();
+        outbound.max(inbound_ms.map(Duration::from_millis))
+    }
+
     /// A report expires before its sender can count as unreachable, so a dead node's last report causes no verdict.
+    /// On a slow link it lasts until the next one can arrive.
     fn fresh<'a>(&self, link: &'a Link, now: Instant) -> Option<&'a ConnectivityReport> {
         let (at, report) = link.report.as_ref()?;
-        (now.saturating_duration_since(*at) < self.threshold * 2 / 3).then_some(report)
+        let lifetime = self.threshold * 2 / 3 + link.round_trips.latency().unwrap_or_default();
+        (now.saturating_duration_since(*at) < lifetime).then_some(report)
     }
 
     fn links(&self) -> MutexGuard<'_, HashMap<u64, Link>> {
@@ -222,11 +288,7 @@ mod tests {
             incarnation: 1,
             unreachable: unreachable.to_vec(),
             connected: unreachable.is_empty(),
-            address: String::new(),
-            clock: None,
-            bucket_checked_ms_ago: None,
-            bucket_fails: false,
-            refuses_writes: false,
+            ..ConnectivityReport::default()
         }
     }
 
@@ -273,6 +335,35 @@ mod tests {
             connectivity.blocked_majority(1, &voters, now).is_some()
         };
         assert!(is_blocked_after(0) && is_blocked_after(2) && !is_blocked_after(3));
+    }
+
+    #[test]
+    fn the_slower_direction_of_a_link_counts() {
+        let connectivity = Connectivity::new(RaftTimings::default());
+        let now = Instant::now();
+        let voters = [BTreeSet::from([1, 2, 3])];
+        let majority_ms = || {
+            let round_trip = connectivity.majority_round_trip(1, &voters, now);
+            round_trip.map(|time| time.as_millis())
+        };
+        assert_eq!(majority_ms(), None);
+        for _ in 0..3 {
+            connectivity.record_round_trip(2, Duration::from_millis(2), now);
+            connectivity.record_round_trip(3, Duration::from_millis(950), now);
+        }
+        assert_eq!(majority_ms(), Some(2));
+        assert_eq!(connectivity.unusable(1, now), BTreeSet::from([3]));
+
+        let slow_inbound = ConnectivityReport {
+            round_trips_ms: [(1, 700)].into(),
+            ..report(2, &[])
+        };
+        connectivity.probe_received(slow_inbound, now);
+        assert_eq!(majority_ms(), Some(700));
+        assert_eq!(connectivity.unusable(1, now), BTreeSet::from([2, 3]));
+
+        connectivity.probe_received(report(2, &[1]), now);
+        assert_eq!(majority_ms(), Some(900), "failed probes count as slow");
     }
 
     #[test]

@@ -9,3 +9,5 @@ pub(super) mod membership_check;
 pub(super) mod old_copy;
 pub(super) mod own_log;
 pub(super) mod probe;
+mod round_trips;
+mod verdicts;

@@ -1,4 +1,4 @@
-//! Probes the voters, and acts when this node is worse connected than its peers (`connectivity.rs`).
+//! Probes the voters, and reports how well this node is connected (`connectivity.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,16 +10,17 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::MissedTickBehavior;
 use tonic::Code;
 
+use super::verdicts::Monitor;
 use crate::majority::is_majority;
 use crate::node::cluster::Cluster;
 use crate::node::core::{Core, MemberParts};
 use crate::peers::{Purpose, describe_tls_failure};
 use crate::proto::ConnectivityReport;
 use crate::proto::peer_client::PeerClient;
+use crate::raft::RaftTimings;
 
-/// A verdict must hold in this many consecutive rounds. Rounds are counted instead of time, because a process that was
-/// paused sees outdated measurements in its first round.
-const ROUNDS_MIN: u32 = 3;
+/// More than an Ethernet frame. A link with a wrong MTU passes heartbeats but no entries, and must not look healthy.
+const PADDING_BYTES: usize = 1600;
 
 impl Cluster {
     /// Whether this node is cut off from its leader, a majority or the bucket, in either direction, while other nodes are not.
@@ -46,6 +47,22 @@ impl Cluster {
     /// Why this node's connections fail, by peer.
     pub fn connection_errors(&self) -> BTreeMap<u64, String> {
         self.0.core.connectivity.errors()
+    }
+
+    /// The shortest recent round trip to each other voter, in milliseconds.
+    pub fn round_trips_ms(&self) -> BTreeMap<u64, u64> {
+        self.0.core.connectivity.round_trips_ms()
+    }
+
+    /// The time in which this node hears from a majority of the voters, if that is known.
+    pub fn majority_round_trip(&self) -> Option<Duration> {
+        let core = &self.0.core;
+        core.majority_round_trip(core.member.get()?)
+    }
+
+    /// This node's Raft timeouts.
+    pub fn timings(&self) -> RaftTimings {
+        self.0.core.options.timings
     }
 
     /// The shortest silence after which the voters replace their leader.
@@ -89,7 +106,9 @@ impl Core {
             return ConnectivityReport::default();
         };
         let unreachable = self.connectivity.unreachable(Instant::now());
-        let reaches = |node| !unreachable.contains(&node);
+        let unusable = self.connectivity.unusable(member.node, Instant::now());
+        let reaches = |node| !unusable.contains(&node);
+        let majority_round_trip = self.majority_round_trip(member);
         let bucket = *self.connectivity.bucket.borrow();
         ConnectivityReport {
             node: member.node,
@@ -104,7 +123,24 @@ impl Core {
             refuses_writes: self.disk.may_refuse_writes(),
             bucket_checked_ms_ago: bucket.checked_ms_ago(),
             bucket_fails: bucket.fails(),
+            round_trips_ms: self.connectivity.round_trips_ms(),
+            majority_round_trip_ms: majority_round_trip.map(|time| time.as_millis() as u64),
+            padding: Vec::new(),
         }
+    }
+
+    /// The time in which this node hears from a majority of the voters, if that is known.
+    pub fn majority_round_trip(&self, member: &MemberParts) -> Option<Duration> {
+        (self.connectivity).majority_round_trip(member.node, &voter_sets(member), Instant::now())
+    }
+
+    /// The voters that would make poor leaders, because their link to this node is too slow or fails.
+    pub fn distant_voters(&self, member: &MemberParts) -> BTreeSet<u64> {
+        let limit_ms = self.options.timings.round_trip_max().as_millis() as u64;
+        let mut distant = self.connectivity.unusable(member.node, Instant::now());
+        let round_trips = self.connectivity.round_trips_ms().into_iter();
+        distant.extend(round_trips.filter_map(|(peer, ms)| (ms >= limit_ms).then_some(peer)));
+        distant
     }
 
     /// If the other voters cannot connect to this node and can elect one of themselves, returns those voters.
@@ -114,7 +150,7 @@ impl Core {
 }
 
 /// One set of voters, or two during a membership change.
-fn voter_sets(member: &MemberParts) -> Vec<BTreeSet<u64>> {
+pub(super) fn voter_sets(member: &MemberParts) -> Vec<BTreeSet<u64>> {
     let metrics = member.raft.server_metrics();
     let metrics = metrics.borrow_watched();
     let membership = metrics.membership_config.membership();
@@ -139,9 +175,10 @@ pub(in crate::node) async fn probe_loop(core: Arc<Core>) {
                 core.update_clock();
                 monitor.round(&core, member).await;
                 let watched = core.connectivity.watched(Instant::now());
+                let is_voter = voters.contains(&member.node);
                 for peer in voters.into_iter().chain(watched) {
                     if peer != member.node && in_flight.insert(peer) {
-                        probes.push(probe(&core, peer));
+                        probes.push(probe(&core, peer, is_voter));
                     }
                 }
             }
@@ -149,8 +186,8 @@ pub(in crate::node) async fn probe_loop(core: Arc<Core>) {
     }
 }
 
-/// Sends one probe and records its result. Returns `peer`.
-async fn probe(core: &Core, peer: u64) -> u64 {
+/// Sends one probe and records its result. Returns `peer`. Only voters pad their probes, because only they can lead.
+async fn probe(core: &Core, peer: u64, is_voter: bool) -> u64 {
     let connectivity = &core.connectivity;
     connectivity.probe_sent(peer, Instant::now());
     let Ok(channel) = core.peers.channel(peer, Purpose::Heartbeat) else {
@@ -158,7 +195,12 @@ async fn probe(core: &Core, peer: u64) -> u64 {
     };
     let mut client = PeerClient::new(channel);
     let sent_ms = crate::clock::uptime_ms();
-    let call = client.probe(core.connectivity_report());
+    let mut own_report = core.connectivity_report();
+    if is_voter {
+        own_report.padding = vec![0; PADDING_BYTES];
+    }
+    let sent_at = Instant::now();
+    let call = client.probe(own_report);
     let report = match tokio::time::timeout(connectivity.threshold * 2, call).await {
         Ok(Ok(reply)) => Some(reply.into_inner()),
         Ok(Err(status)) if status.code() == Code::Unimplemented => None,
@@ -177,96 +219,7 @@ async fn probe(core: &Core, peer: u64) -> u64 {
         let reading = report.as_ref().and_then(|report| report.clock);
         core.clocks.record(peer, reading, sent_ms);
     }
+    connectivity.record_round_trip(peer, sent_at.elapsed(), Instant::now());
     connectivity.probe_answered(peer, report, Instant::now());
     peer
-}
-
-/// Turns the measurements of consecutive rounds into verdicts.
-#[derive(Default)]
-struct Monitor {
-    /// Consecutive rounds in which a majority could not connect to this node.
-    blocked_rounds: u32,
-    /// Consecutive rounds in which this node was worse connected than a peer.
-    cut_off_rounds: u32,
-    leaderless_since: Option<Instant>,
-    /// The last term in which this node gave up the leadership.
-    resigned_term: Option<u64>,
-}
-
-impl Monitor {
-    async fn round(&mut self, core: &Core, member: &MemberParts) {
-        let count = |rounds: u32, holds| if holds { rounds.saturating_add(1) } else { 0 };
-        let successors = core.blocked_majority(member);
-        self.blocked_rounds = count(self.blocked_rounds, successors.is_some());
-        let is_cut_off = self.is_cut_off(core, member) || core.has_lost_bucket_alone();
-        self.cut_off_rounds = count(self.cut_off_rounds, is_cut_off);
-
-        // A blocked node can still request votes, and would become a leader that no follower can use.
-        member.raft.runtime_config().elect(successors.is_none());
-        let is_isolated = self.blocked_rounds.max(self.cut_off_rounds) >= ROUNDS_MIN;
-        let isolated = &core.connectivity.isolated;
-        if isolated.send_if_modified(|it| std::mem::replace(it, is_isolated) != is_isolated) {
-            match is_isolated {
-                true => tracing::warn!(
-                    "this node is isolated from the cluster or its bucket and releases its sessions; `mcp-v8 admin status` lists \
-                     the connections that fail"
-                ),
-                false => tracing::info!("this node is no longer isolated"),
-            }
-        }
-        if let Some(successors) = successors.filter(|_| self.blocked_rounds >= ROUNDS_MIN) {
-            self.resign(core, member, successors).await;
-        }
-    }
-
-    /// Whether this node lacks a leader or a majority while a peer has both.
-    fn is_cut_off(&mut self, core: &Core, member: &MemberParts) -> bool {
-        let (connectivity, now) = (&core.connectivity, Instant::now());
-        let unreachable = connectivity.unreachable(now);
-        let reaches = |node| !unreachable.contains(&node);
-        let lacks_leader = match core.leader() {
-            Some(leader) => {
-                self.leaderless_since = None;
-                !reaches(leader)
-            }
-            // An election leaves every node without a leader for a moment, but that ends no isolation.
-            None => {
-                let since = *self.leaderless_since.get_or_insert(now);
-                // Slow disks delay a leader's acknowledgements too. Only failed probes show that it is cut off.
-                let is_leader = (member.leader.known()).is_some_and(|it| it.node == member.node);
-                (now - since >= connectivity.threshold && !is_leader)
-                    || *connectivity.isolated.borrow()
-            }
-        };
-        // A node that has just joined has not received the membership yet.
-        let voters = voter_sets(member);
-        !voters.is_empty()
-            && (lacks_leader || !is_majority(&voters, reaches))
-            && !connectivity.connected_peers(now).is_empty()
-    }
-
-    /// Transfers the leadership, if this node has it. Raft stops sending heartbeats at once, so the followers also elect
-    /// a leader if the transfer fails. The result cannot be awaited: the new leader cannot connect to this node.
-    async fn resign(&mut self, core: &Core, member: &MemberParts, successors: BTreeSet<u64>) {
-        let leader = member.leader.known().filter(|it| it.node == member.node);
-        let Some(leader) = leader.filter(|it| self.resigned_term != Some(it.term)) else {
-            return;
-        };
-        let replication = member.raft.metrics().borrow_watched().replication.clone();
-        let rank = |voter: &u64| {
-            let is_drained = core.state.known_node(*voter).is_some_and(|it| it.draining);
-            let matched = replication.as_ref().and_then(|all| *all.get(voter)?);
-            (!is_drained, matched.map(|log_id| log_id.index))
-        };
-        let Some(successor) = successors.into_iter().max_by_key(rank) else {
-            return;
-        };
-        self.resigned_term = Some(leader.term);
-        tracing::warn!(
-            to = core.peers.name_of(successor),
-            "the other voters cannot connect to this node: transferring the leadership"
-        );
-        // This fails only when Raft has stopped, which ends the node.
-        drop(member.raft.trigger().transfer_leader(successor).await);
-    }
 }

@@ -61,7 +61,7 @@ pub(super) async fn hand_over_loop(core: Arc<Core>) {
         if recently || !member.leader.is_local() {
             continue;
         }
-        let is_drained = is_drained(&core, member.node);
+        let is_drained = core.is_drained(member.node);
         let has_lost_bucket = core.has_lost_bucket_alone();
         if !is_drained && !has_lost_bucket && core.disk.level() == DiskLevel::Roomy {
             continue;
@@ -87,13 +87,16 @@ pub(super) async fn hand_over_loop(core: Arc<Core>) {
     }
 }
 
-fn is_drained(core: &Core, node: u64) -> bool {
-    let record = core.state.known_node(node);
-    record.is_some_and(|record| record.draining)
+impl Core {
+    /// Whether an operator has drained the node.
+    pub fn is_drained(&self, node: u64) -> bool {
+        let record = self.state.known_node(node);
+        record.is_some_and(|record| record.draining)
+    }
 }
 
 /// Picks a live voter that recently reported enough disk space. Prefers voters that are not drained, and considers only
-/// those if `undrained` is set.
+/// those if `undrained` is set. Among equals, it prefers one with a working, fast link.
 fn better_voter(core: &Core, member: &MemberParts, undrained: bool) -> Option<u64> {
     let now = Instant::now();
     let has_room = |voter: &u64| {
@@ -111,7 +114,8 @@ fn better_voter(core: &Core, member: &MemberParts, undrained: bool) -> Option<u6
         .voters()
         .into_iter()
         .filter(|voter| has_room(voter) && !without_bucket.contains(voter));
-    let rated = voters.map(|voter| (is_drained(core, voter), voter));
-    let best = rated.filter(|(drained, _)| !(undrained && *drained)).min();
-    best.map(|(_, voter)| voter)
+    let distant = core.distant_voters(member);
+    let rated = voters.map(|voter| (core.is_drained(voter), distant.contains(&voter), voter));
+    let best = rated.filter(|(drained, ..)| !(undrained && *drained)).min();
+    best.map(|(.., voter)| voter)
 }

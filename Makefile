@@ -106,10 +106,10 @@ maintenance: ## Drain, replace, restore and damage nodes under load (tests/nemes
 	NODES=$${NODES:-3} SEEDS=$${SEEDS:-$$(seq 20)} \
 		tests/partitions "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --seconds 120 --time-scale 4 $(OPTIONS)
 
-upgrades: ## Run a rolling upgrade under load from each release, and from 0.5.0 with the operator; needs root and zstd; PROGRAM=… tests an existing binary
+upgrades: ## Run a rolling upgrade under load from each release, and from 0.6.0 with the operator; needs root and zstd; PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	PROGRAM="$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" scripts/test --suite upgrade
-	old=$$(mktemp) && trap 'rm -f "$$old"' EXIT && ../shared/formats/released.py 5 mcp-v8 "$$old" && \
+	old=$$(mktemp) && trap 'rm -f "$$old"' EXIT && ../shared/formats/released.py 6 mcp-v8 "$$old" && \
 		tests/nemesis/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --upgrade-from "$$old" \
 			--once --operations drain,crash,empty --time-scale 4
 

@@ -1,4 +1,4 @@
-"""Random faults: partitions, freezes, crashes and membership changes."""
+"""Random faults: partitions, slow links, freezes, crashes and membership changes."""
 
 import contextlib
 import itertools
@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from random import Random
 
 import network
+import slow_links
 from availability import FaultWindow, recovery_secs
 from history import History
 from nodes import RAFT_PORT, Cluster, Node
@@ -18,6 +19,9 @@ from workloads.lists import Lists
 DROP = "drop"
 RESET = "meta l4proto tcp reject with tcp reset"
 LOSE = "numgen random mod 100 < 20 drop"
+LOSE_HALF = "numgen random mod 100 < 50 drop"
+# A link with a wrong MTU passes heartbeats, but few entries.
+LOSE_LARGE = "meta length > 1200 drop"
 # Without a port, a rule blocks a whole direction and therefore all of TCP. With one, it blocks only the connections that
 # were opened in that direction.
 PORT = f"tcp dport {RAFT_PORT} "
@@ -35,13 +39,21 @@ PARTITIONS: dict[str, tuple[list[str], list[str]]] = {
     "reset-from": ([], [PORT + RESET]),
     "reset-lie": (RESET_NEW, RESET_NEW),
     "loss": ([LOSE], [LOSE]),
+    "loss-half": ([LOSE_HALF], [LOSE_HALF]),
+    "loss-large": ([LOSE_LARGE], [LOSE_LARGE]),
 }
+# Whether the packets to the victims are delayed, and those from them.
+SLOW_LINKS = {"slow": (True, True), "slow-to": (True, False), "slow-from": (False, True)}
+# With the default timings, these exceed in turn the heartbeat interval, the read lease, the leader's lease, the timeout
+# of a connection attempt and that of a probe.
+ROUND_TRIPS_MS = (100, 400, 750, 1300, 3000)
 # The victims reach only one other node, which reaches all nodes. It is the leader or, with "-far", a follower.
 BRIDGES = {"bridge": "drop", "bridge-reset": "reset", "bridge-lie": "reset-lie", "bridge-far": "drop", "bridge-far-reset": "reset"}
-FAULTS = [*PARTITIONS, *BRIDGES, "flap", "stop", "kill", "drain", "demote", "remove", "replace", "wipe"]
+FAULTS = [*PARTITIONS, *BRIDGES, *SLOW_LINKS, "flap", "stop", "kill", "drain", "demote", "remove", "replace", "wipe"]
 # These faults start only if this much of the run remains.
 REMAINING_SECS_MIN = {"remove": 9, "replace": 14, "wipe": 9}
 HOLD_SECS_MIN = 1
+IDLE_SECS = 2
 
 
 class Nemesis:
@@ -139,9 +151,22 @@ class Nemesis:
                 for node in victims:
                     faults.enter_context(node.frozen() if kind == "stop" else node.killed())
                 time.sleep(hold_secs)
+        elif kind in SLOW_LINKS:
+            with self.slow_down(kind, victims, random):
+                # Writes renew the leader's lease too, so only a pause shows whether the heartbeats alone can.
+                self.cluster.idle_until = now() + IDLE_SECS
+                time.sleep(hold_secs)
         else:
             with self.partition(kind, victims):
                 time.sleep(hold_secs)
+
+    def slow_down(self, kind: str, victims: list[Node], random: Random) -> contextlib.AbstractContextManager[None]:
+        round_trip_ms = self.cluster.options.round_trip_ms or random.choice(ROUND_TRIPS_MS)
+        print(f"{now():5.1f} s {kind}: {round_trip_ms} ms more for a round trip", flush=True)
+        others = [node for node in self.cluster.nodes if node not in victims]
+        inbound, outbound = SLOW_LINKS[kind]
+        links = [*itertools.product(others, victims if inbound else []), *itertools.product(victims if outbound else [], others)]
+        return slow_links.delayed(links, round_trip_ms / 1000 / (inbound + outbound))
 
     @contextlib.contextmanager
     def partition(self, kind: str, victims: list[Node]) -> Iterator[None]:

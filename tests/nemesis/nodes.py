@@ -142,6 +142,8 @@ class Cluster(contextlib.ExitStack):
         self.model = Endpoint(network.MODEL_ADDRESS, MODEL_PORT, options.timeout_secs)
         # Time limits count from the end of the random faults.
         self.faults_end = 0.0
+        # No client starts before this time.
+        self.idle_until = 0.0
         # The parent-death signal fires when the starting thread ends, so one long-lived thread starts all processes.
         self.launcher = self.enter_context(ThreadPoolExecutor(1))
         self.environment = {

@@ -17,6 +17,7 @@ class Options:
     scenarios_max: int | None
     victim: str | None
     hold: float | None
+    round_trip_ms: int | None
     gap_max: float
     time_scale: float
     rate_scale: float

@@ -12,6 +12,7 @@ from random import Random
 from typing import TypeVar
 
 from history import History
+from maintenance.load import LARGE_FILE_BYTES
 from maintenance.operations import Operator, announce
 from nodes import Node
 from report import Report
@@ -22,11 +23,13 @@ from production.certificates import DEFECTS
 from production.cluster import ProductionCluster
 from production.relay import CUTS
 from production.responses import LOSSES, RULES, LossyService, Payment
+from production.throttle import Throttle
 
 Variant = TypeVar("Variant")
 ARCHIVE_FAULTS = list(itertools.product(DAMAGES, ("log", "snapshot")))
 HANDOVER_SECS = 15
 PAYMENTS_AT_ONCE = 4
+THROTTLED_RUNS_PER_NODE = 3
 
 
 class ProductionOperator(Operator):
@@ -135,6 +138,33 @@ class ProductionOperator(Operator):
         cluster.wait_in_service(node)
         join(requests)
 
+    def throttle_bucket(self, _node: Node) -> None:
+        """The nodes must hide the refusals, so each run gets only one attempt."""
+        cluster = self.cluster
+        throttle = Throttle()
+
+        def run_once(node: Node) -> None:
+            for _ in range(THROTTLED_RUNS_PER_NODE):
+                attempt = self.load.attempt(self.load.new_run(f"throttled-{node}"), node)
+                self.expect("throttling failed a run", attempt.outcome == "ok", f"{attempt} {attempt.result}")
+
+        def upload(node: Node, contents: bytes) -> None:
+            reply = node.request("PUT", f"/api/sessions/throttled-{node}/files/same.bin", contents)
+            self.expect("throttling failed an upload", reply.outcome == "ok", f"{node}: {reply.status} {reply.body!r}")
+
+        for relay in cluster.relays.values():
+            relay.throttle = throttle
+        try:
+            join([spawn(run_once, node) for node in cluster.nodes])
+            # Blobs are named by their content, so these uploads write one key at the same time.
+            contents = self.random.randbytes(LARGE_FILE_BYTES)
+            join([spawn(upload, node, contents) for node in cluster.nodes])
+        finally:
+            for relay in cluster.relays.values():
+                relay.throttle = None
+        announce(f"  refused with 429: {dict(throttle.refusals)}")
+        self.expect("nothing was throttled", throttle.refusals["PUT"] > 0, throttle.refusals)
+
     def renew(self, defect: str | None = None) -> dict[Node, bytes]:
         certificates = {node: self.cluster.authority.issue(node, defect) for node in self.cluster.nodes}
         for node in certificates:
@@ -189,6 +219,7 @@ class ProductionOperator(Operator):
 PRODUCTION_OPERATIONS: dict[str, Callable[[ProductionOperator, Node], None]] = {
     "bucket-damage": ProductionOperator.damage_bucket,
     "bucket-cut": ProductionOperator.cut_bucket,
+    "bucket-throttle": ProductionOperator.throttle_bucket,
     "bad-renewal": ProductionOperator.renew_wrongly,
     "lost-response": ProductionOperator.drop_responses,
     "drain": Operator.drain,

@@ -10,9 +10,12 @@ from typing import Literal
 from network import HUB_ADDRESS
 from timing import spawn
 
+from production.throttle import Throttle
+
 Cut = Literal["reset", "silence"]
 CUTS: tuple[Cut, ...] = ("reset", "silence")
 POLL_SECS = 0.2
+DRAIN_SECS_MAX = 10
 CHUNK_BYTES = 1 << 18
 
 
@@ -20,6 +23,7 @@ class Relay:
     def __init__(self, target_port: int) -> None:
         self.target_port = target_port
         self.fault: Cut | None = None
+        self.throttle: Throttle | None = None
         self.listener = socket.create_server((HUB_ADDRESS, 0))
         self.url = f"http://{HUB_ADDRESS}:{self.listener.getsockname()[1]}"
         spawn(self.accept)
@@ -54,6 +58,10 @@ class Relay:
                     data = source.recv(CHUNK_BYTES)
                     if not data and (source is client or not fault):
                         return
+                    throttle = self.throttle
+                    if source is client and throttle and (response := throttle.refusal(data)):
+                        refuse(client, response)
+                        return
                     if not fault:
                         peers[source].sendall(data)
                         continue
@@ -61,3 +69,11 @@ class Relay:
                     # The client must not learn that the server has closed an idle connection.
                     if not data:
                         del peers[server]
+
+
+def refuse(client: socket.socket, response: bytes) -> None:
+    """Reads the rest of the request after responding, because closing a socket with unread data would reset it."""
+    client.sendall(response)
+    client.settimeout(DRAIN_SECS_MAX)
+    while client.recv(CHUNK_BYTES):
+        pass

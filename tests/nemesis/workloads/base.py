@@ -55,7 +55,7 @@ class Workload(ABC):
         for index in range(max(1, round((end - start) * rate))):
             sleep_until(start + index / rate)
             clients = [client for client in clients if client.is_alive()]
-            if len(clients) < CLIENTS_MAX:
+            if len(clients) < CLIENTS_MAX and now() >= self.cluster.idle_until:
                 random = Random(f"{options.seed}-{type(self).__name__}-{index}")
                 node = self.nodes[index % len(self.nodes)]
                 if self.cluster.compute_nodes and random.random() < self.compute_share:

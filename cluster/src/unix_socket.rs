@@ -82,7 +82,9 @@ mod tests {
     #[tokio::test]
     async fn paths_on_both_sides_of_the_address_limit_work() {
         let root = tempfile::tempdir().unwrap();
-        for name_bytes in 1..=255 {
+        let name_bytes_max = rustix::fs::statvfs(root.path()).unwrap().f_namemax as usize;
+        assert!(name_bytes_max > ADDRESS_BYTES_MAX);
+        for name_bytes in 1..=name_bytes_max {
             let directory = root.path().join("d".repeat(name_bytes));
             let path = directory.join("test.sock");
             let missing = connect(&path).await.unwrap_err();

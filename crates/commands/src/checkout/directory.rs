@@ -47,6 +47,11 @@ impl Directory {
         })
     }
 
+    /// The length of the longest name that the file system allows.
+    pub fn name_bytes_max(&self) -> io::Result<usize> {
+        Ok(fs::fstatvfs(&self.fd)?.f_namemax as usize)
+    }
+
     /// Returns `None` if the name does not exist.
     pub fn status(&self, name: impl Arg) -> io::Result<Option<Status>> {
         match fs::statat(&self.fd, name, AtFlags::SYMLINK_NOFOLLOW) {

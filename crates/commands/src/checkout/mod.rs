@@ -71,6 +71,18 @@ pub enum CheckoutError {
     /// The tree has too many levels.
     #[error("the workspace has directories that are nested more than {DEPTH_MAX} levels deep")]
     TooDeep,
+    /// A workspace allows longer names than some file systems, such as fuse-overlayfs.
+    #[error(
+        "the name {name:?} has {} bytes, but the file system on which this node runs commands allows {bytes_max}; \
+         rename it from JavaScript or Python, or delete it",
+        name.len()
+    )]
+    LongName {
+        /// The name of the file, directory or link.
+        name: String,
+        /// The limit of the file system.
+        bytes_max: usize,
+    },
     /// The files are too large.
     #[error("the files exceed the workspace limit of {} MiB (--workspace-mb)", bytes_max >> 20)]
     TooLarge {

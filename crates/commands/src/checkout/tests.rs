@@ -625,3 +625,20 @@ fn download_caches_stay_until_they_are_too_large() {
         assert_eq!(archive.exists(), stays);
     }
 }
+
+#[test]
+fn a_name_over_the_limit_of_the_file_system_is_named() {
+    let mut fixture = Fixture::new();
+    let limit = rustix::fs::statvfs(fixture.directory.path())
+        .unwrap()
+        .f_namemax as usize;
+    let (checkout, workspace) = fixture.checkout(vec![file(1, &"n".repeat(limit))]);
+    assert_eq!(fs::read(workspace.join("n".repeat(limit))).unwrap(), b"012");
+    let long = "n".repeat(limit + 1);
+    let entries = vec![directory(1, "inner", true), file(2, &long)];
+    let error = fixture.update(checkout, entries).err().unwrap();
+    assert!(
+        matches!(&error, CheckoutError::LongName { name, bytes_max } if *name == long && *bytes_max == limit),
+        "{error}"
+    );
+}

@@ -74,6 +74,19 @@ pub(super) fn update(
     Ok(updater.outcome)
 }
 
+/// The system's error for a name that is too long states neither the name nor the limit.
+fn explain_long_name(error: CheckoutError, directory: &Directory, name: &str) -> CheckoutError {
+    match (&error, directory.name_bytes_max()) {
+        (CheckoutError::Io(_), Ok(bytes_max)) if name.len() > bytes_max => {
+            CheckoutError::LongName {
+                name: name.to_owned(),
+                bytes_max,
+            }
+        }
+        _ => error,
+    }
+}
+
 impl Updater<'_, '_> {
     fn children(
         &mut self,
@@ -94,7 +107,9 @@ impl Updater<'_, '_> {
             }
             listed.insert(name);
             let known = index.remove(name).unwrap_or_default();
-            let updated = self.entry(directory, entry, known)?;
+            let updated = self
+                .entry(directory, entry, known)
+                .map_err(|error| explain_long_name(error, directory, name))?;
             index.insert(name.to_owned(), updated);
         }
         if is_complete {

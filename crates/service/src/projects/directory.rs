@@ -12,6 +12,8 @@ use rustix::io::Errno;
 use super::Error;
 use crate::diff::{FileKind, FileVersion};
 
+/// The longest name in a workspace.
+const NAME_BYTES_MAX: usize = 255;
 /// The prefix of the lock directory, and of the staging directories that release 0.3.0 left after a crash.
 const STAGING_PREFIX: &str = ".mcp-v8-apply-";
 const PATH_BYTES_MAX: usize = 4096;
@@ -185,6 +187,15 @@ pub(super) fn set_access(file: &OwnedFd, like: &fs::Stat, mode: u32) -> Result<(
 }
 
 impl ProjectDirectory {
+    /// The length of the longest name that both a workspace and the project's file system allow.
+    pub fn name_bytes_max(&self) -> Result<usize, Errno> {
+        Ok(match fs::fstatvfs(&self.root)?.f_namemax as usize {
+            // Some FUSE file systems report no limit.
+            0 => NAME_BYTES_MAX,
+            limit => limit.min(NAME_BYTES_MAX),
+        })
+    }
+
     pub fn open(root: &Path, name: &str) -> Result<Self, Error> {
         let (name, path) = (name.to_owned(), root.join(name));
         if !is_project_name(&name) {

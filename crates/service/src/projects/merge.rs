@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io;
 
 use bytes::Bytes;
+use rustix::io::Errno;
 use similar::{MergeRegion, MergeResolution, TextMerge};
 
 use super::Error;
@@ -170,12 +171,19 @@ pub(super) fn plan(
     mut changes: Vec<FileChange>,
     bytes_max: u64,
 ) -> Result<Vec<FileChange>, Error> {
+    let name_bytes_max = project
+        .name_bytes_max()
+        .map_err(|errno| Error::io(".", errno))?;
     let mut occupants = Vec::new();
     let mut bytes = 0;
     for change in &changes {
         let path = &change.path;
         if !is_plain_path(path) {
             return Err(Error::io(path, io::ErrorKind::InvalidFilename));
+        }
+        // Below a directory that does not exist yet, only the write would fail, after the commit.
+        if change.after.is_some() && path.split('/').any(|name| name.len() > name_bytes_max) {
+            return Err(Error::io(path, Errno::NAMETOOLONG));
         }
         let occupant = project.read(path, change.bytes().max(TEXT_BYTES_MAX));
         let occupant = occupant.map_err(|error| Error::io(path, error))?;

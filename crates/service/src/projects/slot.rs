@@ -14,8 +14,6 @@ use crate::diff::{FileKind, FileVersion};
 
 /// The name of a file while it is being written.
 const PARTIAL: &str = "partial";
-/// Leaves space for a suffix within the 255 bytes of a file name.
-const SAVED_STEM_BYTES_MAX: usize = 200;
 
 /// A directory and a path relative to it.
 type Location<'a> = (&'a OwnedFd, &'a str);
@@ -214,9 +212,11 @@ impl Slot<'_> {
         let (directory, name) = self
             .path
             .split_at(self.path.rfind('/').map_or(0, |slash| slash + 1));
-        let stem = &name[..name.floor_char_boundary(SAVED_STEM_BYTES_MAX)];
         let random = getrandom::u32().expect("the kernel provides random bytes");
-        let saved = format!("{stem}.mcp-v8-saved-{random:08x}");
+        let suffix = format!(".mcp-v8-saved-{random:08x}");
+        let name_bytes_max = self.lock.project.name_bytes_max()?;
+        let stem_bytes = name.floor_char_boundary(name_bytes_max.saturating_sub(suffix.len()));
+        let saved = format!("{}{suffix}", &name[..stem_bytes]);
         for path in [self.path, &format!("{directory}{saved}"), &saved] {
             match self.move_in(staged, path) {
                 Ok(()) => {

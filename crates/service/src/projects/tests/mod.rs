@@ -274,3 +274,18 @@ fn only_plain_directories_are_projects() {
         assert!(matches!(opened, Err(Error::NotFound { .. })), "{name}");
     }
 }
+
+#[test]
+fn a_name_over_the_limit_of_the_file_system_changes_nothing() {
+    let root = tempfile::tempdir().unwrap();
+    let before = tree(&[("a", "old")]);
+    let project = project(root.path(), "p", &before);
+    let longest = format!("new/{}", "n".repeat(project.name_bytes_max().unwrap()));
+    let too_long = tree(&[("a", "new"), (&format!("{longest}n"), "")]);
+    let error = apply(&project, &changes(&before, &too_long)).unwrap_err();
+    assert!(error.to_string().contains("too long"), "{error}");
+    assert_holds(&project, &before, "refused");
+    let after = tree(&[("a", "new"), (&longest, "")]);
+    apply(&project, &changes(&before, &after)).unwrap();
+    assert_holds(&project, &after, "applied");
+}

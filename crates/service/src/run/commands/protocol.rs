@@ -135,6 +135,7 @@ impl From<CheckoutError> for CommandFailure {
         match error {
             CheckoutError::TooManyFiles
             | CheckoutError::TooDeep
+            | CheckoutError::LongName { .. }
             | CheckoutError::TooLarge { .. } => Self::limit(error),
             CheckoutError::Malformed(_) | CheckoutError::Cancelled | CheckoutError::Io(_) => {
                 Self::new("EIO", error)

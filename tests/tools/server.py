@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An MCP server on stdio for the tests of tool calls: server.py DIRECTORY
+"""An MCP server on stdio for the tests of tool calls: server.py DIRECTORY [EXTRA_TOOL]...
 
 It appends each call and each cancellation to DIRECTORY/log. While DIRECTORY/hold exists, `pay` and `read_item` do not reply.
 """
@@ -23,6 +23,7 @@ TOOLS = [
     tool("read_item", "Reads an item from the inventory.", read_only=True, item_id="string"),
     tool("pay", "Pays an invoice.", ["invoice"], invoice="string"),
     tool("delete-item", "Deletes an item.", ["item_id"], item_id="string"),
+    *(tool(name, "Returns its name.") for name in sys.argv[2:]),
 ]
 
 

@@ -134,6 +134,12 @@ impl Connection {
             }
             cursor = page.next_cursor.filter(|cursor| !cursor.is_empty());
             if cursor.is_none() {
+                let ambiguous =
+                    crate::index::names::ambiguous(tools.iter().map(|tool| tool.name.as_str()));
+                tools.retain(|tool| {
+                    !ambiguous.contains(&tool.name)
+                        || self.server.config.includes_exactly(&tool.name)
+                });
                 let catalog = Catalog::new(tools);
                 let info = self.peer.peer_info();
                 let version = info.map(|info| info.protocol_version.to_string());

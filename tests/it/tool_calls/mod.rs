@@ -1,6 +1,7 @@
 //! End-to-end tests of calls from code to the tools of other MCP servers.
 
 mod fidelity;
+mod names;
 mod programs;
 mod rights;
 mod run_options;

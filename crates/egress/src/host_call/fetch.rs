@@ -140,19 +140,21 @@ impl SuppliedResponse {
             .headers
             .into_iter()
             .map(|(name, value)| (name.to_ascii_lowercase(), value));
-        let mut headers: BTreeMap<_, _> = headers.collect();
+        // Names that differ only in case are one header with several values.
+        let mut headers: Vec<_> = headers.collect();
         let body = match self.body {
             Value::Null => String::new(),
             Value::String(text) => text,
             other => {
-                headers
-                    .entry("content-type".to_owned())
-                    .or_insert_with(|| "application/json".to_owned());
+                if headers.iter().all(|(name, _)| name != "content-type") {
+                    headers.push(("content-type".to_owned(), "application/json".to_owned()));
+                }
                 other.to_string()
             }
         };
         let has_body = !matches!(self.status, 204 | 205 | 304);
-        let head = json!({"status": self.status, "reason": "", "headers": Vec::from_iter(headers), "has_body": has_body});
+        let head =
+            json!({"status": self.status, "reason": "", "headers": headers, "has_body": has_body});
         (head, body.into())
     }
 }
@@ -168,6 +170,13 @@ mod tests {
             ..Answer::default()
         };
         Fetch.recover(&answer, age_ms)
+    }
+
+    #[test]
+    fn supplied_headers_that_differ_in_case_are_all_kept() {
+        let outcome = json!({"status": 200, "headers": {"Link": "a", "link": "b"}});
+        let (head, _) = SuppliedResponse::deserialize(outcome).unwrap().into_reply();
+        assert_eq!(head["headers"], json!([["link", "a"], ["link", "b"]]));
     }
 
     #[test]

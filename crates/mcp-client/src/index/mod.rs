@@ -31,6 +31,7 @@ pub struct ToolIndex {
 pub struct IndexedTool {
     server: String,
     tool: Tool,
+    is_ambiguous: bool,
     validator: OnceLock<ArgumentValidator>,
     terms: OnceLock<Terms>,
 }
@@ -47,10 +48,12 @@ pub enum Checks {
 impl ToolIndex {
     /// Indexes the tools that `server` has listed. With an empty `server`, they are direct members of `tools`.
     pub fn new(server: &str, catalog: &Catalog) -> Self {
+        let ambiguous = names::ambiguous(catalog.tools().iter().map(|tool| tool.name.as_str()));
         let index = |tool: &Tool| {
             Arc::new(IndexedTool {
                 server: server.to_owned(),
                 tool: tool.clone(),
+                is_ambiguous: ambiguous.contains(&tool.name),
                 validator: OnceLock::new(),
                 terms: OnceLock::new(),
             })
@@ -65,11 +68,12 @@ impl ToolIndex {
         &self.tools
     }
 
-    /// Finds a tool by its name within the server, or else by another spelling of that name.
+    /// Finds a tool by its name within the server, or else by another spelling that fits no other tool.
     pub fn get(&self, name: &str) -> Option<&Arc<IndexedTool>> {
         let exact = self.tools.binary_search_by(|tool| tool.name().cmp(name));
         let exact = exact.ok().map(|index| &self.tools[index]);
-        exact.or_else(|| self.tools.iter().find(|it| names::is_same(it.name(), name)))
+        let mut others = self.tools.iter().filter(|tool| !tool.is_ambiguous);
+        exact.or_else(|| others.find(|tool| names::is_same(tool.name(), name)))
     }
 }
 
@@ -77,6 +81,11 @@ impl IndexedTool {
     /// The name that the server gave the tool.
     pub fn name(&self) -> &str {
         &self.tool.name
+    }
+
+    /// Whether the server has another tool whose name differs only in hyphens and underscores.
+    pub fn is_ambiguous(&self) -> bool {
+        self.is_ambiguous
     }
 
     /// The name of the tool's server.

@@ -1,5 +1,7 @@
 //! Tool names: their spellings, and suggestions for wrong ones.
 
+use std::collections::{HashMap, HashSet};
+
 /// Longer names are compared by their start, because the edit distance takes quadratic time.
 const COMPARED_CHARS_MAX: usize = 64;
 /// Minimum similarity, from 0 to 1, of a name that is worth suggesting.
@@ -13,6 +15,19 @@ pub fn is_same(first: &str, second: &str) -> bool {
         .bytes()
         .map(normalize)
         .eq(second.bytes().map(normalize))
+}
+
+/// The names that are spellings of another name in the list, such as `get-item` beside `get_item`.
+pub fn ambiguous<'a>(names: impl IntoIterator<Item = &'a str>) -> HashSet<String> {
+    let mut spellings: HashMap<String, HashSet<&str>> = HashMap::new();
+    for name in names {
+        spellings
+            .entry(name.replace('-', "_"))
+            .or_default()
+            .insert(name);
+    }
+    let groups = spellings.into_values().filter(|group| group.len() > 1);
+    groups.flatten().map(str::to_owned).collect()
 }
 
 /// Removes the differences between `perPage`, `per_page` and `per-page`.

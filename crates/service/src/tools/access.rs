@@ -170,12 +170,26 @@ impl ToolAccess {
         Failure::new(FailureCode::ToolNotFound, message)
     }
 
-    /// Whether a tool's own hint makes it safe. That is known only once its server has listed its tools.
-    pub fn is_hinted_safe(&self, name: ToolName<'_>) -> bool {
-        let index = self.tools.indexes.latest(&self.caller.owner, name.server);
-        let tool = index.as_ref().and_then(|it| it.get(name.tool));
-        let has_hint = tool.is_some_and(|it| it.has_read_only_hint());
-        has_hint && self.config().is_safe(name.server, name.tool, true)
+    /// Finds a tool without waiting, which is possible only once its server has listed its tools.
+    pub fn known_tool(&self, name: ToolName<'_>) -> Option<Arc<IndexedTool>> {
+        let index = self.tools.indexes.latest(&self.caller.owner, name.server)?;
+        index.get(name.tool).cloned()
+    }
+
+    /// Whether a call of a server's tool may be repeated.
+    pub fn is_safe(&self, tool: &IndexedTool) -> bool {
+        let config = self.config();
+        let is_mistaken =
+            tool.is_ambiguous() && config.safe_list_lacks_spelling(tool.server(), tool.name());
+        !is_mistaken && config.is_safe(tool.server(), tool.name(), tool.has_read_only_hint())
+    }
+
+    fn allows(&self, tool: &IndexedTool) -> bool {
+        if tool.is_ambiguous() {
+            self.is_listed(|pattern| pattern.matches_exactly(tool.server(), tool.name()))
+        } else {
+            self.is_listed(|pattern| pattern.matches(tool.server(), tool.name()))
+        }
     }
 
     async fn index(&self, server: &str) -> Result<Arc<ToolIndex>, mcp_client::Error> {
@@ -184,12 +198,10 @@ impl ToolAccess {
     }
 
     fn allowed_tools(&self, index: &ToolIndex) -> Vec<Arc<IndexedTool>> {
-        let is_allowed =
-            |tool: &IndexedTool| self.is_listed(|it| it.matches(tool.server(), tool.name()));
         index
             .tools()
             .iter()
-            .filter(|it| is_allowed(it))
+            .filter(|tool| self.allows(tool))
             .cloned()
             .collect()
     }
@@ -210,7 +222,14 @@ impl ToolAccess {
             .await
             .map_err(outcome::failure)?;
         match index.get(resolved.tool) {
-            Some(tool) => Ok(Arc::clone(tool)),
+            Some(tool) if self.allows(tool) => Ok(Arc::clone(tool)),
+            Some(_) => Err(Failure::new(
+                FailureCode::ToolDenied,
+                format!(
+                    "{name} is not allowed: `allow_tools` must spell it exactly, because the server has another tool \
+                     whose name differs only in hyphens and underscores"
+                ),
+            )),
             None => Err(unknown_tool(name, resolved.tool, self.allowed_tools(&index)).await),
         }
     }

@@ -28,8 +28,9 @@ const SIGNATURE_BYTES_MAX: usize = 2000;
 pub(super) struct ToolCalls {
     access: ToolAccess,
     sent: AtomicUsize,
-    /// The tools that a durable program was allowed to call without a checkpoint because of their hints.
-    hinted_safe: Mutex<HashSet<String>>,
+    /// The tools that a durable program was allowed to call without a checkpoint, although their catalog may yet
+    /// contradict that.
+    assumed_safe: Mutex<HashSet<String>>,
 }
 
 /// What the worker sends. Every method of the host call parses it in the same way, so what is classified and approved
@@ -93,12 +94,12 @@ impl ToolCalls {
         Self {
             access,
             sent: AtomicUsize::new(0),
-            hinted_safe: Mutex::default(),
+            assumed_safe: Mutex::default(),
         }
     }
 
-    fn hinted_safe(&self) -> MutexGuard<'_, HashSet<String>> {
-        self.hinted_safe
+    fn assumed_safe(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.assumed_safe
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
@@ -181,14 +182,11 @@ impl ToolCalls {
         arguments: Arguments,
     ) -> Result<Bytes, Failure> {
         let (server, name) = (tool.server(), tool.name());
-        if !self
-            .access
-            .config()
-            .is_safe(server, name, tool.has_read_only_hint())
-        {
-            if self.hinted_safe().contains(&hint_key(server, name)) {
+        if !self.access.is_safe(tool) {
+            if self.assumed_safe().contains(&tool.full_name()) {
                 let message = format!(
-                    "{server}.{name} stopped being read-only while this task was running, so nothing was sent"
+                    "{server}.{name} stopped being read-only while this task was running, or `safe` in [tools] names a \
+                     tool with a similar name, so nothing was sent"
                 );
                 return Err(Failure::new(FailureCode::ToolServerFailed, message));
             }
@@ -234,11 +232,6 @@ impl ToolCalls {
         let parsed = spawn_blocking(move || parse_arguments(&tool, &json, checks));
         parsed.await.map_err(invalid)?
     }
-}
-
-/// The same text for all spellings of a tool's name.
-fn hint_key(server: &str, tool: &str) -> String {
-    format!("{server}.{}", tool.replace('-', "_"))
 }
 
 fn parse_arguments(tool: &IndexedTool, json: &str, checks: Checks) -> Result<Arguments, Failure> {
@@ -297,14 +290,26 @@ impl HostCall for ToolCalls {
         if let Some(declared) = self.access.declared(name) {
             return (!declared.target.is_safe).then(|| Effect::unrepeatable(&what));
         }
-        match self.target(&request) {
-            Some(name) if self.access.config().is_safe(name.server, name.tool, false) => None,
-            Some(name) if self.access.is_hinted_safe(name) => {
-                self.hinted_safe().insert(hint_key(name.server, name.tool));
+        let Some(name) = self.target(&request) else {
+            return Some(refused(&what));
+        };
+        let config = self.access.config();
+        match self.access.known_tool(name) {
+            Some(tool) if self.access.is_safe(&tool) => {
+                self.assumed_safe().insert(tool.full_name());
                 None
             }
-            Some(_) => Some(Effect::unrepeatable(&what)),
-            None => Some(refused(&what)),
+            None if config.is_safe(name.server, name.tool, false) => {
+                if !config.safe_list_lacks_spelling(name.server, name.tool) {
+                    return None;
+                }
+                // The catalog may turn out to have another tool that the list means. This node then refuses the call,
+                // but a node that knew the catalog may have sent it.
+                self.assumed_safe()
+                    .insert(format!("{}.{}", name.server, name.tool));
+                Some(refused(&what))
+            }
+            _ => Some(Effect::unrepeatable(&what)),
         }
     }
 

@@ -244,6 +244,12 @@ impl ToolsConfig {
         is_declared_safe && !self.needs_approval(server, tool)
     }
 
+    /// Whether `safe` is a list that does not have the tool as it is spelled.
+    pub fn safe_list_lacks_spelling(&self, server: &str, tool: &str) -> bool {
+        let is_exact = |pattern: &ToolPattern| pattern.matches_exactly(server, tool);
+        matches!(&self.safe, SafeTools::Listed(patterns) if !patterns.iter().any(is_exact))
+    }
+
     /// Whether a call must wait for approval.
     pub fn needs_approval(&self, server: &str, tool: &str) -> bool {
         self.approve.iter().any(|it| it.matches(server, tool))

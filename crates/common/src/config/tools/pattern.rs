@@ -26,6 +26,12 @@ impl ToolPattern {
         self.matches_server(server) && glob_matches(&self.tool, tool)
     }
 
+    /// Whether the pattern selects this tool as it is spelled. A server may have both `get-item` and `get_item`, and a
+    /// permission for one must not cover the other.
+    pub fn matches_exactly(&self, server: &str, tool: &str) -> bool {
+        self.matches_server(server) && glob_matches_exactly(&self.tool, tool)
+    }
+
     /// Whether the pattern can select tools of this server.
     pub fn matches_server(&self, server: &str) -> bool {
         glob_matches(&self.server, server)
@@ -45,7 +51,11 @@ pub(super) fn normalize(name: &str) -> String {
 
 /// Whether `name` matches `glob`, in which `*` stands for any text.
 pub(super) fn glob_matches(glob: &str, name: &str) -> bool {
-    let (glob, name) = (normalize(glob), normalize(name));
+    glob_matches_exactly(&normalize(glob), &normalize(name))
+}
+
+/// Like [`glob_matches`], but a hyphen differs from an underscore.
+pub(super) fn glob_matches_exactly(glob: &str, name: &str) -> bool {
     let Some((prefix, rest)) = glob.split_once('*') else {
         return glob == name;
     };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::oauth::OAuthSettings;
-use super::pattern::glob_matches;
+use super::pattern::{glob_matches, glob_matches_exactly};
 use super::variables::Template;
 use crate::caller::{Owner, Role};
 
@@ -135,6 +135,12 @@ impl ServerConfig {
     pub fn offers(&self, tool: &str) -> bool {
         let any_matches = |globs: &[String]| globs.iter().any(|glob| glob_matches(glob, tool));
         self.include_tools.as_deref().is_none_or(any_matches) && !any_matches(&self.exclude_tools)
+    }
+
+    /// Whether a tool passes the include list as it is spelled.
+    pub fn includes_exactly(&self, tool: &str) -> bool {
+        let globs = self.include_tools.as_deref();
+        globs.is_none_or(|globs| globs.iter().any(|glob| glob_matches_exactly(glob, tool)))
     }
 
     /// The OAuth settings, if the server may use OAuth.

@@ -409,6 +409,14 @@ impl ServerTable {
                 return Err(invalid("headers", expected));
             }
         }
+        for (index, (name, _)) in headers.iter().enumerate() {
+            let mut earlier = headers[..index].iter();
+            if earlier.any(|(other, _)| other.eq_ignore_ascii_case(name)) {
+                warnings.push(format!(
+                    "the header {name:?} is set more than once, and only one value is sent; header names ignore case"
+                ));
+            }
+        }
         let has_credentials = headers
             .iter()
             .any(|(name, _)| name.eq_ignore_ascii_case("authorization"));

@@ -121,6 +121,13 @@ fn reads_tables() {
 }
 
 #[test]
+fn headers_that_differ_in_case_cause_a_warning() {
+    let toml = "[mcp_servers.a]\nurl = 'http://a.test'\nheaders = { X-Team = 'a', x-team = 'b' }";
+    let warnings = load(toml, "").unwrap().warnings.join("\n");
+    assert!(warnings.contains("is set more than once"), "{warnings}");
+}
+
+#[test]
 fn errors_name_the_remedy_and_no_value() {
     for (entry, expected) in [
         (

@@ -96,14 +96,25 @@ const computed = (target, keys, valueFor, hasKey = (key) => keys().map(normalize
     preventExtensions: () => false,
   });
 
-/** @param {string} name `mcp__server__tool` @returns {ToolFunction} */
-const flatFunction = (name) => {
+/** @param {string} name `mcp__server__tool` @returns {string} `server.tool` */
+const expandFlatName = (name) => {
   const rest = name.slice(FLAT_PREFIX.length);
-  // A server's name may itself contain two underscores.
-  const server = servers().find((known) => normalize(rest).startsWith(`${normalize(known)}__`));
-  const fullName = server === undefined ? rest.replace("__", ".") : `${server}.${rest.slice(server.length + 2)}`;
-  return toolFunction(fullName, (_name, reply, isRaw) => (isRaw ? reply : parse(reply)));
+  /** @param {string} server */
+  const toolOf = (server) => rest.slice(server.length + 2);
+  // A server's name may itself contain two underscores, so several servers may fit.
+  const fitting = servers().filter((server) => normalize(rest).startsWith(`${normalize(server)}__`));
+  const offering = fitting.length > 1 ? fitting.filter((server) => hasTool(server, normalize(toolOf(server)))) : fitting;
+  if (offering.length > 1) {
+    const choices = offering.map((server) => `tools["${server}.${toolOf(server)}"]`).join(" or ");
+    throw toolError({ code: "tool_not_found", message: `${name} fits several tools, so nothing was sent; call ${choices}` });
+  }
+  const server = offering[0] ?? fitting[0];
+  return server === undefined ? rest.replace("__", ".") : `${server}.${toolOf(server)}`;
 };
+
+/** @param {string} name `mcp__server__tool` @returns {ToolFunction} */
+const flatFunction = (name) => async (values, options) =>
+  toolFunction(expandFlatName(name), (_name, reply, isRaw) => (isRaw ? reply : parse(reply)))(values, options);
 
 /** @param {string} key @returns {unknown} */
 const member = (key) => {

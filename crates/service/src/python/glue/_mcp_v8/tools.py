@@ -109,7 +109,7 @@ def describe_tool(name: str) -> Any:
     """Returns the description and signature of "server.tool", or of a client tool."""
 
     def select(reply: str) -> object:
-        for tool in json.loads(reply):
+        for tool in sorted(json.loads(reply), key=lambda tool: tool["name"] != name):
             if _normalize(tool["name"]) == _normalize(name):
                 return tool["signature"]
         raise ToolError(f"there is no tool {name!r}; list_tools() lists the names", "tool_not_found", name)
@@ -136,11 +136,13 @@ def _normalize(name: str) -> str:
 
 def _expand_flat_name(name: str) -> str:
     rest = name.removeprefix(FLAT_PREFIX)
-    # A server's name may itself contain two underscores.
-    for server in _list_names(""):
-        if _normalize(rest).startswith(f"{_normalize(server)}__"):
-            return f"{server}.{rest[len(server) + 2 :]}"
-    return rest.replace("__", ".", 1)
+    # A server's name may itself contain two underscores, so several servers may fit.
+    fitting = {server: rest[len(server) + 2 :] for server in _list_names("") if _normalize(rest).startswith(f"{_normalize(server)}__")}
+    names = [f"{server}.{tool}" for server, tool in fitting.items() if len(fitting) == 1 or tool in Tools(server)]
+    if len(names) > 1:
+        choices = " or ".join(f"tools[{choice!r}]" for choice in names)
+        raise ToolError(f"{name} fits several tools, so nothing was sent; call {choices}", "tool_not_found", name)
+    return names[0] if names else rest.replace("__", ".", 1)
 
 
 def _arguments_json(name: str, arguments: object, keywords: dict[str, object]) -> str:

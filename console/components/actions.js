@@ -128,6 +128,15 @@ export async function copyText(text) {
  * @param {(files: File[]) => Promise<void>} receive
  */
 export function fileDrop(zone, receive) {
+  /** Files from different folders, or with names that the browser cannot decode, may have one name. @param {File[]} files */
+  const receiveDistinct = async (files) => {
+    const names = new Set();
+    for (const { name } of files) {
+      if (names.has(name)) throw new Error(`Nothing was uploaded, because several of the files are named ${name}. Rename them first.`);
+      names.add(name);
+    }
+    await receive(files);
+  };
   zone.addEventListener("dragover", (event) => {
     if (!event.dataTransfer?.types.includes("Files")) return;
     event.preventDefault();
@@ -138,11 +147,11 @@ export function fileDrop(zone, receive) {
     zone.classList.remove("dropping");
     if (!event.dataTransfer?.files.length) return;
     event.preventDefault();
-    receive([...event.dataTransfer.files]).catch(reportError);
+    receiveDistinct([...event.dataTransfer.files]).catch(reportError);
   });
   const input = h("input", { type: "file", multiple: true, hidden: true });
   input.addEventListener("change", () => {
-    receive([...(input.files ?? [])]).catch(reportError);
+    receiveDistinct([...(input.files ?? [])]).catch(reportError);
     input.value = "";
   });
   return [button("Upload", () => input.click(), { icon: "upload", title: "Choose files, or drop them on this page" }), input];

@@ -7,14 +7,17 @@ use axum::extract::rejection::{BytesRejection, FailedToBufferBody};
 use axum::extract::{FromRequest, Query, Request};
 use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, Uri, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Response};
 use common::error_code::ErrorCode;
 use common::util::lenient::Lenient;
 use common::util::{json_text, text};
+use percent_encoding::percent_decode_str;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use service::Services;
 
 use super::Problem;
-use crate::wire::LARGE_BODY_HINT;
+use crate::wire::{JsonKind, LARGE_BODY_HINT, MalformedName, check_names};
 
 /// A fully buffered request body, within the server's size limit.
 pub struct BufferedBody(pub Bytes);
@@ -71,6 +74,7 @@ pub fn value(body: &[u8]) -> Result<serde_json::Value, Problem> {
     if text.trim_ascii().is_empty() {
         return Ok(serde_json::Value::Null);
     }
+    check_names(&text, JsonKind::Value)?;
     // Skipping a value checks only its syntax, so it succeeds for valid JSON that exceeds a limit of the parser.
     json_text::parse(&text).map_err(|error| match serde_json::from_str::<IgnoredAny>(&text) {
         Err(_) => json_problem(&error, None),
@@ -99,9 +103,18 @@ pub fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     }
     // A field of raw JSON can hold a lone surrogate, so replace them only if another field has one.
     object(&text).or_else(|problem| match json_text::replace_lone_surrogates(&text) {
-        Cow::Owned(replaced) => object(&replaced),
+        Cow::Owned(replaced) => {
+            check_names(&text, JsonKind::Request)?;
+            object(&replaced)
+        }
         Cow::Borrowed(_) => Err(problem),
     })
+}
+
+impl From<MalformedName> for Problem {
+    fn from(error: MalformedName) -> Self {
+        Self::new(ErrorCode::InvalidRequest, error.to_string()).with_field(error.field)
+    }
 }
 
 fn object<T: DeserializeOwned>(text: &str) -> Result<T, Problem> {
@@ -157,6 +170,30 @@ fn describe_parse_error(error: String, field: Option<&str>) -> String {
         Some(field) if !error.contains(&format!("`{field}`")) => format!("`{field}`: {error}"),
         _ => error,
     }
+}
+
+/// Refuses a URL that is not UTF-8. The parsers of queries replace invalid bytes, which would make different names equal.
+pub async fn require_utf8_url(request: Request, next: Next) -> Response {
+    let is_invalid = |encoded: &str| percent_decode_str(encoded).decode_utf8().is_err();
+    let uri = request.uri();
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    let problem = if is_invalid(uri.path()) {
+        Problem::invalid(
+            "path",
+            format!("the path {} is not valid UTF-8", uri.path()),
+        )
+    } else if let Some(parameter) = parameters.find(|parameter| is_invalid(parameter)) {
+        let name = parameter.split('=').next().unwrap_or_default();
+        Problem::invalid(
+            name,
+            format!("the query parameter `{name}` is not valid UTF-8"),
+        )
+    } else {
+        return next.run(request).await;
+    };
+    problem
+        .hint("encode text as UTF-8 before percent-encoding it: ü is %C3%BC")
+        .into_response()
 }
 
 /// Removes a query parameter from the request, so that no handler sees it, and returns its value.

@@ -133,6 +133,8 @@ pub fn protect(
     let authenticated = routes
         .fallback(no_route)
         .layer(from_fn_with_state(access.clone(), access::check))
+        // Outside authentication, which reads the parameter `owner`.
+        .layer(from_fn(input::require_utf8_url))
         .layer(Extension(access.clone()));
     let all = match config.serves_console {
         true => console::with_redirect(authenticated).merge(console::router()),

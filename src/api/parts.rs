@@ -12,6 +12,10 @@ use url::form_urlencoded::Serializer;
 
 use super::Problem;
 use super::disposition::Disposition;
+use crate::wire::UniqueFiles;
+
+const PATH_HINT: &str =
+    "choose a file's path with the name of its part, as in `curl -F in/data.csv=@FILE`";
 
 /// A `multipart/form-data` body, as sent by `curl -F code=@main.js -F data.csv=@data.csv -F session=demo`.
 pub struct MultipartForm {
@@ -38,13 +42,15 @@ impl MultipartForm {
         let boundary = multer::parse_boundary(kind.unwrap_or_default()).map_err(malformed)?;
         let body = futures::stream::iter([Ok::<_, Infallible>(body)]);
         let mut parts = multer::Multipart::new(body, boundary);
-        let (mut code, mut files) = (None, BTreeMap::new());
+        let (mut code, mut files) = (None, UniqueFiles::default());
         let mut options = Serializer::new(uri.query().unwrap_or_default().to_owned());
         while let Some(part) = parts.next_field().await.map_err(malformed)? {
             let disposition = part.headers().get(header::CONTENT_DISPOSITION);
-            let disposition = disposition.map(|it| String::from_utf8_lossy(it.as_bytes()));
+            let disposition = disposition.map_or(&[][..], |value| value.as_bytes());
+            // Invalid bytes do no harm in a `filename` that is not used.
+            let is_utf8 = str::from_utf8(disposition).is_ok();
             let Disposition { name, file_name } =
-                Disposition::parse(&disposition.unwrap_or_default()).map_err(malformed)?;
+                Disposition::parse(&String::from_utf8_lossy(disposition)).map_err(malformed)?;
             let bytes = part.bytes().await.map_err(malformed)?;
             if file_name.as_deref() == Some("") && bytes.is_empty() {
                 // A browser sends this for a file input in which no file was chosen.
@@ -55,25 +61,41 @@ impl MultipartForm {
                 _ => name.clone(),
             });
             if name == "code" {
-                code = Some(bytes);
+                if code.replace(bytes).is_some() {
+                    return Err(Problem::invalid(
+                        "code",
+                        "the form has several `code` parts",
+                    ));
+                }
             } else if let Some(path) = path {
                 if path.is_empty() {
                     let why = format!("the part {name:?} has contents but no file name");
                     return Err(Problem::invalid("files", why));
                 }
+                if !is_utf8 && path.contains(char::REPLACEMENT_CHARACTER) {
+                    let why = format!("the file name {path:?} is not valid UTF-8");
+                    return Err(Problem::invalid("files", why).hint(PATH_HINT));
+                }
                 let wrong = |why| Problem::invalid("files", format!("{path:?}: {why}"));
-                files.insert(
-                    path.clone().try_into().map_err(wrong)?,
-                    Vec::from(bytes).into(),
-                );
+                files
+                    .insert(
+                        path.clone().try_into().map_err(wrong)?,
+                        Vec::from(bytes).into(),
+                    )
+                    .map_err(|error| {
+                        Problem::invalid("files", error.to_string()).hint(PATH_HINT)
+                    })?;
             } else {
-                options.append_pair(&name, &String::from_utf8_lossy(&bytes));
+                let value = str::from_utf8(&bytes).map_err(|_| {
+                    Problem::invalid(&name, format!("the field `{name}` is not valid UTF-8"))
+                })?;
+                options.append_pair(&name, value);
             }
         }
         let options = format!("/?{}", options.finish()).parse();
         Ok(Self {
             code: code.ok_or_else(|| Problem::invalid("code", "the form has no `code` part"))?,
-            files,
+            files: files.0,
             options: options
                 .map_err(|_| malformed("the non-file fields exceed 64 KiB; send data as a file"))?,
         })

@@ -11,7 +11,7 @@ use axum::http::{Method, Response, StatusCode};
 use hyper::body::Incoming;
 
 use super::exec::report_refusal;
-use super::extract::extract;
+use super::extract::{FileAttributes, extract};
 use super::server::Server;
 use super::session::{parse, path, percent_encode};
 use super::{Exit, http_client, progress};
@@ -109,6 +109,7 @@ struct Source<'a> {
     /// Empty if only the contents of a directory are copied.
     name: &'a str,
     is_directory: bool,
+    attributes: FileAttributes,
     body: Incoming,
 }
 
@@ -169,9 +170,9 @@ impl SessionCopy<'_> {
         } else {
             ""
         };
-        let body = self
-            .success_body(self.request(Method::GET, file, query, None).await?)
-            .await?;
+        let reply = self.request(Method::GET, file, query, None).await?;
+        let attributes = FileAttributes::of_response(reply.headers());
+        let body = self.success_body(reply).await?;
         let name = if is_directory && only_contents {
             ""
         } else {
@@ -180,6 +181,7 @@ impl SessionCopy<'_> {
         Ok(Source {
             name,
             is_directory,
+            attributes,
             body,
         })
     }
@@ -230,6 +232,7 @@ impl SessionCopy<'_> {
         let Source {
             name,
             is_directory,
+            attributes,
             body,
         } = self.open(file, false).await?;
         match to {
@@ -248,9 +251,12 @@ impl SessionCopy<'_> {
             }
             CopyLocation::Here(to) => {
                 let to = destination_path(to, OsStr::new(name))?;
-                let made =
-                    File::create(&to).with_context(|| format!("can't write {}", to.display()))?;
-                Ok(progress::download(body, made, true).await?)
+                let made = attributes
+                    .create(&to)
+                    .with_context(|| format!("can't write {}", to.display()))?;
+                progress::download(body, &made, true).await?;
+                attributes.apply(&made, &to);
+                Ok(())
             }
             CopyLocation::There { .. } => unreachable!("the destination is local"),
         }

@@ -9,6 +9,8 @@ use super::rfc3339;
 
 /// The response header that says whether the body is a `file`, a `directory` listing or an `archive`.
 pub const FILE_KIND: &str = "x-mcp-kind";
+/// The response header with a file's permission bits, in octal.
+pub const FILE_MODE: &str = "x-mcp-mode";
 /// The response header with a warning of the run that changed a file.
 pub const RUN_WARNING: &str = "x-mcp-warning";
 

@@ -14,6 +14,7 @@ mod file;
 mod hand_over;
 mod list;
 pub(crate) mod markdown;
+mod names;
 mod new_task;
 mod output;
 mod program;
@@ -41,9 +42,10 @@ pub use diff::{
     DifferenceBody, ExcerptBody, FileChange, FileDifferenceBody, SessionDiffBody, ShownBody,
 };
 pub use execution::{ErrorBody, ExecutionBody, GapBody, LineBody, LineLevel};
-pub use file::{DirectoryBody, EntryBody, EntryKindName, FILE_KIND, RUN_WARNING};
+pub use file::{DirectoryBody, EntryBody, EntryKindName, FILE_KIND, FILE_MODE, RUN_WARNING};
 pub use hand_over::HandOverBody;
 pub use list::{CancelBody, ExecutionListBody, ExecutionSummary};
+pub use names::{JsonKind, MalformedName, UniqueFiles, check_names};
 pub use new_task::NewTaskBody;
 pub use output::OutputBody;
 pub use program::{AskBody, ForkedFrom, Overlap, StepBody, StepListBody, WaitingBody};

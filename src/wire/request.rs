@@ -44,6 +44,7 @@ with_run_options! {
         pub input: Option<Arc<RawValue>>,
         /// Files to write before the code runs, keyed by workspace path.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        #[serde(deserialize_with = "super::names::unique_files")]
         #[schemars(with = "BTreeMap<String, FileContents>")]
         #[schema(value_type = BTreeMap<String, FileContents>)]
         pub files: BTreeMap<FilePath, FileContents>,

@@ -28,6 +28,9 @@ class SessionTest(ConsoleTest):
         self.run_code("""'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30" onload="alert(1)"/>'""")
         expect(page.locator("img.picture")).to_have_js_property("naturalWidth", 40)
 
+        twice = "() => { const data = new DataTransfer(); for (const text of 'ab') data.items.add(new File([text], 'same')); return data }"
+        page.locator(".playground").dispatch_event("drop", {"dataTransfer": page.evaluate_handle(twice)})
+        expect(page.locator(".toasts")).to_contain_text("several of the files are named same")
         drop = "() => { const data = new DataTransfer(); data.items.add(new File(['dropped text'], 'note.txt')); return data }"
         page.locator(".playground").dispatch_event("drop", {"dataTransfer": page.evaluate_handle(drop)})
         expect(page.get_by_role("button", name="note.txt")).to_be_visible()

@@ -31,6 +31,7 @@ mod mcp_js;
 mod mcp_servers;
 mod module_files;
 mod modules;
+mod names;
 mod net;
 mod node_modules;
 mod packages;

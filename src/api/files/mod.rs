@@ -28,7 +28,7 @@ use super::exec::merge_idempotency_key;
 use super::inspection::point_at;
 use super::openapi::problems;
 use super::{Problem, input};
-use crate::wire::{DirectoryBody, FILE_KIND, RUN_WARNING};
+use crate::wire::{DirectoryBody, FILE_KIND, FILE_MODE, RUN_WARNING};
 
 problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound FileNotFound FileConflict FileChanged RangeNotSatisfiable
@@ -420,6 +420,7 @@ async fn serve_file(
         }
     };
     let size = [(header::CONTENT_LENGTH, range.end - range.start)];
+    let mode = [(FILE_MODE, format!("{:03o}", file.mode & 0o777))];
     let body = Body::from_stream(state.files.read(file, range).await?);
-    Ok((status, names, kind, target, size, body).into_response())
+    Ok((status, names, kind, target, size, mode, body).into_response())
 }

@@ -27,6 +27,8 @@ pub enum Error {
         path: PathBuf,
         source: MalformedPath,
     },
+    #[error("the name {path:?} is not valid UTF-8, which a workspace requires: rename it")]
+    NotUtf8 { path: PathBuf },
     #[error(
         "no test files in {}: name them like *.test.js, put them in a directory test/, or pass them as arguments",
         directory.display()
@@ -69,14 +71,17 @@ impl FileCollector {
     }
 }
 
+fn utf8_path(path: &Path) -> Result<&str, Error> {
+    path.to_str().ok_or_else(|| Error::NotUtf8 {
+        path: path.to_owned(),
+    })
+}
+
 fn in_workspace(place: &Path) -> Result<FilePath, Error> {
-    place
-        .to_string_lossy()
-        .parse()
-        .map_err(|source| Error::Path {
-            path: place.to_owned(),
-            source,
-        })
+    utf8_path(place)?.parse().map_err(|source| Error::Path {
+        path: place.to_owned(),
+        source,
+    })
 }
 
 /// Reads a file, stopping one byte past `BYTES_MAX` so that the caller can detect an oversized file.

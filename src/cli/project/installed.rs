@@ -89,7 +89,7 @@ fn copy(directory: &Path, place: &Path, gathered: &mut FileCollector) -> Result<
     for entry in fs::read_dir(directory).map_err(unreadable(directory))? {
         let entry = entry.map_err(unreadable(directory))?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        let (path, place) = (entry.path(), place.join(&name));
+        let (path, place) = (entry.path(), place.join(entry.file_name()));
         let kind = entry.file_type().map_err(unreadable(&path))?;
         if name.starts_with('.') || (name == MODULES && directory.join("package.json").exists()) {
             continue;

@@ -1,6 +1,8 @@
 //! The file tools with patched built-ins, in mounts, and after an upgrade. `agent_tools.json` has the ordinary cases.
 
+use std::ffi::OsStr;
 use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
 
 use reqwest::Client;
 use serde_json::{Value, json};
@@ -79,6 +81,7 @@ async fn tools_respect_mounts_and_limits() {
     fs::write(data.join("a.txt"), "inside\n").unwrap();
     fs::write(host.path().join("secret"), "outside\n").unwrap();
     std::os::unix::fs::symlink("../secret", out.join("escape")).unwrap();
+    fs::write(data.join(OsStr::from_bytes(b"M\xFCller")), "").unwrap();
     let setup = "const fs = require('fs'); fs.symlinkSync('/mnt/data', 'deps'); \
                  fs.writeFileSync('big', 'a'.repeat(900_000)); fs.writeFileSync('small', 'a'.repeat(1000))";
     let rows = json!([
@@ -87,6 +90,7 @@ async fn tools_respect_mounts_and_limits() {
         ["grep", {"pattern": "side", "path": "deps"}, "deps/a.txt:1:inside"],
         ["grep", {"pattern": "outside", "path": "/mnt"}, "No matches."],
         ["glob", {"pattern": "/mnt/*/*"}, "/mnt/data/a.txt\n/mnt/out/escape"],
+        ["glob", {"pattern": "/mnt/data/M*"}, r#"omit "/mnt/data/M\xFCller""#],
         ["edit", {"file_path": "deps/a.txt", "old_string": "in", "new_string": ""}, "EROFS"],
         ["read", {"file_path": "/mnt/out/escape"}, "EACCES"],
         ["write", {"file_path": "/mnt/out/escape", "content": ""}, "EACCES"],

@@ -462,3 +462,31 @@ async fn a_refresh_brings_later_edits_and_keeps_them_out_of_the_diff(fixture: &F
         .assert_refused(&agent, "refresh --mark-conflicts", "overlapping")
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn names_that_are_not_utf8_are_reported() {
+    if !can_run_commands() {
+        return;
+    }
+    let fixture = Fixture::start().await;
+    let refs = r"git branch $'M\xfcller' HEAD~; git branch $'M\xf6ller'; git pack-refs --all";
+    fixture.host("shop", refs).await;
+    let agent = fixture.agent("shop").await;
+    let warnings = fixture.api.get(&agent).await["warnings"].to_string();
+    assert!(
+        warnings.contains("git_history_limited") && warnings.contains("UTF-8"),
+        "{warnings}"
+    );
+    assert_eq!(
+        inside(&fixture.api, &agent, "git branch").await,
+        "* main\n  side/old\n"
+    );
+
+    fixture.host("shop", r"git checkout -q $'M\xf6ller'").await;
+    let agent = fixture.agent("shop").await;
+    let warnings = fixture.api.get(&agent).await["warnings"].to_string();
+    assert!(
+        warnings.contains("git_history_missing") && warnings.contains("git branch -m"),
+        "{warnings}"
+    );
+}

@@ -1,6 +1,7 @@
 //! Tests of the `mcp-v8 session cp` command.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -116,6 +117,43 @@ async fn a_copy_between_sessions_keeps_links_and_modes() {
         assert!(code != Some(0) && output.contains("not_found"), "{output}");
     }
     assert_eq!(get(&node, "/api/sessions/unused").await.0, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn downloads_keep_modes_and_times() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let here = directory.path();
+    let node = Node::start(&[]).await;
+    let create = "const fs = require('fs'); fs.mkdirSync('tree/inner', { recursive: true });
+        fs.writeFileSync('tree/inner/run', 'text'); fs.writeFileSync('tree/key', 'key'); fs.symlinkSync('tree/key', 'link');
+        for (const [path, mode] of [['tree/inner/run', 0o4777], ['tree/key', 0o400], ['tree/inner', 0o750]]) {
+            fs.chmodSync(path, mode); fs.utimesSync(path, 1, 1e9 + mode);
+        }";
+    run(&node, "s", create).await;
+    fs::write(here.join("existing"), "longer than the download").expect("a file");
+    for (from, to, copy, mode, stored_mode) in [
+        ("s:tree/inner/run", ".", "run", 0o755, 0o4777),
+        ("s:tree/inner/run", "existing", "existing", 0o755, 0o4777),
+        ("s:tree/key", "key", "key", 0o400, 0o400),
+        ("s:link", "key", "key", 0o400, 0o400),
+        ("s:tree", ".", "tree/inner/run", 0o755, 0o4777),
+        ("s:tree", ".", "tree/key", 0o400, 0o400),
+        ("s:tree", ".", "tree/inner", 0o750, 0o750),
+    ] {
+        assert_eq!(cp(&node, here, from, to).await, (Some(0), String::new()));
+        let metadata = fs::metadata(here.join(copy)).expect(copy);
+        let expected = (mode, 1_000_000_000 + stored_mode);
+        assert_eq!(
+            (metadata.mode() & 0o7777, metadata.mtime()),
+            expected,
+            "{from} {copy}"
+        );
+    }
+    assert_eq!(fs::read(here.join("existing")).expect("a file"), b"text");
+    assert_eq!(
+        cp(&node, here, "s:tree/key", "/proc/self/fd/1").await,
+        (Some(0), "key".into())
+    );
 }
 
 /// An upload is recorded as a run, so a migration replays it like any other run.

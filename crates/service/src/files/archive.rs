@@ -1,7 +1,9 @@
 //! Reads and writes workspace directories as tar archives.
 
 use std::cell::Cell;
+use std::ffi::OsStr;
 use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt as _;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -75,6 +77,14 @@ fn is_pax_sparse(entry: &mut tar::Entry<'_, impl Read>) -> io::Result<bool> {
     Ok(records.any(|record| record.key_bytes().starts_with(b"GNU.sparse.")))
 }
 
+/// An archive does not state its encoding, and replacing the invalid bytes would give different files the same name.
+fn utf8_name(bytes: &[u8]) -> Result<String, Error> {
+    let name = str::from_utf8(bytes).map_err(|_| Error::NotUtf8 {
+        name: OsStr::from_bytes(bytes).to_owned(),
+    })?;
+    Ok(name.to_owned())
+}
+
 fn read_entries(
     mut archive: Archive<impl Read>,
     left: &Cell<u64>,
@@ -91,14 +101,13 @@ fn read_entries(
             return Err(Error::TooLarge { bytes_max });
         }
         left.set(size + HEADERS_BYTES_MAX);
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let resolve = |name: String| {
             directory
                 .join(&name)
                 .map_err(|why| Error::InArchive { name, why })
         };
-        let path = resolve(text(&entry.path_bytes()))?;
-        let target = text(&entry.link_name_bytes().unwrap_or_default());
+        let path = resolve(utf8_name(&entry.path_bytes())?)?;
+        let target = utf8_name(&entry.link_name_bytes().unwrap_or_default())?;
         totals.entries += 1;
         totals.names_bytes += path.as_str().len() + target.len();
         if totals.entries > ENTRIES_MAX || totals.names_bytes > NAMES_BYTES_MAX {

@@ -1,5 +1,7 @@
 //! Errors of the file service, with their error codes and hints.
 
+use std::ffi::OsString;
+
 use common::error_code::{CallerError, ErrorCode};
 
 use crate::workspace::{Failure, FilePath, MalformedPath, Refusal};
@@ -18,6 +20,12 @@ pub enum Error {
         name: String,
         /// Why the path is invalid.
         why: MalformedPath,
+    },
+    /// A path or a link's target in the archive is not UTF-8.
+    #[error("the name {name:?} is not valid UTF-8, so no file was stored")]
+    NotUtf8 {
+        /// The name as it appears in the archive.
+        name: OsString,
     },
     /// The archive has a sparse file in a format that cannot be read.
     #[error("the archive entry {path:?} is a sparse file in pax format, which is not supported")]
@@ -138,6 +146,7 @@ impl CallerError for Error {
             Self::Path(_)
             | Self::UnknownState { .. }
             | Self::InArchive { .. }
+            | Self::NotUtf8 { .. }
             | Self::Sparse { .. }
             | Self::Body { .. } => ErrorCode::InvalidRequest,
             Self::TooLarge { .. } | Self::TooMany { .. } => ErrorCode::BodyTooLarge,
@@ -159,6 +168,9 @@ impl CallerError for Error {
             Self::Path(_) => Some("use a path such as out/chart.svg or /tmp/data.csv"),
             Self::InArchive { .. } => Some(
                 "create the archive from inside its directory, for example with `tar -C DIRECTORY -c .`",
+            ),
+            Self::NotUtf8 { .. } => Some(
+                "convert the names to UTF-8 first, for example with `convmv -r -f cp1252 -t utf8 --notest DIRECTORY`",
             ),
             Self::Sparse { .. } => Some(
                 "create the archive without --sparse, or with --format=gnu; with BSD tar, add --no-read-sparse",
@@ -186,6 +198,7 @@ impl CallerError for Error {
         match self {
             Self::Path(MalformedPath::Names) => Some("EINVAL"),
             Self::Path(MalformedPath::Long) => Some("ENAMETOOLONG"),
+            Self::NotUtf8 { .. } => Some("EILSEQ"),
             Self::TooLarge { .. } | Self::TooMany { .. } => Some("ENOSPC"),
             Self::Refused(refusal) => refusal.errno(),
             Self::Unread(failure) => Some(failure.code),

@@ -1,6 +1,7 @@
 //! Converts a package archive to packs, in bounded memory and without interpreting any file's contents.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
+use std::fmt::Write as _;
 use std::io::{self, BufReader, Read, Seek, Write};
 
 use super::files::{FileRanges, PackageFiles};
@@ -24,6 +25,8 @@ pub enum ArchiveError {
     LeadsOut { path: String },
     #[error("{path:?} is both a file and a directory")]
     Clash { path: String },
+    #[error("{path:?} is also the escaped form of a name that is not UTF-8")]
+    Ambiguous { path: String },
     #[error(
         "it has a path of more than {PATH_BYTES_MAX} bytes or {DEPTH_MAX} names, or a name of more than {NAME_BYTES_MAX} bytes"
     )]
@@ -92,6 +95,7 @@ fn copy(
 fn files(mut tar: BufReader<impl Read + Seek>, tar_bytes: u64) -> Result<FileRanges, ArchiveError> {
     let mut files = FileRanges::new();
     let mut directories = HashSet::new();
+    let mut was_escaped = HashMap::new();
     let mut count = 0;
     // Some published archives have an invalid header. Like npm, skip that block and continue at the next valid header.
     while let start = tar.stream_position()?
@@ -107,7 +111,7 @@ fn files(mut tar: BufReader<impl Read + Seek>, tar_bytes: u64) -> Result<FileRan
                 return Err(ArchiveError::Many);
             }
             count += 1;
-            let path = strip_root(&String::from_utf8_lossy(&entry.path_bytes()))?;
+            let path = strip_root(&escape_invalid_bytes(&entry.path_bytes()))?;
             // Skip links and devices, as npm does.
             if entry.header().entry_type().is_file()
                 && !path.is_empty()
@@ -117,6 +121,10 @@ fn files(mut tar: BufReader<impl Read + Seek>, tar_bytes: u64) -> Result<FileRan
                 let range = position..position.saturating_add(entry.size());
                 if range.end > tar_bytes {
                     return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+                }
+                let is_escaped = str::from_utf8(&entry.path_bytes()).is_err();
+                if was_escaped.insert(path.clone(), is_escaped) == Some(!is_escaped) {
+                    return Err(ArchiveError::Ambiguous { path });
                 }
                 directories.extend(path.match_indices('/').map(|(at, _)| path[..at].to_owned()));
                 files.insert(path, range);
@@ -136,6 +144,18 @@ fn files(mut tar: BufReader<impl Read + Seek>, tar_bytes: u64) -> Result<FileRan
         Some(path) => Err(ArchiveError::Clash { path: path.clone() }),
         None => Ok(files),
     }
+}
+
+/// Writes each byte that is not UTF-8 as `%XX`. The user cannot rename a package's files, so they are not refused.
+fn escape_invalid_bytes(path: &[u8]) -> String {
+    let mut escaped = String::new();
+    for chunk in path.utf8_chunks() {
+        escaped.push_str(chunk.valid());
+        for byte in chunk.invalid() {
+            let _ = write!(escaped, "%{byte:02X}");
+        }
+    }
+    escaped
 }
 
 /// Validates a path and strips the archive's top-level directory, whatever its name.

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use worker_protocol::{Done, PICTURES_MAX, ResultFile, picture_type};
 
 use super::{
-    Base64, EntryKind, FileLabel, FileLookup, FilePath, Picture, Refusal, RunAttachments,
+    Base64, Entry, EntryKind, FileLabel, FileLookup, FilePath, Picture, Refusal, RunAttachments,
     Workspace, WrittenFiles,
 };
 
@@ -34,6 +34,7 @@ impl Workspace {
         warnings: &mut Vec<String>,
     ) -> Result<Option<Arc<RunAttachments>>, Refusal> {
         let mut delivered = RunAttachments::default();
+        warnings.extend(self.take_mount_warning());
         warnings.extend(add_pictures(&mut delivered, done, bytes_max));
         if let Some(handed) = &done.handed {
             add_files(&mut delivered, handed, bytes_max, warnings);
@@ -51,6 +52,16 @@ impl Workspace {
             Box::pin(self.collect_files(done, bytes_max, &mut delivered, warnings)).await;
         }
         Ok((delivered != RunAttachments::default()).then(|| Arc::new(delivered)))
+    }
+
+    async fn has_contents(self: &Arc<Self>, file: Entry, contents: &[u8]) -> bool {
+        let bytes = file.bytes;
+        if bytes != contents.len() as u64 {
+            return false;
+        }
+        let parts = file.read(0..bytes, |id| self.pack(id)).boxed();
+        let parts = parts.try_collect::<Vec<_>>().await;
+        parts.is_ok_and(|parts| parts.concat() == contents)
     }
 
     /// Adds the files that `return_files` selects to `delivered`.
@@ -81,7 +92,15 @@ impl Workspace {
         let mut bytes_left = bytes_max.saturating_sub(used_bytes as u64);
         for (path, entry) in entries {
             // A path may be requested twice, and a returned `File` takes precedence over a file of the same name.
-            if delivered.files.contains_key(&path) {
+            if let Some(returned) = delivered.files.get(&path) {
+                let result_file = delivered.result_file.as_ref();
+                if result_file.is_some_and(|file| file.name == path)
+                    && !self.has_contents(entry, returned.as_bytes()).await
+                {
+                    missing.push(format!(
+                        "{path:?} was omitted because the result is a different File of that name; rename one of them"
+                    ));
+                }
                 continue;
             }
             let bytes = entry.bytes;
@@ -194,7 +213,10 @@ fn add_files(
     let is_returned = |path: &str| {
         let name = path.rsplit('/').next().unwrap_or(path);
         let is_image = common::util::media_type::of_name(name).starts_with("image/");
-        delivered.files.contains_key(name) || (is_image && delivered.picture.is_some())
+        let has_name = |other: &&String| other.rsplit('/').next() == Some(name);
+        let is_only_one = handed.discarded.iter().filter(has_name).count() == 1;
+        (is_only_one && delivered.files.contains_key(name))
+            || (is_image && delivered.picture.is_some())
     };
     let discarded = handed.discarded.iter().take(NAMED_FILES_MAX);
     let discarded = discarded.filter(|path| is_path(path) && !is_returned(path));

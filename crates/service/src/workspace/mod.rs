@@ -33,7 +33,7 @@ pub use attachments::{
 pub use change::{Change, ChangeKind, Conditions, ContentTag, FileInputs, TagMatch};
 pub use entry::{Entry, EntryKind, FileLookup, FileQuery};
 pub use failure::Failure;
-pub(crate) use mounts::{EntryMetadata, MountedFiles};
+pub(crate) use mounts::{EntryMetadata, MountedFiles, OmittedEntries};
 pub use package_source::{PackageSource, PythonSource, RunPackages};
 pub use packer::Packer;
 pub use path::{FilePath, MalformedPath};

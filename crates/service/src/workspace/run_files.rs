@@ -86,6 +86,7 @@ pub struct Workspace {
     packages: Box<dyn RunPackages>,
     /// The first read that failed because a pack was temporarily unreachable.
     outage: OnceLock<Failure>,
+    omitted: Mutex<mounts::OmittedEntries>,
 }
 
 #[derive(Serialize)]
@@ -125,6 +126,7 @@ impl Workspace {
             staged: Mutex::default(),
             encoding: OnceLock::new(),
             outage: OnceLock::new(),
+            omitted: Mutex::default(),
         })
     }
 
@@ -413,9 +415,14 @@ impl Workspace {
             this.all
                 .0
                 .mounts
-                .answer(&request, &question.body, &this.projects)
+                .answer(&request, &question.body, &this.projects, &this.omitted)
         })
         .await
+    }
+
+    /// The warning about entries that the run's listings of mounts have omitted.
+    pub(super) fn take_mount_warning(&self) -> Option<String> {
+        locked(&self.omitted).take_warning()
     }
 
     /// Loads a pack that the run has received, written or inherited, and refuses any other.

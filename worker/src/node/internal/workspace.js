@@ -3,6 +3,7 @@
 
 const { ROOT, cwd, setCwd } = require("internal:cwd");
 const { onPaths } = require("internal:fs/calls");
+const { toWellFormedPath } = require("internal:fs/encoding");
 const { ENOTDIR } = require("internal:workspace/failures");
 const { FOLLOW, get, realPath } = require("internal:workspace/paths");
 const { makeFixed, makeMounts } = require("internal:workspace/tree");
@@ -26,7 +27,7 @@ const change = onPaths("chdir", (from, to) => {
 });
 
 /** `process.chdir`, with its errors. @param {string} path */
-exports.changeDirectory = (path) => change(cwd(), path.toWellFormed());
+exports.changeDirectory = (path) => change(cwd(), toWellFormedPath(path));
 
 /** The run is over: memory keeps no more of files than it has to. */
 exports.tidy = () => {

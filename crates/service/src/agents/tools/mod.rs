@@ -73,15 +73,23 @@ impl FileCall {
                 ToolPlan::from(read::run(context, &input)?),
             ),
             Self::Glob(input) => {
-                return Ok(ToolOutput::succeeded(glob::run(context, &input)?).into());
+                return Ok(search_plan(glob::run(context, &input)?, context));
             }
             Self::Grep(input) => {
-                return Ok(ToolOutput::succeeded(grep::run(context, &input)?).into());
+                return Ok(search_plan(grep::run(context, &input)?, context));
             }
         };
         plan.output.instructions = instructions::above(&mut context.view, &path, instructed)?;
         Ok(plan)
     }
+}
+
+/// The result of a search, with a note on the files that it could not see.
+fn search_plan(mut text: String, context: &mut ToolContext) -> ToolPlan {
+    if let Some(warning) = context.view.take_listing_warning() {
+        text.extend(["\n[", &warning, "]"]);
+    }
+    ToolOutput::succeeded(text).into()
 }
 
 #[derive(Deserialize)]

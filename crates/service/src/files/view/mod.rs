@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use self::tree::SessionTree;
 pub(crate) use self::write::WriteTarget;
 use super::{Error, Files};
-use crate::workspace::{EntryMetadata, Failure, MountedFiles};
+use crate::workspace::{EntryMetadata, Failure, MountedFiles, OmittedEntries};
 
 /// Maximum number of open views. Each uses a thread and may hold a complete listing in memory.
 pub(super) const VIEWS_MAX: usize = 16;
@@ -103,6 +103,7 @@ pub(crate) struct ResolvedPath {
 pub(crate) struct FileView {
     tree: SessionTree,
     mounts: MountedFiles,
+    omitted: OmittedEntries,
     _permit: FairPermit,
 }
 
@@ -131,6 +132,7 @@ impl Files {
                 workspaces: workspaces.clone(),
                 access,
             },
+            omitted: OmittedEntries::default(),
             _permit: permit,
         })
     }
@@ -199,12 +201,17 @@ impl FileView {
         let Some(path) = below(directory, "/mnt") else {
             return self.tree.list(directory);
         };
-        let entries = self.mounts.list(path)?.into_iter();
+        let entries = self.mounts.list(path, &mut self.omitted)?.into_iter();
         Ok(Arc::new(
             entries
                 .map(|(name, metadata)| (name, metadata.into()))
                 .collect(),
         ))
+    }
+
+    /// The warning about entries that [`Self::list`] has omitted since the last call.
+    pub fn take_listing_warning(&mut self) -> Option<String> {
+        self.omitted.take_warning()
     }
 
     /// Speeds up a walk by listing a whole subtree at once, apart from the directories with a `skipped` name.

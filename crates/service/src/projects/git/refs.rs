@@ -27,10 +27,17 @@ pub struct Refs {
     id_digits: usize,
     ids: BTreeMap<String, String>,
     symbolic: BTreeMap<String, String>,
+    /// Whether a ref was left out because its name is not UTF-8.
+    pub has_omissions: bool,
 }
 
 pub(super) fn is_hex(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Names are decoded lossily, so such a name may stand for several refs.
+fn is_undecodable(name: &str) -> bool {
+    name.contains(char::REPLACEMENT_CHARACTER)
 }
 
 fn is_copied(name: &str) -> bool {
@@ -59,6 +66,7 @@ impl Refs {
             id_digits,
             ids: BTreeMap::new(),
             symbolic: BTreeMap::new(),
+            has_omissions: false,
         };
         refs.add("HEAD", &String::from_utf8_lossy(head));
         refs.contains("HEAD").then_some(refs)
@@ -71,6 +79,11 @@ impl Refs {
     ) -> io::Result<Self> {
         let mut refs = Self::of_head(&private.read("HEAD")?, id_digits)
             .ok_or_else(|| io::Error::other("HEAD is missing or invalid"))?;
+        if refs.symbolic.values().any(|branch| is_undecodable(branch)) {
+            return Err(io::Error::other(
+                "the name of the current branch is not UTF-8: rename it with `git branch -m`",
+            ));
+        }
         // Loose refs come first, because they take precedence and a concurrent `git gc` moves them to `packed-refs`.
         let mut directories = Vec::from(NAMESPACES.map(str::to_owned));
         let mut count = 0;
@@ -84,9 +97,11 @@ impl Refs {
                 }
                 let name = format!("{directory}{name}");
                 // Unlike a ref's name, a directory's may end with a dot.
-                if !is_copied(name.strip_suffix('.').unwrap_or(&name))
-                    || name.contains(char::REPLACEMENT_CHARACTER)
-                {
+                if !is_copied(name.strip_suffix('.').unwrap_or(&name)) {
+                    continue;
+                }
+                if is_undecodable(&name) {
+                    refs.has_omissions = true;
                     continue;
                 }
                 if FileType::from_raw_mode(common.stat(&name)?.st_mode).is_dir() {
@@ -124,6 +139,10 @@ impl Refs {
 
     /// Like git, ignores a malformed value.
     fn add(&mut self, name: &str, value: &str) {
+        if is_undecodable(name) {
+            self.has_omissions = true;
+            return;
+        }
         if self.contains(name) {
             return;
         }

@@ -255,6 +255,9 @@ impl SourceRepository {
             configuration.push_str("[core]\n\tcheckStat = minimal\n\ttrustctime = false\n");
             limitations.push(HistoryProblem::Filters);
         }
+        if refs.has_omissions {
+            limitations.push(HistoryProblem::RefNames);
+        }
         files.push(("config".to_owned(), configuration.into()));
         let submodules = submodules.into_iter().map(|path| format!("{prefix}{path}"));
         Ok(Some(Self {

@@ -32,6 +32,8 @@ pub(super) enum HistoryProblem {
         "filters such as Git LFS do not run in the workspace, so their files cannot be checked out or bundled"
     )]
     Filters,
+    #[error("branches and tags whose names are not UTF-8 are left out: rename them in the project")]
+    RefNames,
 }
 
 /// A repository of a project that a workspace does not receive in full.
@@ -45,7 +47,7 @@ impl HistoryWarning {
     fn is_copied(&self) -> bool {
         matches!(
             self.problem,
-            HistoryProblem::PartialClone | HistoryProblem::Filters
+            HistoryProblem::PartialClone | HistoryProblem::Filters | HistoryProblem::RefNames
         )
     }
 

@@ -38,6 +38,7 @@ declare namespace Bridge {
     ERRNO_CODES: Record<string, number>;
     HEAPU8: Uint8Array;
     HEAPU32: Uint32Array;
+    SYSCALLS: { getStr(address: number): string };
     /** loader.js calls this before each fcntl(2). */
     onFileControl?(fd: number, command: number, argumentsAddress: number): void;
     mmapAlloc(length: number): number;

@@ -3,6 +3,7 @@
 // JavaScript, commands and the file API change these files without Emscripten's knowledge. Its own NODEFS caches every
 // node, so it would report deleted files and old file types. Here each lookup creates a node that no cache retains.
 
+import { Buffer, isUtf8 } from "node:buffer";
 import fs from "node:fs";
 import process from "node:process";
 
@@ -28,7 +29,7 @@ const MUTATIONS = new Set(["setattr", "rename", "unlink", "write", "msync"]);
 
 // User code can replace the members of the module.
 const {
-  chmodSync, closeSync, fchmodSync, fstatSync, fsyncSync, ftruncateSync, lstatSync, mkdirSync, openSync, readSync,
+  chmodSync, closeSync, existsSync, fchmodSync, fstatSync, fsyncSync, ftruncateSync, lstatSync, mkdirSync, openSync, readSync,
   readdirSync, readlinkSync, renameSync, rmdirSync, statSync, statfsSync, symlinkSync, truncateSync, unlinkSync,
   utimesSync, writeSync,
 } = fs;
@@ -263,6 +264,17 @@ export function mountSessionFiles(module, onMapped, isOutdated) {
     },
   }));
 
+  // Every system call reads its paths here. Emscripten's own decoder gives different paths the same text: it replaces
+  // or misreads invalid bytes, and drops a leading byte order mark.
+  module.SYSCALLS.getStr = (address) => {
+    if (address === 0) return "";
+    const heap = module.HEAPU8;
+    const bytes = Buffer.from(heap.buffer, address, heap.indexOf(0, address) - address);
+    if (isUtf8(bytes)) return bytes.toString();
+    // An errno has no room for a remedy, but `node:fs` adds one to the run's warnings.
+    existsSync(bytes);
+    throw errnoError("EILSEQ");
+  };
   FS.rmdir("/tmp");
   for (const name of SHARED_DIRECTORIES) {
     const node = createNode(FS.root, name, S_IFDIR);

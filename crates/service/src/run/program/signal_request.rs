@@ -17,11 +17,21 @@ struct SignalRequest {
     until_ms: u64,
 }
 
+#[derive(Deserialize)]
+struct SignalName {
+    #[serde(rename = "name")]
+    _name: String,
+}
+
 /// Parses the request of a `signal()` call, or returns why it is invalid.
 pub(super) fn read(call: u32, request: &str) -> Result<TaskAsk, String> {
     let parsed: SignalRequest = json_text::parse(request).map_err(|error| error.to_string())?;
     if !cluster::state::is_name(&parsed.name) {
         return Err("a signal name must be 1 to 256 bytes without control characters".to_owned());
+    }
+    // Without the replacement, which would give two signals the same name, only a well-formed name can be parsed.
+    if serde_json::from_str::<SignalName>(request).is_err() {
+        return Err("a signal name must not contain half of a surrogate pair".to_owned());
     }
     let schema = parsed
         .schema

@@ -3,7 +3,7 @@
 use common::config::ProjectAccess;
 
 use super::root::{EntryMetadata, Root};
-use super::{Action, Request};
+use super::{Action, OmittedEntries, Request};
 use crate::blobs::PACK_BYTES_MAX;
 use crate::workspace::{Failure, Workspaces};
 
@@ -38,15 +38,21 @@ impl MountedFiles {
         root.stat(&path)
     }
 
-    pub fn list(&self, path: &str) -> Result<Vec<(String, EntryMetadata)>, Failure> {
+    pub fn list(
+        &self,
+        path: &str,
+        omitted: &mut OmittedEntries,
+    ) -> Result<Vec<(String, EntryMetadata)>, Failure> {
         if path.is_empty() {
             let mounts = self.workspaces.0.mounts.list(&self.access).into_iter();
             return Ok(mounts
                 .map(|(name, metadata)| (name.to_owned(), metadata))
                 .collect());
         }
-        let (root, path) = self.open(path)?;
-        root.list(&path)
+        let (root, inner_path) = self.open(path)?;
+        let listing = root.list(&inner_path)?;
+        omitted.add(path, &listing.omitted);
+        Ok(listing.entries)
     }
 
     /// Reads a whole file, which may have grown beyond `expected_bytes`. Fails if it exceeds `bytes_max`.

@@ -1,7 +1,10 @@
 //! Host directories that code can access under `/mnt`. All operations do blocking I/O.
 
 mod direct;
+mod omitted;
 mod root;
+
+use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use common::config::{Mount, ProjectAccess};
@@ -10,6 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 pub(crate) use self::direct::MountedFiles;
+pub(crate) use self::omitted::OmittedEntries;
 pub(crate) use self::root::EntryMetadata;
 use self::root::Root;
 use super::Failure;
@@ -105,6 +109,7 @@ impl Mounts {
         request: &Request,
         body: &[u8],
         access: &ProjectAccess,
+        omitted: &Mutex<OmittedEntries>,
     ) -> Result<(Value, Bytes), Failure> {
         let reply = |found: Value| json!({"node": self.node, "found": found});
         if request.path.is_empty() && matches!(request.action, Action::List) {
@@ -115,7 +120,18 @@ impl Mounts {
         let (mut found, mut bytes) = (Value::Null, Vec::new());
         match request.action {
             Action::Stat => found = json!(root.stat(path)?),
-            Action::List => found = json!(root.list(path)?),
+            Action::List => {
+                let listing = root.list(path)?;
+                let mut reply = reply(json!(listing.entries));
+                let mut own = OmittedEntries::default();
+                own.add(&request.path, &listing.omitted);
+                if let Some(warning) = own.take_warning() {
+                    reply["warning"] = warning.into();
+                    let mut omitted = omitted.lock().unwrap_or_else(PoisonError::into_inner);
+                    omitted.add(&request.path, &listing.omitted);
+                }
+                return Ok((reply, Bytes::new()));
+            }
             Action::Read { position, length } => bytes = root.read(path, position, length)?,
             Action::MayWrite => {}
             Action::Write { position } => root.write(path, position, body)?,

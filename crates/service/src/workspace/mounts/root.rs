@@ -1,8 +1,10 @@
 //! File operations that are confined to one mounted directory.
 
+use std::ffi::OsStr;
 use std::fs::{File, FileTimes};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -39,6 +41,14 @@ pub(crate) struct EntryMetadata {
     /// The target of a symbolic link.
     pub target: Option<String>,
     pub leads_out: bool,
+}
+
+/// The contents of a directory.
+#[derive(Default)]
+pub(super) struct Listing {
+    pub entries: Vec<(String, EntryMetadata)>,
+    /// The entries whose name or link target is not UTF-8.
+    pub omitted: Vec<PathBuf>,
 }
 
 impl Root {
@@ -130,29 +140,40 @@ impl Root {
             changed_ms: ms(it.ctime(), it.ctime_nsec()),
             target: target
                 .transpose()?
-                .map(|it| it.to_string_lossy().into_owned()),
+                .map(|target| target.into_string().map_err(|_| encoding_error()))
+                .transpose()?,
             leads_out: it.is_symlink()
                 && self.open_beneath(path, OFlags::PATH, 0).err() == Some(escape_error()),
         })
     }
 
-    /// Lists a directory, skipping names that are not UTF-8 and entries that disappear during the listing.
-    pub fn list(&self, path: &str) -> Result<Vec<(String, EntryMetadata)>, Failure> {
-        let mut found = Vec::new();
+    /// Lists a directory, skipping entries that disappear during the listing.
+    pub fn list(&self, path: &str) -> Result<Listing, Failure> {
+        let mut listing = Listing::default();
         for entry in Dir::new(self.open_beneath(path, OFlags::DIRECTORY, 0)?)? {
-            if found.len() == NAMES_MAX {
+            if listing.entries.len() + listing.omitted.len() == NAMES_MAX {
                 return Err(Failure::io(format!(
                     "the directory has more than {NAMES_MAX} entries"
                 )));
             }
-            if let Ok(name) = entry?.file_name().to_str()
-                && !matches!(name, "." | "..")
-                && let Ok(facts) = self.stat(&format!("{path}/{name}"))
-            {
-                found.push((name.to_owned(), facts));
+            let entry = entry?;
+            let raw_name = OsStr::from_bytes(entry.file_name().to_bytes());
+            let entry_path = format!("{path}/{}", raw_name.display());
+            match raw_name.to_str() {
+                Some("." | "..") => {}
+                Some(name) => match self.stat(&entry_path) {
+                    Ok(metadata) => listing.entries.push((name.to_owned(), metadata)),
+                    Err(failure) if failure == encoding_error() => {
+                        listing.omitted.push(name.into())
+                    }
+                    Err(_) => {}
+                },
+                // A warning must not name a project that the run may not see.
+                None if self.open_parent(&entry_path).is_err() => {}
+                None => listing.omitted.push(raw_name.into()),
             }
         }
-        Ok(found)
+        Ok(listing)
     }
 
     pub fn read(&self, path: &str, position: u64, length: u64) -> Result<Vec<u8>, Failure> {
@@ -233,6 +254,10 @@ impl Root {
 /// Keeps only the permission bits, so that code can never set setuid or setgid.
 fn permissions(mode: u32) -> Mode {
     Mode::from_raw_mode(mode & 0o777)
+}
+
+fn encoding_error() -> Failure {
+    Failure::new("EILSEQ", "the target of the link is not valid UTF-8")
 }
 
 fn escape_error() -> Failure {

@@ -5,6 +5,7 @@ const { posix } = require("path");
 const { cwd } = require("internal:cwd");
 const { ERR_INVALID_ARG_TYPE, ERR_INVALID_ARG_VALUE, ERR_OUT_OF_RANGE } = require("internal:errors").codes;
 const { constants } = require("internal:fs/constants");
+const { decodePath, toWellFormedPath } = require("internal:fs/encoding");
 const { coded } = require("internal:fs/errors");
 const { umask } = require("internal:process/umask");
 const {
@@ -53,15 +54,14 @@ exports.toPath = (value, name = "path") => {
     path = require("url").fileURLToPath(path);
   }
   if (path instanceof Uint8Array) {
-    path = Buffer.from(path.buffer, path.byteOffset, path.byteLength).toString();
+    path = decodePath(path);
   } else if (typeof path !== "string") {
     throw new ERR_INVALID_ARG_TYPE(name, ["string", "Buffer", "URL"], value);
   }
   if (path.includes("\0")) {
     throw new ERR_INVALID_ARG_VALUE(name, value, "must be a string, Uint8Array, or URL without null bytes");
   }
-  // Names are UTF-8, which has no lone surrogates.
-  return path.isWellFormed() ? path : path.toWellFormed();
+  return toWellFormedPath(path);
 };
 
 /** @param {string} path */

@@ -1,6 +1,6 @@
 // What callers give to `node:sqlite`, checked. Node words these errors otherwise than those of its other modules.
 
-const { Buffer } = require("buffer");
+const { decodePath, toWellFormedPath } = require("internal:fs/encoding");
 const { coded } = require("internal:fs/errors");
 const { isInt32 } = require("internal:validators");
 const { isUint8Array } = require("util/types");
@@ -38,14 +38,14 @@ exports.optionsOf = (options = {}) => {
 /** A URL stays one: SQLite reads its query. @param {unknown} value @returns {string} */
 exports.toLocation = (value) => {
   const href = value?.href;
-  const path = isUint8Array(value) ? Buffer.from(value).toString() : (href ?? value);
+  const path = isUint8Array(value) ? decodePath(value) : (href ?? value);
   if (typeof path !== "string" || path.includes("\0")) {
     throw wrongType("path", "a string, Uint8Array, or URL without null bytes");
   }
   if (path === href && !href.startsWith("file:")) {
     throw coded(TypeError, "ERR_INVALID_URL_SCHEME", "The URL must be of scheme file:");
   }
-  return path;
+  return toWellFormedPath(path);
 };
 
 /** The first argument of constructors that only a database may call. */

@@ -1,11 +1,11 @@
 // What SQLite asks of the workspace. Paths and contents go through one array, so that no code sees SQLite's memory.
 
-const { Buffer } = require("buffer");
+const { Buffer, isUtf8 } = require("buffer");
 const { dirname, join } = require("path");
 const { errorOf } = require("internal:fs/errors");
 const openFiles = require("internal:sqlite/open_files");
 const descriptors = require("internal:workspace/descriptors");
-const { EISDIR } = require("internal:workspace/failures");
+const { EILSEQ, EISDIR } = require("internal:workspace/failures");
 const { FOLLOW, KEEP, find, realPath } = require("internal:workspace/paths");
 require("internal:workspace");
 
@@ -17,8 +17,11 @@ exports.room = room;
 
 /** @param {number} length */
 const bytes = (length) => new Uint8Array(memory, 0, length);
-/** @param {number} length */
-const path = (length) => room.toString("utf8", 0, length);
+/** SQL and URIs can spell any bytes. @param {number} length */
+const path = (length) => {
+  if (!isUtf8(bytes(length))) throw EILSEQ;
+  return room.toString("utf8", 0, length);
+};
 
 /** Links are followed, so that all names of a database lead to one journal. @param {string} given */
 const fullPath = (given) => {

@@ -28,6 +28,7 @@ exports.EROFS = failure("EROFS", 30, "read-only file system");
 exports.ENAMETOOLONG = failure("ENAMETOOLONG", 36, "name too long");
 exports.ENOTEMPTY = failure("ENOTEMPTY", 39, "directory not empty");
 exports.ELOOP = failure("ELOOP", 40, "too many symbolic links encountered");
+exports.EILSEQ = failure("EILSEQ", 84, "illegal byte sequence");
 
 /** The same with a reason. @param {Failure} plain @param {string} why */
 const because = ({ code, errno, text }, why) => failure(code, -errno, `${text} (${why})`);

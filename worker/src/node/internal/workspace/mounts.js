@@ -7,7 +7,8 @@ const { EACCES, ENOENT, EXDEV, because, toldBy } = require("internal:workspace/f
 const { touchContents, uncounted } = require("internal:workspace/nodes");
 const { PACK_BYTES_MAX } = require("internal:workspace/packs");
 const { root } = require("internal:workspace/paths");
-const { RUN } = internal;
+const { PROGRAM, RUN } = internal;
+const { console } = globalThis;
 const { shared } = host;
 
 /** @typedef {import("./nodes").Node} Node @typedef {import("./paths").Place} Place */
@@ -19,6 +20,7 @@ const LEADS_OUT = because(EACCES, "the symbolic link points outside the mounted 
 /** By the name of a mount, the node on which the session has used it. */
 const usedOn = { __proto__: null };
 let lastRun = 0;
+let printedWarning = "";
 
 /** Has the node do something to a path below /mnt. @param {string} path @param {object} what */
 const call = (path, what, body, target) => {
@@ -44,7 +46,13 @@ const entriesOf = (directory) => ({
     }
   },
   *[Symbol.iterator]() {
-    for (const [name, facts] of call(directory.mounted, { do: "list" }).reply.found) {
+    const { found, warning } = call(directory.mounted, { do: "list" }).reply;
+    // The node adds the warning to the reply, but a task's report has only the warnings since its last step.
+    if (typeof warning === "string" && shared[PROGRAM] !== 0 && warning !== printedWarning) {
+      printedWarning = warning;
+      console.warn(warning);
+    }
+    for (const [name, facts] of found) {
       yield [name, nodeOf(directory, name, facts)];
     }
   },

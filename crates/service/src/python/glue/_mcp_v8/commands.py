@@ -153,6 +153,8 @@ def _run_in_sandbox(words: list[str], command: Command) -> Outcome | None:
         "env": dict(command.environment.items() - _interpreter_environment.items()),
         "timeout": None if command.timeout_secs is None else max(1, math.ceil(command.timeout_secs * 1000)),
     }
+    for text in *words, command.directory, *command.environment, *command.environment.values():
+        _require_utf8(text)
     result = _mcp_v8_bridge.run_command(json.dumps(request), to_js(command.input))
     failure = None if result.failure is None else Failure.parse(result.failure)
     if failure is None or failure.code == "ETIMEDOUT":
@@ -160,6 +162,14 @@ def _run_in_sandbox(words: list[str], command: Command) -> Outcome | None:
     if failure.code == "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM":
         return None
     raise _to_error(failure, words[0])
+
+
+def _require_utf8(text: str) -> None:
+    """A command would receive U+FFFD for each escaped byte, so that different names would become equal."""
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        raise OSError(errno.EILSEQ, "the arguments and variables of a command must be valid UTF-8", text) from None
 
 
 def _command_line(args: Any, shell: bool, executable: str | None) -> list[str]:

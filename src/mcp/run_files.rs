@@ -1,13 +1,12 @@
 //! The files that a session's runs returned, as MCP resources: `run://{session}/{heap}/{path}`.
 
 use common::caller::Caller;
-use percent_encoding::percent_decode_str;
 use rmcp::ErrorData;
 use rmcp::model::{CacheScope, ReadResourceResult, ResourceTemplate};
 use service::files::Files;
 
 use super::file_links;
-use super::workspace::read_error;
+use super::workspace::{decode_name, read_error};
 
 /// The URI prefix of returned files.
 pub(super) const SCHEME: &str = "run://";
@@ -40,12 +39,10 @@ pub(super) async fn read(
             None,
         )
     };
-    let [session, heap, path] = split(uri)
-        .ok_or_else(malformed)?
-        .map(|part| percent_decode_str(part).decode_utf8_lossy());
-    let run = heap.parse().map_err(|_| malformed())?;
+    let [session, heap, path] = split(uri).ok_or_else(malformed)?.map(decode_name);
+    let run = heap?.parse().map_err(|_| malformed())?;
     let file = files
-        .returned(caller, &session, run, &path)
+        .returned(caller, &session?, run, &path?)
         .await
         .map_err(|error| read_error(&error, uri))?;
     let contents = file_links::contents(file.contents, &file.media_type, uri);

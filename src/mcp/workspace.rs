@@ -35,6 +35,14 @@ pub(super) fn read_error(error: &Error, uri: &str) -> ErrorData {
     }
 }
 
+/// Decodes a part of a URI. Replacing invalid bytes would lead to the session or file of another name.
+pub(super) fn decode_name(encoded: &str) -> Result<String, ErrorData> {
+    let name = percent_decode_str(encoded).decode_utf8().map_err(|_| {
+        ErrorData::invalid_params(format!("{encoded} is not percent-encoded UTF-8"), None)
+    })?;
+    Ok(name.into_owned())
+}
+
 /// Reads a `workspace://` resource.
 pub(super) async fn read(
     files: &Files,
@@ -44,8 +52,8 @@ pub(super) async fn read(
     let unread = |error: Error| read_error(&error, uri);
     let location = uri.strip_prefix(SCHEME).unwrap_or(uri);
     let (session, path) = location.split_once('/').unwrap_or((location, ""));
-    let [session, path] = [session, path].map(|it| percent_decode_str(it).decode_utf8_lossy());
-    let path = FilePath::try_from(path.into_owned()).map_err(|why| unread(why.into()))?;
+    let session = decode_name(session)?;
+    let path = FilePath::try_from(decode_name(path)?).map_err(|why| unread(why.into()))?;
     let found = files
         .find(caller, &session, &path, false)
         .await

@@ -38,6 +38,8 @@ pub enum JsonKind {
     Value,
     /// At the top level.
     Request,
+    /// In `params` of a JSON-RPC message, or in a tool's `arguments` there.
+    McpMessage,
 }
 
 /// A name has a lone surrogate.
@@ -110,6 +112,15 @@ impl JsonKind {
         match self {
             Self::Value => &[],
             Self::Request => objects,
+            Self::McpMessage => match objects {
+                [message, params, arguments @ ..]
+                    if message.key == "params" && params.key == "arguments" =>
+                {
+                    arguments
+                }
+                [message, params @ ..] if message.key == "params" => params,
+                _ => &[],
+            },
         }
     }
 }

@@ -15,7 +15,7 @@ use service::workspace::RunFileRequest;
 use super::arguments::{ArgumentError, Arguments, wrong_type};
 use super::{ToolError, reply, run_options};
 use crate::mcp::console::CallNotifier;
-use crate::wire::{ValidationError, target, template};
+use crate::wire::{UniqueFiles, ValidationError, target, template};
 
 /// Runs a request whose timeout is at most `timeout_ms_max`, and streams its output to a client that wants it.
 pub(in crate::mcp) async fn run_and_follow(
@@ -101,7 +101,7 @@ async fn follow(
 /// Takes the arguments `files` and `return_files`.
 pub(super) fn files(arguments: &mut Arguments) -> Result<Option<Arc<RunFileRequest>>, ToolError> {
     let files = RunFileRequest {
-        inline: arguments.collection("files")?,
+        inline: arguments.collection::<UniqueFiles>("files")?.0,
         returned: arguments.collection("return_files")?,
         ..RunFileRequest::default()
     };

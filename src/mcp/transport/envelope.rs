@@ -10,7 +10,7 @@ use rmcp::model::{ErrorData, JsonRpcError, RequestId};
 use serde::Deserialize;
 use serde_json::error::Category;
 
-use crate::wire::LARGE_BODY_HINT;
+use crate::wire::{JsonKind, LARGE_BODY_HINT, check_names};
 
 /// The two fields of a JSON-RPC message that a transport needs.
 ///
@@ -77,7 +77,13 @@ pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes
         let error = ErrorData::invalid_request(message, None);
         Box::new(error_reply(StatusCode::PAYLOAD_TOO_LARGE, None, error))
     })?;
-    match text::decode(&body) {
+    let decoded = text::decode(&body);
+    if let Ok(text) = &decoded
+        && let Err((id, error)) = require_valid_names(text)
+    {
+        return Err(Box::new(error_reply(StatusCode::BAD_REQUEST, id, error)));
+    }
+    match decoded {
         Ok(Cow::Borrowed(text)) => Ok(match json_text::for_serde(text) {
             Cow::Borrowed(text) => body.slice_ref(text.as_bytes()),
             Cow::Owned(text) => text.into(),
@@ -88,6 +94,17 @@ pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes
             Err(Box::new(error_reply(StatusCode::BAD_REQUEST, None, error)))
         }
     }
+}
+
+/// Refuses a message whose names would lose a lone surrogate. The error carries the request id, if known.
+pub(super) fn require_valid_names(text: &str) -> Result<(), (Option<RequestId>, ErrorData)> {
+    check_names(text, JsonKind::McpMessage).map_err(|error| {
+        let text = json_text::for_serde(text);
+        let id = Envelope::parse(text.as_bytes())
+            .ok()
+            .and_then(|envelope| envelope.id);
+        (id, ErrorData::invalid_params(error.to_string(), None))
+    })
 }
 
 /// Returns the error for a body that is valid JSON but not a JSON-RPC message.

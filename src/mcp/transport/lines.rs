@@ -19,7 +19,7 @@ use tokio::io::{
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 
-use super::envelope::{Envelope, is_batch, not_a_message};
+use super::envelope::{Envelope, is_batch, not_a_message, require_valid_names};
 
 /// Maximum length of a line.
 const LINE_BYTES_MAX: u64 = 16 << 20;
@@ -157,6 +157,7 @@ fn messages(line: &[u8]) -> Result<Vec<ClientJsonRpcMessage>, (Option<RequestId>
             ErrorData::parse_error(format!("cannot decode the line: {error}"), None),
         )
     })?;
+    require_valid_names(&text)?;
     let text = json_text::for_serde(&text);
     if is_batch(text.as_bytes()) {
         return serde_json::from_str(&text).map_err(|error| {

@@ -1,6 +1,7 @@
 //! No conversion gives two files, sessions, labels or signals the same name.
 
 mod files;
+mod mcp;
 mod requests;
 
 use reqwest::{Client, Method};

@@ -7,6 +7,7 @@ use aws_sdk_s3::Client;
 use aws_sdk_s3::config::retry::{RetryConfig, RetryPartition, TokenBucket};
 use aws_sdk_s3::config::timeout::TimeoutConfig;
 use aws_sdk_s3::config::{Config, RequestChecksumCalculation, ResponseChecksumValidation};
+use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_s3::types::ChecksumMode;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -19,8 +20,9 @@ use super::bucket_error::{BucketError, BucketOperation};
 use super::bucket_health::{BucketFailure, Health};
 use super::bucket_settings;
 use super::server_clock::ServerClock;
+use super::throttling::ThrottleBackoff;
 
-/// Maximum number of attempts per request.
+/// Maximum number of attempts per request, unless the server throttles it.
 pub(super) const ATTEMPTS: u32 = 5;
 /// Maximum backoff between attempts. Early retries wait less.
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
@@ -31,11 +33,13 @@ pub(super) const ATTEMPT_TIMEOUT_BASE: Duration = Duration::from_secs(10);
 const ATTEMPT_TIMEOUT_PER_MIB: Duration = Duration::from_millis(500);
 /// Default part size for multipart uploads.
 const PART_BYTES: usize = 32 << 20;
+/// An object this new counts as the result of a concurrent upload. It is far less than the age at which one is deleted.
+const CONCURRENT_UPLOAD_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// A bucket on S3 or an S3-compatible server. Transient failures are retried with exponential backoff.
 #[derive(Debug)]
 pub struct Bucket {
-    pub(super) client: Client,
+    client: Client,
     pub(super) name: String,
     prefix: String,
     clock: ServerClock,
@@ -142,22 +146,46 @@ impl Bucket {
     /// # Errors
     /// Fails if the bucket does not exist, access is denied, or the server is unreachable.
     pub async fn check(&self) -> Result<(), BucketError> {
-        let listed = self.client.list_objects_v2().bucket(&self.name);
-        let listed = listed.prefix(&self.prefix).max_keys(1).send().await;
-        listed.map_err(|error| self.request_error(BucketOperation::Listing, "", error))?;
+        self.send(BucketOperation::Listing, "", |client| {
+            let listing = client.list_objects_v2().bucket(&self.name);
+            listing.prefix(&self.prefix).max_keys(1).send()
+        })
+        .await?;
         Ok(())
     }
 
-    /// Uploads an object whose SHA-256 is already known. The server verifies the upload against a checksum.
+    /// Uploads an object whose key determines its contents. The server verifies the upload against a checksum.
+    ///
+    /// Some servers accept only one write per key and second, so a throttled upload also succeeds if another has just
+    /// stored the object.
     ///
     /// # Errors
     /// Fails if the server is unreachable or rejects the request. The object may still have been written.
+    #[boxed]
     pub async fn put(&self, key: &str, bytes: Bytes, sha256: &[u8]) -> Result<(), BucketError> {
-        let put = self.put_with_checksum(key, &bytes, sha256).await;
+        let is_same_upload = |object: Object| {
+            object.age <= CONCURRENT_UPLOAD_AGE_MAX
+                && object.bytes == bytes.len() as u64
+                && object.sha256.is_none_or(|stored| stored == sha256)
+        };
+        let mut backoff = ThrottleBackoff::new();
+        let put = loop {
+            match self.put_once(key, &bytes, sha256).await {
+                Err(error) if backoff.wait_after(&error).await => {}
+                put => break put,
+            }
+            // The credentials may not allow reads.
+            let stored = self.head_once(key).await.unwrap_or_default();
+            if stored.is_some_and(is_same_upload) {
+                break Ok(());
+            }
+        };
         self.record_health(BucketOperation::Writing, put)
     }
 
-    async fn put_with_checksum(
+    /// Uploads an object, and does not retry if the server throttles the request.
+    #[boxed]
+    pub(super) async fn put_once(
         &self,
         key: &str,
         bytes: &Bytes,
@@ -165,16 +193,19 @@ impl Bucket {
     ) -> Result<(), BucketError> {
         loop {
             let proof = self.upload_checksum(bytes, sha256).await;
-            let is_sha256 = proof.sha256.is_some();
-            let put = self.client.put_object().bucket(&self.name);
-            let put = put.key(self.key(key)).body(bytes.clone().into());
-            let put = put.set_checksum_sha256(proof.sha256);
-            let put = put.set_content_md5(proof.md5).customize();
-            let timeouts = Config::builder().timeout_config(timeout(bytes.len()));
-            let put = put.config_override(timeouts).send().await;
-            match put.map_err(|error| self.request_error(BucketOperation::Writing, key, error)) {
+            let put = self.send_once(BucketOperation::Writing, key, |client| {
+                let put = client.put_object().bucket(&self.name);
+                let put = put.key(self.key(key)).body(bytes.clone().into());
+                let put = put.set_checksum_sha256(proof.sha256.clone());
+                let put = put.set_content_md5(proof.md5.clone()).customize();
+                let timeouts = Config::builder().timeout_config(timeout(bytes.len()));
+                put.config_override(timeouts).send()
+            });
+            match put.await {
                 Ok(_) => return Ok(()),
-                Err(error) if is_sha256 && error.refuses_sha256() => self.disable_sha256(&error),
+                Err(error) if proof.sha256.is_some() && error.refuses_sha256() => {
+                    self.disable_sha256(&error);
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -215,7 +246,13 @@ impl Bucket {
     pub async fn write(&self, key: &str, bytes: impl Into<Bytes>) -> Result<(), BucketError> {
         let bytes = bytes.into();
         let sha256 = Sha256::digest(&bytes);
-        self.put(key, bytes, &sha256).await
+        let mut backoff = ThrottleBackoff::new();
+        loop {
+            match self.put_once(key, &bytes, &sha256).await {
+                Err(error) if backoff.wait_after(&error).await => {}
+                written => return self.record_health(BucketOperation::Writing, written),
+            }
+        }
     }
 
     /// Downloads an object. Returns `None` if it does not exist.
@@ -239,25 +276,40 @@ impl Bucket {
     /// # Errors
     /// Fails if the server is unreachable or rejects the request.
     pub async fn head(&self, key: &str) -> Result<Option<Object>, BucketError> {
-        let head = self.client.head_object().bucket(&self.name);
-        let head = head.checksum_mode(ChecksumMode::Enabled);
-        let found = match head.key(self.key(key)).send().await {
-            Ok(found) => Ok(Some(Object {
-                key: key.to_owned(),
-                bytes: u64::try_from(found.content_length().unwrap_or_default()).unwrap_or(0),
-                age: self.clock.since(found.last_modified()),
-                // A multipart object has a composite checksum with a part count suffix, which fails to decode here.
-                sha256: found
-                    .checksum_sha256()
-                    .and_then(|it| BASE64_STANDARD.decode(it).ok()),
-            })),
-            // A HEAD response has no body, so a missing object and a missing bucket look the same.
-            Err(error) => match error.raw_response().map(|it| it.status().as_u16()) {
-                Some(404) => Ok(None),
-                _ => Err(self.request_error(BucketOperation::Reading, key, error)),
-            },
-        };
-        self.record_health(BucketOperation::Reading, found)
+        let mut backoff = ThrottleBackoff::new();
+        loop {
+            match self.head_once(key).await {
+                Err(error) if backoff.wait_after(&error).await => {}
+                found => return self.record_health(BucketOperation::Reading, found),
+            }
+        }
+    }
+
+    #[boxed]
+    async fn head_once(&self, key: &str) -> Result<Option<Object>, BucketError> {
+        let found = self.send_once(BucketOperation::Reading, key, |client| {
+            let head = client.head_object().bucket(&self.name).key(self.key(key));
+            let head = head.checksum_mode(ChecksumMode::Enabled);
+            async move {
+                match head.send().await {
+                    Ok(found) => Ok(Some(found)),
+                    // A HEAD response has no body, so a missing object and a missing bucket look the same.
+                    Err(error) => match error.raw_response().map(|raw| raw.status().as_u16()) {
+                        Some(404) => Ok(None),
+                        _ => Err(error),
+                    },
+                }
+            }
+        });
+        Ok(found.await?.map(|found| Object {
+            key: key.to_owned(),
+            bytes: u64::try_from(found.content_length().unwrap_or_default()).unwrap_or(0),
+            age: self.clock.since(found.last_modified()),
+            // A multipart object has a composite checksum with a part count suffix, which fails to decode here.
+            sha256: found
+                .checksum_sha256()
+                .and_then(|checksum| BASE64_STANDARD.decode(checksum).ok()),
+        }))
     }
 
     /// Deletes an object. Succeeds if it does not exist.
@@ -265,18 +317,19 @@ impl Bucket {
     /// # Errors
     /// Fails if the server is unreachable or rejects the request.
     pub async fn remove(&self, key: &str) -> Result<(), BucketError> {
-        let remove = self.client.delete_object().bucket(&self.name);
-        let removed = match remove.key(self.key(key)).send().await {
+        let removal = self.send(BucketOperation::Removing, key, |client| {
+            let removal = client.delete_object().bucket(&self.name);
+            removal.key(self.key(key)).send()
+        });
+        let removed = match removal.await {
             Ok(reply) => {
                 self.is_versioned
                     .fetch_or(reply.delete_marker() == Some(true), Ordering::Relaxed);
                 Ok(())
             }
-            Err(error) => match self.request_error(BucketOperation::Removing, key, error) {
-                // Some servers report a missing key as an error, although S3 does not.
-                BucketError::Refused { code, .. } if code == "NoSuchKey" => Ok(()),
-                error => Err(error),
-            },
+            // Some servers report a missing key as an error, although S3 does not.
+            Err(BucketError::Refused { code, .. }) if code == "NoSuchKey" => Ok(()),
+            Err(error) => Err(error),
         };
         self.record_health(BucketOperation::Removing, removed)
     }
@@ -293,12 +346,15 @@ impl Bucket {
     }
 
     async fn list_all(&self, folder: &str) -> Result<Vec<Object>, BucketError> {
-        let listing = self.client.list_objects_v2().bucket(&self.name);
-        let mut pages = listing.prefix(self.key(folder)).into_paginator().send();
         let mut found = Vec::new();
-        while let Some(page) = pages.next().await {
-            let page =
-                page.map_err(|error| self.request_error(BucketOperation::Listing, folder, error))?;
+        let mut token = None;
+        loop {
+            let page = self.send(BucketOperation::Listing, folder, |client| {
+                let listing = client.list_objects_v2().bucket(&self.name);
+                let listing = listing.prefix(self.key(folder));
+                listing.set_continuation_token(token.clone()).send()
+            });
+            let page = page.await?;
             for object in page.contents() {
                 let key = object.key().and_then(|key| key.strip_prefix(&self.prefix));
                 found.extend(key.map(|key| Object {
@@ -308,8 +364,23 @@ impl Bucket {
                     sha256: None,
                 }));
             }
+            let next = page
+                .next_continuation_token
+                .filter(|next| !next.is_empty() && Some(next) != token.as_ref());
+            token = match next {
+                Some(next) => Some(next),
+                // Callers draw conclusions from what a listing lacks.
+                None if page.is_truncated == Some(true) => {
+                    return Err(BucketError::Unavailable {
+                        bucket: self.name.clone(),
+                        doing: BucketOperation::Listing,
+                        key: self.key(folder),
+                        cause: "the listing is truncated, and has no continuation token".into(),
+                    });
+                }
+                None => return Ok(found),
+            };
         }
-        Ok(found)
     }
 
     pub(super) fn key(&self, key: &str) -> String {
@@ -324,16 +395,43 @@ impl Bucket {
         self.health.record(doing, went)
     }
 
-    pub(super) fn request_error<E>(
+    /// Sends a request, and repeats it for as long as [`ThrottleBackoff`] allows.
+    pub(super) async fn send<T, E, F>(
         &self,
         doing: BucketOperation,
         key: &str,
-        error: aws_sdk_s3::error::SdkError<E>,
-    ) -> BucketError
+        request: impl Fn(&Client) -> F,
+    ) -> Result<T, BucketError>
     where
-        E: aws_sdk_s3::error::ProvideErrorMetadata + std::error::Error + Send + Sync + 'static,
+        E: ProvideErrorMetadata + std::error::Error + Send + Sync + 'static,
+        F: Future<Output = Result<T, SdkError<E>>>,
     {
-        BucketError::new(&self.name, doing, &self.key(key), error)
+        let mut backoff = ThrottleBackoff::new();
+        loop {
+            let error = match self.send_once(doing, key, &request).await {
+                Ok(reply) => return Ok(reply),
+                Err(error) => error,
+            };
+            if !backoff.wait_after(&error).await {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Sends a request with only the SDK's retries.
+    async fn send_once<T, E, F>(
+        &self,
+        doing: BucketOperation,
+        key: &str,
+        request: impl Fn(&Client) -> F,
+    ) -> Result<T, BucketError>
+    where
+        E: ProvideErrorMetadata + std::error::Error + Send + Sync + 'static,
+        F: Future<Output = Result<T, SdkError<E>>>,
+    {
+        // The SDK's futures are large.
+        let reply = Box::pin(request(&self.client)).await;
+        reply.map_err(|error| BucketError::new(&self.name, doing, &self.key(key), error))
     }
 
     pub(super) fn interrupted_error(

@@ -1,6 +1,7 @@
 //! Classifies S3 failures and gives each one an actionable message.
 
 use std::fmt;
+use std::time::Duration;
 
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 
@@ -20,6 +21,9 @@ const WRONG_REGION_CODES: [&str; 3] = [
     "PermanentRedirect",
     "IllegalLocationConstraintException",
 ];
+
+/// S3 error codes that ask for a later attempt, whatever their status. `OperationAborted` reports a concurrent write.
+const THROTTLED_CODES: [&str; 2] = ["SlowDown", "OperationAborted"];
 
 /// The kind of bucket operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +106,24 @@ pub enum BucketError {
         /// The underlying error.
         cause: Cause,
     },
-    /// The server was unreachable, timed out, throttled the request or had an internal error, even after retries.
+    /// The server kept asking for fewer requests.
+    #[error(
+        "S3 is throttling the requests to {doing} {key:?} in bucket {bucket} ({code}): retry later, or raise the \
+         bucket's rate limit"
+    )]
+    Throttled {
+        /// The bucket's name.
+        bucket: String,
+        /// The operation that failed.
+        doing: BucketOperation,
+        /// The object's key.
+        key: String,
+        /// The server's error code.
+        code: String,
+        /// The delay that the server asked for.
+        retry_after: Option<Duration>,
+    },
+    /// The server was unreachable, timed out or had an internal error, even after retries.
     #[error("S3 is not responding: can't {doing} {key:?} in bucket {bucket}: {cause}")]
     Unavailable {
         /// The bucket's name.
@@ -182,6 +203,18 @@ impl BucketError {
                             code,
                         }
                     }
+                    _ if status == 429 || THROTTLED_CODES.contains(&&*code) => Self::Throttled {
+                        bucket,
+                        doing,
+                        key,
+                        code,
+                        retry_after: error
+                            .raw()
+                            .headers()
+                            .get("retry-after")
+                            .and_then(|secs| secs.parse().ok())
+                            .map(Duration::from_secs),
+                    },
                     // Unlike other 5xx statuses, "not implemented" is permanent.
                     501 => Self::Refused {
                         bucket,
@@ -190,7 +223,7 @@ impl BucketError {
                         code,
                         message,
                     },
-                    429 | 500.. => Self::Unavailable {
+                    500.. => Self::Unavailable {
                         bucket,
                         doing,
                         key,

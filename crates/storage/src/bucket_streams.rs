@@ -80,20 +80,18 @@ impl Bucket {
 
     /// Requests the object from byte offset `from`. Returns the body and its length.
     async fn open(&self, key: &str, from: u64) -> Result<Option<(ByteStream, u64)>, BucketError> {
-        let get = self.client.get_object().bucket(&self.name);
         let range = (from > 0).then(|| format!("bytes={from}-"));
-        match get.key(self.key(key)).set_range(range).send().await {
+        let reply = self.send(BucketOperation::Reading, key, |client| {
+            let get = client.get_object().bucket(&self.name);
+            get.key(self.key(key)).set_range(range.clone()).send()
+        });
+        match reply.await {
             Ok(got) => {
                 let length = u64::try_from(got.content_length().unwrap_or_default()).unwrap_or(0);
                 Ok(Some((got.body, length)))
             }
-            Err(error) => {
-                let service_error = error.as_service_error();
-                match service_error.is_some_and(|it| it.is_no_such_key()) {
-                    true => Ok(None),
-                    false => Err(self.request_error(BucketOperation::Reading, key, error)),
-                }
-            }
+            Err(BucketError::Refused { code, .. }) if code == "NoSuchKey" => Ok(None),
+            Err(error) => Err(error),
         }
     }
 }
@@ -185,10 +183,12 @@ impl ObjectWriter<'_> {
             return;
         };
         let bucket = self.bucket;
-        let abort = bucket.client.abort_multipart_upload();
-        let abort = abort.bucket(&bucket.name).key(bucket.key(&self.key));
-        if let Err(error) = abort.upload_id(upload_id).send().await {
-            let error = bucket.request_error(BucketOperation::Removing, &self.key, error);
+        let abort = bucket.send(BucketOperation::Removing, &self.key, |client| {
+            let abort = client.abort_multipart_upload().bucket(&bucket.name);
+            let abort = abort.key(bucket.key(&self.key));
+            abort.upload_id(&upload_id).send()
+        });
+        if let Err(error) = abort.await {
             tracing::warn!(%error, "cannot abort a multipart upload; its parts remain in the bucket");
         }
     }
@@ -197,13 +197,13 @@ impl ObjectWriter<'_> {
         let bucket = self.bucket;
         loop {
             let sha256 = bucket.supports_sha256();
-            let create = bucket.client.create_multipart_upload();
-            let create = create.bucket(&bucket.name).key(bucket.key(&self.key));
-            let create = create.set_checksum_algorithm(sha256.then_some(ChecksumAlgorithm::Sha256));
-            let created = create.send().await;
-            match created
-                .map_err(|error| bucket.request_error(BucketOperation::Writing, &self.key, error))
-            {
+            let created = bucket.send(BucketOperation::Writing, &self.key, |client| {
+                let create = client.create_multipart_upload().bucket(&bucket.name);
+                let create = create.key(bucket.key(&self.key));
+                let algorithm = sha256.then_some(ChecksumAlgorithm::Sha256);
+                create.set_checksum_algorithm(algorithm).send()
+            });
+            match created.await {
                 Ok(created) => return Ok(created.upload_id.unwrap_or_default()),
                 Err(error) if sha256 && error.refuses_sha256() => bucket.disable_sha256(&error),
                 Err(error) => return Err(error),
@@ -234,17 +234,18 @@ impl ObjectWriter<'_> {
         let bucket = self.bucket;
         loop {
             let proof = bucket.upload_checksum(part, &sha256).await;
-            let send = bucket.client.upload_part().bucket(&bucket.name);
-            let send = send.key(bucket.key(&self.key));
-            let send = send.set_upload_id(self.upload_id.clone());
-            let send = send.part_number(number).body(part.clone().into());
-            let send = send.set_checksum_sha256(proof.sha256.clone());
-            let send = send.set_content_md5(proof.md5).customize();
-            let timeouts = Config::builder().timeout_config(timeout(part.len()));
-            let sent = send.config_override(timeouts).send().await;
-            match sent
-                .map_err(|error| bucket.request_error(BucketOperation::Writing, &self.key, error))
-            {
+            let sent = bucket.send(BucketOperation::Writing, &self.key, |client| {
+                let send = client.upload_part().bucket(&bucket.name);
+                let send = send.key(bucket.key(&self.key));
+                let send = send.set_upload_id(self.upload_id.clone());
+                let send = send.part_number(number).body(part.clone().into());
+                let send = send.set_checksum_sha256(proof.sha256.clone());
+                let send = send.set_content_md5(proof.md5.clone()).customize();
+                let timeouts = Config::builder().timeout_config(timeout(part.len()));
+                send.config_override(timeouts).send()
+            });
+            let sent = sent.await;
+            match sent {
                 Ok(sent) => {
                     return Ok(CompletedPart::builder()
                         .part_number(number)
@@ -261,22 +262,21 @@ impl ObjectWriter<'_> {
     }
 
     async fn complete(&self) -> Result<(), BucketError> {
-        let parts = CompletedMultipartUpload::builder().set_parts(Some(self.parts.clone()));
         let bucket = self.bucket;
-        let complete = bucket.client.complete_multipart_upload();
-        let complete = complete.bucket(&bucket.name).key(bucket.key(&self.key));
-        let complete = complete.set_upload_id(self.upload_id.clone());
-        let complete = complete.multipart_upload(parts.build()).customize();
-        let timeouts = timeout(0)
-            .to_builder()
-            .read_timeout(COMPLETE_TIMEOUT)
-            .operation_attempt_timeout(COMPLETE_TIMEOUT);
-        let timeouts = Config::builder().timeout_config(timeouts.build());
-        let completed = complete.config_override(timeouts).send().await;
-        let completed = match completed {
-            Ok(_) => Ok(()),
-            Err(error) => Err(bucket.request_error(BucketOperation::Writing, &self.key, error)),
-        };
+        let completed = bucket.send(BucketOperation::Writing, &self.key, |client| {
+            let parts = CompletedMultipartUpload::builder().set_parts(Some(self.parts.clone()));
+            let complete = client.complete_multipart_upload().bucket(&bucket.name);
+            let complete = complete.key(bucket.key(&self.key));
+            let complete = complete.set_upload_id(self.upload_id.clone());
+            let complete = complete.multipart_upload(parts.build()).customize();
+            let timeouts = timeout(0)
+                .to_builder()
+                .read_timeout(COMPLETE_TIMEOUT)
+                .operation_attempt_timeout(COMPLETE_TIMEOUT);
+            let timeouts = Config::builder().timeout_config(timeouts.build());
+            complete.config_override(timeouts).send()
+        });
+        let completed = completed.await.map(drop);
         if let Err(BucketError::Refused { code, .. }) = &completed
             && code == "NoSuchUpload"
         {

@@ -6,15 +6,21 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use bytes::Bytes;
 use common::erased::boxed;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tokio::sync::Semaphore;
 
-use super::{Bucket, BucketError};
+use super::throttling::ThrottleBackoff;
+use super::{Bucket, BucketError, BucketOperation};
 
 const KEY: &str = "claim.json";
 const FORMAT: u32 = 1;
 /// Number of periods that a claim must stay unchanged before another cluster may take over.
 const TAKEOVER_PERIODS: u32 = 3;
+/// Some servers accept only one write per key in this time.
+const WRITE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// A node's handle for reading and renewing the claim on a bucket.
 #[derive(Debug)]
@@ -23,8 +29,16 @@ pub struct Claim {
     period: Duration,
     /// When this node first saw that another cluster holds the claim.
     lost: Mutex<Option<SystemTime>>,
-    /// When this node started its last successful write of the claim.
-    written: Mutex<Option<Instant>>,
+    /// This node's last successful write of the claim.
+    written: Mutex<Option<ClaimWrite>>,
+    /// Has one permit, which serializes renewals.
+    renewing: Semaphore,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ClaimWrite {
+    started: Instant,
+    ended: Instant,
 }
 
 /// The contents of `claim.json`.
@@ -87,6 +101,11 @@ impl ClaimRecord {
     pub fn takeover_delay(&self) -> Duration {
         Duration::from_millis(self.period_ms) * TAKEOVER_PERIODS
     }
+
+    fn to_bytes(&self) -> Bytes {
+        let json = serde_json::to_vec(self).expect("a claim serializes to JSON");
+        json.into()
+    }
 }
 
 impl Claim {
@@ -97,6 +116,7 @@ impl Claim {
             period,
             lost: Mutex::default(),
             written: Mutex::default(),
+            renewing: Semaphore::new(1),
         }
     }
 
@@ -136,17 +156,39 @@ impl Claim {
         }
     }
 
-    /// Renews the claim, recording whether the cluster has stopped.
+    /// Renews the claim, recording whether the cluster has stopped. Only checks a claim that was renewed a moment ago.
     ///
     /// # Errors
     /// Fails if another cluster holds the claim, the claim is malformed, or a bucket request fails.
     #[boxed]
     pub async fn renew(&self, cluster_id: &str, stopped: bool) -> Result<(), ClaimError> {
-        let mut claimant = self.read_own(cluster_id).await?;
-        claimant.beat += 1;
-        claimant.stopped = stopped;
-        claimant.period_ms = millis(self.period);
-        self.write(&claimant).await
+        let _permit = self.renewing.acquire().await;
+        let mut backoff = ThrottleBackoff::new();
+        loop {
+            // Each attempt reads again, because another cluster may take over while the server throttles this one.
+            let mut claimant = self.read_own(cluster_id).await?;
+            let is_recent = self
+                .written()
+                .is_some_and(|write| write.ended.elapsed() < WRITE_INTERVAL_MIN);
+            if is_recent && claimant.stopped == stopped {
+                return Ok(());
+            }
+            claimant.beat += 1;
+            claimant.stopped = stopped;
+            claimant.period_ms = millis(self.period);
+            let bytes = claimant.to_bytes();
+            let sha256 = Sha256::digest(&bytes);
+            let started = Instant::now();
+            match self.bucket.put_once(KEY, &bytes, &sha256).await {
+                Err(error) if backoff.wait_after(&error).await => {}
+                written => {
+                    self.bucket
+                        .record_health(BucketOperation::Writing, written)?;
+                    self.note_write(started);
+                    return Ok(());
+                }
+            }
+        }
     }
 
     /// Writes the claim unconditionally, which takes over the bucket.
@@ -155,20 +197,24 @@ impl Claim {
     /// Fails if the bucket request fails.
     #[boxed]
     pub async fn write(&self, claimant: &ClaimRecord) -> Result<(), ClaimError> {
-        let bytes = serde_json::to_vec(claimant).expect("a claim serializes to JSON");
         let started = Instant::now();
-        self.bucket.write(KEY, bytes).await?;
-        *self.written() = Some(started);
+        self.bucket.write(KEY, claimant.to_bytes()).await?;
+        self.note_write(started);
         Ok(())
     }
 
-    fn written(&self) -> MutexGuard<'_, Option<Instant>> {
+    fn note_write(&self, started: Instant) {
+        let ended = Instant::now();
+        *self.written() = Some(ClaimWrite { started, ended });
+    }
+
+    fn written(&self) -> MutexGuard<'_, Option<ClaimWrite>> {
         self.written.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the time since this node started its last successful write of the claim.
     pub fn age(&self) -> Option<Duration> {
-        self.written().map(|at| at.elapsed())
+        self.written().map(|write| write.started.elapsed())
     }
 
     /// Returns this cluster's stored claim, or a new, unwritten one if the bucket is unclaimed.

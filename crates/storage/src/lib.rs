@@ -16,6 +16,7 @@ mod server_clock;
 mod store;
 #[cfg(test)]
 mod suite;
+mod throttling;
 
 pub use self::blob_id::{BlobId, MalformedBlobId};
 pub use self::bucket::{Bucket, Object};

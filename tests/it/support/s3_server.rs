@@ -1,10 +1,12 @@
 //! A loopback S3 server that stores its objects in a directory and supports fault injection.
 
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use http_body_util::BodyExt as _;
 use hyper::body::{Bytes, Incoming};
@@ -44,6 +46,10 @@ pub struct Faults {
     forbidden: Mutex<Option<&'static str>>,
     /// The S3 error to return for matching requests.
     refusal: Mutex<Option<InjectedS3Error>>,
+    /// Number of further requests that get `refusal`.
+    refusals_left: AtomicU32,
+    /// When each path was last written, if writes are limited to one per key and second.
+    writes: Mutex<Option<HashMap<String, Instant>>>,
     hit: AtomicU32,
 }
 
@@ -128,11 +134,19 @@ impl S3Server {
 
     /// Returns an S3 error for requests that have the given header. `None` clears the fault.
     pub fn inject_error(&self, refusal: Option<InjectedS3Error>) {
-        *self
-            .faults
-            .refusal
-            .lock()
-            .expect("the lock is not poisoned") = refusal;
+        *lock(&self.faults.refusal) = refusal;
+        self.faults.refusals_left.store(u32::MAX, Ordering::SeqCst);
+    }
+
+    /// Like [`Self::inject_error`], for the next `requests` matching requests.
+    pub fn inject_errors(&self, requests: u32, refusal: InjectedS3Error) {
+        self.faults.refusals_left.store(requests, Ordering::SeqCst);
+        *lock(&self.faults.refusal) = Some(refusal);
+    }
+
+    /// Accepts one write per key and second, and refuses the others with 429, as Cloudflare R2 does.
+    pub fn limit_writes_per_key(&self) {
+        *lock(&self.faults.writes) = Some(HashMap::new());
     }
 
     /// Returns the number of requests that [`Self::hold`] has blocked.
@@ -205,14 +219,22 @@ async fn handle_request(
         return refused(StatusCode::FORBIDDEN);
     }
     let refusal = *faults.refusal.lock().expect("the lock is not poisoned");
-    if let Some(refusal) = refusal.filter(|it| request.headers().contains_key(it.header)) {
-        faults.hit.fetch_add(1, Ordering::SeqCst);
-        let (code, message) = (refusal.code, refusal.message);
-        let text = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
-        let body = http_body_util::Full::new(Bytes::from(text));
-        let mut answer = Response::new(body.map_err(never).boxed_unsync());
-        *answer.status_mut() = StatusCode::from_u16(refusal.status).expect("a status");
-        return Ok(answer);
+    if let Some(refusal) = refusal
+        && request.headers().contains_key(refusal.header)
+        && one_less(&faults.refusals_left)
+    {
+        return Ok(faults.error(refusal.status, refusal.code, refusal.message));
+    }
+    if request.method() == hyper::Method::PUT
+        && let Some(writes) = lock(&faults.writes).as_mut()
+    {
+        if writes
+            .get(path)
+            .is_some_and(|written| written.elapsed() < Duration::from_secs(1))
+        {
+            return Ok(faults.error(429, "TooManyRequests", "Reduce your request rate."));
+        }
+        writes.insert(path.to_owned(), Instant::now());
     }
     let is_read = request.method() == hyper::Method::GET;
     let answered = tower::Service::call(&mut service.clone(), request).await;
@@ -235,6 +257,22 @@ async fn handle_request(
     ];
     let cut = http_body_util::StreamBody::new(futures::stream::iter(frames));
     Ok(Response::from_parts(parts, cut.boxed_unsync()))
+}
+
+impl Faults {
+    /// Builds an error response, and counts it.
+    fn error(&self, status: u16, code: &str, message: &str) -> Response<Body> {
+        self.hit.fetch_add(1, Ordering::SeqCst);
+        let text = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
+        let body = http_body_util::Full::new(Bytes::from(text));
+        let mut response = Response::new(body.map_err(never).boxed_unsync());
+        *response.status_mut() = StatusCode::from_u16(status).expect("a status");
+        response
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("the lock is not poisoned")
 }
 
 fn never(error: Infallible) -> Box<dyn std::error::Error + Send + Sync> {

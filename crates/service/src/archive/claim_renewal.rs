@@ -43,9 +43,8 @@ pub(super) async fn renew_claim(
                 claim.read_own(&cluster_id).await?;
                 // A bucket may refuse only writes.
                 if is_in_doubt {
-                    bucket
-                        .write(&keys::probe(&cluster_id), Bytes::from_static(&PROBE))
-                        .await?;
+                    let key = keys::probe(&cluster_id, cluster.node().unwrap_or_default());
+                    bucket.write(&key, Bytes::from_static(&PROBE)).await?;
                 }
                 Ok(())
             });

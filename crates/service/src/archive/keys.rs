@@ -23,9 +23,9 @@ pub fn superseded_marker(folder: &str) -> String {
     format!("{folder}/left")
 }
 
-/// The key of the empty object with which a follower checks that it can write.
-pub fn probe(cluster_id: &str) -> String {
-    format!("{}probe", folder(cluster_id))
+/// The key of the object with which a follower checks that it can write. Servers throttle the writes of a shared key.
+pub fn probe(cluster_id: &str, node: u64) -> String {
+    format!("{}probe-{node}", folder(cluster_id))
 }
 
 /// Whether some cluster's archiver wrote this key. Anything else under `archive/` belongs to another user of the bucket.
@@ -42,7 +42,11 @@ pub fn is_archive_object(key: &str) -> bool {
         .strip_prefix("state-")
         .and_then(|index| index.parse().ok());
     let indexes = name.strip_prefix("log-").and_then(range);
+    let node = name
+        .strip_prefix("probe-")
+        .and_then(|node| node.parse().ok());
     matches!(name, "left" | "probe")
+        || node.is_some_and(|node| key == probe(cluster_id, node))
         || index.is_some_and(|index| key == state(cluster_id, index))
         || indexes.is_some_and(|(first, last)| key == log(cluster_id, first, last))
 }

@@ -5,7 +5,7 @@
 //! archive/CLUSTER/state-INDEX                  the state snapshot at a log index
 //! archive/CLUSTER/log-FIRST-LAST               the log entries after it
 //! archive/CLUSTER/left                         written when another cluster supersedes this one
-//! archive/CLUSTER/probe                        written by a follower that doubts its access
+//! archive/CLUSTER/probe-NODE                   written by a follower that doubts its access
 //! blobs/AB/ABCD…                               the blobs
 //! ```
 //!

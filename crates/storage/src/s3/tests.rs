@@ -6,7 +6,7 @@ use aws_config::{BehaviorVersion, Region, SdkConfig};
 use aws_sdk_s3::config::{Credentials, SharedCredentialsProvider};
 
 use super::*;
-use crate::{BucketError, suite};
+use crate::{BucketError, Claim, ClaimRecord, suite};
 
 #[path = "../../../../tests/it/support/s3_server.rs"]
 #[expect(dead_code, reason = "only the integration tests use the whole module")]
@@ -89,6 +89,89 @@ async fn retries_transient_failures() {
         matches!(&error, BlobError::Bucket(it @ BucketError::Unavailable { .. }) if !it.is_permanent()),
         "{error}"
     );
+}
+
+#[tokio::test]
+async fn retries_every_kind_of_throttled_request() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (server, blobs) = start_server(directory.path()).await;
+    let id = BlobId::of(b"bytes");
+    for (status, code) in [(429, "TooManyRequests"), (409, "OperationAborted")] {
+        let refusal = InjectedS3Error {
+            header: "authorization",
+            status,
+            code,
+            message: "Try again.",
+        };
+        let throttle = || server.inject_errors(2, refusal);
+        throttle();
+        let bytes = Bytes::from_static(b"bytes");
+        blobs.put(id, bytes.clone()).await.expect("stored");
+        throttle();
+        assert_eq!(blobs.get(id).await.expect("read"), Some(bytes));
+        throttle();
+        assert_eq!(blobs.list().await.expect("listed").len(), 1);
+        throttle();
+        blobs.bucket().write("other", "1").await.expect("written");
+        throttle();
+        blobs.remove(id).await.expect("removed");
+        // The response to a HEAD request has no code.
+        if status == 429 {
+            throttle();
+            let status = blobs.check_metadata(id, 5).await.expect("checked");
+            assert_eq!(status, BucketBlobStatus::Missing);
+        }
+    }
+    assert_eq!(server.faulted_requests(), 22);
+}
+
+#[tokio::test]
+async fn many_nodes_upload_one_blob_to_a_bucket_that_limits_writes_per_key() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (server, blobs) = start_server(directory.path()).await;
+    server.limit_writes_per_key();
+    let id = BlobId::of(b"bytes");
+    let nodes: Vec<_> = (0..40)
+        .map(|_| S3Blobs::new(Arc::new(bucket(&server, BUCKET, SECRET))))
+        .collect();
+    let uploads = nodes
+        .iter()
+        .map(|node| node.put(id, Bytes::from_static(b"bytes")));
+    futures::future::try_join_all(uploads)
+        .await
+        .expect("stored");
+    assert!(server.faulted_requests() > 0);
+
+    // An old object is written again, because an upload must reset its age.
+    let path = directory.path().join(BUCKET).join("a").join(key(id));
+    let bytes = Bytes::from_static(b"bytes");
+    blobs
+        .bucket()
+        .write(&key(id), "bytes")
+        .await
+        .expect("written");
+    std::fs::File::open(path)
+        .and_then(|file| file.set_modified(std::time::UNIX_EPOCH))
+        .expect("backdated");
+    blobs.put(id, bytes).await.expect("stored");
+    assert!(blobs.list().await.expect("listed")[0].age < Duration::from_secs(3600));
+}
+
+#[tokio::test]
+async fn concurrent_renewals_write_the_claim_once() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (server, _) = start_server(directory.path()).await;
+    let period = Duration::from_secs(5);
+    let bucket = Arc::new(bucket(&server, BUCKET, SECRET));
+    let record = ClaimRecord::new("c".to_owned(), None, period);
+    let earlier_process = Claim::new(Arc::clone(&bucket), period);
+    earlier_process.write(&record).await.expect("written");
+    server.limit_writes_per_key();
+    let claim = Claim::new(bucket, period);
+    tokio::try_join!(claim.renew("c", false), claim.renew("c", false)).expect("renewed");
+    assert_eq!(server.faulted_requests(), 0);
+    claim.renew("c", true).await.expect("released");
+    assert!(claim.read().await.expect("read").expect("a claim").stopped);
 }
 
 #[tokio::test]

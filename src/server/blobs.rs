@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use common::config::{BlobsConfig, BucketConfig, ClusterConfig, Config, S3Durability};
 use service::archive::{Archive, Target, UploadSchedule};
 use service::archive_progress::ArchiveProgress;
-use service::backup::BucketRepository;
+use service::backup::{BucketRepository, Repository};
 use service::blobs::{BlobOptions, Blobs, BucketStorage};
 use service::{archive, metrics};
 use storage::{Bucket, Claim, LocalBlobs, S3Blobs};
@@ -73,7 +73,8 @@ impl BucketParts {
         if !is_bootstrap_node(config) || !Restore::is_possible(home.path())? {
             return Ok(());
         }
-        if matches!(self.claim.read().await, Ok(None)) {
+        let is_empty = archive::is_prefix_empty(&self.bucket, &self.claim).await;
+        if matches!(is_empty, Ok(true)) {
             return Ok(());
         }
         // If other nodes still have data on disk, that data is newer than the bucket's.
@@ -133,6 +134,11 @@ impl BucketParts {
         };
         Ok(Blobs::in_bucket(bucket, local, cluster.clone(), options))
     }
+}
+
+/// Refuses a directory of incremental backups, whose blobs the node would take for its own garbage.
+pub(super) fn check_directory(directory: &Path) -> anyhow::Result<()> {
+    Repository::require_absent(directory).context("can't use --directory-path")
 }
 
 /// Opens this node's blob store.

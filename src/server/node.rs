@@ -68,6 +68,7 @@ impl Node {
             Some(commands) => Some(Sandbox::start(commands, home.path(), egress.clone()).await?),
             None => None,
         };
+        blobs::check_directory(home.path())?;
         let bucket = blobs::BucketParts::connect(&config.blobs).await?;
         let started = start_workers_and_cluster(&config, home, http, bucket.as_ref(), stop);
         let Some((workers, cluster)) = Box::pin(started).await? else {

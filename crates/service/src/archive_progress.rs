@@ -2,9 +2,10 @@
 //! every object that the archived state refers to.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use cluster::node::Cluster;
+use storage::BucketFailure;
 use tokio::sync::{Notify, watch};
 
 /// Interval at which a wait checks that this node still leads.
@@ -15,6 +16,7 @@ const LEADER_CHECK_PERIOD: Duration = Duration::from_secs(1);
 pub struct ArchiveProgress {
     index: watch::Sender<u64>,
     demand: Arc<Notify>,
+    conflict: watch::Sender<Option<BucketFailure>>,
 }
 
 impl ArchiveProgress {
@@ -34,6 +36,21 @@ impl ArchiveProgress {
             let is_later = *known < index;
             *known = index.max(*known);
             is_later
+        });
+    }
+
+    /// Why this leader does not archive: the bucket holds a history that the cluster lacks.
+    pub(crate) fn conflict(&self) -> Option<BucketFailure> {
+        self.conflict.borrow().clone()
+    }
+
+    /// Sets or clears [`Self::conflict`].
+    pub(crate) fn set_conflict(&self, description: Option<String>) {
+        self.conflict.send_modify(|conflict| {
+            let since = conflict
+                .take()
+                .map_or_else(SystemTime::now, |old| old.since);
+            *conflict = description.map(|why| BucketFailure { since, why });
         });
     }
 

@@ -16,6 +16,7 @@ use common::erased::{boxed, spawn_blocking};
 use md5::{Digest as _, Md5};
 use sha2::{Digest as _, Sha256};
 
+use super::bucket_client::BucketClient;
 use super::bucket_error::{BucketError, BucketOperation};
 use super::bucket_health::{BucketFailure, Health};
 use super::bucket_settings;
@@ -36,13 +37,16 @@ const PART_BYTES: usize = 32 << 20;
 /// An object this new counts as the result of a concurrent upload. It is far less than the age at which one is deleted.
 const CONCURRENT_UPLOAD_AGE_MAX: Duration = Duration::from_secs(30);
 
+/// The storage classes whose objects have metadata, but cannot be read.
+pub(super) const COLD_STORAGE_CLASSES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
+
 /// A bucket on S3 or an S3-compatible server. Transient failures are retried with exponential backoff.
 #[derive(Debug)]
 pub struct Bucket {
-    client: Client,
+    client: BucketClient,
     pub(super) name: String,
-    prefix: String,
-    clock: ServerClock,
+    pub(super) prefix: String,
+    pub(super) clock: ServerClock,
     health: Health,
     /// Whether the server accepts a SHA-256 checksum header to verify uploads. Not all servers support it.
     takes_sha256: AtomicBool,
@@ -63,6 +67,9 @@ pub struct Object {
     pub age: Duration,
     /// The SHA-256 sent with the upload, if the server stored it. Only [`Bucket::head`] requests it.
     pub sha256: Option<Vec<u8>>,
+    /// Whether the object must be restored before it can be read, or is only restored for some days. A listing does not
+    /// show this for the archive tiers of Intelligent-Tiering.
+    pub is_cold: bool,
 }
 
 /// The base64 checksum that lets the server verify an upload. Exactly one field is set.
@@ -77,7 +84,9 @@ impl Bucket {
     #[boxed]
     pub async fn connect(name: String, prefix: String) -> Self {
         let (config, path_style) = bucket_settings::load().await;
-        Self::new(&config, path_style, name, prefix)
+        let mut bucket = Self::new(&config, path_style, name, prefix);
+        bucket.client.can_reload = true;
+        bucket
     }
 
     /// Creates a client from an explicit SDK configuration.
@@ -110,7 +119,7 @@ impl Bucket {
             .interceptor(clock.clone())
             .build();
         Self {
-            client: Client::from_conf(config),
+            client: BucketClient::new(Client::from_conf(config)),
             name,
             prefix,
             clock,
@@ -145,6 +154,7 @@ impl Bucket {
     ///
     /// # Errors
     /// Fails if the bucket does not exist, access is denied, or the server is unreachable.
+    #[boxed]
     pub async fn check(&self) -> Result<(), BucketError> {
         self.send(BucketOperation::Listing, "", |client| {
             let listing = client.list_objects_v2().bucket(&self.name);
@@ -309,6 +319,10 @@ impl Bucket {
             sha256: found
                 .checksum_sha256()
                 .and_then(|checksum| BASE64_STANDARD.decode(checksum).ok()),
+            is_cold: found.archive_status().is_some()
+                || found
+                    .storage_class()
+                    .is_some_and(|class| COLD_STORAGE_CLASSES.contains(&class.as_str())),
         }))
     }
 
@@ -334,53 +348,23 @@ impl Bucket {
         self.record_health(BucketOperation::Removing, removed)
     }
 
-    /// Lists the objects in a folder, in no particular order. `folder` must be empty or end with a slash, because some
-    /// buckets support no other prefixes.
+    /// Deletes objects. One that cannot be deleted does not keep the others.
     ///
     /// # Errors
-    /// Fails if the server is unreachable or rejects the request.
+    /// Returns the first failure.
     #[boxed]
-    pub async fn list(&self, folder: &str) -> Result<Vec<Object>, BucketError> {
-        let listed = self.list_all(folder).await;
-        self.record_health(BucketOperation::Listing, listed)
-    }
-
-    async fn list_all(&self, folder: &str) -> Result<Vec<Object>, BucketError> {
-        let mut found = Vec::new();
-        let mut token = None;
-        loop {
-            let page = self.send(BucketOperation::Listing, folder, |client| {
-                let listing = client.list_objects_v2().bucket(&self.name);
-                let listing = listing.prefix(self.key(folder));
-                listing.set_continuation_token(token.clone()).send()
-            });
-            let page = page.await?;
-            for object in page.contents() {
-                let key = object.key().and_then(|key| key.strip_prefix(&self.prefix));
-                found.extend(key.map(|key| Object {
-                    key: key.to_owned(),
-                    bytes: u64::try_from(object.size().unwrap_or_default()).unwrap_or(0),
-                    age: self.clock.since(object.last_modified()),
-                    sha256: None,
-                }));
-            }
-            let next = page
-                .next_continuation_token
-                .filter(|next| !next.is_empty() && Some(next) != token.as_ref());
-            token = match next {
-                Some(next) => Some(next),
-                // Callers draw conclusions from what a listing lacks.
-                None if page.is_truncated == Some(true) => {
-                    return Err(BucketError::Unavailable {
-                        bucket: self.name.clone(),
-                        doing: BucketOperation::Listing,
-                        key: self.key(folder),
-                        cause: "the listing is truncated, and has no continuation token".into(),
-                    });
+    pub async fn remove_all(&self, keys: Vec<String>) -> Result<(), BucketError> {
+        let mut first_failure = None;
+        for key in keys {
+            if let Err(error) = self.remove(&key).await {
+                // The failure concerns more than this object.
+                if self.check().await.is_err() {
+                    return Err(error);
                 }
-                None => return Ok(found),
-            };
+                first_failure.get_or_insert(error);
+            }
         }
+        first_failure.map_or(Ok(()), Err)
     }
 
     pub(super) fn key(&self, key: &str) -> String {
@@ -418,7 +402,7 @@ impl Bucket {
         }
     }
 
-    /// Sends a request with only the SDK's retries.
+    /// Sends a request, and repeats it only if the credentials were rejected and have been reloaded.
     async fn send_once<T, E, F>(
         &self,
         doing: BucketOperation,
@@ -429,9 +413,20 @@ impl Bucket {
         E: ProvideErrorMetadata + std::error::Error + Send + Sync + 'static,
         F: Future<Output = Result<T, SdkError<E>>>,
     {
-        // The SDK's futures are large.
-        let reply = Box::pin(request(&self.client)).await;
-        reply.map_err(|error| BucketError::new(&self.name, doing, &self.key(key), error))
+        let mut is_repeated = false;
+        loop {
+            let sent_at = tokio::time::Instant::now();
+            // The SDK's futures are large.
+            let reply = Box::pin(request(&self.client.current()));
+            let error = match reply.await {
+                Ok(reply) => return Ok(reply),
+                Err(error) => BucketError::new(&self.name, doing, &self.key(key), error),
+            };
+            if is_repeated || !self.client.reload_after(&error, sent_at).await {
+                return Err(error);
+            }
+            is_repeated = true;
+        }
     }
 
     pub(super) fn interrupted_error(

@@ -66,7 +66,8 @@ pub enum BucketError {
     /// The credentials are invalid or lack permission.
     #[error(
         "S3 denied permission to {doing} {key:?} in bucket {bucket} ({code}): check AWS_ACCESS_KEY_ID, \
-         AWS_SECRET_ACCESS_KEY and the bucket policy"
+         AWS_SECRET_ACCESS_KEY or the profile, and the bucket policy. Renewed credentials in a profile are used at \
+         once, but those in the environment need a restart"
     )]
     Denied {
         /// The bucket's name.
@@ -77,6 +78,17 @@ pub enum BucketError {
         key: String,
         /// The server's error code.
         code: String,
+    },
+    /// The object exists, but its storage class does not allow reads.
+    #[error(
+        "{key:?} in bucket {bucket} is in a cold storage class, such as Glacier, and cannot be read: restore the \
+         object, and exclude this prefix from the lifecycle rule that moved it"
+    )]
+    ColdStorage {
+        /// The bucket's name.
+        bucket: String,
+        /// The object's key.
+        key: String,
     },
     /// The bucket is not in the configured region.
     #[error(
@@ -163,6 +175,13 @@ pub enum BucketError {
     },
 }
 
+/// How strongly an error points to the credentials.
+#[derive(Clone, Copy)]
+pub(super) enum CredentialFault {
+    Certain,
+    Possible,
+}
+
 impl BucketError {
     pub(super) fn new<E>(
         bucket: &str,
@@ -185,6 +204,7 @@ impl BucketError {
                 let message = meta.message().unwrap_or_default().to_owned();
                 match status {
                     404 if code == "NoSuchBucket" => Self::NoBucket { bucket },
+                    _ if code == "InvalidObjectState" => Self::ColdStorage { bucket, key },
                     301 | 308 => Self::Elsewhere {
                         bucket,
                         code,
@@ -272,6 +292,22 @@ impl BucketError {
                 | Self::Elsewhere { .. }
                 | Self::NotSent { .. }
         )
+    }
+
+    /// Returns `None` if other credentials would not help.
+    pub(super) fn credential_fault(&self) -> Option<CredentialFault> {
+        match self {
+            Self::Denied { code, .. }
+                if DENIED_CODES.contains(&&**code) || code == "SignatureDoesNotMatch" =>
+            {
+                Some(CredentialFault::Certain)
+            }
+            // The response to a HEAD request has no code, and an expired token gives status 400.
+            Self::Refused { code, .. } if code == "400" => Some(CredentialFault::Certain),
+            // A directory bucket rejects credentials when the SDK opens a session, before the request is sent.
+            Self::Denied { .. } | Self::NotSent { .. } => Some(CredentialFault::Possible),
+            _ => None,
+        }
     }
 
     /// Returns whether the server rejected the SHA-256 checksum header as unsupported, without verifying the data.

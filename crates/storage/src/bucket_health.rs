@@ -28,7 +28,8 @@ impl Health {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let of_kind = &mut all[doing as usize];
         match &went {
-            Ok(_) => *of_kind = None,
+            // A cold object says nothing about the others.
+            Ok(_) | Err(BucketError::ColdStorage { .. }) => *of_kind = None,
             Err(error) => {
                 let before = of_kind.take().map(|failing| failing.since);
                 *of_kind = Some(BucketFailure {

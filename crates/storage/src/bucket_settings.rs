@@ -4,7 +4,7 @@ use aws_config::environment::EnvironmentVariableRegionProvider;
 use aws_config::meta::region::RegionProviderChain;
 use aws_config::profile::ProfileFileRegionProvider;
 use aws_config::{BehaviorVersion, SdkConfig};
-use aws_sdk_s3::config::Region;
+use aws_sdk_s3::config::{ProvideCredentials as _, Region, SharedCredentialsProvider};
 
 /// The default region for custom endpoints, which usually have no region.
 const REGION: &str = "us-east-1";
@@ -37,4 +37,12 @@ pub(super) async fn load() -> (SdkConfig, bool) {
         None => own_server,
     };
     (config, path_style)
+}
+
+/// Reads the sources again. Returns `None` if they yield no credentials, as while an agent rewrites its file.
+pub(super) async fn load_credentials() -> Option<SharedCredentialsProvider> {
+    let (config, _) = Box::pin(load()).await;
+    let provider = config.credentials_provider()?;
+    let is_usable = provider.provide_credentials().await.is_ok();
+    is_usable.then_some(provider)
 }

@@ -3,6 +3,7 @@
 //! The owner renews the claim every few seconds. Another cluster may take over once the claim has stopped changing. If
 //! the old owner is still alive, it notices the takeover and stops writing to the bucket.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -33,12 +34,15 @@ pub struct Claim {
     written: Mutex<Option<ClaimWrite>>,
     /// Has one permit, which serializes renewals.
     renewing: Semaphore,
+    /// Whether this process has seen the prefix without a claim, an archive and blobs.
+    was_empty: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct ClaimWrite {
     started: Instant,
     ended: Instant,
+    archived_index: u64,
 }
 
 /// The contents of `claim.json`.
@@ -56,6 +60,12 @@ pub struct ClaimRecord {
     /// The renewal period in milliseconds.
     #[serde(default = "period_of_format_1")]
     period_ms: u64,
+    /// The archive reaches at least this log index, so a shorter one has lost objects. Zero if unknown.
+    #[serde(default)]
+    pub archived_index: u64,
+    /// Whether the prefix has a list of [`crate::RetainedBlobs`], so that its absence is a loss.
+    #[serde(default)]
+    pub retains_blobs: bool,
 }
 
 /// The renewal period of older clusters, whose claims do not record one.
@@ -72,6 +82,9 @@ pub enum ClaimError {
     /// The claim is not valid JSON or has an unknown format.
     #[error("cannot parse {KEY} in the bucket: it is corrupt or was written by a newer version")]
     Malformed,
+    /// There is no claim, which does not show that the prefix is unused.
+    #[error("the bucket has no {KEY} yet; retry in a few seconds")]
+    Missing,
     /// Another cluster holds the claim.
     #[error(
         "the bucket belongs to cluster {theirs}, not to {ours}: give each cluster its own bucket or --s3-prefix"
@@ -94,6 +107,8 @@ impl ClaimRecord {
             beat: 0,
             stopped: false,
             period_ms: millis(period),
+            archived_index: 0,
+            retains_blobs: false,
         }
     }
 
@@ -117,6 +132,7 @@ impl Claim {
             lost: Mutex::default(),
             written: Mutex::default(),
             renewing: Semaphore::new(1),
+            was_empty: AtomicBool::new(false),
         }
     }
 
@@ -126,11 +142,8 @@ impl Claim {
     /// Fails if the bucket request fails.
     #[boxed]
     pub async fn exists_in(bucket: &Bucket) -> Result<bool, BucketError> {
-        Ok(bucket
-            .list(KEY)
-            .await?
-            .iter()
-            .any(|object| object.key == KEY))
+        let objects = bucket.list_top_level().await?;
+        Ok(objects.iter().any(|object| object.key == KEY))
     }
 
     /// Returns the renewal period.
@@ -144,8 +157,11 @@ impl Claim {
     /// Fails if the bucket request fails or the claim is malformed.
     #[boxed]
     pub async fn read(&self) -> Result<Option<ClaimRecord>, ClaimError> {
-        let Some(bytes) = self.bucket.get(KEY).await? else {
-            return Ok(None);
+        let bytes = match self.bucket.get(KEY).await {
+            Ok(Some(bytes)) => bytes,
+            // A cold claim has not been renewed for days, and the archives show its owner.
+            Ok(None) | Err(BucketError::ColdStorage { .. }) => return Ok(None),
+            Err(error) => return Err(error.into()),
         };
         let claimant: ClaimRecord =
             serde_json::from_slice(&bytes).map_err(|_| ClaimError::Malformed)?;
@@ -156,25 +172,53 @@ impl Claim {
         }
     }
 
-    /// Renews the claim, recording whether the cluster has stopped. Only checks a claim that was renewed a moment ago.
+    /// Renews the claim, recording how far the archive reaches and whether the cluster has stopped. Only checks a claim
+    /// that was renewed a moment ago, unless the cluster stops.
     ///
     /// # Errors
-    /// Fails if another cluster holds the claim, the claim is malformed, or a bucket request fails.
+    /// Fails if the claim is missing, foreign or malformed, or a bucket request fails.
     #[boxed]
-    pub async fn renew(&self, cluster_id: &str, stopped: bool) -> Result<(), ClaimError> {
+    pub async fn renew(
+        &self,
+        cluster_id: &str,
+        archived_index: u64,
+        stopped: bool,
+    ) -> Result<(), ClaimError> {
+        self.update(cluster_id, |claimant| {
+            let is_recent = self
+                .written()
+                .is_some_and(|write| write.ended.elapsed() < WRITE_INTERVAL_MIN);
+            let is_due = !is_recent || stopped || claimant.stopped;
+            claimant.stopped = stopped;
+            claimant.archived_index = claimant.archived_index.max(archived_index);
+            is_due
+        })
+        .await
+    }
+
+    /// Records that the prefix no longer needs a list of [`crate::RetainedBlobs`].
+    pub(super) async fn end_retention(&self, cluster_id: &str) -> Result<(), ClaimError> {
+        self.update(cluster_id, |claimant| {
+            std::mem::take(&mut claimant.retains_blobs)
+        })
+        .await
+    }
+
+    /// Applies `change` to this cluster's claim, and writes the result if `change` returns true.
+    async fn update(
+        &self,
+        cluster_id: &str,
+        change: impl Fn(&mut ClaimRecord) -> bool,
+    ) -> Result<(), ClaimError> {
         let _permit = self.renewing.acquire().await;
         let mut backoff = ThrottleBackoff::new();
         loop {
             // Each attempt reads again, because another cluster may take over while the server throttles this one.
             let mut claimant = self.read_own(cluster_id).await?;
-            let is_recent = self
-                .written()
-                .is_some_and(|write| write.ended.elapsed() < WRITE_INTERVAL_MIN);
-            if is_recent && claimant.stopped == stopped {
+            if !change(&mut claimant) {
                 return Ok(());
             }
             claimant.beat += 1;
-            claimant.stopped = stopped;
             claimant.period_ms = millis(self.period);
             let bytes = claimant.to_bytes();
             let sha256 = Sha256::digest(&bytes);
@@ -184,7 +228,7 @@ impl Claim {
                 written => {
                     self.bucket
                         .record_health(BucketOperation::Writing, written)?;
-                    self.note_write(started);
+                    self.note_write(started, &claimant);
                     return Ok(());
                 }
             }
@@ -199,13 +243,17 @@ impl Claim {
     pub async fn write(&self, claimant: &ClaimRecord) -> Result<(), ClaimError> {
         let started = Instant::now();
         self.bucket.write(KEY, claimant.to_bytes()).await?;
-        self.note_write(started);
+        self.note_write(started, claimant);
+        self.set_lost(false);
         Ok(())
     }
 
-    fn note_write(&self, started: Instant) {
-        let ended = Instant::now();
-        *self.written() = Some(ClaimWrite { started, ended });
+    fn note_write(&self, started: Instant, claimant: &ClaimRecord) {
+        *self.written() = Some(ClaimWrite {
+            started,
+            ended: Instant::now(),
+            archived_index: claimant.archived_index,
+        });
     }
 
     fn written(&self) -> MutexGuard<'_, Option<ClaimWrite>> {
@@ -217,21 +265,20 @@ impl Claim {
         self.written().map(|write| write.started.elapsed())
     }
 
-    /// Returns this cluster's stored claim, or a new, unwritten one if the bucket is unclaimed.
+    /// Returns the archive's index in this node's last write of the claim.
+    pub fn written_index(&self) -> u64 {
+        self.written().map_or(0, |write| write.archived_index)
+    }
+
+    /// Returns this cluster's stored claim.
     ///
     /// # Errors
-    /// Fails if another cluster holds the claim, the claim is malformed, or the bucket request fails.
+    /// Fails if the claim is missing, foreign or malformed, or the bucket request fails.
     #[boxed]
     pub async fn read_own(&self, cluster_id: &str) -> Result<ClaimRecord, ClaimError> {
-        let claimant = match self.read().await? {
-            None => ClaimRecord::new(cluster_id.to_owned(), None, self.period),
-            Some(claimant) => claimant,
-        };
+        let claimant = self.read().await?.ok_or(ClaimError::Missing)?;
         let foreign = claimant.cluster_id != cluster_id;
-        {
-            let mut lost = self.lost.lock().unwrap_or_else(PoisonError::into_inner);
-            *lost = foreign.then(|| lost.unwrap_or_else(SystemTime::now));
-        }
+        self.set_lost(foreign);
         if foreign {
             return Err(ClaimError::Foreign {
                 theirs: claimant.cluster_id,
@@ -239,6 +286,22 @@ impl Claim {
             });
         }
         Ok(claimant)
+    }
+
+    /// Records whether the prefix belongs to another cluster.
+    pub fn set_lost(&self, is_lost: bool) {
+        let mut lost = self.lost.lock().unwrap_or_else(PoisonError::into_inner);
+        *lost = is_lost.then(|| lost.unwrap_or_else(SystemTime::now));
+    }
+
+    /// Records that the prefix has no claim, no archive and no blobs.
+    pub fn note_empty_prefix(&self) {
+        self.was_empty.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether [`Self::note_empty_prefix`] was called, so that all blobs are from this process's cluster.
+    pub fn was_prefix_empty(&self) -> bool {
+        self.was_empty.load(Ordering::Relaxed)
     }
 
     /// Returns whether another cluster held the claim at the last check.
@@ -268,6 +331,7 @@ mod tests {
         let before: ClaimRecord =
             serde_json::from_str(before).expect("the old format still parses");
         assert_eq!(before.takeover_delay(), Duration::from_secs(15));
+        assert_eq!((before.archived_index, before.retains_blobs), (0, false));
         let own = ClaimRecord::new("c".to_owned(), None, Duration::from_secs(1));
         assert_eq!(own.takeover_delay(), Duration::from_secs(3));
     }

@@ -41,3 +41,10 @@ pub enum BlobError {
     #[error(transparent)]
     Bucket(#[from] BucketError),
 }
+
+impl BlobError {
+    /// Whether the blob's object is in a storage class that does not allow reads.
+    pub fn is_cold(&self) -> bool {
+        matches!(self, Self::Bucket(BucketError::ColdStorage { .. }))
+    }
+}

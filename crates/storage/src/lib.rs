@@ -2,8 +2,10 @@
 
 mod blob_id;
 mod bucket;
+mod bucket_client;
 mod bucket_error;
 mod bucket_health;
+mod bucket_listing;
 mod bucket_settings;
 mod bucket_streams;
 mod claim;
@@ -11,6 +13,7 @@ mod error;
 mod hashed_read;
 mod local;
 mod object_url;
+mod retained_blobs;
 mod s3;
 mod server_clock;
 mod store;
@@ -27,5 +30,6 @@ pub use self::claim::{Claim, ClaimError, ClaimRecord};
 pub use self::error::BlobError;
 pub use self::local::LocalBlobs;
 pub use self::object_url::{MalformedObjectUrl, ObjectUrl};
+pub use self::retained_blobs::{RetainedBlobs, RetainedBlobsError};
 pub use self::s3::{BucketBlobStatus, S3Blobs};
 pub use self::store::{BlobStore, StoredBlob};

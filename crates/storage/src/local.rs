@@ -237,6 +237,7 @@ impl LocalBlobs {
                     id,
                     bytes: metadata.len(),
                     age: age.unwrap_or_default(),
+                    is_cold: false,
                 });
             }
         }

@@ -38,4 +38,6 @@ pub struct StoredBlob {
     pub bytes: u64,
     /// Time since the blob was last stored.
     pub age: Duration,
+    /// Whether the blob is in a storage class that does not allow reads.
+    pub is_cold: bool,
 }

@@ -143,7 +143,9 @@ async fn save_into_bucket(
     match read_summary(&location).await {
         Ok(summary) => report(form, &location, summary),
         // Downloading every blob of the prefix is expensive, so that waits until one is known to be damaged.
-        Err(backup::Error::Storage(error @ BlobError::DamagedInBucket { .. })) => {
+        Err(backup::Error::Storage(error))
+            if error.is_cold() || matches!(error, BlobError::DamagedInBucket { .. }) =>
+        {
             eprintln!("mcp-v8: warning: {error}; copying the damaged blobs again");
             verify(form, &save(repository.intact_blobs().await).await?).await
         }

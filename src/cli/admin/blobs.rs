@@ -22,6 +22,8 @@ struct Blobs {
     bytes: u64,
     in_bucket: u64,
     too_few: u64,
+    /// Blobs whose only copy is in a storage class that does not allow reads.
+    cold: u64,
     lost_blobs: BTreeSet<String>,
     unreachable_blobs: BTreeSet<String>,
     affected_sessions: BTreeSet<String>,
@@ -61,7 +63,7 @@ struct Check {
 
 /// Prints each node's blob status, after running a blob check on each node if `looks_after` is set.
 ///
-/// The exit code is 1 if a node lacks a copy that it should have, a blob has too few copies, or a node does not
+/// The exit code is 1 if a node lacks a copy that it should have, a blob has too few copies or is cold, or a node does not
 /// respond.
 pub async fn blobs(
     connection: &Connection,
@@ -74,7 +76,8 @@ pub async fn blobs(
             .as_ref()
             .is_some_and(|status| status.missing == 0)
     };
-    let is_healthy = report.too_few == 0 && report.nodes.iter().all(is_complete);
+    let is_healthy =
+        report.too_few == 0 && report.cold == 0 && report.nodes.iter().all(is_complete);
     print(form, &report, text)?;
     Ok(if is_healthy {
         Exit::Completed
@@ -147,6 +150,7 @@ async fn survey(connection: &Connection, looks_after: bool) -> Result<Blobs, Adm
         }
         if let Ok(status) = &standing {
             report.too_few = report.too_few.max(status.too_few);
+            report.cold = report.cold.max(status.cold);
             report.lost_blobs.extend(status.lost_blobs.iter().cloned());
             report
                 .unreachable_blobs
@@ -217,6 +221,12 @@ fn text(report: &Blobs) -> String {
         report.too_few,
         columns(&head, &rows)
     );
+    if report.cold > 0 {
+        text += &format!(
+            "\n\n! {} blobs are only in a cold storage class, such as Glacier; restore their objects, and run `admin blobs check`",
+            report.cold
+        );
+    }
     for (title, names) in [
         (
             "Lost blobs, which are missing from every node",

@@ -17,9 +17,12 @@ pub(super) async fn status(
     let mut archive_repairs = 0;
     if request.look_after {
         let looked = services.blobs.check().await;
-        looked.map_err(|error| match error {
-            blobs::Error::ForeignBucket => Status::failed_precondition(error.to_string()),
-            error => Status::unavailable(error.to_string()),
+        looked.map_err(|error| {
+            if error.is_permanent() {
+                Status::failed_precondition(error.to_string())
+            } else {
+                Status::unavailable(error.to_string())
+            }
         })?;
         if let Some(archive) = &services.archive {
             archive_repairs = u64::from(

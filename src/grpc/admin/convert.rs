@@ -214,6 +214,7 @@ pub fn blobs(status: BlobsStatus) -> BlobStandingReply {
         bytes: status.bytes,
         in_bucket: status.in_bucket,
         too_few: status.too_few,
+        cold: status.cold,
         here: status.here,
         here_bytes: status.here_bytes,
         missing_here: status.missing_here,

@@ -63,6 +63,9 @@ catalog! {
     BLOBS_LOST: "blobs_lost", "no member has an intact copy of some blobs",
         "check that --s3-bucket, --s3-prefix and the mounts are as before; otherwise run `mcp-v8 admin blobs` to list the blobs, \
          and copy them back from a backup; only if no copy exists, delete their sessions and run `mcp-v8 admin reclaim`";
+    BLOBS_COLD: "blobs_cold", "some blobs are only in a cold storage class, such as Glacier, and cannot be read",
+        "exclude the cluster's prefix from the bucket's lifecycle transitions, restore the objects under blobs/, and run \
+         `mcp-v8 admin blobs check` while they are restored";
     BLOBS_SCARCE: "blobs_scarce", "some blobs are on fewer than a majority of the voters",
         "start all voters and run `mcp-v8 admin blobs check`; stop or replace no node until then";
     COPIES_PAUSED: "copies_paused", "a voter has too little space to fetch its copies of blobs",

@@ -13,6 +13,7 @@ const BACKUP_SLACK_SECS: u64 = 10;
 pub(super) fn problems(report: &ClusterReport<'_>, hashes: &[StateHash]) -> Vec<ClusterProblem> {
     let found = [
         lost_blobs(report),
+        cold_blobs(report),
         scarce_blobs(report),
         pending_backup(report),
         overdue_backup(report),
@@ -82,6 +83,19 @@ fn lost_blobs(report: &ClusterReport<'_>) -> Option<ClusterProblem> {
         message.push_str(&format!(" (affected sessions: {named}{more})"));
     }
     Some(BLOBS_LOST.in_cluster(message))
+}
+
+fn cold_blobs(report: &ClusterReport<'_>) -> Option<ClusterProblem> {
+    let reports = report
+        .statuses
+        .iter()
+        .filter_map(|status| status.blobs.as_ref());
+    let count = reports.map(|blobs| blobs.cold).max()?;
+    (count > 0).then(|| {
+        BLOBS_COLD.in_cluster(format!(
+            "{count} of the blobs are only in a cold storage class, such as Glacier, and cannot be read"
+        ))
+    })
 }
 
 fn scarce_blobs(report: &ClusterReport<'_>) -> Option<ClusterProblem> {

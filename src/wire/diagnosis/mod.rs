@@ -64,7 +64,9 @@ impl<'a> ClusterReport<'a> {
                 let blobs = self
                     .member_status(voter)
                     .and_then(|status| status.blobs.as_ref());
-                blobs.is_some_and(|blobs| blobs.known && blobs.missing == 0 && blobs.lost == 0)
+                blobs.is_some_and(|blobs| {
+                    blobs.known && blobs.missing == 0 && blobs.lost == 0 && blobs.cold == 0
+                })
             })
     }
 

@@ -1,6 +1,7 @@
 //! Multi-node tests with real processes on the loopback interface and real faults.
 
 mod backup;
+mod backup_losses;
 mod backup_schedule;
 mod blob_copies;
 pub mod blob_fixtures;

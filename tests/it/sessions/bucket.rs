@@ -23,7 +23,7 @@ pub async fn s3() -> (tempfile::TempDir, S3Server) {
 }
 
 /// Returns a command for a node that uses the given bucket and data directory.
-fn command(server: &S3Server, bucket: &str, directory: &Path) -> Command {
+pub fn command(server: &S3Server, bucket: &str, directory: &Path) -> Command {
     let mut command = program();
     command.envs(server.environment());
     command.args(["--http-port", "0", "--s3-bucket", bucket]);
@@ -40,10 +40,10 @@ pub async fn node(server: &S3Server, directory: &Path, flags: &[&str]) -> Node {
 }
 
 /// Generates text that compresses poorly, so that the delta is stored as a blob.
-const LARGE: &str = "var big = ''; for (let i = 0, x = 1; i < 40000; i++) { \
+pub const LARGE: &str = "var big = ''; for (let i = 0, x = 1; i < 40000; i++) { \
      x = (x * 48271) % 2147483647; big += x.toString(36); } big.length";
 
-async fn wait_until_archived(node: &Node) {
+pub async fn wait_until_archived(node: &Node) {
     wait_until("the log to be archived", async || {
         is_archived(&node.get("/metrics").await.text().await.expect("text"))
     })

@@ -3,13 +3,14 @@
 use std::fs::{self, File};
 use std::time::{Duration, SystemTime};
 
-use super::bucket::{node, s3};
+use super::bucket::{node, s3, wait_until_archived};
 use super::engines::admin;
 use super::run;
 use crate::support::s3_server::BUCKET;
-use crate::support::{program, run as run_program, wait_until};
+use crate::support::{program, run as run_program};
 
 const EARLIER: &str = "archive/0123456789abcdef0123456789abcdef";
+const UNRELATED: &str = "archive/fedcba9876543210fedcba9876543210";
 const SNAPSHOT: &str = "state-00000000000000000001";
 const MONTH: Duration = Duration::from_secs(30 * 86_400);
 
@@ -25,7 +26,6 @@ async fn every_deletion_spares_foreign_files() {
             .expect("written");
         path
     };
-    let superseded = [SNAPSHOT, "left"].map(|name| plant(&format!("{EARLIER}/{name}")));
     let mut foreign = Vec::from(
         [
             "archive/2025/invoices.csv",
@@ -42,10 +42,13 @@ async fn every_deletion_spares_foreign_files() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = node(&server, directory.path(), &[]).await;
     run(&node, "s", "1").await;
-    wait_until("the pruning of the earlier archive", async || {
-        superseded.iter().all(|path| !path.exists())
-    })
-    .await;
+    wait_until_archived(&node).await;
+    let superseded = [SNAPSHOT, "left"].map(|name| plant(&format!("{EARLIER}/{name}")));
+    // Nothing shows that this cluster has superseded the other archive.
+    let unrelated = plant(&format!("{UNRELATED}/{SNAPSHOT}"));
+    admin(directory.path(), &["blobs", "check"]).await;
+    assert!(superseded.iter().all(|path| !path.exists()));
+    assert!(unrelated.exists() && !bucket.join(UNRELATED).join("left").exists());
 
     let claim = fs::read(bucket.join("claim.json")).expect("the claim");
     let claim: serde_json::Value = serde_json::from_slice(&claim).expect("JSON");

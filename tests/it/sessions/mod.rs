@@ -1,7 +1,10 @@
 //! Tests of persistent sessions: on one node, across node crashes, and in a three-node cluster.
 
 mod bucket;
+mod bucket_fixture;
+mod bucket_losses;
 mod bucket_procedures;
+mod bucket_providers;
 mod cluster;
 mod code_tool;
 mod corruption;

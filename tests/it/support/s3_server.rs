@@ -1,6 +1,7 @@
-//! A loopback S3 server that stores its objects in a directory and supports fault injection.
+//! A loopback S3 server that stores its objects in a directory and supports fault injection. Like a directory bucket,
+//! it lists only prefixes that end with a slash.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -50,6 +51,12 @@ pub struct Faults {
     refusals_left: AtomicU32,
     /// When each path was last written, if writes are limited to one per key and second.
     writes: Mutex<Option<HashMap<String, Instant>>>,
+    /// The keys of the objects that are in the Glacier storage class.
+    cold: Mutex<BTreeSet<String>>,
+    /// All requests whose path contains one of these strings fail with 403.
+    denied: Mutex<Vec<String>>,
+    /// Requests with this session token fail.
+    expired_token: Mutex<Option<&'static str>>,
     hit: AtomicU32,
 }
 
@@ -100,8 +107,9 @@ impl S3Server {
     }
 
     /// Returns the environment variables that point a node at this server.
-    pub fn environment(&self) -> [(&'static str, String); 3] {
+    pub fn environment(&self) -> [(&'static str, String); 4] {
         [
+            ("AWS_EC2_METADATA_DISABLED", "true".to_owned()),
             ("AWS_ENDPOINT_URL", self.url()),
             ("AWS_ACCESS_KEY_ID", KEY.to_owned()),
             ("AWS_SECRET_ACCESS_KEY", SECRET.to_owned()),
@@ -147,6 +155,26 @@ impl S3Server {
     /// Accepts one write per key and second, and refuses the others with 429, as Cloudflare R2 does.
     pub fn limit_writes_per_key(&self) {
         *lock(&self.faults.writes) = Some(HashMap::new());
+    }
+
+    /// Moves objects to the Glacier storage class, until they are written again.
+    pub fn make_cold(&self, keys: impl IntoIterator<Item = String>) {
+        lock(&self.faults.cold).extend(keys);
+    }
+
+    /// Restores all cold objects, and returns their keys.
+    pub fn thaw(&self) -> BTreeSet<String> {
+        std::mem::take(&mut lock(&self.faults.cold))
+    }
+
+    /// Rejects all requests whose path contains one of `parts`.
+    pub fn deny(&self, parts: Vec<String>) {
+        *lock(&self.faults.denied) = parts;
+    }
+
+    /// Rejects the requests that have this session token.
+    pub fn expire_token(&self, token: &'static str) {
+        *lock(&self.faults.expired_token) = Some(token);
     }
 
     /// Returns the number of requests that [`Self::hold`] has blocked.
@@ -236,6 +264,11 @@ async fn handle_request(
         }
         writes.insert(path.to_owned(), Instant::now());
     }
+    if let Some(refusal) = faults.refusal_by_state(&request) {
+        return Ok(refusal);
+    }
+    let is_cold = lock(&faults.cold).contains(key_of(&request));
+    let is_listing = query(&request, "list-type").is_some();
     let is_read = request.method() == hyper::Method::GET;
     let answered = tower::Service::call(&mut service.clone(), request).await;
     let Ok(answered) = answered else {
@@ -243,7 +276,27 @@ async fn handle_request(
         *failed.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
         return Ok(failed);
     };
-    let (parts, body) = answered.into_parts();
+    let (mut parts, body) = answered.into_parts();
+    if is_cold {
+        let class = hyper::header::HeaderValue::from_static("GLACIER");
+        parts.headers.insert("x-amz-storage-class", class);
+    }
+    let cold = lock(&faults.cold).clone();
+    if is_listing && !cold.is_empty() {
+        let listing = body.collect().await.expect("a body").to_bytes();
+        let mut listing = String::from_utf8(listing.to_vec()).expect("UTF-8");
+        for key in cold {
+            let element = format!("<Key>{key}</Key>");
+            let with_class = format!("{element}<StorageClass>GLACIER</StorageClass>");
+            listing = listing.replace(&element, &with_class);
+        }
+        parts.headers.remove(hyper::header::CONTENT_LENGTH);
+        let body = http_body_util::Full::new(Bytes::from(listing));
+        return Ok(Response::from_parts(
+            parts,
+            body.map_err(never).boxed_unsync(),
+        ));
+    }
     if !is_read || !parts.status.is_success() || !one_less(&faults.cut) {
         let body = body.map_err(Into::into).boxed_unsync();
         return Ok(Response::from_parts(parts, body));
@@ -259,7 +312,53 @@ async fn handle_request(
     Ok(Response::from_parts(parts, cut.boxed_unsync()))
 }
 
+fn key_of(request: &Request<Incoming>) -> &str {
+    request
+        .uri()
+        .path()
+        .splitn(3, '/')
+        .nth(2)
+        .unwrap_or_default()
+}
+
+/// Returns a query parameter, still percent-encoded.
+fn query<'a>(request: &'a Request<Incoming>, name: &str) -> Option<&'a str> {
+    let mut pairs = request.uri().query()?.split('&');
+    pairs.find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+}
+
 impl Faults {
+    /// Refuses a request because of its token, its prefix or its object. A write makes a cold object readable.
+    fn refusal_by_state(&self, request: &Request<Incoming>) -> Option<Response<Body>> {
+        let token = request.headers().get("x-amz-security-token");
+        let expired = *lock(&self.expired_token);
+        if token
+            .zip(expired)
+            .is_some_and(|(token, expired)| token == expired)
+        {
+            return Some(self.error(400, "ExpiredToken", "The provided token has expired."));
+        }
+        let prefix = query(request, "prefix").unwrap_or_default();
+        if !prefix.is_empty() && !prefix.ends_with("%2F") {
+            return Some(self.error(400, "InvalidRequest", "A prefix must end with a slash."));
+        }
+        let key = key_of(request);
+        if lock(&self.denied).iter().any(|part| key.contains(part)) {
+            return Some(self.error(403, "AccessDenied", "Access Denied"));
+        }
+        let mut cold = lock(&self.cold);
+        match *request.method() {
+            hyper::Method::GET if cold.contains(key) => {
+                return Some(self.error(403, "InvalidObjectState", "The object is archived."));
+            }
+            hyper::Method::GET | hyper::Method::HEAD => {}
+            _ => {
+                cold.remove(key);
+            }
+        }
+        None
+    }
+
     /// Builds an error response, and counts it.
     fn error(&self, status: u16, code: &str, message: &str) -> Response<Body> {
         self.hit.fetch_add(1, Ordering::SeqCst);

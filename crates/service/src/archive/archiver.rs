@@ -13,7 +13,9 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use super::claim_renewal::renew_claim;
-use super::keys::{self, ArchiveListing};
+use super::continuity::continued_archive;
+use super::keys;
+use super::ownership::Ownership;
 use super::state_writer::{StateWriter, UploadedSnapshot};
 use super::{ArchiveEraser, ArchiveMetrics, ArchiveVerifier, Error, UploadSchedule};
 use crate::archive_progress::ArchiveProgress;
@@ -35,6 +37,7 @@ const FAILURE_LOG_PERIOD: Duration = Duration::from_secs(60);
 pub(super) struct Archiver {
     bucket: Arc<Bucket>,
     claim: Arc<Claim>,
+    ownership: Ownership,
     cluster: Cluster,
     writer: StateWriter,
     metrics: ArchiveMetrics,
@@ -86,10 +89,22 @@ impl Archiver {
         metrics: ArchiveMetrics,
         progress: ArchiveProgress,
     ) -> Self {
-        let writer = StateWriter::new(Arc::clone(&bucket), cluster.clone(), metrics.clone());
+        let writer = StateWriter::new(
+            Arc::clone(&bucket),
+            Arc::clone(&claim),
+            cluster.clone(),
+            metrics.clone(),
+        );
+        let ownership = Ownership::new(
+            Arc::clone(&bucket),
+            Arc::clone(&claim),
+            cluster.clone(),
+            progress.clone(),
+        );
         Self {
             bucket,
             claim,
+            ownership,
             cluster,
             writer,
             metrics,
@@ -112,6 +127,7 @@ impl Archiver {
         ArchiveVerifier {
             bucket: Arc::clone(&self.bucket),
             claim: Arc::clone(&self.claim),
+            ownership: self.ownership.clone(),
             cluster: self.cluster.clone(),
             writer: self.writer.clone(),
             metrics: self.metrics.clone(),
@@ -127,11 +143,7 @@ impl Archiver {
         stop: CancellationToken,
     ) {
         // Renew concurrently: a round may take long, and a node that finds the claim unchanged takes over the bucket.
-        let renewals = renew_claim(
-            Arc::clone(&self.bucket),
-            Arc::clone(&self.claim),
-            self.cluster.clone(),
-        );
+        let renewals = renew_claim(self.ownership.clone());
         tokio::select! {
             never = renewals => match never {},
             never = verifier.run(pace.verify_period) => match never {},
@@ -209,7 +221,7 @@ impl Archiver {
         let voters = self.cluster.state().membership();
         let alone = voters.membership().voter_ids().count() == 1;
         if let Some(lead) = self.lead.as_ref().filter(|_| alone) {
-            self.claim.renew(&lead.cluster_id, true).await?;
+            self.ownership.renew(&lead.cluster_id, true).await?;
         }
         Ok(())
     }
@@ -218,6 +230,7 @@ impl Archiver {
         let cluster_id = self.cluster.cluster_id().filter(|_| self.cluster.leads());
         let Some(cluster_id) = cluster_id else {
             self.lead = None;
+            self.progress.set_conflict(None);
             self.metrics.index.set(0);
             self.metrics.behind.set(0);
             return Ok(());
@@ -230,7 +243,7 @@ impl Archiver {
         let (age, period) = (self.claim.age(), self.claim.period());
         let is_old = age.is_none_or(|age| age >= 2 * period);
         if is_old || self.claim.is_lost() {
-            self.claim.renew(&lead.cluster_id, false).await?;
+            self.ownership.renew(&lead.cluster_id, false).await?;
         }
         self.catch_up(&mut lead).await?;
         self.lead = Some(lead);
@@ -239,8 +252,16 @@ impl Archiver {
 
     /// Renews the claim and lists what earlier leaders have archived.
     async fn begin(&self, cluster_id: String) -> Result<LeaderProgress, Error> {
-        self.claim.renew(&cluster_id, false).await?;
-        let kept = ArchiveListing::of(self.bucket.list(&keys::folder(&cluster_id)).await?);
+        self.ownership.renew(&cluster_id, false).await?;
+        let kept = Box::pin(continued_archive(&self.ownership, &cluster_id)).await;
+        match &kept {
+            Ok(_) => self.progress.set_conflict(None),
+            Err(conflict @ (Error::Occupied { .. } | Error::RolledBack { .. })) => {
+                self.progress.set_conflict(Some(conflict.to_string()));
+            }
+            Err(_) => {}
+        }
+        let kept = kept?;
         Ok(LeaderProgress {
             end: kept.end(),
             state_bytes: 0,

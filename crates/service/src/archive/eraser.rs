@@ -8,9 +8,10 @@ use common::erased::boxed;
 use common::util::clock::now_ms;
 use storage::{Bucket, Claim, Object};
 
-use super::Error;
 use super::keys::{self, ArchiveListing};
 use super::state_writer::StateWriter;
+use super::survey::Survey;
+use super::{Error, pruning};
 use crate::archive_progress::ArchiveProgress;
 
 /// The ages of objects are only this accurate.
@@ -62,20 +63,23 @@ impl ArchiveEraser {
         self.remove_obsolete(cluster_id).await?;
         self.writer.upload(cluster_id).await?;
         let erasure_age = Duration::from_millis(now_ms().saturating_sub(started_ms));
-        let mut foreign = self.bucket.list("archive/").await?;
+        let mut survey = Survey::read(&self.bucket).await?;
         // A cluster that has taken over the bucket during the upload is not an earlier one.
         let claim = self.claim.read_own(cluster_id).await?;
-        let own = keys::folder(cluster_id);
-        foreign
-            .retain(|object| keys::is_archive_object(&object.key) && !object.key.starts_with(&own));
+        survey.0.remove(cluster_id);
+        let archives = survey.0.values();
+        let foreign: Vec<_> = archives
+            .flat_map(|archive| archive.objects.clone())
+            .collect();
         if has_later_data(&foreign, claim.restored_from.as_deref(), erasure_age) {
             tracing::warn!(
                 "a restored erasure leaves the archives and blobs of earlier clusters in the bucket, because they have later data; erase the target again to delete them"
             );
             return Ok(EarlierArchives::Retained);
         }
-        for object in foreign {
-            self.bucket.remove(&object.key).await?;
+        for (earlier, archive) in &survey.0 {
+            pruning::delete_archive(&self.bucket, &self.claim, cluster_id, earlier, archive)
+                .await?;
         }
         Ok(EarlierArchives::Deleted)
     }
@@ -90,10 +94,8 @@ impl ArchiveEraser {
     pub async fn remove_obsolete(&self, cluster_id: &str) -> Result<(), Error> {
         self.claim.read_own(cluster_id).await?;
         let objects = self.bucket.list(&keys::folder(cluster_id)).await?;
-        for key in ArchiveListing::of(objects).needless {
-            self.bucket.remove(&key).await?;
-        }
-        Ok(())
+        let needless = ArchiveListing::of(objects).needless;
+        Ok(self.bucket.remove_all(needless).await?)
     }
 }
 
@@ -115,6 +117,7 @@ mod tests {
                 bytes,
                 age: Duration::from_secs(age_secs),
                 sha256: None,
+                is_cold: false,
             }];
             let found = has_later_data(&foreign, restored_from, Duration::from_secs(100));
             assert_eq!(found, expected, "{foreign:?} {restored_from:?}");

@@ -18,9 +18,42 @@ pub fn log(cluster_id: &str, first: u64, last: u64) -> String {
     format!("{}log-{first:020}-{last:020}", folder(cluster_id))
 }
 
-/// The key of the marker whose age shows when another cluster superseded the one in `folder`.
-pub fn superseded_marker(folder: &str) -> String {
-    format!("{folder}/left")
+/// The key of the marker whose age shows when another cluster superseded this one.
+pub fn superseded_marker(cluster_id: &str) -> String {
+    format!("{}left", folder(cluster_id))
+}
+
+/// The archive from which a cluster was restored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin {
+    pub cluster_id: String,
+    /// The index of the last entry that was restored.
+    pub index: u64,
+}
+
+impl Origin {
+    /// The key of the empty object that records this as the origin of `cluster_id`. A listing is enough to read it.
+    pub fn key(&self, cluster_id: &str) -> String {
+        let folder = folder(cluster_id);
+        format!("{folder}from-{}-{:020}", self.cluster_id, self.index)
+    }
+
+    /// Returns `None` for any key that [`Self::key`] does not generate.
+    pub fn parse(key: &str) -> Option<Self> {
+        let (cluster_id, name) = split(key)?;
+        let (origin_id, index) = name.strip_prefix("from-")?.split_once('-')?;
+        let origin = Self {
+            cluster_id: hex::decode::<16>(origin_id).map(|_| origin_id.to_owned())?,
+            index: index.parse().ok()?,
+        };
+        (origin.key(cluster_id) == key).then_some(origin)
+    }
+}
+
+/// Splits a key in a cluster's folder into the cluster's id and the rest.
+pub fn split(key: &str) -> Option<(&str, &str)> {
+    let (cluster_id, name) = key.strip_prefix("archive/")?.split_once('/')?;
+    hex::decode::<16>(cluster_id).map(|_| (cluster_id, name))
 }
 
 /// The key of the object with which a follower checks that it can write. Servers throttle the writes of a shared key.
@@ -30,12 +63,7 @@ pub fn probe(cluster_id: &str, node: u64) -> String {
 
 /// Whether some cluster's archiver wrote this key. Anything else under `archive/` belongs to another user of the bucket.
 pub fn is_archive_object(key: &str) -> bool {
-    let path = key
-        .strip_prefix("archive/")
-        .and_then(|path| path.split_once('/'));
-    let Some((cluster_id, name)) =
-        path.filter(|(cluster_id, _)| hex::decode::<16>(cluster_id).is_some())
-    else {
+    let Some((cluster_id, name)) = split(key) else {
         return false;
     };
     let index = name
@@ -46,6 +74,7 @@ pub fn is_archive_object(key: &str) -> bool {
         .strip_prefix("probe-")
         .and_then(|node| node.parse().ok());
     matches!(name, "left" | "probe")
+        || Origin::parse(key).is_some()
         || node.is_some_and(|node| key == probe(cluster_id, node))
         || index.is_some_and(|index| key == state(cluster_id, index))
         || indexes.is_some_and(|(first, last)| key == log(cluster_id, first, last))
@@ -60,6 +89,8 @@ pub struct ArchiveListing {
     pub pieces: Vec<(u64, u64, String)>,
     /// The first gap that is followed by later entries, as (first index, last index).
     pub hole: Option<(u64, u64)>,
+    /// The highest index in any snapshot or log object, even if it cannot be restored.
+    pub last_index: Option<u64>,
     /// Total size of `pieces`, in bytes.
     pub log_bytes: u64,
     /// Keys of the objects that the newest snapshot makes obsolete.
@@ -79,6 +110,7 @@ impl ArchiveListing {
                 continue;
             };
             if let Some(index) = name.strip_prefix("state-").and_then(|it| it.parse().ok()) {
+                kept.last_index = kept.last_index.max(Some(index));
                 let newest = kept.state.as_ref().is_none_or(|(known, _)| *known < index);
                 let other = if newest {
                     kept.state.replace((index, object.key)).map(|(_, key)| key)
@@ -87,6 +119,7 @@ impl ArchiveListing {
                 };
                 kept.needless.extend(other);
             } else if let Some((first, last)) = name.strip_prefix("log-").and_then(range) {
+                kept.last_index = kept.last_index.max(Some(last));
                 chunks.push((first, last, object));
             }
         }
@@ -132,6 +165,7 @@ mod tests {
             bytes: 10,
             age: Duration::ZERO,
             sha256: None,
+            is_cold: false,
         };
         keys.iter().map(object).collect()
     }
@@ -155,6 +189,7 @@ mod tests {
         assert_eq!(ranges, [(10, 22), (23, 23)], "entry 24 is missing");
         assert_eq!(kept.end(), Some(23));
         assert_eq!(kept.hole, Some((24, 24)));
+        assert_eq!(kept.last_index, Some(30));
         assert_eq!(kept.log_bytes, 20);
         let needless = [&keys[1], &keys[0], &keys[4]];
         assert!(kept.needless.iter().eq(needless), "{:?}", kept.needless);

@@ -1,9 +1,11 @@
 //! Archives the cluster so that the bucket alone can restore it. The leader uploads snapshots and the log after them.
 //!
 //! ```text
-//! claim.json                                   the cluster that owns the bucket
+//! claim.json                                   the cluster that owns the bucket, and how far its archive reaches
+//! retained-blobs.json                          blobs without a record that must not be deleted
 //! archive/CLUSTER/state-INDEX                  the state snapshot at a log index
 //! archive/CLUSTER/log-FIRST-LAST               the log entries after it
+//! archive/CLUSTER/from-CLUSTER-INDEX           the archive from which this cluster was restored
 //! archive/CLUSTER/left                         written when another cluster supersedes this one
 //! archive/CLUSTER/probe-NODE                   written by a follower that doubts its access
 //! blobs/AB/ABCD…                               the blobs
@@ -14,12 +16,16 @@
 
 mod archiver;
 mod claim_renewal;
+mod continuity;
 mod eraser;
 mod error;
 mod keys;
 mod metrics;
+mod ownership;
+mod pruning;
 mod restore;
 mod state_writer;
+mod survey;
 mod verifier;
 
 use std::sync::Arc;
@@ -35,7 +41,7 @@ use self::archiver::Archiver;
 pub(crate) use self::eraser::{ArchiveEraser, EarlierArchives};
 pub use self::error::Error;
 pub use self::metrics::ArchiveMetrics;
-pub use self::restore::{Target, restore};
+pub use self::restore::{Target, is_cluster_prefix, is_prefix_empty, restore};
 pub use self::verifier::ArchiveVerifier;
 use crate::archive_progress::ArchiveProgress;
 

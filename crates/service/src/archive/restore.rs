@@ -1,14 +1,25 @@
 //! Restores a cluster from the bucket into the empty data directory of its first node.
 
+use std::collections::{BTreeSet, HashSet};
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use cluster::archive::{Restore, RestoredCluster};
+use bytes::Bytes;
+use cluster::archive::{Restore, RestoreError, RestoredCluster};
 use cluster::ids::NodeName;
 use common::erased::{boxed, spawn_blocking};
-use storage::{Bucket, Claim, ClaimRecord};
+use storage::{
+    BlobId, BlobStore as _, Bucket, BucketError, Claim, ClaimRecord, RetainedBlobs,
+    RetainedBlobsError, S3Blobs, StoredBlob,
+};
 
-use super::Error;
-use super::keys::{self, ArchiveListing};
+use super::keys::Origin;
+use super::survey::{ClusterArchive, Survey};
+use super::{Error, pruning};
+
+/// Minimum wait for a running cluster to replace a missing claim. It exceeds the longest renewal period.
+const UNCLAIMED_DELAY_MIN: Duration = Duration::from_secs(8);
 
 /// The first node of the restored cluster.
 #[derive(Clone, Copy, Debug)]
@@ -23,92 +34,179 @@ pub struct Target<'a> {
     pub pauses_tasks: bool,
 }
 
-/// Restores the cluster archived in the bucket. Returns `None` if no cluster has claimed the bucket.
+/// Whether a prefix has a cluster's claim or archive. It only lists, because a backup's credentials may not allow reads.
+///
+/// # Errors
+/// A bucket operation fails.
+#[boxed]
+pub async fn is_cluster_prefix(bucket: &Bucket) -> Result<bool, BucketError> {
+    if Claim::exists_in(bucket).await? {
+        return Ok(true);
+    }
+    let survey = Survey::read(bucket).await?;
+    let has_archive = survey.with_data().next().is_some();
+    Ok(has_archive)
+}
+
+/// Whether a prefix has no claim, no archive and no blobs, so that a new cluster may use it.
+///
+/// # Errors
+/// A bucket operation fails.
+#[boxed]
+pub async fn is_prefix_empty(bucket: &Arc<Bucket>, claim: &Claim) -> Result<bool, Error> {
+    let blobs = S3Blobs::new(Arc::clone(bucket));
+    let is_empty = !is_cluster_prefix(bucket).await? && blobs.list().await?.is_empty();
+    if is_empty {
+        claim.note_empty_prefix();
+    }
+    Ok(is_empty)
+}
+
+/// Restores the cluster archived in the bucket. Returns `None` if the prefix is empty.
 ///
 /// # Errors
 /// A running cluster uses the bucket, the archive is incomplete or damaged, or a bucket or disk operation fails.
 #[boxed]
 pub async fn restore(
-    bucket: &Bucket,
+    bucket: &Arc<Bucket>,
     claim: &Claim,
     target: Target<'_>,
 ) -> Result<Option<RestoredCluster>, Error> {
-    let Some(claimant) = claim.read().await? else {
+    let claimant = claim.read().await?;
+    if claimant.is_none() && is_prefix_empty(bucket, claim).await? {
         return Ok(None);
-    };
-    wait_for_stale_claim(claim, &claimant).await?;
-    // If the cluster ended before it uploaded a snapshot, fall back to the cluster that it was restored from.
-    let former = claimant.restored_from.iter();
-    for cluster_id in std::iter::once(&claimant.cluster_id).chain(former) {
-        let kept = ArchiveListing::of(bucket.list(&keys::folder(cluster_id)).await?);
-        if let Some((_, key)) = &kept.state {
-            if let Some((first, last)) = kept.hole {
-                return Err(Error::Hole { first, last });
-            }
-            tracing::info!(cluster_id, index = kept.end(), "restoring from the bucket");
-            let restore = restore_listing(bucket, target, key, &kept).await?;
-            // Write the claim first. A directory that belongs to a cluster is never restored again, and without the
-            // claim that cluster could not write to the bucket.
-            let id = restore.cluster_id().to_string();
-            let new = ClaimRecord::new(id, Some(cluster_id.clone()), claim.period());
-            claim.write(&new).await?;
-            let address = target.address.to_owned();
-            let restored = match restore.finish(address, Vec::new()).await {
-                Ok(restored) => restored,
-                Err(error) => {
-                    // The takeover failed, so put the old claim back: the old cluster may return.
-                    if let Err(error) = claim.write(&claimant).await {
-                        tracing::error!(%error, "failed to restore the previous claim on the bucket");
-                    }
-                    return Err(error.into());
-                }
-            };
-            tracing::info!(
-                cluster_id = %restored.cluster_id,
-                node = restored.node,
-                index = restored.index,
-                "restored the cluster under a new cluster id"
-            );
-            return Ok(Some(restored));
-        }
     }
-    let cluster_id = claimant.cluster_id;
-    Err(Error::NoState { cluster_id })
+    wait_for_stale_claim(bucket, claim, claimant.as_ref()).await?;
+    let survey = Survey::read(bucket).await?;
+    let source = survey.source(claimant.as_ref())?;
+    let archive = &survey.0[source];
+    let origin = Origin {
+        cluster_id: source.to_owned(),
+        index: archive.listing.end().ok_or(RestoreError::Nothing)?,
+    };
+    tracing::info!(
+        cluster_id = source,
+        index = origin.index,
+        "restoring from the bucket"
+    );
+    // Listed right after the archive, so that the ages of their objects can be compared.
+    let blobs = S3Blobs::new(Arc::clone(bucket)).list().await?;
+    let (restore, changed_blobs) = restore_archive(bucket, target, archive).await?;
+    let unknown = unknown_blobs(&restore, &blobs, &changed_blobs, archive).await?;
+    // Only a clean stop shows that no later entry was archived, and lost.
+    let is_complete = survey.current().all(|cluster_id| cluster_id == source)
+        && claimant.as_ref().is_some_and(|claimant| {
+            claimant.stopped
+                && claimant.cluster_id == source
+                && claimant.archived_index == origin.index
+        });
+    let mut retained = match RetainedBlobs::read(bucket, claimant.as_ref()).await {
+        Err(
+            RetainedBlobsError::Unreadable
+            | RetainedBlobsError::Bucket(BucketError::ColdStorage { .. }),
+        ) => {
+            // The new cluster reports this, and deletes nothing until the list is back.
+            None
+        }
+        retained => Some(retained?),
+    };
+    require_unchanged(claim, claimant.as_ref()).await?;
+    if let Some(retained) = retained.as_mut().filter(|_| !is_complete) {
+        let clusters: BTreeSet<_> = survey.with_data().map(str::to_owned).collect();
+        retained.add(bucket, clusters, unknown).await?;
+    }
+    if let Some(claimant) = claimant.as_ref().filter(|old| old.cluster_id == source) {
+        // The old claim may be the only record of these.
+        pruning::mark_predecessors(bucket, claimant, &survey).await?;
+    }
+    // Write the claim first. A directory that belongs to a cluster is never restored again, and without the claim that
+    // cluster could not write to the bucket.
+    let cluster_id = restore.cluster_id().to_string();
+    let mut new = ClaimRecord::new(cluster_id, Some(source.to_owned()), claim.period());
+    new.archived_index = origin.index;
+    new.retains_blobs = retained.is_none_or(|retained| !retained.is_empty());
+    claim.write(&new).await?;
+    let finished = async {
+        let key = origin.key(&new.cluster_id);
+        bucket.write(&key, Bytes::new()).await?;
+        let address = target.address.to_owned();
+        Ok::<_, Error>(restore.finish(address, Vec::new()).await?)
+    };
+    let finished = Box::pin(finished).await;
+    // The takeover failed, so put the old claim back: the old cluster may return.
+    if finished.is_err()
+        && let Some(claimant) = &claimant
+        && let Err(error) = claim.write(claimant).await
+    {
+        tracing::error!(%error, "failed to restore the previous claim on the bucket");
+    }
+    let restored = finished?;
+    tracing::info!(
+        cluster_id = %restored.cluster_id,
+        node = restored.node,
+        index = restored.index,
+        "restored the cluster under a new cluster id"
+    );
+    Ok(Some(restored))
 }
 
-async fn wait_for_stale_claim(claim: &Claim, claimant: &ClaimRecord) -> Result<(), Error> {
-    if claimant.stopped {
-        return Ok(());
-    }
-    let silence = claimant.takeover_delay();
+async fn wait_for_stale_claim(
+    bucket: &Bucket,
+    claim: &Claim,
+    claimant: Option<&ClaimRecord>,
+) -> Result<(), Error> {
+    let survey = Survey::read(bucket).await?;
+    let valid = claimant.filter(|claimant| survey.replacement(&claimant.cluster_id).is_none());
+    let silence = match valid {
+        Some(claimant) if claimant.stopped => return Ok(()),
+        Some(claimant) => claimant.takeover_delay(),
+        None => {
+            let cluster_id = survey.source(claimant)?;
+            tracing::warn!(
+                cluster_id,
+                "claim.json is missing or outdated, but the bucket has a cluster's archive"
+            );
+            let own = ClaimRecord::new(cluster_id.to_owned(), None, claim.period());
+            own.takeover_delay().max(UNCLAIMED_DELAY_MIN)
+        }
+    };
     tracing::info!(
-        cluster_id = claimant.cluster_id,
         secs = silence.as_secs(),
         "waiting to confirm that no running cluster uses the bucket"
     );
     tokio::time::sleep(silence).await;
-    if claim.read().await?.as_ref() == Some(claimant) {
-        return Ok(());
-    }
-    let cluster_id = claimant.cluster_id.clone();
-    Err(Error::Alive { cluster_id })
+    require_unchanged(claim, claimant).await
 }
 
-/// Installs the snapshot and applies the log. The directory does not belong to a cluster yet.
-async fn restore_listing(
+async fn require_unchanged(claim: &Claim, claimant: Option<&ClaimRecord>) -> Result<(), Error> {
+    match claim.read().await? {
+        Some(current) if Some(&current) != claimant => Err(Error::Alive {
+            cluster_id: current.cluster_id,
+        }),
+        _ => Ok(()),
+    }
+}
+
+/// Installs the snapshot and applies the log. The directory does not belong to a cluster yet. Also returns the hashes of
+/// blobs whose records the log has changed.
+async fn restore_archive(
     bucket: &Bucket,
     target: Target<'_>,
-    state: &str,
-    kept: &ArchiveListing,
-) -> Result<Restore, Error> {
+    archive: &ClusterArchive,
+) -> Result<(Restore, HashSet<Bytes>), Error> {
+    let (_, snapshot_key) = archive
+        .listing
+        .state
+        .as_ref()
+        .ok_or(RestoreError::Nothing)?;
     let (directory, name) = (target.directory.to_owned(), target.name.cloned());
     let started = spawn_blocking(move || Restore::begin(&directory, name.as_ref()));
     let restore = started
         .await
         .expect("starting a restore should not panic")?;
-    let reader = bucket.reader(state).await?;
+    let reader = bucket.reader(snapshot_key).await?;
     // The snapshot was listed a moment ago. Only a running cluster would have deleted it since.
-    let mut reader = reader.ok_or(cluster::archive::RestoreError::Nothing)?;
+    let mut reader = reader.ok_or(RestoreError::Nothing)?;
     let mut file = restore.snapshot_file()?;
     while let Some(chunk) = reader.next().await? {
         file.write(&chunk)
@@ -116,10 +214,37 @@ async fn restore_listing(
     }
     let file = file.finish().map_err(cluster::state::StoreError::from)?;
     restore.install_snapshot(file).await?;
-    for (.., key) in &kept.pieces {
+    // The first call starts the tracking.
+    let mut changed_blobs = restore.state().take_changed_blobs().unwrap_or_default();
+    for (.., key) in &archive.listing.pieces {
         let chunk = bucket.get(key).await?;
-        let chunk = chunk.ok_or(cluster::archive::RestoreError::Nothing)?;
+        let chunk = chunk.ok_or(RestoreError::Nothing)?;
         restore.apply_chunk(&chunk).await?;
+        changed_blobs.extend(restore.state().take_changed_blobs().unwrap_or_default());
     }
-    Ok(restore.pausing_tasks(target.pauses_tasks))
+    Ok((restore.pausing_tasks(target.pauses_tasks), changed_blobs))
+}
+
+/// Returns the blobs that the restored history neither uses nor is known to have given up. Missing entries may need them.
+async fn unknown_blobs(
+    restore: &Restore,
+    blobs: &[StoredBlob],
+    changed_blobs: &HashSet<Bytes>,
+    archive: &ClusterArchive,
+) -> Result<Vec<BlobId>, Error> {
+    let last_key = archive.listing.pieces.last().map(|(.., key)| key);
+    let last_object = archive
+        .objects
+        .iter()
+        .find(|object| Some(&object.key) == last_key);
+    let archive_age = last_object.map_or(Duration::MAX, |object| object.age);
+    let mut unknown = Vec::new();
+    for blob in blobs {
+        // A newer object has been stored again since its record was deleted.
+        let is_garbage = changed_blobs.contains(&blob.id.0[..]) && blob.age >= archive_age;
+        if !is_garbage && restore.state().blob(&blob.id.0).await?.is_none() {
+            unknown.push(blob.id);
+        }
+    }
+    Ok(unknown)
 }

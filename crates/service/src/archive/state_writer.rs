@@ -1,22 +1,18 @@
 //! Uploads state snapshots to the bucket and deletes the objects that they make obsolete.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
 use cluster::node::Cluster;
 use cluster::state::{SnapshotFault, SnapshotFile, StoreError};
+use common::erased::boxed;
 use sha2::{Digest as _, Sha256};
-use storage::{Bucket, Object, ObjectWriter};
+use storage::{Bucket, Claim, ObjectWriter};
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
 
-use super::keys::{self, ArchiveListing};
-use super::{ArchiveMetrics, Error};
+use super::survey::Survey;
+use super::{ArchiveMetrics, Error, keys, pruning};
 
-/// How long an earlier cluster's archive is retained after this cluster supersedes it.
-const SUPERSEDED_RETENTION: Duration = Duration::from_secs(7 * 86_400);
 /// Size of each read from the snapshot file.
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -30,6 +26,7 @@ pub(super) struct UploadedSnapshot {
 #[derive(Clone)]
 pub(super) struct StateWriter {
     bucket: Arc<Bucket>,
+    claim: Arc<Claim>,
     cluster: Cluster,
     metrics: ArchiveMetrics,
     /// The index and the digest of this node's last upload.
@@ -37,9 +34,15 @@ pub(super) struct StateWriter {
 }
 
 impl StateWriter {
-    pub fn new(bucket: Arc<Bucket>, cluster: Cluster, metrics: ArchiveMetrics) -> Self {
+    pub fn new(
+        bucket: Arc<Bucket>,
+        claim: Arc<Claim>,
+        cluster: Cluster,
+        metrics: ArchiveMetrics,
+    ) -> Self {
         Self {
             bucket,
+            claim,
             cluster,
             metrics,
             uploaded: watch::Sender::default(),
@@ -69,48 +72,24 @@ impl StateWriter {
         self.uploaded.send_replace(Some((index, *file.digest())));
         tracing::info!(index, bytes, "uploaded a state snapshot to the bucket");
         self.metrics.bytes.inc_by(bytes);
-        let own = keys::folder(cluster_id);
-        let all = self.bucket.list("archive/").await?;
-        let (ours, others): (Vec<_>, Vec<_>) = all
-            .into_iter()
-            .filter(|object| keys::is_archive_object(&object.key))
-            .partition(|object| object.key.starts_with(&own));
-        for key in ArchiveListing::of(ours).needless {
-            self.bucket.remove(&key).await?;
-        }
-        self.prune_superseded(others).await?;
+        self.remove_obsolete(cluster_id).await?;
         Ok(UploadedSnapshot { index, bytes })
     }
 
-    /// Deletes the archives of earlier clusters. Retention counts from the takeover, not from the objects' own age.
-    async fn prune_superseded(&self, others: Vec<Object>) -> Result<(), Error> {
-        let mut formers = BTreeMap::<String, Vec<Object>>::new();
-        for object in others {
-            if let Some((folder, _)) = object.key.rsplit_once('/') {
-                let of_one = formers.entry(folder.to_owned()).or_default();
-                of_one.push(object);
-            }
+    /// Deletes what the newest snapshot supersedes, and the earlier archives whose retention has ended.
+    #[boxed]
+    pub async fn remove_obsolete(&self, cluster_id: &str) -> Result<(), Error> {
+        let survey = Survey::read(&self.bucket).await?;
+        // Another cluster may have taken over during a long upload.
+        let claimant = self.claim.read_own(cluster_id).await?;
+        let own = survey.0.get(cluster_id).map(|archive| &archive.listing);
+        let Some(own) = own.filter(|listing| listing.state.is_some()) else {
+            return Ok(());
+        };
+        if survey.replacement(cluster_id).is_none() {
+            pruning::prune(&self.bucket, &self.claim, &claimant, &survey).await;
         }
-        for (folder, mut objects) in formers {
-            let mark = keys::superseded_marker(&folder);
-            match objects.iter().find(|object| object.key == mark) {
-                None => self.bucket.write(&mark, Bytes::new()).await?,
-                Some(mark) if mark.age < SUPERSEDED_RETENTION => {}
-                Some(_) => {
-                    tracing::info!(
-                        folder,
-                        objects = objects.len(),
-                        "deleting the archive of an earlier cluster"
-                    );
-                    // Delete the marker last, so that after a failure the next snapshot finishes the cleanup.
-                    objects.sort_by_key(|object| object.key == mark);
-                    for object in objects {
-                        self.bucket.remove(&object.key).await?;
-                    }
-                }
-            }
-        }
-        Ok(())
+        Ok(self.bucket.remove_all(own.needless.clone()).await?)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Verifies that the archive could restore the cluster. A new snapshot repairs any fault, because it supersedes
 //! everything that was archived before it.
 
+use std::collections::HashSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,10 +11,11 @@ use cluster::node::Cluster;
 use common::erased::boxed;
 use futures::future::try_join_all;
 use sha2::{Digest as _, Sha256};
-use storage::{Bucket, Claim};
+use storage::{Bucket, BucketError, Claim};
 use tokio::sync::watch;
 
 use super::keys::{self, ArchiveListing};
+use super::ownership::Ownership;
 use super::state_writer::StateWriter;
 use super::{ArchiveMetrics, Error};
 
@@ -37,6 +39,8 @@ enum Damage {
     Gap { last: u64 },
     #[error("{key} is damaged")]
     Corrupt { key: String },
+    #[error("{key} is in a cold storage class")]
+    Cold { key: String },
 }
 
 /// Verifies and repairs the archive while this node is the leader. Cheap to clone.
@@ -44,6 +48,7 @@ enum Damage {
 pub struct ArchiveVerifier {
     pub(super) bucket: Arc<Bucket>,
     pub(super) claim: Arc<Claim>,
+    pub(super) ownership: Ownership,
     pub(super) cluster: Cluster,
     pub(super) writer: StateWriter,
     pub(super) metrics: ArchiveMetrics,
@@ -101,7 +106,7 @@ impl ArchiveVerifier {
             return Ok(false);
         };
         let cluster_id = cluster_id.to_string();
-        self.claim.read_own(&cluster_id).await?;
+        self.ownership.renew(&cluster_id, false).await?;
         // A concurrent snapshot deletes objects, so only a repeated finding counts.
         let damage = match self.find_damage(&cluster_id, depth).await? {
             Some(_) => self.find_damage(&cluster_id, depth).await?,
@@ -114,17 +119,46 @@ impl ArchiveVerifier {
             self.metrics.repairs.inc();
         }
         self.damage.send_replace(None);
+        // An idle cluster may not upload a snapshot for months.
+        if depth == Depth::Contents
+            && let Err(error) = self.writer.remove_obsolete(&cluster_id).await
+        {
+            tracing::warn!(%error, "cannot delete obsolete objects of the archive");
+        }
         Ok(damage.is_some())
     }
 
     async fn find_damage(&self, cluster_id: &str, depth: Depth) -> Result<Option<Damage>, Error> {
+        match self.inspect(cluster_id, depth).await {
+            Err(Error::Bucket(BucketError::ColdStorage { key, .. })) => {
+                Ok(Some(Damage::Cold { key }))
+            }
+            inspected => inspected,
+        }
+    }
+
+    #[boxed]
+    async fn inspect(&self, cluster_id: &str, depth: Depth) -> Result<Option<Damage>, Error> {
         let expected_end = *self.end.borrow();
-        let listing = ArchiveListing::of(self.bucket.list(&keys::folder(cluster_id)).await?);
+        let objects = self.bucket.list(&keys::folder(cluster_id)).await?;
+        let cold: HashSet<_> = objects
+            .iter()
+            .filter(|object| object.is_cold)
+            .map(|object| object.key.clone())
+            .collect();
+        let listing = ArchiveListing::of(objects);
         let (Some((index, snapshot_key)), Some(last)) = (&listing.state, listing.end()) else {
             return Ok(Some(Damage::NoSnapshot));
         };
         if last < expected_end {
             return Ok(Some(Damage::Gap { last }));
+        }
+        let log_keys = listing.pieces.iter().map(|(.., key)| key);
+        let cold_key = log_keys
+            .chain([snapshot_key])
+            .find(|key| cold.contains(*key));
+        if let Some(key) = cold_key {
+            return Ok(Some(Damage::Cold { key: key.clone() }));
         }
         if depth == Depth::Listing {
             return Ok(None);

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use common::util::record_file::FileError;
 use futures::{Stream, StreamExt as _};
-use storage::{BlobError, BlobId, BlobStore as _, Bucket, Claim, ObjectUrl, ObjectWriter, S3Blobs};
+use storage::{BlobError, BlobId, BlobStore as _, Bucket, ObjectUrl, ObjectWriter, S3Blobs};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::Error;
 use super::names::BackupName;
 use super::splitter::{BackupSplitter, SplitOutput};
+use crate::archive::is_cluster_prefix;
 
 /// Maximum number of concurrent blob uploads.
 const BLOBS_SENT_AT_ONCE: usize = 8;
@@ -41,7 +42,7 @@ impl BucketRepository {
     pub async fn open(url: ObjectUrl) -> Result<Self, Error> {
         let bucket = connect(&url).await;
         bucket.check().await.map_err(BlobError::from)?;
-        if Claim::exists_in(&bucket).await? {
+        if is_cluster_prefix(&bucket).await? {
             return Err(Error::ClaimedPrefix { url });
         }
         Ok(Self {
@@ -51,25 +52,26 @@ impl BucketRepository {
         })
     }
 
-    /// Whether a prefix holds backups, and no cluster has claimed it.
+    /// Whether a prefix holds backups, and no cluster uses it.
     ///
     /// # Errors
     /// Listing the bucket fails.
     pub async fn owns(bucket: &Bucket) -> Result<bool, Error> {
-        let objects = bucket.list(BackupName::PREFIX).await?;
+        let objects = bucket.list_top_level().await?;
         Ok(objects
             .iter()
             .any(|object| BackupName::parse(&object.key).is_some())
-            && !Claim::exists_in(bucket).await?)
+            && !is_cluster_prefix(bucket).await?)
     }
 
-    /// Lists the stored blobs, which a new backup can omit.
+    /// Lists the readable blobs, which a new backup can omit.
     ///
     /// # Errors
     /// Listing the bucket fails.
     pub async fn stored_blobs(&self) -> Result<BTreeSet<BlobId>, Error> {
         let listed = self.blobs.list().await?;
-        Ok(listed.into_iter().map(|blob| blob.id).collect())
+        let readable = listed.into_iter().filter(|blob| !blob.is_cold);
+        Ok(readable.map(|blob| blob.id).collect())
     }
 
     /// Like [`Self::stored_blobs`], but downloads the blobs and leaves out the damaged ones.
@@ -82,6 +84,7 @@ impl BucketRepository {
             match self.blobs.get(id).await {
                 Ok(found) => intact.extend(found.map(|_| id)),
                 Err(BlobError::DamagedInBucket { .. }) => {}
+                Err(error) if error.is_cold() => {}
                 Err(error) => return Err(error.into()),
             }
         }
@@ -108,11 +111,7 @@ impl BucketRepository {
         let first = taking.next().await?;
         let header = taking.sorter.header().ok_or(FileError::Damaged);
         let header = header.map_err(Error::from)?;
-        let objects = self
-            .bucket
-            .list(BackupName::PREFIX)
-            .await
-            .map_err(Error::from)?;
+        let objects = self.bucket.list_top_level().await.map_err(Error::from)?;
         let existing = objects
             .iter()
             .filter_map(|object| BackupName::parse(&object.key));

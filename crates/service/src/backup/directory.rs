@@ -140,8 +140,14 @@ fn create_unfinished(directory: &Path) -> Result<NamedTempFile, Error> {
 }
 
 /// Deletes all but the newest `count` backups of the cluster that wrote `latest`. Spares `latest`, the last complete
-/// backup, and all files that are not known to belong to that cluster. Returns whether it deleted any. Blocks.
-pub(super) fn prune(directory: &Path, latest: &StoredBackup, count: usize) -> Result<bool, Error> {
+/// backup, and all files that are not known to belong to that cluster. Adds their paths to `deleted`, and continues
+/// after a failure. Blocks.
+pub(super) fn prune(
+    directory: &Path,
+    latest: &StoredBackup,
+    count: usize,
+    deleted: &mut Vec<PathBuf>,
+) -> Result<(), Error> {
     let path_of = |name: &BackupName| directory.join(name.to_string());
     let mut names = backup_names(directory)?;
     names.retain(|name| {
@@ -149,18 +155,20 @@ pub(super) fn prune(directory: &Path, latest: &StoredBackup, count: usize) -> Re
     });
     names.sort_unstable();
     let last_complete = names.iter().rfind(|name| !name.is_partial);
-    let mut has_deleted = false;
+    let mut outcome = Ok(());
     for name in names.iter().rev().skip(count) {
         let path = path_of(name);
         if Some(name) != last_complete && path != latest.path {
-            fs::remove_file(&path).map_err(at(&path))?;
-            has_deleted = true;
+            match fs::remove_file(&path) {
+                Ok(()) => deleted.push(path),
+                Err(error) => outcome = outcome.and(Err(at(&path)(error))),
+            }
         }
     }
-    Ok(has_deleted)
+    outcome
 }
 
-fn backup_names(directory: &Path) -> Result<Vec<BackupName>, Error> {
+pub(super) fn backup_names(directory: &Path) -> Result<Vec<BackupName>, Error> {
     let names = file_names(directory)?;
     Ok(names
         .iter()
@@ -180,7 +188,7 @@ pub(super) fn backup_files(directory: &Path) -> Result<Vec<PathBuf>, Error> {
         .collect())
 }
 
-fn file_names(directory: &Path) -> Result<Vec<String>, Error> {
+pub(super) fn file_names(directory: &Path) -> Result<Vec<String>, Error> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory).map_err(at(directory))? {
         names.extend(entry.map_err(at(directory))?.file_name().into_string());

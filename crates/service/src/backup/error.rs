@@ -102,6 +102,12 @@ pub enum Error {
         /// The directory.
         path: PathBuf,
     },
+    /// A node would take the blobs of these backups for its own garbage.
+    #[error("{} holds incremental backups, whose blobs a node would delete; use another data directory", path.display())]
+    BackupDirectory {
+        /// The directory.
+        path: PathBuf,
+    },
     /// The cluster could not be restored from the backup.
     #[error(transparent)]
     Restore(#[from] RestoreError),

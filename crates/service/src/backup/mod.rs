@@ -12,6 +12,7 @@ mod file;
 mod names;
 mod progress;
 mod recover;
+mod references;
 mod repository;
 mod restore;
 mod salvage;

@@ -11,7 +11,7 @@ use storage::{BlobId, LocalBlobs};
 use tokio::runtime::Handle;
 
 use super::salvage::BlobSource;
-use super::{Error, Target};
+use super::{Error, Repository, Target};
 use crate::blobs::AffectedSessions;
 
 /// The result of a recovery.
@@ -50,6 +50,7 @@ pub async fn recover(
         for path in &blobs_from {
             sources.push(BlobSource::open(path)?);
         }
+        Repository::require_absent(&target.directory)?;
         let left = SurvivorDirectory::open(&from)?;
         let name = target.name.unwrap_or_else(|| left.name().clone());
         let restore =

@@ -9,7 +9,7 @@ use storage::LocalBlobs;
 use tokio::runtime::Handle;
 
 use super::file::{Part, losses, read};
-use super::{Error, Source, Summary};
+use super::{Error, Repository, Source, Summary};
 
 /// The first node of the restored cluster.
 #[derive(Clone, Debug)]
@@ -40,6 +40,7 @@ pub async fn restore(
         if !allow_partial && let Some(losses) = losses(source.path())? {
             return Err(Error::Partial(losses));
         }
+        Repository::require_absent(&target.directory)?;
         let restore = Restore::begin(&target.directory, target.name.as_ref())?
             .pausing_tasks(target.pauses_tasks);
         let blobs = LocalBlobs::open(&target.directory.join("blobs"))?;

@@ -167,7 +167,7 @@ async fn take(backups: &Backups, config: &BackupConfig) -> Result<StoredBackup, 
     let latest = backup.clone();
     let pruned = spawn_blocking(move || match repository {
         Some(repository) => repository.prune(&latest, config.count),
-        None => directory::prune(&config.directory, &latest, config.count).map(drop),
+        None => directory::prune(&config.directory, &latest, config.count, &mut Vec::new()),
     });
     // The new backup is valid regardless, and repeating it would only fill the disk.
     if let Err(error) = pruned.await.expect("removing files should not panic") {

@@ -103,6 +103,7 @@ impl Inner {
         let deadline = Instant::now() + PAUSE;
         let is_current = self.cluster.linearizable(deadline).await.is_ok();
         let mut removed = 0;
+        let mut first_failure = None;
         for blob in listed {
             if bytes <= wanted {
                 break;
@@ -111,12 +112,16 @@ impl Inner {
             // A blob whose upload failed never gets a record, and would otherwise displace useful copies.
             let was_given_up = is_current && blob.age >= ABANDONED_AFTER;
             if record.map_or(was_given_up, |record| record.in_bucket) {
-                self.local.remove(blob.id).await?;
+                // The oldest file comes first in every pass.
+                if let Err(error) = self.local.remove(blob.id).await {
+                    first_failure.get_or_insert(error);
+                    continue;
+                }
                 bytes -= blob.bytes;
                 removed += blob.bytes;
             }
         }
         cache.bytes.store(bytes, Ordering::Relaxed);
-        Ok(removed)
+        first_failure.map_or(Ok(removed), |error| Err(error.into()))
     }
 }

@@ -120,10 +120,13 @@ impl Blobs {
         orphans: Vec<BlobId>,
         deadline: Instant,
     ) -> Result<(), BlobErasureError> {
-        match &self.0.bucket {
-            Some(bucket) => self.erase(Target::Object(bucket), orphans, deadline).await,
-            None => Ok(()),
-        }
+        let Some(bucket) = &self.0.bucket else {
+            return Ok(());
+        };
+        let retained = self.retained_blobs(bucket).await?;
+        let own = orphans.into_iter().filter(|id| !retained.contains(id));
+        let own = own.collect();
+        self.erase(Target::Object(bucket), own, deadline).await
     }
 
     /// Repeats the removal until each blob is gone or has found a new user.

@@ -2,7 +2,7 @@
 
 use cluster::node::{ProposeError, ReadError};
 use cluster::state::StoreError;
-use storage::{BlobError, BlobId};
+use storage::{BlobError, BlobId, BucketError, RetainedBlobsError};
 
 use super::BLOB_BYTES_MAX;
 use crate::OverQuota;
@@ -74,6 +74,9 @@ pub enum Error {
     /// The local disk or the bucket failed.
     #[error(transparent)]
     Store(#[from] BlobError),
+    /// The list of the blobs that must stay in the bucket could not be read.
+    #[error(transparent)]
+    Retained(#[from] RetainedBlobsError),
     /// The cluster did not confirm the write.
     #[error(transparent)]
     Propose(#[from] ProposeError),
@@ -92,6 +95,27 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the bucket will keep refusing until an operator acts.
+    pub fn is_permanent(&self) -> bool {
+        match self {
+            Self::ForeignBucket | Self::Retained(RetainedBlobsError::Unreadable) => true,
+            Self::Store(BlobError::Bucket(error))
+            | Self::Retained(RetainedBlobsError::Bucket(error)) => {
+                error.is_permanent()
+                    || matches!(
+                        error,
+                        BucketError::Refused { .. } | BucketError::ColdStorage { .. }
+                    )
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether the only copy that a read found is in a storage class that does not allow reads.
+    pub fn is_cold(&self) -> bool {
+        matches!(self, Self::Store(error) if error.is_cold())
+    }
+
     /// Whether a read proved that the blob is gone or damaged. After any other error a later read may succeed.
     pub fn is_loss(&self) -> bool {
         matches!(

@@ -72,6 +72,7 @@ impl Blobs {
         for blob in state.pending.values() {
             match blob.condition() {
                 Condition::Lost => health.lost += 1,
+                Condition::Cold => health.cold += 1,
                 Condition::Unneeded => {}
                 condition => {
                     health.scarce += u64::from(condition != Condition::Durable);

@@ -1,20 +1,22 @@
 //! The leader's maintenance of the bucket: blobs that are missing or corrupted there are uploaded again from any
 //! available copy.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::BlobRecord;
 use cluster::state::PAGE_ROWS_MAX;
+use common::erased::boxed;
 use futures::future::join_all;
 use storage::{
-    BlobError, BlobId, BlobStore as _, BucketBlobStatus, BucketFailure, Claim, ClaimError, S3Blobs,
-    StoredBlob,
+    BlobError, BlobId, BlobStore as _, BucketBlobStatus, BucketFailure, Claim, ClaimError,
+    ClaimRecord, RetainedBlobs, RetainedBlobsError, S3Blobs, StoredBlob,
 };
 
 use super::maintenance::{GRACE, STEP_TIMEOUT};
+use super::skipped::SkippedFailure;
 use super::{Blobs, Error, MaintenanceStats};
 use crate::archive_progress::ArchiveProgress;
 
@@ -85,6 +87,7 @@ impl BucketStorage {
             since,
             why: Error::ForeignBucket.to_string(),
         });
+        let lost = lost.or_else(|| self.archived.conflict());
         BucketHealth {
             name: self.blobs.bucket().name().to_owned(),
             is_foreign: lost.is_some(),
@@ -101,47 +104,86 @@ impl Blobs {
         Some(bucket.health(&self.0.cluster))
     }
 
-    /// Checks that this cluster owns the bucket. A bucket that may belong to another cluster must not be modified.
-    pub(super) async fn require_ownership(&self, bucket: &BucketStorage) -> Result<(), Error> {
+    /// Checks that the bucket is not another cluster's. Returns `None` if the leader has yet to write the claim.
+    pub(super) async fn require_ownership(
+        &self,
+        bucket: &BucketStorage,
+    ) -> Result<Option<ClaimRecord>, Error> {
         let cluster_id = self.0.cluster.cluster_id();
         let cluster_id = cluster_id.ok_or(ProposeError::NotMember)?;
         match bucket.claim.read_own(&cluster_id.to_string()).await {
-            Ok(_) => Ok(()),
+            Ok(_) if bucket.archived.conflict().is_some() => Err(Error::ForeignBucket),
+            Ok(claimant) => Ok(Some(claimant)),
+            Err(ClaimError::Missing) if !bucket.claim.is_lost() => Ok(None),
             Err(ClaimError::Bucket(error)) => Err(BlobError::from(error).into()),
-            Err(ClaimError::Foreign { .. } | ClaimError::Malformed) => Err(Error::ForeignBucket),
+            Err(ClaimError::Missing | ClaimError::Foreign { .. } | ClaimError::Malformed) => {
+                Err(Error::ForeignBucket)
+            }
         }
     }
 
-    /// Removes old objects that have no record, and returns those that have one.
-    pub(super) async fn sweep_bucket(
+    /// Returns the blobs that must stay in the bucket without a record. Every deletion from the bucket calls this first.
+    pub(super) async fn retained_blobs(
+        &self,
+        bucket: &BucketStorage,
+    ) -> Result<HashSet<BlobId>, Error> {
+        let claimant = self.require_ownership(bucket).await?;
+        let claimant = claimant.ok_or(RetainedBlobsError::Claim(ClaimError::Missing))?;
+        let retained = RetainedBlobs::read(bucket.blobs.bucket(), Some(&claimant)).await?;
+        Ok(retained.ids())
+    }
+
+    /// On the leader, repairs, verifies and sweeps the bucket.
+    #[boxed]
+    pub(super) async fn maintain_bucket(
         &self,
         bucket: &BucketStorage,
         upkeep: &mut MaintenanceStats,
-    ) -> Result<Vec<StoredBlob>, Error> {
-        let listing = self.list_by_record(&bucket.blobs, GRACE).await?;
-        // Until their deletion is archived, a restored cluster would refer to these objects.
-        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
-        if !listing.orphans.is_empty()
-            && bucket
-                .archived
-                .flush(&self.0.cluster, deadline)
-                .await
-                .is_ok()
-        {
-            self.remove_orphans(&bucket.blobs, listing.orphans, GRACE, upkeep)
-                .await?;
+    ) -> Result<(), Error> {
+        self.require_ownership(bucket).await?;
+        if !self.0.cluster.leads() {
+            return Ok(());
         }
-        Ok(listing.recorded)
+        let listing = self.list_by_record(&bucket.blobs, GRACE).await?;
+        let uploaded = self.upload_missing(bucket, &listing.recorded, upkeep).await;
+        let verified = self.verify_bucket(bucket, upkeep).await;
+        let swept = self.sweep_bucket(bucket, listing.orphans, upkeep).await;
+        uploaded.and(verified).and(swept)
     }
 
-    /// Uploads again every recorded blob that is missing from the bucket or has the wrong size there.
-    pub(super) async fn upload_missing(
+    /// Removes the old objects without a record, except the retained ones.
+    async fn sweep_bucket(
+        &self,
+        bucket: &BucketStorage,
+        mut orphans: Vec<StoredBlob>,
+        upkeep: &mut MaintenanceStats,
+    ) -> Result<(), Error> {
+        // Until their deletion is archived, a restored cluster would refer to these objects.
+        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
+        let cluster = &self.0.cluster;
+        if orphans.is_empty() || bucket.archived.flush(cluster, deadline).await.is_err() {
+            return Ok(());
+        }
+        let retained = match self.retained_blobs(bucket).await {
+            // The next renewal replaces the claim.
+            Err(Error::Retained(RetainedBlobsError::Claim(ClaimError::Missing))) => return Ok(()),
+            retained => retained?,
+        };
+        orphans.retain(|blob| !retained.contains(&blob.id));
+        self.remove_orphans(&bucket.blobs, orphans, GRACE, upkeep)
+            .await
+    }
+
+    /// Uploads again every recorded blob that is missing from the bucket, has the wrong size there, or is cold.
+    async fn upload_missing(
         &self,
         bucket: &BucketStorage,
         there: &[StoredBlob],
         upkeep: &mut MaintenanceStats,
     ) -> Result<(), Error> {
-        let there: HashMap<_, _> = there.iter().map(|blob| (blob.id, blob.bytes)).collect();
+        let readable = there.iter().filter(|blob| !blob.is_cold);
+        let there: HashMap<_, _> = readable.map(|blob| (blob.id, blob.bytes)).collect();
+        let mut skipped = SkippedFailure::default();
         let mut after = None::<Vec<u8>>;
         loop {
             let state = self.0.cluster.state();
@@ -151,22 +193,22 @@ impl Blobs {
                     continue;
                 }
                 // Check again, because the blob may have been uploaded after the listing.
-                if matches!(
-                    bucket.blobs.check_metadata(id, bytes).await?,
-                    BucketBlobStatus::Missing | BucketBlobStatus::Different
-                ) {
-                    self.replace(bucket, id, upkeep).await?;
-                }
+                let replaced = match bucket.blobs.check_metadata(id, bytes).await {
+                    Ok(BucketBlobStatus::Proven | BucketBlobStatus::Unproven) => continue,
+                    Ok(_) => self.replace(bucket, id, upkeep).await,
+                    Err(error) => Err(error.into()),
+                };
+                skipped.note(self, replaced).await?;
             }
             after = page.rows.last().map(|record| record.hash.clone());
             if !page.more {
-                return Ok(());
+                return skipped.finish();
             }
         }
     }
 
     /// Verifies a batch of the bucket's blobs. Each round continues where the previous one stopped.
-    pub(super) async fn verify_bucket(
+    async fn verify_bucket(
         &self,
         bucket: &BucketStorage,
         upkeep: &mut MaintenanceStats,
@@ -174,6 +216,7 @@ impl Blobs {
         let started = bucket.looked.last();
         let (mut at, mut is_second_turn) = (started, false);
         let (mut checked, mut read_bytes) = (0, 0);
+        let mut skipped = SkippedFailure::default();
         loop {
             let state = self.0.cluster.state();
             let page = state.blobs(Some(&at.0), PAGE_ROWS_MAX).await?;
@@ -187,24 +230,29 @@ impl Blobs {
                     .map(|(id, bytes)| bucket.blobs.check_metadata(*id, *bytes));
                 let replies = join_all(asking.collect::<Vec<_>>()).await;
                 for ((id, bytes), replies) in some.iter().zip(replies) {
-                    let replies = replies?;
-                    if replies == BucketBlobStatus::Unproven {
+                    if matches!(replies, Ok(BucketBlobStatus::Unproven)) {
                         read_bytes += bytes;
                     }
-                    self.replace_unless_intact(bucket, *id, replies, upkeep)
-                        .await?;
+                    let verified = match replies {
+                        Ok(status) => {
+                            self.replace_unless_intact(bucket, *id, status, upkeep)
+                                .await
+                        }
+                        Err(error) => Err(error.into()),
+                    };
+                    skipped.note(self, verified).await?;
                     bucket.looked.set(*id);
                 }
                 checked += some.len();
                 if checked >= VERIFIED_MAX || read_bytes >= READ_BYTES_MAX {
-                    return Ok(());
+                    return skipped.finish();
                 }
             }
             let last = page.rows.last();
             let last = last.and_then(|record| BlobId::try_from(&record.hash[..]).ok());
             match last {
                 Some(last) if page.more && !(is_second_turn && last >= started) => at = last,
-                _ if is_second_turn => return Ok(()),
+                _ if is_second_turn => return skipped.finish(),
                 // Wrap around. The scan skips the all-zero id, which no blob has.
                 _ => (at, is_second_turn) = (BlobId([0; 32]), true),
             }
@@ -221,12 +269,15 @@ impl Blobs {
     ) -> Result<(), Error> {
         let is_whole = match replies {
             BucketBlobStatus::Proven => true,
-            BucketBlobStatus::Missing | BucketBlobStatus::Different => false,
+            BucketBlobStatus::Missing | BucketBlobStatus::Different | BucketBlobStatus::Cold => {
+                false
+            }
             BucketBlobStatus::Unproven => {
                 upkeep.read += 1;
                 match bucket.blobs.get(id).await {
                     Ok(found) => found.is_some(),
                     Err(BlobError::DamagedInBucket { .. }) => false,
+                    Err(error) if error.is_cold() => false,
                     Err(error) => return Err(error.into()),
                 }
             }
@@ -249,7 +300,7 @@ impl Blobs {
         if let Some(bytes) = self.find(id, upkeep).await? {
             let deadline = Instant::now() + STEP_TIMEOUT;
             self.put_in_bucket(bucket, id, bytes, deadline).await?;
-            tracing::warn!(blob = %id, "uploaded a blob again that was missing or damaged in the bucket");
+            tracing::warn!(blob = %id, "uploaded a blob again that was missing, damaged or in a cold storage class in the bucket");
             upkeep.uploaded += 1;
         }
         Ok(())

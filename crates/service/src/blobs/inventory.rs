@@ -30,6 +30,8 @@ pub(super) enum Condition {
     Scarce,
     /// Only members that do not answer may have it.
     Unreachable,
+    /// No member has it, and its object is in a storage class that does not allow reads.
+    Cold,
     /// No member has it.
     Lost,
     /// No responding member has it, but nothing needs it.

@@ -24,14 +24,23 @@ const RETRY_DELAY_PER_BLOB: Duration = Duration::from_millis(2);
 impl Blobs {
     /// Whether this node has found a blob to be lost.
     pub fn is_lost(&self, hash: &[u8]) -> bool {
+        self.has_condition(hash, Condition::Lost)
+    }
+
+    /// Whether this node has found that a blob is lost, or only in a storage class that does not allow reads.
+    pub(crate) fn needs_replacement(&self, hash: &[u8]) -> bool {
+        self.is_lost(hash) || self.has_condition(hash, Condition::Cold)
+    }
+
+    fn has_condition(&self, hash: &[u8], condition: Condition) -> bool {
         let state = self.0.inventory.lock();
         let blob = BlobId::try_from(hash)
             .ok()
             .and_then(|id| state.pending.get(&id));
-        blob.is_some_and(|blob| blob.condition() == Condition::Lost)
+        blob.is_some_and(|blob| blob.condition() == condition)
     }
 
-    /// Subscribes to the blobs that this node has found to be lost.
+    /// Subscribes to the blobs that this node has found to be lost. A blob that is found to be cold notifies too.
     pub fn watch_lost(&self) -> watch::Receiver<BTreeSet<BlobId>> {
         self.0.lost.subscribe()
     }
@@ -79,17 +88,22 @@ impl Blobs {
         Ok(())
     }
 
-    /// Deletes the declarations of blobs that have turned up on this node or were collected.
-    pub(super) async fn withdraw_declarations(&self) -> Result<(), Error> {
+    /// Deletes the declarations of blobs that have turned up on this node or were collected. A page of settings may be
+    /// full of blobs that are still lost, so those of the last repair pass are looked up too.
+    pub(super) async fn withdraw_declarations(&self, repaired: &[BlobId]) -> Result<(), Error> {
         let state = self.0.cluster.state();
-        for setting in state.settings().await?.rows {
-            let Some(Ok(id)) = setting
-                .name
-                .strip_prefix(DECLARATION_PREFIX)
-                .map(str::parse::<BlobId>)
-            else {
-                continue;
-            };
+        let page = state.settings().await?;
+        let names = page.rows.iter().map(|setting| &setting.name);
+        let mut declared: BTreeSet<BlobId> = names
+            .filter_map(|name| name.strip_prefix(DECLARATION_PREFIX)?.parse().ok())
+            .collect();
+        if page.more {
+            for id in repaired {
+                let name = format!("{DECLARATION_PREFIX}{id}");
+                declared.extend(state.setting(&name).await?.map(|_| *id));
+            }
+        }
+        for id in declared {
             if state.blob(&id.0).await?.is_none() || matches!(self.get_here(id).await, Ok(Some(_)))
             {
                 self.write_declaration(id, "").await?;
@@ -141,6 +155,11 @@ impl Blobs {
             if condition == Condition::Lost && blob.condition() != condition {
                 tracing::error!(blob = %id, "a blob is lost; `admin blobs` lists the affected sessions");
             }
+            if condition == Condition::Cold && blob.condition() != condition {
+                tracing::error!(blob = %id, "a blob is in a cold storage class; restore its object");
+                // Subscribers cannot see the finding before the lock is released.
+                self.0.lost.send_modify(|_| {});
+            }
             let retry_at = Instant::now() + delay + blob.transfer_time();
             blob.finding = Some(Finding {
                 condition,
@@ -171,6 +190,14 @@ impl Blobs {
             // The census covers neither the bucket nor whether a file is readable.
             match Box::pin(self.get(id)).await {
                 Err(error) if error.is_loss() => true,
+                Err(error) if error.is_cold() => {
+                    let is_needed = self.is_needed(&record).await?;
+                    return Ok(if is_needed {
+                        Condition::Cold
+                    } else {
+                        Condition::Unneeded
+                    });
+                }
                 // A failing bucket is reported separately.
                 Ok(_) | Err(Error::Store(_)) if record.in_bucket => return Ok(Condition::Durable),
                 Ok(_) => return Ok(self.durability(&record, census)),
@@ -210,7 +237,7 @@ impl Blobs {
     pub(super) async fn publish_findings(&self) {
         let census_if_at_risk = |blob: &PendingBlob| {
             let finding = blob.finding.as_ref()?;
-            (finding.condition != Condition::Durable)
+            (!matches!(finding.condition, Condition::Durable | Condition::Cold))
                 .then(|| (blob.record.hash.clone(), finding.census.clone()))
         };
         let at_risk = self

@@ -11,6 +11,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::inventory::Condition;
 use super::repair::RepairScope;
+use super::skipped::SkippedFailure;
 use super::{Blobs, Error, Inner, MaintenanceRound};
 
 /// Files younger than this are not removed, because a command may be about to reference them.
@@ -74,6 +75,9 @@ async fn round(blobs: &Blobs, period: Duration) {
             tracing::debug!(read, "all blobs are healthy");
         }
         Ok(upkeep) => tracing::info!(?upkeep, "blob maintenance finished"),
+        Err(error @ (Error::Store(_) | Error::Retained(_))) => {
+            tracing::warn!(%error, "blob maintenance is incomplete; the next round will retry");
+        }
         Err(error) => tracing::debug!(%error, "blob maintenance failed; the next round will retry"),
     }
 }
@@ -94,18 +98,17 @@ impl Blobs {
     /// Runs one maintenance round. Files younger than `grace` are not removed.
     ///
     /// # Errors
-    /// Fails if there is no leader, or if the local disk or the bucket fails.
+    /// Fails if there is no leader, or if the local disk or the bucket fails. The other steps still run.
     #[boxed]
     pub async fn run_maintenance(&self, grace: Duration) -> Result<MaintenanceStats, Error> {
         let mut upkeep = MaintenanceStats::default();
-        self.sweep_disk(grace, &mut upkeep).await?;
+        let mut outcome = match self.sweep_disk(grace, &mut upkeep).await {
+            // The other steps need a leader too.
+            Err(error @ Error::Read(_)) => return Err(error),
+            swept => swept,
+        };
         if let Some(bucket) = &self.0.bucket {
-            self.require_ownership(bucket).await?;
-            if self.0.cluster.leads() {
-                let there = self.sweep_bucket(bucket, &mut upkeep).await?;
-                self.upload_missing(bucket, &there, &mut upkeep).await?;
-                self.verify_bucket(bucket, &mut upkeep).await?;
-            }
+            outcome = outcome.and(self.maintain_bucket(bucket, &mut upkeep).await);
         }
         self.repair(RepairScope::All).await?;
         let inventory = &self.0.inventory;
@@ -115,13 +118,14 @@ impl Blobs {
         upkeep.fetched += background.fetched;
         upkeep.uploaded += background.uploaded;
         let unavailable = inventory.with_condition(Condition::Lost).len()
-            + inventory.with_condition(Condition::Unreachable).len();
+            + inventory.with_condition(Condition::Unreachable).len()
+            + inventory.with_condition(Condition::Cold).len();
         upkeep.missing = upkeep.missing.max(unavailable as u64);
         let ended = SystemTime::now();
         self.0
             .last_round
             .send_replace(Some(MaintenanceRound { ended, upkeep }));
-        Ok(upkeep)
+        outcome.map(|()| upkeep)
     }
 
     /// Removes the local blobs that have no record and are older than `grace`.
@@ -163,15 +167,21 @@ impl Blobs {
         grace: Duration,
         upkeep: &mut MaintenanceStats,
     ) -> Result<(), Error> {
+        let mut skipped = SkippedFailure::default();
         for blob in orphans {
-            if self.0.cluster.state().blob(&blob.id.0).await?.is_none()
-                && store.remove_aged(blob.id, grace).await?
-            {
-                upkeep.removed += 1;
-                upkeep.removed_bytes += blob.bytes;
+            if self.0.cluster.state().blob(&blob.id.0).await?.is_some() {
+                continue;
+            }
+            match store.remove_aged(blob.id, grace).await {
+                Ok(true) => {
+                    upkeep.removed += 1;
+                    upkeep.removed_bytes += blob.bytes;
+                }
+                Ok(false) => {}
+                Err(error) => skipped.note(self, Err(error.into())).await?,
             }
         }
-        Ok(())
+        skipped.finish()
     }
 
     /// Reads a blob. An unavailable blob is counted as missing and yields `None`, so that the round can continue.
@@ -188,6 +198,11 @@ impl Blobs {
                 | Error::Store(BlobError::DamagedInBucket { .. } | BlobError::Io { .. })),
             ) => {
                 tracing::error!(%error, "a blob is missing");
+                upkeep.missing += 1;
+                Ok(None)
+            }
+            // The next repair pass reports it.
+            Err(error) if error.is_cold() => {
                 upkeep.missing += 1;
                 Ok(None)
             }

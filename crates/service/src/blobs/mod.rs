@@ -24,6 +24,7 @@ mod reference_guard;
 mod remote;
 mod repair;
 mod scrub;
+mod skipped;
 mod status;
 
 use std::collections::BTreeSet;
@@ -331,7 +332,7 @@ impl Blobs {
     /// Schedules a repair, and makes the error final if the blob is known or declared to be lost.
     async fn note_failed_read(&self, id: BlobId, error: Error) -> Error {
         let holders = match &error {
-            Error::Store(BlobError::Bucket(_)) => return error,
+            Error::Store(BlobError::Bucket(_)) if !error.is_cold() => return error,
             Error::Unreachable { holders, .. } => holders.clone(),
             _ => vec![self.0.cluster.name().to_string()],
         };

@@ -76,7 +76,7 @@ impl Blobs {
         }
         self.publish_findings().await;
         if !due.is_empty() || scope == RepairScope::All {
-            self.withdraw_declarations().await?;
+            self.withdraw_declarations(&due).await?;
         }
         Ok(())
     }

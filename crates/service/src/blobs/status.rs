@@ -35,6 +35,8 @@ pub struct BlobsStatus {
     pub unknown_here: u64,
     /// Number of local copies that were found damaged and quarantined.
     pub damaged_here: u64,
+    /// Number of blobs that are only in a storage class that does not allow reads.
+    pub cold: u64,
     /// The lost blobs.
     pub lost: Vec<BlobId>,
     /// The blobs that only unresponsive members may have.
@@ -50,6 +52,10 @@ impl BlobsStatus {
         let condition = blob.condition();
         match condition {
             Condition::Unneeded => return,
+            Condition::Cold => {
+                self.cold += 1;
+                return;
+            }
             Condition::Lost if self.lost.len() < LISTED_MAX => self.lost.push(id),
             Condition::Unreachable if self.unreachable.len() < LISTED_MAX => {
                 self.unreachable.push(id)

@@ -30,7 +30,12 @@ impl Engines {
         for workers in self.0.adopted.get().into_iter().chain([&self.0.own]) {
             let engine = workers.engine();
             let record = self.0.cluster.state().engine(&engine.id().0).await?;
-            if let Some(record) = record.filter(|record| self.has_lost_blob(record)) {
+            let blobs = &self.0.blobs;
+            let record = record.filter(|record| {
+                blobs.needs_replacement(&record.worker_blob)
+                    || blobs.needs_replacement(&record.base_image_blob)
+            });
+            if let Some(record) = record {
                 self.replace_lost_blobs(&record, Parts::of(Arc::clone(engine)).await?)
                     .await?;
             }
@@ -75,7 +80,7 @@ impl Engines {
             (&record.worker_blob, parts.program),
             (&record.base_image_blob, parts.base_image),
         ] {
-            if self.0.blobs.is_lost(hash) {
+            if self.0.blobs.needs_replacement(hash) {
                 self.store_if_matching(hash, bytes).await?;
             }
         }

@@ -61,6 +61,7 @@ impl BlobStore for S3Blobs {
                 id: name.parse().ok().filter(|id| key(*id) == object.key)?,
                 bytes: object.bytes,
                 age: object.age,
+                is_cold: object.is_cold,
             })
         });
         Ok(stored.collect())
@@ -74,6 +75,8 @@ pub enum BucketBlobStatus {
     Missing,
     /// The object's size or checksum does not match the blob.
     Different,
+    /// The object is in a storage class that does not allow reads.
+    Cold,
     /// The checksum that the server verified on upload matches the blob id.
     Proven,
     /// The size matches, but the server has no SHA-256 for the object.
@@ -100,6 +103,7 @@ impl S3Blobs {
         };
         Ok(match found.sha256 {
             _ if found.bytes != bytes => BucketBlobStatus::Different,
+            _ if found.is_cold => BucketBlobStatus::Cold,
             Some(sha256) if sha256 == id.0 => BucketBlobStatus::Proven,
             Some(_) => BucketBlobStatus::Different,
             None => BucketBlobStatus::Unproven,

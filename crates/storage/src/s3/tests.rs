@@ -168,9 +168,9 @@ async fn concurrent_renewals_write_the_claim_once() {
     earlier_process.write(&record).await.expect("written");
     server.limit_writes_per_key();
     let claim = Claim::new(bucket, period);
-    tokio::try_join!(claim.renew("c", false), claim.renew("c", false)).expect("renewed");
+    tokio::try_join!(claim.renew("c", 0, false), claim.renew("c", 0, false)).expect("renewed");
     assert_eq!(server.faulted_requests(), 0);
-    claim.renew("c", true).await.expect("released");
+    claim.renew("c", 0, true).await.expect("released");
     assert!(claim.read().await.expect("read").expect("a claim").stopped);
 }
 
@@ -217,6 +217,36 @@ async fn verifies_blob_from_metadata() {
         blobs.check_metadata(id, 5).await.expect("checked"),
         BucketBlobStatus::Different
     );
+}
+
+#[tokio::test]
+async fn a_cold_object_is_not_proven() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (server, blobs) = start_server(directory.path()).await;
+    let bytes = Bytes::from_static(b"bytes");
+    let id = BlobId::of(&bytes);
+    blobs.put(id, bytes).await.expect("stored");
+    server.make_cold([format!("a/{}", key(id))]);
+    let status = blobs.check_metadata(id, 5).await.expect("checked");
+    assert_eq!(status, BucketBlobStatus::Cold);
+    assert!(blobs.list().await.expect("listed")[0].is_cold);
+    assert!(blobs.get(id).await.expect_err("unreadable").is_cold());
+    assert_eq!(blobs.bucket().failing(), None);
+}
+
+#[tokio::test]
+async fn lists_more_than_one_page() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (_server, blobs) = start_server(directory.path()).await;
+    let prefix = directory.path().join(BUCKET).join("a");
+    std::fs::create_dir_all(prefix.join("folder")).expect("created");
+    for name in (0..1001).map(|number| number.to_string()) {
+        std::fs::write(prefix.join(name), "").expect("written");
+    }
+    std::fs::write(prefix.join("folder/object"), "").expect("written");
+    let bucket = blobs.bucket();
+    assert_eq!(bucket.list("").await.expect("listed").len(), 1002);
+    assert_eq!(bucket.list_top_level().await.expect("listed").len(), 1001);
 }
 
 /// Backblaze B2, for example, rejects the SHA-256 checksum header.

@@ -8,6 +8,7 @@ from seaweedfs import SeaweedFs
 LIVE_PREFIX = "live/"
 DAMAGES = ("delete", "corrupt", "truncate")
 COPIES_AT_ONCE = 8
+PARTS_IN_COPY_ORDER = ("claim.json", "archive/", "retained-blobs.json", "blobs/")
 
 
 class Bucket(SeaweedFs):
@@ -56,7 +57,7 @@ class Bucket(SeaweedFs):
         for key in self.sizes(prefix):
             self.change("DELETE", key)
         with ThreadPoolExecutor(COPIES_AT_ONCE) as pool:
-            return all(all(pool.map(copy, self.sizes(LIVE_PREFIX + part))) for part in ("claim.json", "archive/", "blobs/"))
+            return all(all(pool.map(copy, self.sizes(LIVE_PREFIX + part))) for part in PARTS_IN_COPY_ORDER)
 
 
 def last_index(key: str) -> int:

@@ -12,15 +12,18 @@ use crate::{Model, ModelError};
 const MESSAGE_CHARS_MAX: usize = 1000;
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(86_400);
 
-const SPEND_CODES: [&str; 7] = [
+const SPEND_CODES: [&str; 8] = [
     "billing_error",
     "billing_hard_limit_reached",
-    "enforced_spend_limit_reached",
-    "insufficient_quota",
+    "billing_not_active",
     "credit_balance_exhausted",
-    "organization_spend_limit_exceeded",
-    "project_spend_limit_exceeded",
+    "insufficient_quota",
+    "linked_organization_billing_unavailable",
+    "organization_usage_limit_exceeded",
+    "usage_limit_exceeded",
 ];
+/// Providers have a code with this text for each kind of account, key and contract.
+const SPEND_CODE_PART: &str = "spend_limit";
 const CONTEXT_CODES: [&str; 2] = ["context_length_exceeded", "exceed_context_size_error"];
 // Many providers report these conditions as a plain 400 or 500, so only the text identifies them.
 const SPEND_PHRASES: [&str; 2] = ["credit balance is too low", "api usage limits"];
@@ -65,17 +68,29 @@ pub(crate) fn from_event(model: &Model, event: &Value) -> ModelError {
     let numeric = ["code", "status_code"]
         .into_iter()
         .find_map(|key| u16::try_from(error[key].as_u64()?).ok());
-    let named = codes(error).find_map(|code| match code {
+    let named = codes(error).find_map(status_of_code);
+    let status = numeric.or(named).unwrap_or(500);
+    classify(model, status, &HeaderMap::new(), error)
+}
+
+/// The status that an error would have had before the stream began. Unknown codes have none, and count as 500.
+fn status_of_code(code: &str) -> Option<u16> {
+    match code {
         "authentication_error" => Some(401),
         "permission_error" => Some(403),
         "rate_limit_error" | "rate_limit_exceeded" => Some(429),
-        "overloaded_error" | "server_is_overloaded" | "slow_down" => Some(503),
-        "not_found_error" => Some(404),
-        _ if code.starts_with("invalid_") || code.contains("policy") => Some(400),
+        "overloaded_error"
+        | "server_is_overloaded"
+        | "server_overloaded"
+        | "slow_down"
+        | "flex_unavailable" => Some(503),
+        "not_found_error" | "model_not_found" | "resource_not_found" => Some(404),
+        "request_too_large" => Some(413),
+        "content_filter" | "data_residency_mismatch" => Some(400),
+        _ if code.starts_with("invalid_") || code.starts_with("unsupported_") => Some(400),
+        _ if code.contains("policy") || code.split('_').any(|word| word == "image") => Some(400),
         _ => None,
-    });
-    let status = numeric.or(named).unwrap_or(500);
-    classify(model, status, &HeaderMap::new(), error)
+    }
 }
 
 /// Unwraps `{"error": …}`, which Google may in turn wrap in an array.
@@ -142,11 +157,8 @@ fn classify(model: &Model, status: u16, headers: &HeaderMap, error: &Value) -> M
         text = format!("{text}: {}", message_of(&upstream, status));
     }
     let message = quote(model, &text);
-    let has_code = |wanted: &[&str]| {
-        codes(error)
-            .chain(codes(&upstream))
-            .any(|code| wanted.contains(&code))
-    };
+    let all_codes = || codes(error).chain(codes(&upstream));
+    let has_code = |wanted: &[&str]| all_codes().any(|code| wanted.contains(&code));
     let lowercase = text.to_lowercase();
     let has_phrase = |wanted: &[&str]| {
         matches!(status, 400 | 422 | 500) && wanted.iter().any(|phrase| lowercase.contains(phrase))
@@ -158,7 +170,9 @@ fn classify(model: &Model, status: u16, headers: &HeaderMap, error: &Value) -> M
         return ModelError::MalformedCall { message };
     }
     let is_outside_plan = status == 429 && has_zero_quota(&lowercase);
-    if status == 402 || is_outside_plan || has_code(&SPEND_CODES) || has_phrase(&SPEND_PHRASES) {
+    let has_spend_code =
+        has_code(&SPEND_CODES) || all_codes().any(|code| code.contains(SPEND_CODE_PART));
+    if status == 402 || is_outside_plan || has_spend_code || has_phrase(&SPEND_PHRASES) {
         return ModelError::SpendLimit { message };
     }
     // Waiting does not help a request that alone exceeds the tokens per minute.

@@ -320,3 +320,41 @@ fn null_arguments_and_blank_blocks_are_read_but_not_sent_back() {
     assert_eq!(message.text, "a b");
     assert_eq!(message.native.unwrap().blocks.len(), 2);
 }
+
+/// The codes are those that the official Python packages of Anthropic and OpenAI list.
+#[test]
+fn permanent_errors_are_not_retried() {
+    let model = offline().resolve(Some("openai/m")).unwrap();
+    for code in [
+        "api_key_spend_limit_exceeded",
+        "billing_not_active",
+        "contract_spend_limit_reached",
+        "enforced_spend_limit_reached",
+        "linked_organization_spend_limit_reached",
+        "organization_spend_limit_exceeded",
+        "organization_usage_limit_exceeded",
+        "usage_limit_exceeded",
+    ] {
+        let detailed = json!({"type": "rate_limit_error", "details": {"error_code": code}});
+        for error in [detailed, json!({"code": code})] {
+            let event = json!({"error": error});
+            let body = event.to_string();
+            let refusal = failure::from_response(&model, 429, &HeaderMap::new(), body.as_bytes());
+            assert_eq!(refusal.kind(), "spend_limit", "{body}");
+            assert_eq!(failure::from_event(&model, &event), refusal, "{body}");
+        }
+    }
+    let permanent = "bio_policy data_residency_mismatch empty_image_file failed_to_download_image \
+        image_content_policy_violation image_file_not_found image_file_too_large image_parse_error image_too_large \
+        image_too_small invalid_base64_image invalid_image invalid_image_format invalid_image_mode invalid_image_url \
+        invalid_prompt misalignment_policy_violation resource_not_found unsupported_image_media_type";
+    let transient = "api_error flex_unavailable rate_limit_exceeded request_timeout server_error server_overloaded \
+        timeout_error vector_store_timeout";
+    for (codes, kind) in [(permanent, "rejected"), (transient, "overloaded")] {
+        for code in codes.split_whitespace() {
+            let response = json!({"status": "failed", "error": {"code": code, "message": "no"}});
+            let error = failure::from_event(&model, &response);
+            assert_eq!(error.kind(), kind, "{code}");
+        }
+    }
+}
